@@ -119,6 +119,36 @@ const Reason bad_shard_number = {Code::out_of_range, "the shard is not a number 
 const Reason bad_shard = {Code::out_of_range, "there is no such shard: the space has %n",
                           "shards are numbered from 0"};
 
+const Reason bad_scope = {Code::out_of_range, "the scope %f",
+                          "a scope is text of 1 to 255 bytes of UTF-8 without NUL; for the rows of "
+                          "a protected table it is their namespace"};
+const Reason bad_holder = {Code::out_of_range, "the holder is not a UUID",
+                           "make one random UUID for each process incarnation and pass it as text"};
+const Reason bad_delegation_ms = {Code::out_of_range, "lease_ms is not a number in range",
+                                  "a delegation lasts 100 to 300000 milliseconds"};
+const Reason bad_wait_ms = {Code::out_of_range, "wait_ms is not a number in range",
+                            "pass 0 not to wait, or up to 30000 milliseconds"};
+const Reason bad_request_id = {Code::out_of_range, "the request_id %f",
+                               "pass text of 1 to 255 bytes that no other request has, or NULL"};
+const Reason bad_node = {Code::out_of_range, "the node %f",
+                         "a node is named by text of 1 to 255 bytes of UTF-8 without NUL"};
+const Reason bad_membership_epoch = {Code::out_of_range,
+                                     "the epoch of the membership is not a number in range",
+                                     "an epoch is a whole number from 1 to 9223372036854775807"};
+const Reason bad_homes = {Code::out_of_range,
+                          "element %n of the homes is none, or they are no array",
+                          "pass a JSON array of at most 1024 names of 1 to 255 bytes"};
+const Reason bad_participants = {
+    Code::out_of_range, "element %n of the participants is none, or they are no array",
+    "pass a JSON array of at most 1024 names of 1 to 255 bytes, or NULL: any node may hold"};
+const Reason bad_digest = {Code::out_of_range, "the digest %f",
+                           "pass the digest that membership_current() shows on another home, or "
+                           "NULL not to compare"};
+const Reason bad_home_name = {Code::out_of_range, "the name of the home %f",
+                              "a home is named by text of 1 to 255 bytes of UTF-8 without NUL"};
+const Reason bad_effects = {Code::out_of_range, "there are no such effects",
+                            "pass database or external"};
+
 const char* const not_a_key_column = "is not of a type that a key column may have";
 
 }  // namespace reasons

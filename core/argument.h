@@ -55,6 +55,18 @@ extern const Reason bad_fenced;      // likewise
 extern const Reason bad_shard_list;  // likewise
 extern const Reason bad_shard_number;
 extern const Reason bad_shard;  // %n: how many the space has
+extern const Reason bad_scope;  // %f
+extern const Reason bad_holder;
+extern const Reason bad_delegation_ms;
+extern const Reason bad_wait_ms;
+extern const Reason bad_request_id;  // %f
+extern const Reason bad_node;        // %f
+extern const Reason bad_membership_epoch;
+extern const Reason bad_homes;         // %n: which element, from 1; 0: it is no array
+extern const Reason bad_participants;  // likewise
+extern const Reason bad_digest;        // %f
+extern const Reason bad_home_name;     // %f
+extern const Reason bad_effects;
 
 // For bad_key_column, where its type is the fault.
 extern const char* const not_a_key_column;

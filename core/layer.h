@@ -65,6 +65,19 @@ enum class Layer {
   lease_check,         // a lapsed lease is not renewed
   own_evidence,        // what is reported of a shard counts from its own owner only
   bound_claim,         // a key of a namespace in a shard space is claimed as its shard's owner only
+  exclusion,           // a delegation is granted when nobody else has it
+  holder_check,        // and only its holder acts by it
+  token_check,         // by a token of his present tenure
+  deadline_check,      // before it lapses, or is revoked
+  life_check,          // and in the life of the home that granted it
+  quarantine,          // what counts outside the database is waited out after a new life
+  counter_check,       // a counter of tokens that was set back grants nothing
+  membership_forward,  // a membership only moves forward
+  ring_check,          // a key is arbitrated by its home only
+  token_floor,         // data away from its home takes no token below the highest one
+  fair_queue,          // who waits for a key gets it in his turn
+  snapshot_check,      // PostgreSQL: nobody acts on a snapshot older than his delegation
+  earlier_writers,     // PostgreSQL: the next holder waits until those before him have gone
 };
 
 #ifdef FENCE_WITHOUT

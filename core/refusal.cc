@@ -35,13 +35,16 @@ void put_fingerprint(const Maybe<WriterHash>& writer, TextSink* out) noexcept {
 }
 
 // As plain ASCII without braces: whoever needs it byte by byte finds it in the detail.
-void put_address(std::string_view address, TextSink* out) noexcept {
-  if (address.empty()) {
-    return;
-  }
-  out->put(", at ");
-  for (const char c : address) {
+void put_plain(std::string_view name, TextSink* out) noexcept {
+  for (const char c : name) {
     out->put(c >= ' ' && c < '{' ? c : '?');
+  }
+}
+
+void put_address(std::string_view address, TextSink* out) noexcept {
+  if (!address.empty()) {
+    out->put(", at ");
+    put_plain(address, out);
   }
 }
 
@@ -72,6 +75,9 @@ void put_template(const char* text, const Refusal& refusal, TextSink* out) noexc
         break;
       case 'a':
         put_address(refusal.address, out);
+        break;
+      case 'm':
+        put_plain(refusal.home, out);
         break;
       default:
         return;  // an unfinished template: nothing sensible can follow
@@ -110,6 +116,25 @@ void put_writer(const char* member, const Maybe<WriterHash>& writer, TextSink* o
   out->put('"');
 }
 
+void put_token(const char* member, const Maybe<Token>& token, TextSink* out) noexcept {
+  out->put(member);
+  if (!token.known) {
+    out->put("null");
+    return;
+  }
+  out->put('"');
+  out->put(spell_token(token.value).view());
+  out->put('"');
+}
+
+void put_delegation(const Refusal& refusal, TextSink* out) noexcept {
+  put_token(",\"asserted_token\":", refusal.asserted_token, out);
+  put_token(",\"stored_token\":", refusal.stored_token, out);
+  put_writer(",\"asserted_holder\":", refusal.asserted_writer, out);
+  put_writer(",\"stored_holder\":", refusal.stored_writer, out);
+  put_name(",\"home\":", refusal.home, out);
+}
+
 void put_flag(const char* member, const Maybe<bool>& flag, TextSink* out) noexcept {
   out->put(member);
   out->put(!flag.known ? "null" : flag.value ? "true" : "false");
@@ -139,6 +164,7 @@ void KeptRefusal::keep(const Refusal& refusal) noexcept {
   refusal_.key = copy_name(refusal.key, key_);
   refusal_.space = copy_name(refusal.space, space_);
   refusal_.address = copy_name(refusal.address, address_);
+  refusal_.home = copy_name(refusal.home, home_);
   TextSink(fault_, sizeof fault_).put(refusal.fault);
   refusal_.fault = fault_;
 }
@@ -161,8 +187,10 @@ void render_detail_members(const Refusal& refusal, TextSink* out) noexcept {
   put_name(",\"key\":", refusal.key, out);
   put_epoch(",\"asserted_epoch\":", refusal.asserted_epoch, out);
   put_epoch(",\"stored_epoch\":", refusal.stored_epoch, out);
-  put_writer(",\"asserted_writer\":", refusal.asserted_writer, out);
-  put_writer(",\"stored_writer\":", refusal.stored_writer, out);
+  const Maybe<WriterHash> none;
+  const bool by_writer = !refusal.of_delegation;
+  put_writer(",\"asserted_writer\":", by_writer ? refusal.asserted_writer : none, out);
+  put_writer(",\"stored_writer\":", by_writer ? refusal.stored_writer : none, out);
   put_flag(",\"already_stored\":", refusal.already_stored, out);
   put_flag(",\"deleted\":", refusal.deleted, out);
   if (!refusal.space.empty()) {
@@ -170,6 +198,9 @@ void render_detail_members(const Refusal& refusal, TextSink* out) noexcept {
     out->put(",\"shard\":");
     out->put_number(refusal.shard);
     put_name(",\"address\":", refusal.address, out);
+  }
+  if (refusal.of_delegation) {
+    put_delegation(refusal, out);
   }
 }
 

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "core/text_sink.h"
+#include "core/token.h"
 #include "core/writer.h"
 
 namespace fence {
@@ -50,8 +51,8 @@ const CodeRule& rule_of(Code code) noexcept;
 
 // Why something is refused: one sentence, and one action for the user.
 // In text and hint %e is the asserted epoch, %s the stored one, %w the stored
-// writer's fingerprint, %n a number, %f a few words of the case, %h a shard and %a
-// where its owner is to be found (", at ADDRESS", or nothing). Neither
+// writer's fingerprint, %n a number, %f a few words of the case, %h a shard, %a
+// where its owner is to be found (", at ADDRESS", or nothing), and %m the name of a home. Neither
 // contains a brace: a reader of SQLite's message finds the JSON at the first one.
 struct Reason {
   Code code;
@@ -89,6 +90,11 @@ struct Refusal {
   std::string_view space;
   int shard = 0;
   std::string_view address;  // of its owner
+  // Of a delegation only, likewise; asserted_writer and stored_writer are holders then.
+  bool of_delegation = false;
+  Maybe<Token> asserted_token;
+  Maybe<Token> stored_token;
+  std::string_view home;  // of the key, where that is another database
 
   bool refused() const noexcept { return reason != nullptr; }
   Code code() const noexcept { return reason == nullptr ? Code::none : reason->code; }
@@ -112,11 +118,12 @@ class KeptRefusal {
   char key_[255];
   char space_[255];
   char address_[255];
+  char home_[255];
   char fault_[512];  // a longer one is cut
 };
 
 // Holds any message: four names of 255 bytes grow to at most 6,120 when each
-// byte is escaped; the rest stays under 1,100.
+// byte is escaped, and no refusal has more of them; the rest stays under 1,300.
 constexpr size_t message_capacity = 8192;
 
 // "the record is at epoch 8, …": the sentence without code and name.

@@ -3,9 +3,12 @@
 
 #include <cstring>
 #include <string>
+#include <vector>
 
 #include "core/append.h"
 #include "core/argument.h"
+#include "core/delegation.h"
+#include "core/membership.h"
 #include "core/mode.h"
 #include "core/name.h"
 #include "core/ownership.h"
@@ -84,6 +87,38 @@ const Reason* const all_reasons[] = {
     &reasons::bad_age,
 };
 
+const Reason* const reasons_of_delegations[] = {
+    &reasons::bad_token,
+    &reasons::earlier_membership,
+    &reasons::earlier_life,
+    &reasons::not_held,
+    &reasons::held_by_other,
+    &reasons::later_tenure,
+    &reasons::token_not_granted,
+    &reasons::delegation_lapsed,
+    &reasons::delegation_recalled,
+    &reasons::contended,
+    &reasons::renewal_recalled,
+    &reasons::quarantined,
+    &reasons::counter_set_back,
+    &reasons::below_token_floor,
+    &reasons::token_not_accepted,
+    &reasons::too_many_delegations,
+    &reasons::too_many_of_holder,
+    &reasons::too_many_waiters,
+    &reasons::grant_in_transaction,
+    &reasons::wait_ended,
+    &reasons::no_membership,
+    &reasons::stale_membership,
+    &reasons::other_membership,
+    &reasons::membership_differs,
+    &reasons::not_staged,
+    &reasons::not_home,
+    &reasons::unknown_node,
+    &reasons::node_missing,
+    &reasons::other_ring,
+};
+
 WriterHash writer_of(unsigned char byte) {
   WriterHash hash = {};
   std::memset(hash.bytes, byte, sizeof hash.bytes);
@@ -132,6 +167,41 @@ TEST(Detail, gives_numbers_as_decimal_strings_writers_as_fingerprints_flags_as_b
   refusal.deleted = true;
   const std::string swapped = rendered(refusal, render_detail);
   EXPECT_NE(swapped.find(R"("already_stored":false,"deleted":true})"), std::string::npos);
+}
+
+// Holders stand where writers do elsewhere, and neither is taken for the other.
+TEST(Detail, of_a_delegation_has_its_tokens_holders_and_home) {
+  Refusal refusal = named("orders", "o-17");
+  refusal.reason = &reasons::held_by_other;
+  refusal.of_delegation = true;
+  refusal.asserted_token = Token{1, 2, 10};
+  refusal.stored_token = Token{1, 2, 11};
+  refusal.asserted_writer = writer_of(0x11);
+  refusal.stored_writer = writer_of(0x22);
+  EXPECT_EQ(rendered(refusal, render_detail),
+            R"({"code":"ZF008","namespace":"orders","key":"o-17","asserted_epoch":null,)"
+            R"("stored_epoch":null,"asserted_writer":null,"stored_writer":null,)"
+            R"("already_stored":null,"deleted":null,)"
+            R"("asserted_token":"0000000000000001-0000000000000002-000000000000000a",)"
+            R"("stored_token":"0000000000000001-0000000000000002-000000000000000b",)"
+            R"("asserted_holder":"11111111","stored_holder":"22222222","home":null})");
+  EXPECT_EQ(rendered(refusal, render_text), "the delegation is held by another holder, 22222222");
+}
+
+TEST(Detail, of_a_delegation_says_null_for_what_is_not_known) {
+  Refusal refusal = named("orders", "o-17");
+  refusal.reason = &reasons::not_home;
+  refusal.of_delegation = true;
+  refusal.home = "db-{2}";
+  const Json json(rendered(refusal, render_detail));
+  EXPECT_EQ(json.members(), std::string(member_list) +
+                                ",asserted_token,stored_token,asserted_holder,stored_holder,home");
+  for (const char* member :
+       {"asserted_token", "stored_token", "asserted_holder", "stored_holder"}) {
+    EXPECT_EQ(json.type("." + std::string(member)), "null") << member;
+  }
+  EXPECT_EQ(json.member("home"), "db-{2}");
+  EXPECT_EQ(rendered(refusal, render_text), "the home of this key is db-?2?");
 }
 
 TEST(Detail, repeats_every_name_so_that_a_parser_gets_it_back) {
@@ -207,6 +277,29 @@ TEST(Message, of_greatest_length_fits_and_is_whole) {
   }
 }
 
+// A delegation's detail has more members, and its reasons may name the home.
+TEST(Message, of_a_delegation_fits_and_is_whole) {
+  const std::string longest(255, '\x01');
+  for (const Reason* reason : reasons_of_delegations) {
+    Refusal refusal = named(longest, longest);
+    refusal.reason = reason;
+    refusal.of_delegation = true;
+    refusal.asserted_token = Token{INT64_MAX, INT64_MAX, INT64_MAX};
+    refusal.stored_token = Token{INT64_MAX, INT64_MAX, INT64_MAX};
+    refusal.asserted_writer = writer_of(0xff);
+    refusal.stored_writer = writer_of(0xff);
+    refusal.number = INT64_MIN;
+    refusal.home = longest;
+    for (const std::string& message :
+         {rendered(refusal, render_message), rendered(refusal, render_doomed_message)}) {
+      EXPECT_LT(message.size() - size_t{3} * 255 * 6, 1300U) << "as the header says: " << message;
+      const Json json(message.substr(message.find('{')));
+      EXPECT_TRUE(json.valid()) << message;
+      EXPECT_EQ(json.member("home"), longest);
+    }
+  }
+}
+
 TEST(Refusal, that_is_none_is_not_refused_and_dooms_nothing) {
   const Refusal none;
   EXPECT_FALSE(none.refused());
@@ -215,7 +308,10 @@ TEST(Refusal, that_is_none_is_not_refused_and_dooms_nothing) {
 }
 
 TEST(Refusal, dooms_as_its_code_does) {
-  for (const Reason* reason : all_reasons) {
+  std::vector<const Reason*> reasons(std::begin(all_reasons), std::end(all_reasons));
+  reasons.insert(reasons.end(), std::begin(reasons_of_delegations),
+                 std::end(reasons_of_delegations));
+  for (const Reason* reason : reasons) {
     Refusal refusal;
     refusal.reason = reason;
     const int number = static_cast<int>(reason->code);
@@ -249,8 +345,14 @@ TEST(KeptRefusal, keeps_everything_else_as_well) {
   refusal.already_stored = true;
   refusal.deleted = false;
   refusal.number = 42;
+  refusal.of_delegation = true;
+  refusal.asserted_token = Token{1, 2, 3};
+  std::string home = "db-2";
+  refusal.home = home;
   KeptRefusal kept;
   kept.keep(refusal);
+  home = "db-3";
+  refusal.home = "db-2";
   EXPECT_EQ(rendered(kept.get(), render_message), rendered(refusal, render_message));
   EXPECT_EQ(kept.get().number, 42);
 }

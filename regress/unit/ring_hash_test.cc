@@ -3,11 +3,14 @@
 #include <gtest/gtest.h>
 
 #include <fstream>
+#include <map>
 #include <sstream>
 #include <string>
 #include <vector>
 
+#include "core/membership.h"
 #include "regress/unit/json.h"
+#include "regress/unit/names.h"
 
 namespace fence::test {
 namespace {
@@ -57,6 +60,23 @@ TEST(RingHash, gives_the_shards_of_the_golden_vectors) {
   }
 }
 
+// R5, R6.
+TEST(HomeOf, gives_the_homes_of_the_golden_vectors) {
+  const Json vectors(golden());
+  const std::vector<std::string> homes = elements(vectors, ".homes");
+  EXPECT_GT(homes.size(), 80U);
+  for (const std::string& vector : homes) {
+    std::vector<std::string> names;
+    for (const std::string& name : elements(vectors, vector + ".homes")) {
+      names.push_back(vectors.at(name));
+    }
+    const Names packed(names);
+    const std::string_view home =
+        home_of(packed.list(), vectors.at(vector + ".scope"), vectors.at(vector + ".key"));
+    EXPECT_EQ(names.empty() ? "NULL" : std::string(home), vectors.at(vector + ".home")) << vector;
+  }
+}
+
 // Which asking for it once more does not change.
 TEST(RingHash, goes_on_after_it_was_asked) {
   RingHash asked;
@@ -79,6 +99,52 @@ TEST(RingHash, spreads_keys_that_differ_in_their_last_byte_only) {
     EXPECT_GT(count, 850);
     EXPECT_LT(count, 1150);
   }
+}
+
+std::string home_of_order(const Names& homes, int number) {
+  return std::string(home_of(homes.list(), "orders", "o-" + std::to_string(number)));
+}
+
+// R1.
+TEST(HomeOf, does_not_depend_on_the_order_of_the_names) {
+  const Names one({"db-1", "db-2", "db-3"});
+  const Names other({"db-3", "db-1", "db-2"});
+  for (int i = 0; i < 200; ++i) {
+    EXPECT_EQ(home_of_order(one, i), home_of_order(other, i));
+  }
+}
+
+// R2.
+TEST(HomeOf, gives_each_home_its_share) {
+  constexpr int keys = 200000;
+  std::vector<std::string> names;
+  for (int i = 1; i <= 12; ++i) {
+    names.push_back("db-" + std::to_string(i));
+  }
+  const Names homes(names);
+  std::map<std::string, int> found;
+  for (int i = 0; i < keys; ++i) {
+    ++found[home_of_order(homes, i)];
+  }
+  for (const std::string& name : names) {
+    EXPECT_GT(found[name], 0.95 * keys / 12) << name;
+    EXPECT_LT(found[name], 1.05 * keys / 12) << name;
+  }
+}
+
+// R3.
+TEST(HomeOf, moves_the_keys_of_who_leaves_and_no_others) {
+  const Names three({"db-1", "db-2", "db-3"});
+  const Names two({"db-1", "db-3"});
+  int moved = 0;
+  for (int i = 0; i < 600; ++i) {
+    const std::string before = home_of_order(three, i);
+    const bool left = before == "db-2";
+    moved += left ? 1 : 0;
+    EXPECT_EQ(home_of_order(two, i) == before, !left) << i;
+  }
+  EXPECT_GT(moved, 50);
+  EXPECT_LT(moved, 500);
 }
 
 }  // namespace

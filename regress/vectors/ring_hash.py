@@ -3,9 +3,10 @@
 
 usage: ring_hash.py > ring_hash.json
 
-The file is an object of two lists:
-  hashes  {"texts", "hash"}           the hash of several texts, as a decimal string of 64 bits
-  shards  {"key", "shards", "shard"}  to which of so many shards a key belongs
+The file is an object of three lists:
+  hashes  {"texts", "hash"}                 the hash of several texts, as a decimal string of 64 bits
+  shards  {"key", "shards", "shard"}        to which of so many shards a key belongs
+  homes   {"homes", "scope", "key", "home"} which of the homes arbitrates a key of a scope
 """
 import json
 
@@ -37,6 +38,11 @@ def shard_of(key, shards):
     return ring_hash(key) % shards
 
 
+def home_of(homes, scope, key):
+    """The highest hash wins, of equal ones the byte-wise greater name."""
+    return max(homes, key=lambda home: (ring_hash(home, scope, key), home.encode()), default=None)
+
+
 KEYS = ["a", "b", "c", "k1", "k2", "k10", "o-17", "orders", "Orders", "order 17", " ", "0", "00", "7/a\\/b",
         "\x01", "\x7f", "'\"%_{}", "Zürich", "日本", "🔒", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11",
         "x" * 254, "x" * 255, "é" * 127]
@@ -45,11 +51,20 @@ TEXTS = [[], [""], ["", ""], ["a"], ["", "a"], ["a", ""], ["ab", "c"], ["a", "bc
          ["local", "orders", "o-17"], ["local", "orders", "o-18"], ["日本", "🔒"], ["x" * 256],
          ["x" * 300, "y"], ["\x01"], ["\x7f", "\x80", "\u07ff", "\uffff"]]
 
+# Of equal hash, whatever scope and key follow: FNV-1a is nearly linear, so a lattice finds such.
+TIED = ["d80qo4fbo7nu", "nggotedeueom"]
+HOMES = [[], ["local"], ["a", "b"], ["b", "a"], ["db-1", "db-2", "db-3"], ["Zürich", "zürich", "日本"],
+         [f"home-{number}" for number in range(12)], TIED, TIED[::-1], [*TIED, "db-1"]]
+SCOPED = [("orders", "o-17"), ("orders", "o-18"), ("ab", "c"), ("a", "bc"), ("accounts", "42"),
+          ("orders", "42"), ("日本", "🔒"), ("x" * 255, "y" * 255), (" ", "\x01")]
+
 
 def vectors():
     return {"hashes": [{"texts": texts, "hash": str(ring_hash(*texts))} for texts in TEXTS],
             "shards": [{"key": key, "shards": shards, "shard": shard_of(key, shards)}
-                       for shards in SHARDS for key in KEYS]}
+                       for shards in SHARDS for key in KEYS],
+            "homes": [{"homes": homes, "scope": scope, "key": key, "home": home_of(homes, scope, key)}
+                      for homes in HOMES for scope, key in SCOPED]}
 
 
 def as_text(found):

@@ -1,0 +1,171 @@
+#include "core/membership.h"
+
+#include "core/layer.h"
+#include "core/ring_hash.h"
+
+namespace fence {
+
+namespace reasons {
+const Reason no_membership = {
+    Code::membership_epoch, "no membership is in force here, so nobody arbitrates record locks",
+    "call membership_activate for the one that is staged (the newest epoch is %n), or "
+    "membership_install with a higher epoch"};
+const Reason stale_membership = {Code::membership_epoch,
+                                 "epoch %n of the membership was seen already",
+                                 "a membership only moves forward: pass a higher epoch"};
+const Reason other_membership = {
+    Code::membership_epoch, "epoch %n of the membership has other names here",
+    "compare the digests of membership_current() on all homes, then install a higher epoch"};
+const Reason membership_differs = {
+    Code::membership_epoch, "the request is of another membership; here epoch %n is in force",
+    "read membership_current() again and ask the home that home_of names"};
+const Reason not_staged = {Code::membership_epoch,
+                           "that epoch of the membership is not staged; the newest one is %n",
+                           "call membership_stage for it first, on every home"};
+const Reason not_home = {Code::not_home, "the home of this key is %m", "ask that database"};
+const Reason unknown_node = {Code::unknown_member, "the membership does not list that node",
+                             "install a membership whose participants name it"};
+const Reason node_missing = {Code::unknown_member,
+                             "the membership lists the nodes that may hold, and none is stated",
+                             "pass the name of this node as the argument node"};
+const Reason other_ring = {
+    Code::configuration, "the membership was stored by a version that hashes or locks differently",
+    "use the same version of Fence on all homes, and install a membership anew"};
+}  // namespace reasons
+
+namespace {
+
+bool has_same_names(const Membership& left, const Membership& right) noexcept {
+  return left.homes.packed() == right.homes.packed() && left.any_node == right.any_node &&
+         left.participants.packed() == right.participants.packed();
+}
+
+MembershipVerdict refuse(const Reason& reason) noexcept {
+  return {MembershipVerdict::Action::refuse, &reason};
+}
+
+MembershipVerdict accept(MembershipVerdict::Action action) noexcept { return {action, nullptr}; }
+
+}  // namespace
+
+std::string_view home_of(const NameList& homes, std::string_view scope,
+                         std::string_view key) noexcept {
+  std::string_view best;
+  uint64_t best_score = 0;
+  for (const std::string_view home : homes) {
+    RingHash hash;
+    hash.add_text(home);
+    hash.add_text(scope);
+    hash.add_text(key);
+    const uint64_t score = hash.finish();
+    if (best.empty() || score >= best_score) {  // in byte order: of equal ones the last counts
+      best = home;
+      best_score = score;
+    }
+  }
+  return best;
+}
+
+Seal membership_digest(const Membership& membership) noexcept {
+  const unsigned char key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 'm', 'e',
+                                 'm', 'b', 'e', 'r', 's', 'h', 'i', 'p'};
+  SipHash128 hash(key);
+  hash.add_u64(static_cast<uint64_t>(membership.ring));
+  hash.add_u64(static_cast<uint64_t>(membership.protocol));
+  hash.add_u64(static_cast<uint64_t>(membership.epoch));
+  hash.add_text(membership.homes.packed());
+  hash.add_u64(membership.any_node ? 1 : 0);
+  hash.add_text(membership.participants.packed());
+  return hash.finish();
+}
+
+DigestText spell_digest(const Membership& membership) noexcept {
+  constexpr char digits[] = "0123456789abcdef";
+  const Seal digest = membership_digest(membership);
+  DigestText spelled;
+  char* out = spelled.text;
+  for (const unsigned char byte : digest.bytes) {
+    *out++ = digits[byte >> 4];
+    *out++ = digits[byte & 0xf];
+  }
+  *out = '\0';
+  return spelled;
+}
+
+MembershipVerdict judge_stage(const Membership& stored, const Membership& wanted) noexcept {
+  if (wanted.epoch > stored.epoch || !layer(Layer::membership_forward)) {
+    return accept(MembershipVerdict::Action::replace);
+  }
+  if (wanted.epoch < stored.epoch) {
+    return refuse(reasons::stale_membership);
+  }
+  if (has_same_names(stored, wanted)) {
+    return accept(MembershipVerdict::Action::nothing);  // also where it is active already
+  }
+  return stored.active ? refuse(reasons::other_membership)
+                       : accept(MembershipVerdict::Action::narrow);
+}
+
+Membership common_membership(const Membership& stored, const Membership& wanted, char* homes,
+                             char* participants) noexcept {
+  Membership common = stored;
+  common.homes = common_names(stored.homes, wanted.homes, homes);
+  if (stored.any_node) {
+    common.any_node = wanted.any_node;
+    common.participants = wanted.participants;
+  } else if (!wanted.any_node) {
+    common.participants = common_names(stored.participants, wanted.participants, participants);
+  }
+  return common;
+}
+
+MembershipVerdict judge_install(const Membership& stored, const Membership& wanted) noexcept {
+  if (wanted.epoch > stored.epoch || !layer(Layer::membership_forward)) {
+    return accept(MembershipVerdict::Action::replace);
+  }
+  if (wanted.epoch < stored.epoch) {
+    return refuse(reasons::stale_membership);
+  }
+  if (!has_same_names(stored, wanted)) {
+    return refuse(reasons::other_membership);
+  }
+  return accept(stored.active ? MembershipVerdict::Action::nothing
+                              : MembershipVerdict::Action::replace);
+}
+
+const Reason* judge_activate(const Membership& stored, int64_t epoch,
+                             std::string_view digest) noexcept {
+  if (epoch != stored.epoch) {
+    return &reasons::not_staged;
+  }
+  const bool same = digest.empty() || digest == spell_digest(stored).text;
+  return same ? nullptr : &reasons::other_membership;
+}
+
+const Reason* judge_request(const Membership& membership, std::string_view own,
+                            std::string_view home, const Requester& requester) noexcept {
+  if (!membership.active || home.empty()) {
+    return &reasons::no_membership;
+  }
+  if (home != own && layer(Layer::ring_check)) {
+    return &reasons::not_home;
+  }
+  if (requester.epoch.known && requester.epoch.value != membership.epoch) {
+    return &reasons::membership_differs;
+  }
+  if (membership.any_node) {
+    return nullptr;
+  }
+  if (requester.node.empty()) {
+    return &reasons::node_missing;
+  }
+  return membership.participants.contains(requester.node) ? nullptr : &reasons::unknown_node;
+}
+
+const Reason* judge_versions(const Membership& membership) noexcept {
+  const bool known =
+      membership.ring == ring_version && membership.protocol == lock_protocol_version;
+  return known ? nullptr : &reasons::other_ring;
+}
+
+}  // namespace fence
