@@ -8,6 +8,11 @@ const Reason not_asserted = {Code::not_asserted,
                              "call fence_assert(namespace, key, epoch, writer) in the same "
                              "transaction, before the statement "
                              "that writes; a row that moves to another key needs both keys"};
+const Reason delegation_not_asserted = {
+    Code::not_asserted,
+    "the transaction has not asserted a delegation of the key of this row of %f",
+    "call delegation_assert(scope, key, holder, token) in the same transaction, with the table's "
+    "namespace as scope, before the statement that writes"};
 const Reason not_replicated = {
     Code::not_asserted,
     "the transaction has not asserted the key of this row of %f, which arrived "
@@ -41,9 +46,6 @@ const Reason two_keys = {Code::out_of_range, "both key columns and a constant ke
                          "leave one of them out: each row has its own key, or all have one"};
 const Reason bad_authority = {Code::out_of_range, "there is no such authority",
                               "tables are protected by epoch, shard, delegation or any"};
-const Reason authority_missing = {Code::configuration,
-                                  "this version does not protect tables by delegation",
-                                  "pass epoch, shard or any"};
 const Reason no_space_of_table = {
     Code::configuration, "the namespace is bound to no shard space, so no shard owns a row of %f",
     "bind it by fence_namespace_set with a shard_space, or protect the table by epoch"};
@@ -95,10 +97,6 @@ bool parse_subscriber(std::string_view name, Subscriber* subscriber) noexcept {
     }
   }
   return false;
-}
-
-const Reason* judge_authority(Authority authority) noexcept {
-  return authority == Authority::delegation ? &reasons::authority_missing : nullptr;
 }
 
 const Reason* judge_key_choice(bool constant_given, int columns) noexcept {

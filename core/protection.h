@@ -13,7 +13,7 @@ enum class Authority : unsigned char {
   epoch,       // the epoch of the row's key
   shard,       // of the shard that the row's key belongs to
   delegation,  // a delegation of the row's key
-  any,         // the epoch of the key, or the shard
+  any,         // one of these
 };
 
 // What becomes of rows that arrive by logical replication.
@@ -31,21 +31,19 @@ bool parse_subscriber(std::string_view name, Subscriber* subscriber) noexcept;
 const char* authority_name(Authority authority) noexcept;
 const char* subscriber_name(Subscriber subscriber) noexcept;
 
-// Can a table be protected by it in this version? nullptr: it can.
-const Reason* judge_authority(Authority authority) noexcept;
-
 // A row's key is the text of its columns, or one constant for the whole table: exactly one of
 // the two is named. nullptr: it is.
 const Reason* judge_key_choice(bool constant_given, int columns) noexcept;
 
 namespace reasons {
-extern const Reason not_asserted;       // %f: the table
-extern const Reason not_replicated;     // %f: the table
-extern const Reason no_space_of_table;  // %f: the table
-extern const Reason no_truncate;        // %f: the table
-extern const Reason bad_row_key;        // %f: what is wrong with it
-extern const Reason assert_outside;     // a transaction block
-extern const Reason bad_keys;           // %n: which element of an array, from 1; 0: there is none
+extern const Reason not_asserted;             // %f: the table
+extern const Reason delegation_not_asserted;  // %f: the table
+extern const Reason not_replicated;           // %f: the table
+extern const Reason no_space_of_table;        // %f: the table
+extern const Reason no_truncate;              // %f: the table
+extern const Reason bad_row_key;              // %f: what is wrong with it
+extern const Reason assert_outside;           // a transaction block
+extern const Reason bad_keys;  // %n: which element of an array, from 1; 0: there is none
 extern const Reason bad_relation;
 extern const Reason relation_not_utf8;
 extern const Reason bad_key_columns;

@@ -1,5 +1,7 @@
 // fence_purge, which forgets deleted keys, and fence_reset, which lowers an epoch.
 #include "core/argument.h"
+#include "pg_ext/delegation_queue.h"
+#include "pg_ext/home_store.h"
 #include "pg_ext/key_content.h"
 #include "pg_ext/key_lock.h"
 #include "pg_ext/lineage.h"
@@ -63,6 +65,16 @@ int64_t purge(std::string_view ns, TimestampTz deleted_before, int64_t* floor) {
   return purged;
 }
 
+// Each of them by an error, of whatever scope. Where the stored membership is none they end anyway.
+void end_waits() {
+  lock_home();
+  Home home = home_now();
+  if (home.fault == nullptr) {
+    ++home.ended_waits;
+    write_home(home);
+  }
+}
+
 // Nobody else has anything uncommitted on the key, so all that does not count can go: under
 // lower epochs it might count again.
 void lower_epoch(const RecordName& name, int64_t epoch, StoredRecord* record) {
@@ -115,6 +127,9 @@ FENCE_FUNCTION(fence_pg_purge) {
       mint_past_floor(name.ns, space, rule.floor);
     }
     flush_with_this_transaction();
+  }
+  if (is_scope_waited_for(name.ns)) {
+    end_waits();
   }
   PG_RETURN_INT64(purged);
 }

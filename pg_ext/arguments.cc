@@ -84,6 +84,13 @@ const RecordName& Arguments::record_name() {
   return name_;
 }
 
+const RecordName& Arguments::lock_name() {
+  name_.ns = name(0, reasons::bad_scope);
+  name_.key = name(1, reasons::bad_key);
+  name_ = delegation_name(name_.ns, name_.key);
+  return name_;
+}
+
 int64_t Arguments::number(int argument, const Reason& fault) const {
   const ParsedNumber parsed = is_null(argument)
                                   ? ParsedNumber{false, 0}
@@ -94,16 +101,26 @@ int64_t Arguments::number(int argument, const Reason& fault) const {
   return parsed.value;
 }
 
+int64_t Arguments::bounded(int argument, int64_t least, int64_t most, const Reason& fault) const {
+  const int64_t value = number(argument, fault);
+  if (value < least || value > most) {
+    refuse(fault);
+  }
+  return value;
+}
+
 int64_t Arguments::number_or(int argument, const Reason& fault, int64_t fallback) const {
   return is_null(argument) ? fallback : number(argument, fault);
 }
 
 int64_t Arguments::epoch(int argument) const { return number(argument, reasons::bad_epoch); }
 
-WriterHash Arguments::writer(int argument) const {
+WriterHash Arguments::writer(int argument) const { return writer(argument, reasons::bad_writer); }
+
+WriterHash Arguments::writer(int argument, const Reason& fault) const {
   WriterHash hash{};
   if (is_null(argument) || !hash_writer(bytes_of(datum(argument)), &hash)) {
-    refuse(reasons::bad_writer);
+    refuse(fault);
   }
   return hash;
 }

@@ -37,6 +37,8 @@ class Arguments {
 
   // 0 and 1: errors from then on name them.
   const RecordName& record_name();
+  // Likewise, of a record lock: (scope, key).
+  const RecordName& lock_name();
   const std::string_view& ns();
   // 0 to 3, of a write. Where the epoch is NULL nobody looks at the writer; whether it may
   // be NULL is for the mode of the namespace (ZF012, after every ZF010).
@@ -78,8 +80,11 @@ class Arguments {
   std::string_view name_prefix(int argument, const Reason& fault) const;
 
   int64_t number(int argument, const Reason& fault) const;
+  // In its range, which the reason says.
+  int64_t bounded(int argument, int64_t least, int64_t most, const Reason& fault) const;
   int64_t number_or(int argument, const Reason& fault, int64_t fallback) const;
   WriterHash writer(int argument) const;
+  WriterHash writer(int argument, const Reason& fault) const;
   std::string_view payload(int argument, const Reason& fault) const;
 
   [[noreturn]] void refuse(const Reason& fault, int64_t number = 0) const;

@@ -1,13 +1,18 @@
-// fence_assert, fence_assert_many and fence_assert_shard: under which ownership the statements that
+// fence_assert, _many and _shard, and delegation_assert: under which ownership the statements that
 // follow in the transaction write to protected tables.
 #include "core/argument.h"
 #include "core/layer.h"
 #include "core/name.h"
 #include "core/protection.h"
 #include "pg_ext/access.h"
+#include "pg_ext/clock.h"
+#include "pg_ext/delegation_call.h"
+#include "pg_ext/earlier_writers.h"
 #include "pg_ext/json_array.h"
 #include "pg_ext/lineage.h"
+#include "pg_ext/lock_holder.h"
 #include "pg_ext/owned_write.h"
+#include "pg_ext/settings.h"
 #include "pg_ext/shard_owner.h"
 #include "pg_ext/space_access.h"
 #include "pg_ext/transaction.h"
@@ -79,6 +84,16 @@ void check_in_space(const RecordName& name) {
   }
 }
 
+// A retry has a new one.
+[[noreturn]] void raise_outdated_snapshot() {
+  ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                  errmsg("could not serialize access: the snapshot is older than the delegation"),
+                  errhint("Try the transaction again: what the holder before has done is not seen "
+                          "in this one."),
+                  errhidestmt(true), errhidecontext(true)));
+  pg_unreachable();
+}
+
 }  // namespace
 
 // (space, shard, epoch, writer)
@@ -110,6 +125,31 @@ FENCE_FUNCTION(fence_pg_assert) {
   check_home_for_write(call.name.ns);
   assert_owner(call.name, call.claimant, mode);
   check_ownership(call, mode);
+  PG_RETURN_VOID();
+}
+
+// (scope, key, holder, token)
+FENCE_FUNCTION(fence_pg_assert_delegation) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  const RecordName name = arguments.lock_name();
+  const Holding by = read_holding(arguments, read_holder(arguments, 2), 3);
+  check_rights_to_write(name.ns);
+  check_in_block(name);
+  check_home_for_write(name.ns);
+  assert_owner(name, {0, by.holder}, Mode::required, by.token);
+  const LockJudgement judgement = judge_stored_lock(name, by);
+  if (judgement.refusal.refused()) {
+    refuse(judgement.refusal);
+  }
+  if (layer(Layer::earlier_writers)) {
+    // He may come to wait for their row locks, and in such a wait nobody ends one that is frozen.
+    end_earlier_writers(name, by.holder, AtWork::wait_for,
+                        monotonic_ms() + settings.evict_after + settings.commit_wait);
+  }
+  if (!is_fresh_enough(judgement.acquired)) {
+    raise_outdated_snapshot();
+  }
   PG_RETURN_VOID();
 }
 

@@ -32,6 +32,8 @@ Assertion* copy(const RecordName& name, const Claimant& claimant, int level) {
   made->outside_space = false;
   made->marked = false;
   ItemPointerSetInvalid(&made->row);
+  made->token = Token();
+  made->judged_at = InvalidCommandId;
   made->next_of_hash = nullptr;
   return made;
 }
@@ -67,6 +69,11 @@ bool Assertions::stands_at(int i, const RecordName& name) const {
 Assertion* Assertions::find_key(std::string_view ns, std::string_view key) {
   return find_next({ns, key},
                    [](const RecordName& name) { return record_hash(name.ns, name.key); });
+}
+
+Assertion* Assertions::find_lock(std::string_view scope, std::string_view key) {
+  return find_next({scope, key, 0, Kind::delegation},
+                   [](const RecordName& name) { return delegation_name(name.ns, name.key).hash; });
 }
 
 bool Assertions::contains_shard(std::string_view space, int shard) {

@@ -19,6 +19,8 @@ struct Assertion {
   bool outside_space;   // opened rows alone, since the namespace was in no shard space
   bool marked;          // holds markers of its own (see assert_owner)
   ItemPointerData row;  // where its record was read last
+  Token token;          // of a delegation, asserted or given back
+  CommandId judged_at;  // of a delegation: for which command it was judged last
   int place;            // among all of them
   Assertion* next_of_hash;
 };
@@ -34,6 +36,7 @@ class Assertions {
   // The same for who asks for one after another: rows often come in the order in which their
   // keys were asserted, and then nothing is hashed.
   Assertion* find_key(std::string_view ns, std::string_view key);
+  Assertion* find_lock(std::string_view scope, std::string_view key);
   bool contains_shard(std::string_view space, int shard);
   Assertion* add(const RecordName& name, const Claimant& claimant, int level);
   // A savepoint of that level was released, or rolled back.

@@ -5,6 +5,7 @@
 #include "pg_ext/arguments.h"
 #include "pg_ext/entry_store.h"
 #include "pg_ext/evidence.h"
+#include "pg_ext/lock_holder.h"
 #include "pg_ext/namespace_store.h"
 #include "pg_ext/shard_owner.h"
 
@@ -12,9 +13,12 @@ namespace fence {
 
 namespace {
 
-// Under Share of the space, so it does not move any more.
-void judge_shard_now(const RecordName& name, const Claimant& claimant) {
-  const Refusal refusal = judge_stored_shard(name.ns, shard_of_text(name.key), claimant);
+// A shard, under Share of its space, or a delegation, under Share of its key: neither moves any
+// more.
+void judge_other_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check) {
+  const Refusal refusal = name.kind == Kind::delegation
+                              ? judge_stored_lock(name, {claimant.writer, check.token}).refusal
+                              : judge_stored_shard(name.ns, shard_of_text(name.key), claimant);
   if (refusal.refused()) {
     log_refusal(refusal);
     raise_error(refusal);
@@ -53,7 +57,7 @@ StoredRecord CommitCheck::read(const RecordName& name, const ItemPointerData& ro
 void CommitCheck::check_owner(const RecordName& name, const Claimant& claimant,
                               const FinalCheck& check) {
   if (name.kind != Kind::key) {
-    judge_shard_now(name, claimant);
+    judge_other_now(name, claimant, check);
     return;
   }
   const StoredRecord record = read(name, check.row);
@@ -64,7 +68,7 @@ void CommitCheck::check_owner(const RecordName& name, const Claimant& claimant,
 ItemPointerData CommitCheck::glance(const RecordName& name, const Claimant& claimant,
                                     const FinalCheck& check) {
   if (name.kind != Kind::key) {
-    judge_shard_now(name, claimant);
+    judge_other_now(name, claimant, check);
     return check.row;
   }
   const StoredRecord record = read(name, check.row);
@@ -83,7 +87,7 @@ constexpr int most_looks = 3;
 void CommitCheck::check_again(const RecordName& name, const Claimant& claimant,
                               const FinalCheck& check) {
   if (name.kind != Kind::key) {
-    judge_shard_now(name, claimant);
+    judge_other_now(name, claimant, check);
     return;
   }
   StoredRecord record = read(name, check.row);

@@ -22,6 +22,7 @@ struct FinalCheck {
   bool trims = false;
   // Where the record stood when it was read: looked at there first. Not valid: nowhere yet.
   ItemPointerData row{};
+  Token token;  // of a delegation
 };
 
 // ZF012 where the mode is another one, or where the namespace was in no shard space and is now.

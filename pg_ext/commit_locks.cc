@@ -9,8 +9,6 @@ CommitLocks::CommitLocks(int capacity)
     : all_(static_cast<Wanted*>(MemoryContextAllocHuge(
           TopTransactionContext, sizeof(Wanted) * static_cast<Size>(capacity)))) {}
 
-void CommitLocks::add(const LOCKTAG& tag, LOCKMODE mode) { all_[count_++] = {tag, mode}; }
-
 bool CommitLocks::try_hold(int i) const { return try_hold_lock(all_[i].tag, all_[i].mode); }
 
 void CommitLocks::let_go(int i) const { fence::let_go(all_[i].tag, all_[i].mode); }
@@ -19,6 +17,10 @@ void CommitLocks::wait_for(int i, int64_t deadline) const {
   const LOCKTAG& tag = all_[i].tag;
   if (tag.locktag_field4 == tag_domain && all_[i].mode == ShareLock) {
     hold_domain_until(deadline);
+    return;
+  }
+  if (all_[i].past_idle) {
+    hold_lock_past_idle(tag, all_[i].mode, deadline);
     return;
   }
   const int64_t left = deadline - monotonic_ms();

@@ -10,7 +10,10 @@ namespace fence {
 class CommitLocks {
  public:
   explicit CommitLocks(int capacity);
-  void add(const LOCKTAG& tag, LOCKMODE mode);
+  void add(const LOCKTAG& tag, LOCKMODE mode) { all_[count_++] = {tag, mode, false}; }
+  // The same where a holder may be a call whose client does not read its answer: it is ended as by
+  // a claim.
+  void add_past_idle(const LOCKTAG& tag, LOCKMODE mode) { all_[count_++] = {tag, mode, true}; }
   // None is held while another is waited for, so that two commits and two claims of the same
   // keys cannot wait for each other in a circle. deadline: see clock.h; then 55P03.
   void hold_all(int64_t deadline);
@@ -19,6 +22,7 @@ class CommitLocks {
   struct Wanted {
     LOCKTAG tag;
     LOCKMODE mode;
+    bool past_idle;
   };
 
   bool try_hold(int i) const;

@@ -142,14 +142,12 @@ using IndexUpdate = bool;
 constexpr IndexUpdate no_index_update = false;
 #endif
 
-// Inserts them; a row of equal key is the server's error.
-inline void insert_index_entries(ResultRelInfo* relation, TupleTableSlot* row, EState* state,
-                                 IndexUpdate which) {
+inline bool needs_entry(const IndexInfo& index, IndexUpdate which) {
 #if PG_VERSION_NUM >= 160000
-  ExecInsertIndexTuples(relation, row, state, false, false, nullptr, NIL, which == TU_Summarizing);
+  return which != TU_Summarizing || index.ii_Summarizing;
 #else
-  static_cast<void>(which);
-  ExecInsertIndexTuples(relation, row, state, false, false, nullptr, NIL);
+  static_cast<void>(index);
+  return which;
 #endif
 }
 

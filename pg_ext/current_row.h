@@ -20,13 +20,14 @@ class FreshSnapshot {
 };
 
 // Calls take(row) for the one that set_keys(scan) names; false: there is none. The row is gone
-// when take returns.
+// when take returns. Backwards, its newest versions come first.
 template <typename SetKeys, typename Take>
-bool find_current_row(const OwnTable& own, SetKeys set_keys, Take take) {
+bool find_current_row(const OwnTable& own, SetKeys set_keys, Take take,
+                      ScanDirection direction = ForwardScanDirection) {
   IndexScan scan(own);
   set_keys(&scan);
   scan.begin(SnapshotSelf);
-  bool found = scan.next();
+  bool found = scan.next(direction);
   if (found) {
     take(scan.row());
   }
@@ -38,7 +39,7 @@ bool find_current_row(const OwnTable& own, SetKeys set_keys, Take take) {
   IndexScan again(own);
   set_keys(&again);
   again.begin(SnapshotAny);
-  while (!found && again.next()) {
+  while (!found && again.next(direction)) {
     found = again.is_seen_by(fresh.get());
     if (found) {
       take(again.row());

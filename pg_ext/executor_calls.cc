@@ -25,7 +25,7 @@ void put_shard(const OwnedShard& owned, bool first, JsonText* json) {
 }
 
 // What is left of the lease is said as of now: the call itself took some of it.
-Datum answer(const ExecutorName& name, const Executor& executor, const Holding& holding) {
+Datum answer(const ExecutorName& name, const Executor& executor, const OwnedShards& holding) {
   JsonText json;
   json.put("{\"executor\":\"");
   json.put(name.uuid.text);
@@ -94,7 +94,7 @@ struct RenewCall {
   }
 };
 
-const OwnedShard* find_owned(const Holding& holding, int shard) {
+const OwnedShard* find_owned(const OwnedShards& holding, int shard) {
   for (int low = 0, high = holding.count; low < high;) {
     const int middle = low + (high - low) / 2;
     if (holding.shards[middle].shard == shard) {
@@ -119,7 +119,7 @@ bool has_news(const RenewCall& call) {
     return call.claimed.count + call.conflicts.count > 0;
   }
   SpaceRow row;
-  const Holding holding = read_holding(call.space, call.name.id, &row);
+  const OwnedShards holding = read_holding(call.space, call.name.id, &row);
   for (int i = 0; i < call.claimed.count; ++i) {
     const OwnedShard* owned = find_owned(holding, call.claimed.shards[i].shard);
     if (owned != nullptr && is_news(as_shard(*owned), call.claimed.shards[i].epoch)) {

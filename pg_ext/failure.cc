@@ -84,21 +84,37 @@ void put_for_client(std::string_view text, TextSink* out) {
 
 namespace {
 
-[[noreturn]] void raise_refusal(const Refusal& refusal, const TableName& name) {
-  Texts texts;
-  TextSink message(texts.message, sizeof texts.message);
-  TextSink hint(texts.hint, sizeof texts.hint);
+void render(const Refusal& refusal, Texts* texts) {
+  TextSink message(texts->message, sizeof texts->message);
+  TextSink hint(texts->hint, sizeof texts->hint);
   message.put(rule_of(refusal.code()).name);
   message.put(": ");
   render_text(refusal, &message);
-  render_detail_for_client(refusal, texts.detail, sizeof texts.detail);
+  render_detail_for_client(refusal, texts->detail, sizeof texts->detail);
   render_hint(refusal, &hint);
+}
+
+[[noreturn]] void raise_refusal(const Refusal& refusal, const TableName& name) {
+  Texts texts;
+  render(refusal, &texts);
   raise(refusal.code(), texts, name);
 }
 
 }  // namespace
 
 void raise_error(const Refusal& refusal) { raise_refusal(refusal, {}); }
+
+void amend_error(const Refusal& refusal) {
+  Texts texts;
+  render(refusal, &texts);
+  count_error(refusal.code());
+  errcode(sqlstate_of(refusal.code()));
+  errmsg_internal("%s", texts.message);
+  errdetail_internal("%s", texts.detail);
+  errhint("%s", texts.hint);
+  errhidestmt(true);
+  errhidecontext(true);
+}
 
 void raise_error(const Refusal& refusal, Relation table) {
   raise_refusal(refusal,

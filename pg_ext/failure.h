@@ -17,6 +17,9 @@ namespace fence {
 // The same for a transaction that cannot commit any more (ZF009).
 [[noreturn]] void raise_doomed(const Refusal& first);
 
+// For a context callback of an error that is on its way: makes it this refusal.
+void amend_error(const Refusal& refusal);
+
 // 55P03: an open transaction has changed a row of the key that this call must change.
 [[noreturn]] void raise_busy();
 

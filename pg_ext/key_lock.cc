@@ -3,9 +3,9 @@
 #include <signal.h>
 
 #include "core/layer.h"
-#include "core/siphash.h"
 #include "pg_ext/clock.h"
 #include "pg_ext/compat.h"
+#include "pg_ext/failure.h"
 #include "pg_ext/settings.h"
 
 extern "C" {
@@ -24,13 +24,6 @@ namespace {
 constexpr int nap_ms = 2;
 constexpr int patience_ms = 100;
 
-LOCKTAG make_tag(uint64_t hash, uint16 kind) {
-  LOCKTAG tag;
-  SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, static_cast<uint32>(hash >> 32),
-                       static_cast<uint32>(hash), kind);
-  return tag;
-}
-
 // The lock of a whole transaction: the one of a savepoint would go with it.
 LockAcquireResult acquire(const LOCKTAG& tag, LOCKMODE mode, bool dont_wait) {
   ResourceOwner outer = CurrentResourceOwner;
@@ -45,21 +38,41 @@ bool in_client_wait(const PGPROC* process) {
   return event == WAIT_EVENT_CLIENT_READ || event == WAIT_EVENT_CLIENT_WRITE;
 }
 
+// What is said where a wait ends by its own bound, and not by the session's lock_timeout.
+struct Explanation {
+  void (*give)(const Refusal* refusal);
+  const Refusal* refusal;
+};
+
+void explain(void* argument) {
+  const auto* explanation = static_cast<const Explanation*>(argument);
+  explanation->give(explanation->refusal);
+}
+
 // The server's own text speaks of lock_timeout only.
-void explain_wait(void*) {
+void explain_wait(const Refusal*) {
   errcontext("waiting for a claim of the key to end (at most fence.commit_wait, %d ms)",
              settings.commit_wait);
+}
+
+void replace_timeout(const Refusal* refusal) {
+  if (geterrcode() == ERRCODE_LOCK_NOT_AVAILABLE) {
+    amend_error(*refusal);
+  }
 }
 
 // Runs acquire under a lock_timeout of at most timeout_ms. By the server's own timeout,
 // which reports 55P03; the nested level takes the setting back, also when the wait ends in
 // an error.
 template <typename Acquire>
-void with_timeout(int timeout_ms, Acquire acquire_lock) {
+void with_timeout(int timeout_ms, Explanation explanation, Acquire acquire_lock) {
   const int level = NewGUCNestLevel();
-  ErrorContextCallback context = {error_context_stack, explain_wait, nullptr};
-  error_context_stack = &context;
-  if (LockTimeout == 0 || timeout_ms < LockTimeout) {
+  const bool ours = LockTimeout == 0 || timeout_ms < LockTimeout;
+  ErrorContextCallback context = {error_context_stack, explain, &explanation};
+  if (ours || explanation.refusal == nullptr) {
+    error_context_stack = &context;
+  }
+  if (ours) {
     char text[16];
     snprintf(text, sizeof text, "%d", timeout_ms);
     set_config_option("lock_timeout", text, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
@@ -80,29 +93,6 @@ PGPROC* find_process(const VirtualTransactionId& id) {
 
 }  // namespace
 
-LOCKTAG key_tag(uint64_t hash) { return make_tag(hash, tag_key); }
-
-LOCKTAG claimant_tag(uint64_t hash, const Claimant& claimant) {
-  return make_tag(claimant_hash(hash, claimant), tag_claimant);
-}
-
-LOCKTAG domain_tag() { return make_tag(0, tag_domain); }
-
-LOCKTAG many_tag() { return make_tag(1, tag_domain); }
-
-LOCKTAG trims_tag() { return make_tag(2, tag_domain); }
-
-LOCKTAG unfenced_tag(uint64_t hash) { return claimant_tag(hash, nobody); }
-
-uint64_t claimant_hash(uint64_t hash, const Claimant& claimant) {
-  const unsigned char none[16] = {};
-  SipHash128 sum(none);
-  sum.add_u64(hash);
-  sum.add_u64(static_cast<uint64_t>(claimant.epoch));
-  sum.add(claimant.writer.bytes, sizeof claimant.writer.bytes);
-  return first_word(sum.finish());
-}
-
 void hold_lock(const LOCKTAG& tag, LOCKMODE mode) { acquire(tag, mode, false); }
 
 bool try_hold_lock(const LOCKTAG& tag, LOCKMODE mode) {
@@ -113,7 +103,19 @@ void hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
   if (try_hold_lock(tag, mode)) {
     return;
   }
-  with_timeout(timeout_ms, [&] { acquire(tag, mode, false); });
+  with_timeout(timeout_ms, {explain_wait, nullptr}, [&] { acquire(tag, mode, false); });
+}
+
+void hold_lock_or_refuse(const LOCKTAG& tag, LOCKMODE mode, int64_t timeout_ms,
+                         const Refusal& refusal) {
+  if (try_hold_lock(tag, mode)) {
+    return;
+  }
+  if (timeout_ms <= 0) {
+    raise_error(refusal);
+  }
+  with_timeout(static_cast<int>(timeout_ms), {replace_timeout, &refusal},
+               [&] { acquire(tag, mode, false); });
 }
 
 // Of the whole transaction as well: LockRelationOid would let go with a savepoint.
@@ -121,7 +123,7 @@ void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms) {
   ResourceOwner outer = CurrentResourceOwner;
   CurrentResourceOwner = TopTransactionResourceOwner;
   if (!ConditionalLockRelationOid(table, mode)) {
-    with_timeout(timeout_ms, [&] { LockRelationOid(table, mode); });
+    with_timeout(timeout_ms, {explain_wait, nullptr}, [&] { LockRelationOid(table, mode); });
   }
   CurrentResourceOwner = outer;
 }
@@ -148,7 +150,7 @@ namespace {
 // Nobody sees who waits here for whom: a circle ends by this.
 [[noreturn]] void raise_claim_busy() {
   ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-                  errmsg("another claim of the key did not end within %d ms",
+                  errmsg("another session's call did not end within %d ms",
                          settings.evict_after + settings.commit_wait),
                   errhint("Try again; pg_stat_activity shows what the other session does.")));
   pg_unreachable();
@@ -176,7 +178,7 @@ void check_wait_for_claim(int64_t waited_ms) {
 // on a lock of their own, where each looks at who is before it, and the one that is
 // through stands in the server's fair queue, behind at most the commits under way.
 void wait_for_claims(uint64_t hash) {
-  const LOCKTAG queue = make_tag(hash, tag_claim_queue);
+  const LOCKTAG queue = claim_queue_tag(hash);
   const int64_t begin = monotonic_ms();
   IdleWatch watch;
   while (!try_hold_lock(queue, ExclusiveLock)) {
@@ -209,7 +211,7 @@ void lock_for_claim(uint64_t hash) {
 }
 
 bool try_lock_key_for_claim(uint64_t hash) {
-  return try_hold_lock(make_tag(hash, tag_claim_queue), ExclusiveLock) &&
+  return try_hold_lock(claim_queue_tag(hash), ExclusiveLock) &&
          try_hold_lock(key_tag(hash), ExclusiveLock);
 }
 
@@ -247,7 +249,7 @@ void end_lasting_holder(uint64_t hash) {
 // at its commit for that.
 void lock_for_unfenced(uint64_t hash) {
   hold_lock_for(unfenced_tag(hash), ExclusiveLock, settings.commit_wait);
-  hold_lock_for(make_tag(hash, tag_claim_queue), ExclusiveLock, settings.commit_wait);
+  hold_lock_for(claim_queue_tag(hash), ExclusiveLock, settings.commit_wait);
   hold_lock_for(key_tag(hash), ExclusiveLock, settings.commit_wait);
 }
 
@@ -313,12 +315,19 @@ void hold_domain_until(int64_t deadline) {
   }
 }
 
-void lock_shared_key_for_claim(uint64_t hash) {
-  wait_for_claims(hash);
-  const int64_t deadline = monotonic_ms() + settings.evict_after + settings.commit_wait;
-  if (!hold_beside_lasting(key_tag(hash), ExclusiveLock, deadline)) {
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode) {
+  hold_lock_past_idle(tag, mode, monotonic_ms() + settings.evict_after + settings.commit_wait);
+}
+
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline) {
+  if (!try_hold_lock(tag, mode) && !hold_beside_lasting(tag, mode, deadline)) {
     raise_claim_busy();
   }
+}
+
+void lock_shared_key_for_claim(uint64_t hash) {
+  wait_for_claims(hash);
+  hold_lock_past_idle(key_tag(hash), ExclusiveLock);
 }
 
 Holders find_holders(const LOCKTAG& tag, LOCKMODE mode) {

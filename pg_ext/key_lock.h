@@ -3,8 +3,7 @@
 #ifndef FENCE_PG_EXT_KEY_LOCK_H
 #define FENCE_PG_EXT_KEY_LOCK_H
 
-#include "core/ownership.h"
-#include "pg_ext/record_name.h"
+#include "pg_ext/lock_tags.h"
 #include "pg_ext/server.h"
 
 extern "C" {
@@ -13,34 +12,6 @@ extern "C" {
 
 namespace fence {
 
-// The last field of the lock tag. 1 and 2 are the server's own advisory locks, 4 to
-// 16 are used by a well-known extension; above 0x7fff pg_locks shows them negative.
-constexpr uint16 tag_key = 0x4fe1;
-constexpr uint16 tag_claimant = 0x4fe2;
-constexpr uint16 tag_claim_queue = 0x4fe3;
-constexpr uint16 tag_domain = 0x4fe4;
-
-// Of the key. AccessShare: a transaction has asserted it (blocks nobody here). Share:
-// a commit, or the end of a bare call, is under way. Exclusive: a claim is.
-LOCKTAG key_tag(uint64_t hash);
-// Of (key, epoch, writer). AccessShare: asserted by that claimant. Exclusive: an append
-// of that claimant that compares the end of the log, a trim or a change of a value.
-LOCKTAG claimant_tag(uint64_t hash, const Claimant& claimant);
-// Of who writes without an epoch. Exclusive: such a writer. Share: a writer who states one,
-// where the mode takes both; neither sees what the other has not committed.
-LOCKTAG unfenced_tag(uint64_t hash);
-// Of all keys of the database, for transactions that have asserted more of them than the lock
-// table should hold. Share: Share on every key, against claims. RowExclusive: a claim, or what
-// takes its locks, of some key.
-LOCKTAG domain_tag();
-// The same against trims. RowExclusive: the commit of a trim. Share: a commit of very many keys.
-// ShareRowExclusive: both.
-LOCKTAG trims_tag();
-// AccessShare: a transaction has asserted keys of which pg_locks does not say which.
-LOCKTAG many_tag();
-// The hash that stands in the claimant's tag.
-uint64_t claimant_hash(uint64_t hash, const Claimant& claimant);
-
 // But for one, these are held to the end of the transaction, whatever becomes of savepoints.
 
 // Waits without a bound of its own (lock_timeout holds).
@@ -48,8 +19,16 @@ void hold_lock(const LOCKTAG& tag, LOCKMODE mode);
 bool try_hold_lock(const LOCKTAG& tag, LOCKMODE mode);
 // Waits at most timeout_ms, then 55P03.
 void hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms);
+// The same, and then it is the refusal that is raised.
+void hold_lock_or_refuse(const LOCKTAG& tag, LOCKMODE mode, int64_t timeout_ms,
+                         const Refusal& refusal);
 // Share of the domain, after the claims that are under way; then 55P03.
 void hold_domain_until(int64_t deadline);
+// For who must not be held up by a frozen client: ends a holder that has waited for its client for
+// fence.evict_after, and waits for one at work as long as a claim does; then 55P03.
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode);
+// deadline: see clock.h.
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline);
 void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms);
 // To the end of the transaction or of the savepoint that it is taken under.
 void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);

@@ -10,10 +10,10 @@ extern "C" {
 
 namespace fence {
 
-void check_alone(const RecordName& name) {
+void check_alone(const RecordName& name, const Reason& reason) {
   if (layer(Layer::claim_alone) &&
       (!in_autocommit() || in_pipeline() || has_assertions() || has_claimed())) {
-    raise_error(about(name, reasons::claim_in_transaction));
+    raise_error(about(name, reason));
   }
 }
 

@@ -8,7 +8,7 @@ namespace fence {
 
 // ZF012 where a transaction is open: frozen inside, such a call would hold up every other
 // writer of the key.
-void check_alone(const RecordName& name);
+void check_alone(const RecordName& name, const Reason& reason = reasons::claim_in_transaction);
 
 // From here on the transaction is this call's: it commits at once, also where the call is
 // refused (its locks are not for keeping), and nothing else can be done in it.

@@ -74,10 +74,6 @@ Protection read_wanted(Arguments* arguments) {
       !parse_subscriber(bytes_of(arguments->datum(4)), &wanted.subscriber)) {
     arguments->refuse(reasons::bad_subscriber);
   }
-  reason = judge_authority(wanted.authority);
-  if (reason != nullptr) {
-    arguments->refuse(*reason);
-  }
   return wanted;
 }
 

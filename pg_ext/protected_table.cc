@@ -83,7 +83,8 @@ void take_space(ProtectedTable* entry) {
   entry->shards = 0;
   entry->space_size = 0;
   // Where it is being restored, the space may be still to come.
-  if (entry->is_protected && !entry->restored && entry->authority != Authority::epoch) {
+  const bool by_shard = entry->authority == Authority::shard || entry->authority == Authority::any;
+  if (entry->is_protected && !entry->restored && by_shard) {
     take_text(shard_space_of(entry->ns()), entry->space_text, &entry->space_size);
     entry->shards = entry->space_size > 0 ? shards_of_space(entry->space()) : 0;
   }

@@ -2,6 +2,7 @@
 
 #include "core/layer.h"
 #include "pg_ext/compat.h"
+#include "pg_ext/owner_rights.h"
 #include "pg_ext/relations.h"
 
 extern "C" {
@@ -164,25 +165,6 @@ void complete(Oid table, bool restore) {
       create(table, *shape);
     }
   }
-}
-
-// The owner of Fence's tables.
-Oid fence_owner() {
-  Relation registry = table_open(relations().protected_table.table, AccessShareLock);
-  const Oid owner = registry->rd_rel->relowner;
-  table_close(registry, AccessShareLock);
-  return owner;
-}
-
-// The end of the transaction, or of the savepoint, takes it back where an error leaves it so.
-template <typename Work>
-void as_owner_of_fence(Work work) {
-  Oid caller = InvalidOid;
-  int context = 0;
-  GetUserIdAndSecContext(&caller, &context);
-  SetUserIdAndSecContext(fence_owner(), context | SECURITY_LOCAL_USERID_CHANGE);
-  work();
-  SetUserIdAndSecContext(caller, context);
 }
 
 }  // namespace

@@ -17,8 +17,14 @@ uint64_t record_hash(std::string_view ns, std::string_view key) noexcept {
   return first_word(hash.finish());
 }
 
+RecordName delegation_name(std::string_view scope, std::string_view key) noexcept {
+  return {scope, key, ~record_hash(scope, key), Kind::delegation};
+}
+
 uint64_t mark_hash(const RecordName& name) noexcept {
-  return name.kind == Kind::key ? name.hash : record_hash(name.ns, name.key) ^ name.hash;
+  return name.kind == Kind::key || name.kind == Kind::delegation
+             ? name.hash
+             : record_hash(name.ns, name.key) ^ name.hash;
 }
 
 uint64_t first_word(const Seal& sum) noexcept {

@@ -16,6 +16,7 @@ enum class Kind : unsigned char {
   shard,         // of a space: ns is the space, key the number of the shard
   shard_of_key,  // likewise, of a key that was asserted and counts only while its shard is owned,
                  // too
+  delegation,    // a record lock: ns is the scope
 };
 
 struct RecordName {
@@ -30,6 +31,9 @@ struct RecordName {
 // Also stored in the record, so that a lock can be traced back to its key. Keyed with
 // a constant: whoever makes two keys collide makes them wait for each other, no more.
 uint64_t record_hash(std::string_view ns, std::string_view key) noexcept;
+
+// The name of a record lock. Its hash is another than that of a record of the same name.
+RecordName delegation_name(std::string_view scope, std::string_view key) noexcept;
 
 // Stands in the lock tags that show who has asserted the name: of a shard its own hash, though the
 // lock of its space is the one that covers it.

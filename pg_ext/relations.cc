@@ -5,9 +5,9 @@
 
 extern "C" {
 #include "access/sysattr.h"
+#include "catalog/index.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
-#include "nodes/makefuncs.h"
 #include "utils/inval.h"
 #include "utils/syscache.h"
 }
@@ -32,7 +32,8 @@ const OwnTable* find_known(Oid relation) {
   for (const OwnTable* own :
        {&known.record, &known.entry, &known.trim_mark, &known.value, &known.ns, &known.access,
         &known.lineage, &known.install, &known.protected_table, &known.shard_space, &known.shard,
-        &known.executor}) {
+        &known.executor, &known.home, &known.incarnation, &known.life, &known.delegation,
+        &known.external_scope, &known.token_floor}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -64,15 +65,22 @@ OwnTable find(const TableShape& shape, Oid schema) {
   return own;
 }
 
-// Of a new version of a row that did not find room on the page of the old one.
+// Of a new version of a row that did not find room on the page of the old one. Its key stood there
+// before, so nobody looks whether that is there already: it would be a look at all its versions, of
+// which an old snapshot keeps thousands.
 void add_index_entries(Relation table, TupleTableSlot* row, compat::IndexUpdate which) {
-  EState* state = CreateExecutorState();
-  auto* target = makeNode(ResultRelInfo);
-  InitResultRelInfo(target, table, 0, nullptr, 0);
-  ExecOpenIndices(target, false);
-  compat::insert_index_entries(target, row, state, which);
-  ExecCloseIndices(target);
-  FreeExecutorState(state);
+  ResultRelInfo* target = CatalogOpenIndexes(table);
+  Datum values[INDEX_MAX_KEYS];
+  bool nulls[INDEX_MAX_KEYS];
+  for (int i = 0; i < target->ri_NumIndices; ++i) {
+    IndexInfo* info = target->ri_IndexRelationInfo[i];
+    if (info->ii_ReadyForInserts && compat::needs_entry(*info, which)) {
+      FormIndexDatum(info, row, nullptr, values, nulls);
+      index_insert(target->ri_IndexRelationDescs[i], values, nulls, &row->tts_tid, table,
+                   UNIQUE_CHECK_NO, true, info);
+    }
+  }
+  CatalogCloseIndexes(target);
 }
 
 }  // namespace
@@ -116,6 +124,14 @@ const Relations& relations() {
   found.shard_space = find(shapes::shard_space, schema);
   found.shard = find(shapes::shard, schema);
   found.executor = find(shapes::executor, schema);
+  found.home = find(shapes::home, schema);
+  found.incarnation = find(shapes::incarnation, schema);
+  found.life = find(shapes::life, schema);
+  found.delegation = find(shapes::delegation, schema);
+  found.external_scope = find(shapes::external_scope, schema);
+  found.token_floor = find(shapes::token_floor, schema);
+  found.delegation_counter = get_relname_relid("delegation_counter", schema);
+  found.life_began = get_relname_relid("life_began", schema);
   known = found;
   looked_up = before;
   looking_up = false;

@@ -27,6 +27,14 @@ struct Relations {
   OwnTable shard_space;  // (space)
   OwnTable shard;        // (space, shard); second: (space, owner)
   OwnTable executor;     // (space, executor)
+  OwnTable home;
+  OwnTable incarnation;
+  OwnTable life;            // as a standby does not have it
+  OwnTable delegation;      // (scope, key); likewise
+  OwnTable external_scope;  // (scope)
+  OwnTable token_floor;     // (scope, key)
+  Oid delegation_counter = InvalidOid;
+  Oid life_began = InvalidOid;
 };
 
 constexpr int record_columns = 13;
@@ -41,6 +49,12 @@ constexpr int protected_columns = 9;
 constexpr int shard_space_columns = 10;
 constexpr int shard_columns = 8;
 constexpr int executor_columns = 8;
+constexpr int home_columns = 8;
+constexpr int incarnation_columns = 1;
+constexpr int life_columns = 9;
+constexpr int delegation_columns = 15;
+constexpr int external_scope_columns = 3;
+constexpr int token_floor_columns = 7;
 
 // Looked up anew after anything about them changed; always the same object. ZF012 where
 // they do not exist.

@@ -104,9 +104,14 @@ bool is_open(const ProtectedTable& table, std::string_view key) {
   if (table.shards > 0 && is_shard_asserted(table.space(), shard)) {
     return true;
   }
+  const bool by_delegation =
+      table.authority == Authority::delegation || table.authority == Authority::any;
+  if (by_delegation && is_lock_asserted(table.ns(), key)) {
+    return true;
+  }
+  const bool by_epoch = table.authority == Authority::epoch || table.authority == Authority::any;
   const bool outside_space = table.authority == Authority::any && table.shards == 0;
-  const Claimant* by =
-      table.authority == Authority::shard ? nullptr : find_asserted(table.ns(), key, outside_space);
+  const Claimant* by = by_epoch ? find_asserted(table.ns(), key, outside_space) : nullptr;
   if (by != nullptr && table.shards > 0 && layer(Layer::row_check)) {
     check_has_shard(table, key, shard, *by);
   }
@@ -116,6 +121,9 @@ bool is_open(const ProtectedTable& table, std::string_view key) {
 const Reason& why_not_open(const ProtectedTable& table) {
   if (IsLogicalWorker()) {
     return reasons::not_replicated;
+  }
+  if (table.authority == Authority::delegation) {
+    return reasons::delegation_not_asserted;
   }
   if (table.authority != Authority::shard) {
     return reasons::not_asserted;

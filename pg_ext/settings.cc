@@ -14,12 +14,20 @@ Settings settings;
 namespace {
 
 // name: with the prefix, as the server knows it; its default and range are core's.
-void define_duration(const char* name, const char* meaning, int* value) {
+void define_number(const char* name, const char* meaning, int flags, int* value) {
   const SettingRule* rule = find_setting(name + sizeof "fence." - 1);
   Assert(rule != nullptr);
   DefineCustomIntVariable(name, meaning, nullptr, value, static_cast<int>(rule->fallback),
                           static_cast<int>(rule->least), static_cast<int>(rule->most), PGC_SUSET,
-                          GUC_UNIT_MS, nullptr, nullptr, nullptr);
+                          flags, nullptr, nullptr, nullptr);
+}
+
+void define_duration(const char* name, const char* meaning, int* value) {
+  define_number(name, meaning, GUC_UNIT_MS, value);
+}
+
+void define_count(const char* name, const char* meaning, int* value) {
+  define_number(name, meaning, 0, value);
 }
 
 }  // namespace
@@ -31,6 +39,18 @@ void define_settings() {
   define_duration("fence.commit_wait",
                   "How long a commit waits for a claim of one of its keys that is under way.",
                   &settings.commit_wait);
+  define_duration("fence.recall_grace",
+                  "How long the holder of a delegation has to give it back once it is recalled.",
+                  &settings.recall_grace);
+  define_duration("fence.lease_skew",
+                  "How long after its deadline a delegation is not granted to another holder.",
+                  &settings.lease_skew);
+  define_count("fence.max_delegations", "How many delegations the database grants at a time.",
+               &settings.max_delegations);
+  define_count("fence.max_delegations_per_holder", "How many delegations one holder has at a time.",
+               &settings.max_delegations_per_holder);
+  define_count("fence.max_waiters", "How many sessions wait for one key at a time.",
+               &settings.max_waiters);
   DefineCustomBoolVariable(
       "fence.log_refusals", "Writes a line to the server's log for each refusal of ownership.",
       nullptr, &settings.log_refusals, true, PGC_SUSET, 0, nullptr, nullptr, nullptr);

@@ -5,14 +5,19 @@
 namespace fence {
 
 struct Settings {
-  int evict_after = 0;  // ms
-  int commit_wait = 0;  // ms
+  int evict_after = 0;   // ms
+  int commit_wait = 0;   // ms
+  int recall_grace = 0;  // ms
+  int lease_skew = 0;    // ms
+  int max_delegations = 0;
+  int max_delegations_per_holder = 0;
+  int max_waiters = 0;
   bool log_refusals = false;
 };
 
 extern Settings settings;
 
-// fence.evict_after, fence.commit_wait, fence.log_refusals: superusers set them.
+// All of core/setting.h, and fence.log_refusals: superusers set them.
 void define_settings();
 
 }  // namespace fence

@@ -15,16 +15,6 @@ namespace fence {
 
 namespace {
 
-// In its range, which the reason says.
-int64_t read_bounded(const Arguments& arguments, int argument, int64_t least, int64_t most,
-                     const Reason& fault) {
-  const int64_t number = arguments.number(argument, fault);
-  if (number < least || number > most) {
-    arguments.refuse(fault);
-  }
-  return number;
-}
-
 void make_shards(std::string_view space, const SpaceRow& row, int64_t now_ms) {
   ShardWriter writer(space);
   StoredShard shard;
@@ -49,10 +39,10 @@ FENCE_FUNCTION(fence_pg_space_create) {
   check_not_doomed();
   const Arguments arguments(fcinfo);
   const std::string_view space = read_space_name(arguments);
-  const int64_t shards = read_bounded(arguments, 1, 1, most_shards, reasons::bad_shards);
+  const int64_t shards = arguments.bounded(1, 1, most_shards, reasons::bad_shards);
   const int64_t lease_ms =
-      read_bounded(arguments, 2, least_lease_ms, most_lease_ms, reasons::bad_lease_ms);
-  const int64_t revoke_ms = read_bounded(arguments, 3, 0, most_revoke_ms, reasons::bad_revoke_ms);
+      arguments.bounded(2, least_lease_ms, most_lease_ms, reasons::bad_lease_ms);
+  const int64_t revoke_ms = arguments.bounded(3, 0, most_revoke_ms, reasons::bad_revoke_ms);
   check_may_administer();
   check_alone({});
   check_home({});

@@ -96,7 +96,7 @@ FENCE_FUNCTION(fence_pg_executors) {
       if (one.tenure != Tenure::live) {
         continue;
       }
-      const Holding holding = holding_of(loaded, i);
+      const OwnedShards holding = holding_of(loaded, i);
       int revoking = 0;
       for (int j = 0; j < holding.count; ++j) {
         revoking += holding.shards[j].asked_back ? 1 : 0;

@@ -192,9 +192,9 @@ bool store_space(int64_t now_ms, LoadedSpace* loaded) {
   return moved;
 }
 
-Holding holding_of(const LoadedSpace& loaded, int executor) {
+OwnedShards holding_of(const LoadedSpace& loaded, int executor) {
   const ShardSpace& space = loaded.space;
-  Holding holding;
+  OwnedShards holding;
   holding.incarnation = space.incarnation;
   holding.revision = space.revision;
   holding.shards = make_array<OwnedShard>(space.shard_count);
@@ -215,11 +215,11 @@ int compare_shards(const void* left, const void* right) {
 
 }  // namespace
 
-Holding read_holding(std::string_view name, const WriterHash& executor, SpaceRow* row) {
+OwnedShards read_holding(std::string_view name, const WriterHash& executor, SpaceRow* row) {
   FreshSnapshot fresh;
   scan_space(relations().shard_space, name, fresh.get(),
              [&](TupleTableSlot* found) { *row = space_of(found); });
-  Holding holding;
+  OwnedShards holding;
   holding.incarnation = row->incarnation;
   holding.revision = row->revision;
   holding.shards = make_array<OwnedShard>(row->shards);

@@ -33,18 +33,18 @@ struct OwnedShard {
 };
 
 // What an executor is answered about its lease; shards are ascending.
-struct Holding {
+struct OwnedShards {
   int64_t incarnation = 1;
   int64_t revision = 0;
   OwnedShard* shards = nullptr;
   int count = 0;
 };
 
-Holding holding_of(const LoadedSpace& loaded, int executor);
+OwnedShards holding_of(const LoadedSpace& loaded, int executor);
 
 // The same from the rows, as of one moment: what is committed now. Reads the executor's shards
 // only, and takes no lock. row: of the space, is read anew.
-Holding read_holding(std::string_view name, const WriterHash& executor, SpaceRow* row);
+OwnedShards read_holding(std::string_view name, const WriterHash& executor, SpaceRow* row);
 
 }  // namespace fence
 

@@ -42,6 +42,19 @@ constexpr ColumnShape shard_shape[shard_columns] = {{TEXTOID},  {INT8OID},  {INT
                                                     {BYTEAOID}, {BYTEAOID}, {BYTEAOID}, {INT8OID}};
 constexpr ColumnShape executor_shape[executor_columns] = {
     {TEXTOID}, {BYTEAOID}, {BYTEAOID}, {TEXTOID}, {TEXTOID}, {INT8OID}, {INT8OID}, {INT8OID}};
+constexpr ColumnShape home_shape[home_columns] = {
+    {TEXTOID}, {INT8OID}, {BOOLOID}, {BYTEAOID}, {BYTEAOID, true}, {INT4OID}, {INT4OID}, {INT8OID}};
+constexpr ColumnShape incarnation_shape[incarnation_columns] = {{INT8OID}};
+constexpr ColumnShape life_shape[life_columns] = {{INT8OID}, {INT8OID},  {BOOLOID},
+                                                  {INT8OID}, {INT8OID},  {OIDOID},
+                                                  {INT4OID}, {BYTEAOID}, {TEXTOID}};
+constexpr ColumnShape delegation_shape[delegation_columns] = {
+    {TEXTOID}, {TEXTOID}, {INT8OID}, {BYTEAOID}, {INT8OID}, {INT8OID}, {INT8OID},      {INT8OID},
+    {INT8OID}, {INT8OID}, {BOOLOID}, {BOOLOID},  {INT8OID}, {INT8OID}, {TEXTOID, true}};
+constexpr ColumnShape external_scope_shape[external_scope_columns] = {
+    {TEXTOID}, {INT8OID}, {INT8OID}};
+constexpr ColumnShape token_floor_shape[token_floor_columns] = {
+    {TEXTOID}, {TEXTOID}, {INT8OID}, {INT8OID}, {INT8OID}, {BYTEAOID}, {INT8OID}};
 
 const Reason versions_differ = {
     Code::configuration, "the library and the tables of Fence are of different versions",
@@ -222,6 +235,19 @@ const TableShape shard = {
     "shard", shard_shape, shard_columns, {"shard_pkey", {1, 2}}, {"shard_owner", {1, 5}}};
 const TableShape executor = {
     "executor", executor_shape, executor_columns, {"executor_pkey", {1, 2}}, {}};
+const TableShape home = {"home", home_shape, home_columns, {"home_pkey", {1}}, {}};
+const TableShape incarnation = {
+    "incarnation", incarnation_shape, incarnation_columns, {"incarnation_pkey", {1}}, {}};
+const TableShape life = {"life", life_shape, life_columns, {"life_pkey", {1}}, {}};
+const TableShape delegation = {
+    "delegation", delegation_shape, delegation_columns, {"delegation_pkey", {1, 2}}, {}};
+const TableShape external_scope = {"external_scope",
+                                   external_scope_shape,
+                                   external_scope_columns,
+                                   {"external_scope_pkey", {1}},
+                                   {}};
+const TableShape token_floor = {
+    "token_floor", token_floor_shape, token_floor_columns, {"token_floor_pkey", {1, 2}}, {}};
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {

@@ -41,6 +41,12 @@ extern const TableShape protected_table;
 extern const TableShape shard_space;
 extern const TableShape shard;
 extern const TableShape executor;
+extern const TableShape home;
+extern const TableShape incarnation;
+extern const TableShape life;
+extern const TableShape delegation;
+extern const TableShape external_scope;
+extern const TableShape token_floor;
 }  // namespace shapes
 
 // One of them, by number.

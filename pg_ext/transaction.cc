@@ -5,17 +5,16 @@
 #include "pg_ext/assertions.h"
 #include "pg_ext/bare_call.h"
 #include "pg_ext/clock.h"
+#include "pg_ext/commit.h"
 #include "pg_ext/commit_locks.h"
 #include "pg_ext/commit_order.h"
 #include "pg_ext/key_lock.h"
+#include "pg_ext/lock_holder.h"
 #include "pg_ext/relations.h"
+#include "pg_ext/released_locks.h"
 #include "pg_ext/settings.h"
 #include "pg_ext/shard_owner.h"
-
-extern "C" {
-#include "access/xlog.h"
-#include "utils/guc.h"
-}
+#include "pg_ext/unflushed.h"
 
 namespace fence {
 
@@ -37,6 +36,7 @@ struct State {
   bool covers_all_keys = false;  // holds Share of the domain
   Assertions assertions;
   Assertions unfenced;  // keys that were written to without an epoch
+  Assertions released;  // delegations that are given back with the commit
 };
 State state;
 KeptRefusal first_refusal;
@@ -59,16 +59,20 @@ void on_transaction_end(XactEvent event, void*) {
       break;
     case XACT_EVENT_PRE_PREPARE:
       raise_if_doomed();
-      if ((!state.assertions.empty() || !state.unfenced.empty() || state.claimed ||
-           state.shuts_out) &&
+      if ((!state.assertions.empty() || !state.unfenced.empty() || !state.released.empty() ||
+           state.claimed || state.shuts_out) &&
           layer(Layer::prepare_check)) {
         raise_error(not_prepared);
       }
       break;
     default:
+      if (event == XACT_EVENT_COMMIT) {
+        wake_for(state.released);
+      }
       leave_first_place();
       state.assertions.forget();
       state.unfenced.forget();
+      state.released.forget();
       state = State();
       seen_a_transaction_end = true;
       break;
@@ -84,8 +88,10 @@ void on_savepoint_end(SubXactEvent event, SubTransactionId, SubTransactionId, vo
         let_go(claimant_tag(mark, gone.claimant), AccessShareLock);
       }
     });
+    state.released.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion&) {});
   } else if (event == SUBXACT_EVENT_COMMIT_SUB) {
     state.assertions.release_level(GetCurrentTransactionNestLevel());
+    state.released.release_level(GetCurrentTransactionNestLevel());
   }
 }
 
@@ -119,135 +125,13 @@ Refusal about_asserted(const RecordName& name, const Reason& reason) {
   return refusal;
 }
 
-// Who trims shuts appends out, which would store below what it trims.
-bool shuts_out_appends(bool trims) { return trims && layer(Layer::trim_check); }
-
-LOCKMODE commit_lock(bool trims) { return shuts_out_appends(trims) ? ExclusiveLock : ShareLock; }
-
-// After the locks of keys: whoever changes a rule waits for who holds this, and that is
-// nobody who still waits for a key.
-void settle_rules() { hold_table_for(relations().ns.table, RowShareLock, settings.commit_wait); }
-
-// Messages of this level go out at once, and a client that reads none would stop the
-// commit while it holds the locks. Until the end of the transaction.
-void mute_chatter() {
-  if (client_min_messages < NOTICE) {
-    set_config_option("client_min_messages", "notice", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
-                      true, 0, false);
-  }
-}
-
-// Beyond this number of keys a transaction takes one lock of the domain in place of one a key:
-// 100,000 do not fit into the server's lock table.
-constexpr int most_marked = 64;
-
-FinalCheck check_of(const Assertion& assertion) {
-  return {assertion.mode, assertion.lowest_stored, assertion.trims, assertion.row};
-}
-
-// Share on all asserted keys (see commit_lock).
-void lock_assertions(bool many, int64_t deadline) {
-  const Assertions& all = state.assertions;
-  bool any_trims = false;
-  CommitLocks locks(all.count() + 1);
-  for (int i = 0; i < all.count(); ++i) {
-    const bool trims = shuts_out_appends(all[i].trims);
-    any_trims = any_trims || trims;
-    if (!many || trims) {
-      locks.add(key_tag(all[i].name.hash), commit_lock(trims));
-    }
-  }
-  if (many) {
-    locks.add(domain_tag(), ShareLock);
-  } else if (any_trims) {
-    locks.add(trims_tag(), RowExclusiveLock);
-  }
-  locks.hold_all(deadline);
-  state.covers_all_keys = many;
-}
-
-// While this is held nothing else is waited for but the locks of lock_assertions, and nobody
-// who waits for it holds one of these.
-void lock_out_trims() {
-  bool needed = false;
-  bool trims = false;
-  for (int i = 0; i < state.assertions.count(); ++i) {
-    trims = trims || shuts_out_appends(state.assertions[i].trims);
-    needed = needed || trims || state.assertions[i].lowest_stored.known;
-  }
-  if (needed && layer(Layer::trim_check)) {
-    hold_lock_for(trims_tag(), trims ? ShareRowExclusiveLock : ShareLock, settings.commit_wait);
-  }
-}
-
-// Claims of all keys wait for the end of this commit: all that can be done before it is done
-// without the lock. What is stale is refused, trims are looked for, each record as well, so
-// that only its place has to be looked at again, and what was written is flushed.
-void prepare_for_domain_lock() {
-  lock_out_trims();
-  CommitCheck check;
-  for (int i = 0; i < state.assertions.count(); ++i) {
-    CHECK_FOR_INTERRUPTS();
-    Assertion& one = state.assertions[i];
-    check_mode_now(one.name, one.mode, one.outside_space);
-    one.row = check.glance(one.name, one.claimant, check_of(one));
-  }
-  check.end();
-  if (synchronous_commit > SYNCHRONOUS_COMMIT_OFF && XactLastRecEnd != InvalidXLogRecPtr) {
-    XLogFlush(XactLastRecEnd);
-  }
-}
-
-void check_assertions() {
-  CommitCheck check;
-  for (int i = 0; i < state.assertions.count(); ++i) {
-    const Assertion& one = state.assertions[i];
-    check_mode_now(one.name, one.mode, one.outside_space);
-    check.check_owner(one.name, one.claimant, check_of(one));
-  }
-  check.end();
-}
-
-// modes_known: nothing about them has changed since they were looked at.
-void check_assertions_again(bool modes_known) {
-  CommitCheck check;
-  for (int i = 0; i < state.assertions.count(); ++i) {
-    const Assertion& one = state.assertions[i];
-    if (!modes_known) {
-      check_mode_now(one.name, one.mode, one.outside_space);
-    }
-    check.check_again(one.name, one.claimant, check_of(one));
-  }
-  check.end();
-}
-
-void lock_and_check_assertions() {
-  if (state.assertions.empty()) {
-    return;
-  }
-  mute_chatter();
-  const bool many = state.assertions.count() > most_marked;
-  const uint64_t before = settings_generation();
-  const int64_t deadline = monotonic_ms() + settings.commit_wait;
-  if (many) {
-    prepare_for_domain_lock();
-  }
-  lock_assertions(many, deadline);
-  settle_rules();
-  if (many) {
-    check_assertions_again(before == settings_generation());
-  } else {
-    check_assertions();
-  }
-}
-
 void check_at_commit() {
   if (state.committing) {
     return;  // what was asserted since was checked at once
   }
   raise_if_doomed();
   if (layer(Layer::commit_check)) {
-    lock_and_check_assertions();
+    state.covers_all_keys = lock_and_check(state.assertions, state.released);
     if (!state.unfenced.empty()) {
       settle_rules();
     }
@@ -255,6 +139,8 @@ void check_at_commit() {
       check_mode_now(state.unfenced[i].name, state.unfenced[i].mode);
     }
   }
+  note_unflushed(state.assertions);
+  give_back(state.released, state.assertions);
   state.committing = true;
 }
 
@@ -273,6 +159,9 @@ void check_owner_now(const RecordName& name, const Claimant& claimant, const Fin
   CommitCheck last;
   last.check_owner(name, claimant, check);
   last.end();
+  if (name.kind == Kind::delegation) {
+    ForceSyncCommit();  // it is too late for note_unflushed()
+  }
 }
 
 }  // namespace
@@ -315,6 +204,22 @@ bool is_asserted_by(const RecordName& name, const Claimant& claimant) {
          found->claimant.writer == claimant.writer;
 }
 
+// Judged again with each statement that writes: who has lost the key must not take the locks of
+// rows with him until he commits.
+bool is_lock_asserted(std::string_view scope, std::string_view key) {
+  Assertion* found = state.assertions.find_lock(scope, key);
+  const CommandId command = GetCurrentCommandId(false);
+  if (found != nullptr && found->judged_at != command && layer(Layer::commit_check)) {
+    const Refusal refusal =
+        judge_stored_lock(found->name, {found->claimant.writer, found->token}).refusal;
+    if (refusal.refused()) {
+      refuse(refusal);
+    }
+    found->judged_at = command;
+  }
+  return found != nullptr;
+}
+
 bool is_shard_asserted(std::string_view space, int shard) {
   return state.assertions.contains_shard(space, shard);
 }
@@ -326,7 +231,7 @@ void note_claim() {
   state.claimed = true;
 }
 
-void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode) {
+void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode, const Token& token) {
   const Assertion* earlier = state.assertions.find(name);
   if (earlier != nullptr) {
     const Reason* reason = judge_same_epoch(earlier->claimant.epoch, claimant.epoch);
@@ -353,12 +258,27 @@ void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode) {
     Assertion* made = state.assertions.add(name, claimant, GetCurrentTransactionNestLevel());
     made->mode = mode;
     made->marked = marked;
+    made->token = token;
   }
   if (state.committing || may_be_unwatched_commit()) {
     // Another library runs SQL while it commits: our own check is over, or never comes.
     FinalCheck check;
     check.mode = mode;
+    check.token = token;
     check_owner_finally(name, claimant, check);
+  }
+}
+
+void give_back_with_commit(const RecordName& name, const Holding& by) {
+  if (state.released.find(name) != nullptr) {
+    return;
+  }
+  watch_transaction();
+  const Claimant holder = {0, by.holder};
+  state.released.add(name, holder, GetCurrentTransactionNestLevel())->token = by.token;
+  if (state.committing || may_be_unwatched_commit()) {
+    state.covers_all_keys = lock_and_check({}, state.released) || state.covers_all_keys;
+    give_back(state.released, state.assertions);
   }
 }
 

@@ -3,6 +3,7 @@
 #ifndef FENCE_PG_EXT_TRANSACTION_H
 #define FENCE_PG_EXT_TRANSACTION_H
 
+#include "core/delegation.h"
 #include "pg_ext/commit_check.h"
 #include "pg_ext/failure.h"
 #include "pg_ext/record_store.h"
@@ -23,6 +24,8 @@ bool has_assertions();
 // Under which ownership that key is among them; nullptr: it is not. Good until the next assertion.
 // outside_space: that is enough as long as the namespace is in no shard space, also at commit.
 const Claimant* find_asserted(std::string_view ns, std::string_view key, bool outside_space);
+// Refuses where its holder has lost it.
+bool is_lock_asserted(std::string_view scope, std::string_view key);
 bool is_shard_asserted(std::string_view space, int shard);
 bool is_asserted_by(const RecordName& name, const Claimant& claimant);
 
@@ -35,7 +38,14 @@ void note_claim();
 // others by two locks that block nobody; beyond 64 keys of the transaction by one for all the
 // rest. Read the record after it, not before: a claim that comes in between is found by the
 // check at commit. mode: of the namespace; it has to be the same at commit.
-void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode);
+// token: of a delegation, whose holder is the claimant's writer, at epoch 0; the first one that is
+// asserted stays, and any of the same tenure counts like it.
+void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode,
+                  const Token& token = Token());
+
+// Remembers that a delegation is given back: when the transaction commits, after its own check, and
+// not at all where that, or the savepoint, is rolled back.
+void give_back_with_commit(const RecordName& name, const Holding& by);
 
 // Adds to what is looked at again for a key that was asserted.
 void check_at_commit_too(const RecordName& name, const FinalCheck& check);

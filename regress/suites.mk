@@ -18,7 +18,7 @@ threads: $(BUILD)/regress/threads
 $(BUILD)/regress/threads: $(call test_objects,threads) $(BUILD)/sqlite/libfence.a
 	@mkdir -p $(@D)
 	$(CXX) -o $@ $^ -lsqlite3 -lpthread $(LDFLAGS) $(EXTRA_LDFLAGS)
-# Clocks (purge_test.cc, shard_calls.cc) and a file system (doctor_case.cc) that a test can set.
+# Clocks (shard_calls.cc) and a file system (doctor_case.cc) that a test can set.
 $(BUILD)/regress/sqlite: LDFLAGS += $(patsubst %,-Wl$(comma)--export-dynamic-symbol=%,timespec_get clock_gettime statfs)
 
 # A suite is `check-SUITE`: steps, each of which runs one command and leaves a
@@ -86,7 +86,7 @@ check-protection: pg  ## fence_doctor, replication, 100,000 keys, demo and examp
 	$(OWN) --timeout 2400 programs -- $(PYTEST)programs.xml $(filter regress/e2e/%,$(PROTECTION))
 	$(SUMMARY)
 
-LINEAGE := regress/pg/test_restore.py regress/pg/test_copy.py regress/pg/test_lineage.py
+LINEAGE := regress/pg/test_restore.py regress/pg/test_copy.py regress/pg/test_lineage.py regress/pg/test_delegation_copies.py
 check-lineage: pg  ## dumps, restores, copies, failovers, upgrades of whole servers
 	$(BEGIN)
 	$(OWN) --timeout 2400 pytest -- $(PYTEST)pytest.xml -n $(WORKERS) --dist loadfile $(LINEAGE)
@@ -114,13 +114,18 @@ check-differential: sqlite pg  ## FENCE_FUZZ_STEPS=20000 random calls: every eng
 
 check-e2e: sqlite pg  ## real processes: the demos, the examples, stress, kill -9
 	$(BEGIN)
-	$(OWN) pytest -- $(PYTEST)pytest.xml $(PG_STRESS:%=--ignore=%) $(PROTECTION:%=--ignore=%) regress/e2e
+	$(OWN) pytest -- $(PYTEST)pytest.xml $(PG_STRESS:%=--ignore=%) $(PROTECTION:%=--ignore=%) \
+	  $(LOSES_UPDATES:%=--deselect=%) regress/e2e
 	$(SUMMARY)
 
 PG_STRESS := regress/e2e/test_pg_stress.py regress/e2e/test_pg_content_stress.py
-check-stress: pg  ## claims against writes on PostgreSQL, for minutes
+# Each builds the extension once more, without what keeps updates.
+LOSES_UPDATES := regress/e2e/test_lock_stress.py::test_without_the_checks_updates_are_lost \
+  regress/e2e/test_pg_lock_stress.py::test_without_the_check_at_commit_the_same_stress_loses_updates
+check-stress: sqlite pg  ## claims against writes on PostgreSQL, for minutes; record locks without their checks
 	$(BEGIN)
-	$(OWN) --timeout 3600 pytest -- $(PYTEST)pytest.xml $(PG_STRESS)
+	$(OWN) --timeout 3600 pytest -- $(PYTEST)pytest.xml $(PG_STRESS) $(LOSES_UPDATES)
+	$(OWN) turns -- env FENCE_LOCK_SECONDS=15 $(PYTEST)turns.xml regress/pg/test_delegation_turns.py
 	$(SUMMARY)
 
 CXX_FILES := $(wildcard $(foreach d,core sqlite_ext pg_ext bench $(wildcard regress/*),$(d)/*.cc $(d)/*.h))

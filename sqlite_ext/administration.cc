@@ -1,4 +1,5 @@
-// fence_purge, which forgets deleted keys, and fence_reset, which lowers an epoch.
+// fence_purge, which forgets deleted keys and ends the waits for record locks of their namespace,
+// and fence_reset, which lowers an epoch.
 #include "core/argument.h"
 #include "core/mode.h"
 #include "core/name.h"
@@ -11,6 +12,7 @@
 #include "sqlite_ext/own_transaction.h"
 #include "sqlite_ext/shard_binding.h"
 #include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/waiter_store.h"
 
 namespace fence {
 
@@ -83,6 +85,10 @@ bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
   };
   NamespaceState state;
   if (!merge_floors(connection, call, &state, count, failure)) {
+    return false;
+  }
+  if (state.format >= delegations_format &&
+      !end_waits(connection, state.seal_key, call->ns, failure)) {
     return false;
   }
   return *count == 0 || (store_namespace(connection, call->ns, &state, failure) &&

@@ -8,6 +8,7 @@
 #include "core/name.h"
 #include "core/protection.h"
 #include "sqlite_ext/arguments.h"
+#include "sqlite_ext/assertion.h"
 #include "sqlite_ext/connection.h"
 #include "sqlite_ext/functions.h"
 #include "sqlite_ext/log_store.h"
@@ -39,10 +40,26 @@ bool lock_dirty_reads(Connection* connection, Failure* failure) noexcept {
   return !dirty || lock_main(connection, failure);
 }
 
-bool begin_in_block(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
-  return check_epoch_given(call, failure) && check_in_block(connection, failure) &&
+}  // namespace
+
+bool enter_block(Connection* connection, Failure* failure) noexcept {
+  return check_in_block(connection, failure) &&
          (connection->transaction.journal_settled || check_storage(connection, failure)) &&
          enlist(connection, failure) && lock_dirty_reads(connection, failure);
+}
+
+void fail_assertion(sqlite3_context* context, Connection* connection,
+                    const Failure& failure) noexcept {
+  if (failure.dooms() && failure.code() != Code::transaction_refused) {
+    doom(connection, failure.refusal());
+  }
+  failure.raise(context);
+}
+
+namespace {
+
+bool begin_in_block(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
+  return check_epoch_given(call, failure) && enter_block(connection, failure);
 }
 
 bool begin_assertion(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
@@ -54,14 +71,6 @@ bool assert_key(Connection* connection, const OwnerCall& call, Failure* failure)
   LogState log;
   return judge_writer(connection, call, &log, failure, judge_owner_mode) &&
          remember_epoch(connection, call, failure);
-}
-
-// Ends a call: what says that somebody else is the owner dooms the transaction.
-void finish(sqlite3_context* context, Connection* connection, const Failure& failure) noexcept {
-  if (failure.dooms() && failure.code() != Code::transaction_refused) {
-    doom(connection, failure.refusal());
-  }
-  failure.raise(context);
 }
 
 bool read_keys(Connection* connection, sqlite3_value* value, Arena* arena, TextList* keys,
@@ -187,7 +196,7 @@ void fence_assert_shard(sqlite3_context* context, int, sqlite3_value** values) {
   const CallScope scope(connection, &failure);
   if (!scope.entered() || !read_shard_call(values, &call, &failure) ||
       !assert_shard(connection, call, &failure)) {
-    finish(context, connection, failure);
+    fail_assertion(context, connection, failure);
   }
 }
 
@@ -203,7 +212,7 @@ void fence_assert(sqlite3_context* context, int, sqlite3_value** values) {
       !connection->protected_tables.check_namespace(connection, call.name.ns, &failure) ||
       !assert_key(connection, call, &failure)) {
     failure.name_key(call.name.ns, call.name.key);
-    finish(context, connection, failure);
+    fail_assertion(context, connection, failure);
   }
 }
 
@@ -222,7 +231,7 @@ void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
   };
   if (!scope.entered() || !read() || !assert_many(connection, &call, keys, &failure)) {
     failure.name_key(call.name.ns, call.name.key);
-    finish(context, connection, failure);
+    fail_assertion(context, connection, failure);
   }
 }
 

@@ -65,6 +65,21 @@ bool AssertedKeys::add(std::string_view ns, std::string_view key, int64_t epoch,
   return true;
 }
 
+bool AssertedKeys::find_lowest(std::string_view* ns, std::string_view* key,
+                               int64_t* epoch) const noexcept {
+  Entry* lowest = nullptr;
+  for (size_t i = 0; i < size_; ++i) {
+    lowest = lowest == nullptr || stack_[i]->epoch < lowest->epoch ? stack_[i] : lowest;
+  }
+  if (lowest == nullptr) {
+    return false;
+  }
+  *ns = {lowest->bytes(), lowest->ns_size};
+  *key = {lowest->bytes() + lowest->ns_size, lowest->key_size};
+  *epoch = lowest->epoch;
+  return true;
+}
+
 void AssertedKeys::forget_above(int level) noexcept {
   while (size_ > 0 && stack_[size_ - 1]->level > level) {
     pop();

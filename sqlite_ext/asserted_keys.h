@@ -1,5 +1,5 @@
-// The keys that the current transaction has used, each with its epoch and the
-// savepoint level at which it was used first. A stack with an index: what a
+// The keys that the current transaction has used, each with its epoch (or another
+// number) and the savepoint level at which it was used first. A stack with an index: what a
 // ROLLBACK TO undoes is always what was pushed last.
 #ifndef FENCE_SQLITE_EXT_ASSERTED_KEYS_H
 #define FENCE_SQLITE_EXT_ASSERTED_KEYS_H
@@ -22,6 +22,9 @@ class AssertedKeys {
   const int64_t* find(std::string_view ns, std::string_view key) const noexcept;
   // Remembers a key; one that is there stays as it is. False: out of memory.
   bool add(std::string_view ns, std::string_view key, int64_t epoch, int level) noexcept;
+
+  // The key that was used under the lowest number. False: there is none.
+  bool find_lowest(std::string_view* ns, std::string_view* key, int64_t* epoch) const noexcept;
 
   // ROLLBACK TO: forgets what was used above level.
   void forget_above(int level) noexcept;

@@ -4,33 +4,26 @@
 
 #include "core/layer.h"
 #include "sqlite_ext/connection.h"
+#include "sqlite_ext/own_tables.h"
 
 namespace fence {
 
 namespace {
 
-constexpr const char* own_tables[] = {"fence",
-                                      "fence_control_v1",
-                                      "fence_setting_v1",
-                                      "fence_namespace_v1",
-                                      "fence_meta_v1",
-                                      "fence_oplog_v1",
-                                      "fence_value_v1",
-                                      "fence_protected_v1",
-                                      "fence_shard_space_v1",
-                                      "fence_shard_v1",
-                                      "fence_executor_v1"};
 // Each of them would let a write pass unchecked.
 constexpr const char* guarded_pragmas[] = {"writable_schema", "ignore_check_constraints",
                                            "schema_version"};
 
 bool is_own_table(const char* name) noexcept {
+  if (name == nullptr) {
+    return false;
+  }
   for (const char* own : own_tables) {
-    if (name != nullptr && sqlite3_stricmp(name, own) == 0) {
+    if (sqlite3_stricmp(name, own) == 0) {
       return true;
     }
   }
-  return false;
+  return sqlite3_stricmp(name, "fence") == 0;
 }
 
 bool is_own_object(const char* name) noexcept {

@@ -78,18 +78,30 @@ bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexce
 
 namespace {
 
-void clock_of_views(sqlite3_context* context, int, sqlite3_value** values) noexcept {
+// The value of a column that holds as many bytes as the mark.
+template <typename Mark>
+bool read_mark(sqlite3_value* value, Mark* mark) noexcept {
+  const void* bytes = sqlite3_value_blob(value);
+  const bool whole =
+      bytes != nullptr && sqlite3_value_bytes(value) == static_cast<int>(sizeof mark->bytes);
+  if (whole) {
+    std::memcpy(mark->bytes, bytes, sizeof mark->bytes);
+  }
+  return whole;
+}
+
+void clock_of_views(sqlite3_context* context, int count, sqlite3_value** values) noexcept {
   auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
   if (connection->probe.active) {
     ++connection->probe.functions;
     return;
   }
   BootId here;
+  BootId boot;
+  FileMark file;
   Failure unknown;
-  const void* boot = sqlite3_value_blob(values[0]);
-  if (read_boot_id(connection, &here, &unknown) && boot != nullptr &&
-      sqlite3_value_bytes(values[0]) == static_cast<int>(sizeof here.bytes) &&
-      std::memcmp(boot, here.bytes, sizeof here.bytes) == 0) {
+  if (read_boot_id(connection, &here, &unknown) && read_mark(values[0], &boot) && boot == here &&
+      (count == 1 || (read_mark(values[1], &file) && is_open_here(connection, file)))) {
     sqlite3_result_int64(context, boot_ms());
   }
 }
@@ -97,14 +109,19 @@ void clock_of_views(sqlite3_context* context, int, sqlite3_value** values) noexc
 }  // namespace
 
 int register_clock(Connection* connection) noexcept {
-  ++connection->references;
-  return sqlite3_create_function_v2(
-      connection->db, clock_name, 1, SQLITE_UTF8 | (layer(Layer::innocuous) ? SQLITE_INNOCUOUS : 0),
-      connection, clock_of_views, nullptr, nullptr, release_connection);
+  int rc = SQLITE_OK;
+  for (int arguments = 1; arguments <= 2 && rc == SQLITE_OK; ++arguments) {
+    ++connection->references;
+    rc = sqlite3_create_function_v2(connection->db, clock_name, arguments,
+                                    SQLITE_UTF8 | (layer(Layer::innocuous) ? SQLITE_INNOCUOUS : 0),
+                                    connection, clock_of_views, nullptr, nullptr,
+                                    release_connection);
+  }
+  return rc;
 }
 
 bool clock_reached(Connection* connection) noexcept {
-  return functions_reached(connection, "SELECT fence_clock_v1(0)", 1);
+  return functions_reached(connection, "SELECT fence_clock_v1(0), fence_clock_v1(0, 0)", 2);
 }
 
 }  // namespace fence

@@ -24,7 +24,8 @@ inline bool operator!=(const BootId& left, const BootId& right) noexcept {
 // Which life of the machine this is. ZF012 where that cannot be found out.
 bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexcept;
 
-// fence_clock_v1(boot): boot_ms() of that life of the machine, NULL in another one. For the views.
+// fence_clock_v1(boot[, file]): boot_ms() of that life of the machine; NULL in another one, and
+// where no such file is open. For the views.
 inline constexpr const char* clock_name = "fence_clock_v1";
 int register_clock(Connection* connection) noexcept;
 

@@ -1,11 +1,11 @@
 // fence_config(name) and fence_config(name, value): three settings of this
 // connection, and those that are kept in the file.
 #include "core/argument.h"
-#include "core/setting.h"
 #include "sqlite_ext/arguments.h"
 #include "sqlite_ext/authorizer.h"
 #include "sqlite_ext/control_store.h"
 #include "sqlite_ext/functions.h"
+#include "sqlite_ext/setting_store.h"
 #include "sqlite_ext/write_scope.h"
 
 namespace fence {
@@ -17,48 +17,6 @@ bool refuse(Failure* failure, const Reason& reason) noexcept {
   return false;
 }
 
-const Reason corrupt_setting = {Code::corrupt, "the stored value of the setting cannot be",
-                                "set it anew with fence_config"};
-
-struct StoredSetting {
-  bool there = false;  // false: the default holds
-  bool sound = false;  // a number in range
-  int64_t value = 0;
-};
-
-bool read_stored(Connection* connection, const SettingRule& rule, StoredSetting* stored,
-                 Failure* failure) noexcept {
-  Use use(connection, Sql::read_setting);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(rule.name));
-  }
-  if (use.step()) {
-    stored->there = true;
-    stored->value = sqlite3_column_int64(use.get(), 0);
-    stored->sound = sqlite3_column_type(use.get(), 0) == SQLITE_INTEGER &&
-                    setting_in_range(rule, stored->value);
-    return true;
-  }
-  if (use.rc() != SQLITE_OK) {
-    refuse_unreadable(connection, use.rc(), failure);
-    return false;
-  }
-  return true;
-}
-
-bool current_value(Connection* connection, const SettingRule& rule, int64_t* value,
-                   Failure* failure) noexcept {
-  StoredSetting stored;
-  if (!read_stored(connection, rule, &stored, failure)) {
-    return false;
-  }
-  if (stored.there && !stored.sound) {
-    return refuse(failure, corrupt_setting);
-  }
-  *value = stored.there ? stored.value : rule.fallback;
-  return true;
-}
-
 bool write_stored(Connection* connection, const SettingRule& rule, int64_t value,
                   Failure* failure) noexcept {
   const auto judge = [](Failure*) { return true; };
@@ -66,7 +24,7 @@ bool write_stored(Connection* connection, const SettingRule& rule, int64_t value
     StoredSetting before;
     Control control;
     if (!read_control(connection, &control, failed) ||
-        !read_stored(connection, rule, &before, failed)) {
+        !read_stored_setting(connection, rule, &before, failed)) {
       return false;
     }
     Row row;
@@ -127,7 +85,7 @@ bool configure(Connection* connection, std::string_view name, const int64_t* val
     return refuse(failure, reasons::setting_unknown);
   }
   if (value == nullptr) {
-    return check_installed(connection, failure) && current_value(connection, *rule, now, failure);
+    return check_installed(connection, failure) && read_setting(connection, name, now, failure);
   }
   if (!setting_in_range(*rule, *value)) {
     return refuse(failure, reasons::setting_out_of_range);

@@ -2,6 +2,7 @@
 
 #include "core/layer.h"
 #include "sqlite_ext/authorizer.h"
+#include "sqlite_ext/durability.h"
 #include "sqlite_ext/host.h"
 
 namespace fence {
@@ -38,6 +39,7 @@ CallScope::CallScope(Connection* connection, Failure* failure, WhenDoomed when_d
     return;
   }
   connection->in_call = true;
+  return_synchronous(connection);
   entered_ = when_doomed == WhenDoomed::answered || check_not_doomed(connection, failure);
 }
 

@@ -4,9 +4,12 @@
 #define FENCE_SQLITE_EXT_CONNECTION_H
 
 #include "core/name.h"
+#include "sqlite_ext/delegation_seal.h"
+#include "sqlite_ext/durability.h"
 #include "sqlite_ext/evidence.h"
 #include "sqlite_ext/guard.h"
 #include "sqlite_ext/limits.h"
+#include "sqlite_ext/lock_watch.h"
 #include "sqlite_ext/probe.h"
 #include "sqlite_ext/protected_tables.h"
 #include "sqlite_ext/seal.h"
@@ -37,6 +40,14 @@ struct Connection {
   int64_t min_generation = 0;
   Evidence evidence;
   BootId boot;  // of this life of the machine; zeros: not yet read
+  FileMark file;
+  bool file_known = false;
+  // The last token of record locks that was read or given out: a file that falls behind it was
+  // restored.
+  int64_t incarnation_seen = 0;
+  int64_t counter_seen = 0;
+  LockWatch lock_watch;
+  OwedSynchronous owed_synchronous;
   // Of the refusal of a call: its space and an address live on while the call fails.
   ShardNames shard_names;
 

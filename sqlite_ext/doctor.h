@@ -70,6 +70,7 @@ Finder find_changed_namespaces;
 Finder find_protection_faults;
 Finder find_open_namespaces;
 Finder find_shard_faults;
+Finder find_lock_faults;
 Finder find_connection_faults;
 Finder find_replaced;
 Finder find_file_faults;

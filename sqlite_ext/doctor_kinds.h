@@ -54,6 +54,9 @@ enum class Weakness : unsigned char {
   space_abandoned,
   shards_ownerless,
   shards_stuck,
+  // Record locks (doctor_locks.cc).
+  locks_changed,
+  membership_idle,
   // The connection (doctor_connection.cc).
   defensive_off,
   authorizer_lost,
@@ -153,6 +156,11 @@ inline constexpr WeaknessRule weakness_rules[] = {
      "%s of its shards have had no owner for longer than a lease, while an executor lives"},
     {Weakness::shards_stuck, "warning",
      "has shards whose epoch cannot rise, so that they stay with their owner: %s"},
+    {Weakness::locks_changed, "error",
+     "what is stored of them was changed by somebody else than Fence: calls about them are "
+     "refused"},
+    {Weakness::membership_idle, "warning",
+     "no membership is in force, so that nobody is granted a record lock"},
     {Weakness::defensive_off, "warning",
      "DEFENSIVE is off: only the triggers keep writes away from Fence's tables"},
     {Weakness::authorizer_lost, "warning",

@@ -287,7 +287,7 @@ bool ProtectionDoctor::look_at_namespace(const StoredProtection& stored) noexcep
   if (!sound) {
     return true;  // which was said
   }
-  if (state.rule.mode == Mode::unfenced) {
+  if (state.rule.mode == Mode::unfenced && stored.authority == Authority::epoch) {
     add_table(Weakness::protected_unfenced, stored.relation);
     diagnosis_->detail("%.*s", size_of(ns), ns.data());
     diagnosis_->repair("SELECT fence_namespace_set(%.*Q, 'required', %d)", size_of(ns), ns.data(),

@@ -1,4 +1,4 @@
-// A commit that is on the disk when it returns.
+// When a commit is on the disk.
 #ifndef FENCE_SQLITE_EXT_DURABILITY_H
 #define FENCE_SQLITE_EXT_DURABILITY_H
 
@@ -22,14 +22,35 @@ class DurableCommit {
   bool ready() const noexcept { return ready_; }
 
  private:
-  bool read(Failure* failure) noexcept;
-  void set(int level) noexcept;
-
   Connection* connection_;
-  int level_ = -1;    // what is set now
   int restore_ = -1;  // the application's; -1 if it need not be restored
   bool ready_ = true;
 };
+
+// While it exists, commits to main wait for no flush in WAL mode, whatever PRAGMA synchronous says:
+// for what a power cut may take back, since it ends with the machine. In other journal modes the
+// file could be destroyed, and nothing changes. Outside a transaction only.
+class QuickCommit {
+ public:
+  explicit QuickCommit(Connection* connection) noexcept;
+  ~QuickCommit();
+  QuickCommit(const QuickCommit&) = delete;
+  QuickCommit& operator=(const QuickCommit&) = delete;
+
+ private:
+  Connection* connection_;
+  int restore_ = -1;     // as above
+  int checkpoints_ = 0;  // the application's PRAGMA wal_autocheckpoint; 0: it need not be restored
+};
+
+// PRAGMA synchronous as the application has set it, where a scope could not give it back.
+struct OwedSynchronous {
+  int level = -1;    // -1: nothing is owed
+  int instead = -1;  // what the scope had set
+};
+
+// Gives it back. For the next call.
+void return_synchronous(Connection* connection) noexcept;
 
 }  // namespace fence
 

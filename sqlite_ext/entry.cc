@@ -91,6 +91,7 @@ int register_all(Connection* connection) noexcept {
   next(register_verify_table);
   next(register_evidence_tables);
   next(register_doctor_table);
+  next(register_pending_table);
   next(register_guard);
   next(register_row_check);
   next(register_clock);

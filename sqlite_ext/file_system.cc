@@ -110,6 +110,22 @@ bool read_lock_line(const char* line, LockLine* lock) noexcept {
 
 }  // namespace
 
+namespace {
+
+int64_t birth_of_file(const char* name) noexcept {
+#ifdef STATX_BTIME
+  struct statx found {};
+  if (statx(AT_FDCWD, name, 0, STATX_BTIME, &found) == 0 && (found.stx_mask & STATX_BTIME) != 0) {
+    return found.stx_btime.tv_sec * 1000000000 + found.stx_btime.tv_nsec;
+  }
+#else
+  static_cast<void>(name);
+#endif
+  return 0;
+}
+
+}  // namespace
+
 FileStatus status_of_file(const char* name) noexcept {
   FileStatus status;
   struct stat found {};
@@ -124,6 +140,7 @@ FileStatus status_of_file(const char* name) noexcept {
   status.size = found.st_size;
   status.changed_s = found.st_mtim.tv_sec;
   status.changed_ns = found.st_mtim.tv_nsec;
+  status.born_ns = birth_of_file(name);
   return status;
 }
 

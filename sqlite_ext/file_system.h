@@ -16,6 +16,7 @@ struct FileStatus {
   int64_t size = 0;
   int64_t changed_s = 0;  // when its content last changed
   int64_t changed_ns = 0;
+  int64_t born_ns = 0;  // when it came into being; 0: the system does not say
 };
 FileStatus status_of_file(const char* name) noexcept;
 

@@ -46,6 +46,22 @@ SqlFunction shard_rebalance;
 SqlFunction executor_register;
 SqlFunction executor_renew;
 SqlFunction executor_deregister;
+SqlFunction membership_install;
+SqlFunction membership_stage;
+SqlFunction membership_activate;
+SqlFunction membership_current;
+SqlFunction membership_drain_status;
+SqlFunction home_set_name;
+SqlFunction home_of_key;
+SqlFunction delegation_grant;
+SqlFunction delegation_renew;
+SqlFunction delegation_renew_all;
+SqlFunction delegation_recall;
+SqlFunction delegation_release;
+SqlFunction delegation_release_all;
+SqlFunction delegation_assert;
+SqlFunction delegation_accept;
+SqlFunction delegation_scope_set;
 
 // The connection whose function is running.
 inline Connection* connection_of(sqlite3_context* context) noexcept {
@@ -54,13 +70,13 @@ inline Connection* connection_of(sqlite3_context* context) noexcept {
 
 int register_functions(Connection* connection) noexcept;
 
-// The virtual tables: INSERT INTO fenced_append, oplog_read(…), oplog_keys(…),
-// fence_verify(…), fence_doctor, fence_refusals, fence_stat, and the marker that makes Fence's own
-// tables shadow tables.
-// Their names on the connection, which a table of the same name would hide.
-constexpr const char* module_names[] = {"fenced_append",    "oplog_read",        "oplog_keys",
-                                        "fence_verify",     "fence_refusals",    "fence_stat",
-                                        "fence_statements", "fence_transaction", "fence_doctor"};
+// The virtual tables: INSERT INTO fenced_append, oplog_read(…), oplog_keys(…), fence_verify(…),
+// delegation_pending(…), fence_doctor, fence_refusals, fence_stat, and the marker that makes
+// Fence's own tables shadow tables. Their names on the connection, which a table of the same name
+// would hide.
+constexpr const char* module_names[] = {
+    "fenced_append", "oplog_read",       "oplog_keys",        "fence_verify", "fence_refusals",
+    "fence_stat",    "fence_statements", "fence_transaction", "fence_doctor", "delegation_pending"};
 
 int register_append_table(Connection* connection) noexcept;
 int register_read_table(Connection* connection) noexcept;
@@ -69,6 +85,7 @@ int register_marker_table(Connection* connection) noexcept;
 int register_verify_table(Connection* connection) noexcept;
 int register_evidence_tables(Connection* connection) noexcept;
 int register_doctor_table(Connection* connection) noexcept;
+int register_pending_table(Connection* connection) noexcept;
 
 }  // namespace fence
 

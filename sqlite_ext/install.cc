@@ -4,6 +4,7 @@
 #include "core/failpoint.h"
 #include "sqlite_ext/control_store.h"
 #include "sqlite_ext/functions.h"
+#include "sqlite_ext/home_store.h"
 #include "sqlite_ext/verify_schema.h"
 #include "sqlite_ext/write_scope.h"
 
@@ -24,6 +25,9 @@ const char* const protected_tables =
     ;
 const char* const shards =
 #include "sql/shards.inc"
+    ;
+const char* const delegations =
+#include "sql/delegations.inc"
     ;
 }  // namespace scripts
 
@@ -81,10 +85,11 @@ void return_defensive(Connection* connection) noexcept {
 
 namespace {
 
-bool store_new_control(Connection* connection, Failure* failure) noexcept {
+bool store_new_rows(Connection* connection, Failure* failure) noexcept {
   Control control;
   sqlite3_randomness(sizeof control.seal_key.bytes, control.seal_key.bytes);
-  return store_control(connection, control, false, failure);
+  return store_control(connection, control, false, failure) &&
+         insert_home(connection, control.seal_key, failure);
 }
 
 // Reloading a dump puts the triggers behind the marker; some tools leave it out.
@@ -135,11 +140,13 @@ bool upgrade(Connection* connection, Failure* failure) noexcept {
   }
   FENCE_FAILPOINT("upgrade.marker_dropped");
   if ((before < protected_format && !run_script(connection, scripts::protected_tables, failure)) ||
-      !run_script(connection, scripts::shards, failure)) {
+      (before < shards_format && !run_script(connection, scripts::shards, failure)) ||
+      !run_script(connection, scripts::delegations, failure)) {
     return false;
   }
   FENCE_FAILPOINT("upgrade.tables_made");
-  return store_control(connection, control, true, failure);
+  return store_control(connection, control, true, failure) &&
+         insert_home(connection, control.seal_key, failure);
 }
 
 bool make_or_upgrade(Connection* connection, Failure* failure) noexcept {
@@ -159,7 +166,8 @@ bool make_or_upgrade(Connection* connection, Failure* failure) noexcept {
          run_script(connection, scripts::views, failure) &&
          run_script(connection, scripts::protected_tables, failure) &&
          run_script(connection, scripts::shards, failure) &&
-         run_script(connection, marker_sql, failure) && store_new_control(connection, failure);
+         run_script(connection, scripts::delegations, failure) &&
+         run_script(connection, marker_sql, failure) && store_new_rows(connection, failure);
 }
 
 bool install_locked(Connection* connection, Failure* failure) noexcept {

@@ -18,6 +18,8 @@ extern const char* const views;
 extern const char* const protected_tables;
 // What format 3 adds.
 extern const char* const shards;
+// What format 4 adds.
+extern const char* const delegations;
 }  // namespace scripts
 
 // A way out that needs no memory. After a change of the schema ROLLBACK has to be prepared anew,

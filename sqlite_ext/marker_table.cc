@@ -3,6 +3,7 @@
 // then refuses ordinary statements that would write to them.
 #include "core/layer.h"
 #include "sqlite_ext/functions.h"
+#include "sqlite_ext/own_tables.h"
 #include "sqlite_ext/virtual_table.h"
 
 namespace fence {
@@ -35,11 +36,8 @@ struct MarkerTable : VirtualTable {
     if (!layer(Layer::marker)) {
       return 0;
     }
-    constexpr const char* shadows[] = {"control_v1", "setting_v1", "namespace_v1", "meta_v1",
-                                       "oplog_v1",   "value_v1",   "protected_v1", "shard_space_v1",
-                                       "shard_v1",   "executor_v1"};
-    for (const char* shadow : shadows) {
-      if (sqlite3_stricmp(name, shadow) == 0) {
+    for (const char* own : own_tables) {
+      if (sqlite3_stricmp(name, own + sizeof own_prefix - 1) == 0) {
         return 1;
       }
     }

@@ -63,7 +63,8 @@ bool check_unused(Connection* connection, const NamespaceState& state, std::stri
     return false;
   }
   for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
-    if (row->stored.ns == ns && row->stored.authority != Authority::epoch) {
+    const Authority authority = row->stored.authority;
+    if (row->stored.ns == ns && (authority == Authority::shard || authority == Authority::any)) {
       return refuse(failure, reasons::space_in_use);
     }
   }

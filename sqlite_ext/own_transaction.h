@@ -25,6 +25,15 @@ bool run_alone(Connection* connection, Write write, Failure* failure) noexcept {
       connection, [](Failure*) { return true; }, write, failure);
 }
 
+// The same for calls about record locks whose effect may end with the machine: in WAL mode no flush
+// is waited for.
+template <typename Write>
+bool run_quickly(Connection* connection, Write write, Failure* failure) noexcept {
+  const QuickCommit quick(connection);
+  return run_write(
+      connection, [](Failure*) { return true; }, write, failure);
+}
+
 }  // namespace fence
 
 #endif

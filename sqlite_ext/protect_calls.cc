@@ -4,6 +4,7 @@
 #include "sqlite_ext/arguments.h"
 #include "sqlite_ext/bytes.h"
 #include "sqlite_ext/functions.h"
+#include "sqlite_ext/home_store.h"
 #include "sqlite_ext/install.h"
 #include "sqlite_ext/own_rows.h"
 #include "sqlite_ext/protected_tables.h"
@@ -80,11 +81,7 @@ bool read_policies(int count, sqlite3_value** values, ProtectCall* call,
                     !parse_subscriber(name, &call->wanted.subscriber))) {
     return refuse(reasons::bad_subscriber, "", failure);
   }
-  const Reason* reason = judge_authority(call->wanted.authority);
-  if (reason == nullptr && call->wanted.subscriber != Subscriber::refuse) {
-    reason = &no_replication;
-  }
-  return reason == nullptr || refuse(*reason, "", failure);
+  return call->wanted.subscriber == Subscriber::refuse || refuse(no_replication, "", failure);
 }
 
 // (relation, namespace[, key_columns[, key[, by[, subscriber]]]])
@@ -207,7 +204,8 @@ bool forget_renamed(Connection* connection, const ProtectionRow* rows, const Sch
   return true;
 }
 
-// By shard is by nobody where the namespace has no shards.
+// By shard is by nobody where the namespace has no shards, and by delegation where the file's
+// format knows none.
 bool check_has_space(Connection* connection, ProtectCall* call, const char* table,
                      Failure* failure) noexcept {
   if (call->wanted.authority == Authority::epoch) {
@@ -215,7 +213,9 @@ bool check_has_space(Connection* connection, ProtectCall* call, const char* tabl
   }
   NamespaceState state;
   if (!read_namespace(connection, call->wanted.ns, &state, failure) ||
-      !check_shards_format(state.format, failure)) {
+      !(call->wanted.authority == Authority::delegation
+            ? check_delegations_format(state.format, failure)
+            : check_shards_format(state.format, failure))) {
     return false;
   }
   if (call->wanted.authority != Authority::shard) {

@@ -267,6 +267,10 @@ bool ProtectedTables::find_rule(Connection* connection, std::string_view relatio
   if (last_ == nullptr || last_->authority == Authority::epoch) {
     return true;
   }
+  if (last_->authority == Authority::delegation) {
+    rule->authority = Authority::delegation;
+    return true;
+  }
   if (!read_binding(connection, last_, failure)) {
     return false;
   }

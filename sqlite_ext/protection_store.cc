@@ -55,9 +55,8 @@ void take_row(sqlite3_stmt* row, const SealKey& seal_key, Arena* arena,
     stored->key = key;
   }
   possible &= has_key == (stored->key_columns == "[]");
-  possible &= read_text(row, col_authority, &authority) &&
-              parse_authority(authority, &stored->authority) &&
-              judge_authority(stored->authority) == nullptr;
+  possible &=
+      read_text(row, col_authority, &authority) && parse_authority(authority, &stored->authority);
   possible &= read_text(row, col_subscriber, &subscriber) &&
               parse_subscriber(subscriber, &stored->subscriber);
   possible &= read_16_bytes(row, col_seal, seal.bytes);

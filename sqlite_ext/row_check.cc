@@ -124,7 +124,9 @@ bool refuse_unasserted(CheckedRow* row, const TableRule& rule, int shard,
   refusal.fault = row->shown;
   refusal.ns = row->ns;
   refusal.key = row->key;
-  if (rule.authority == Authority::shard) {
+  if (rule.authority == Authority::delegation) {
+    refusal.reason = &reasons::delegation_not_asserted;
+  } else if (rule.authority == Authority::shard) {
     refusal.reason = rule.shards > 0 ? &reasons::shard_not_asserted : &reasons::no_space_of_table;
     if (rule.shards > 0) {
       refusal.space = rule.space;
@@ -151,18 +153,27 @@ bool check_has_shard(Connection* connection, const CheckedRow& row, Failure* fai
   return false;
 }
 
-// Has the transaction asserted what opens the row: its key, its shard, or one of them?
+bool opens_by_epoch(Authority authority) noexcept {
+  return authority == Authority::epoch || authority == Authority::any;
+}
+
+// Has the transaction asserted what opens the row: its key, its shard, a delegation, or one of
+// them?
 bool check_asserted(Connection* connection, CheckedRow* row, Failure* failure) noexcept {
   TableRule rule;
   if (!connection->protected_tables.find_rule(connection, row->table, &rule, failure)) {
     return false;
+  }
+  const bool by_lock = rule.authority == Authority::delegation || rule.authority == Authority::any;
+  if (by_lock && connection->transaction.locks.find(row->ns, row->key) != nullptr) {
+    return true;
   }
   const int shard = rule.shards > 0 ? shard_of(row->key, rule.shards) : 0;
   const AssertedKeys& shards = connection->transaction.shards;
   if (rule.shards > 0 && shards.find(rule.space, ShardText(shard).view()) != nullptr) {
     return true;
   }
-  return row->key_asserted && rule.authority != Authority::shard
+  return row->key_asserted && opens_by_epoch(rule.authority)
              ? rule.shards == 0 || check_has_shard(connection, *row, failure)
              : refuse_unasserted(row, rule, shard, failure);
 }

@@ -5,6 +5,7 @@
 #define FENCE_SQLITE_EXT_ROWS_TABLE_H
 
 #include "sqlite_ext/arguments.h"
+#include "sqlite_ext/limits.h"
 #include "sqlite_ext/storage.h"
 #include "sqlite_ext/virtual_table.h"
 
@@ -105,6 +106,8 @@ struct RowsTable : VirtualTable {
     sqlite3_finalize(cursor->rows);
     cursor->rows = nullptr;
     Failure failure;
+    // A table is asked outside of any call of Fence, and its first step may prepare once more.
+    const LimitScope limits(connection_of(base->pVtab)->db);
     const Arguments<Table::argument_count> arguments(given, values);
     if (!Table::start(connection_of(base->pVtab), arguments, cursor, &failure)) {
       return failure.raise(base->pVtab);

@@ -13,6 +13,10 @@ namespace {
 // JSON only. Before that it says no where memory runs out, too: a second time that is an error.
 #define FROM_ELEMENTS " FROM json_each(iif(json_valid(?1) OR json_valid(?1), ?1, '['))"
 
+#define DELEGATION_ROWS                                                          \
+  "SELECT scope, key, holder, epoch, incarnation, first, counter, deadline_ms, " \
+  "recalled_ms, released, recovery, request, seal FROM main.fence_delegation_v1"
+
 constexpr const char* texts[] = {
     "BEGIN IMMEDIATE",
     "COMMIT",
@@ -34,7 +38,8 @@ constexpr const char* texts[] = {
     " ('fence_control_v1', 'fence_setting_v1', 'fence_namespace_v1', 'fence_meta_v1', "
     "'fence_oplog_v1',"
     " 'fence_value_v1', 'fence_protected_v1', 'fence_shard_space_v1', 'fence_shard_v1',"
-    " 'fence_executor_v1'))",
+    " 'fence_executor_v1', 'fence_home_v1', 'fence_life_v1', 'fence_scope_v1',"
+    " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1'))",
     "SELECT format FROM main.fence_control_v1",
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal"
@@ -135,6 +140,63 @@ constexpr const char* texts[] = {
     " json_type(value, '$.other_writer'), value" FROM_ELEMENTS,
     "SELECT type IN ('integer', 'real', 'text'), value" FROM_ELEMENTS,
     "SELECT key, epoch FROM main.fence_meta_v1 WHERE namespace = ?1",
+    "SELECT c.format, c.seal_key, c.generation, h.name, h.epoch, h.active, h.homes, h.participants,"
+    " h.ring, h.protocol, h.seal, l.incarnation, l.counter, l.clean, l.began_ms, l.boot, l.file,"
+    " l.seal FROM main.fence_control_v1 c LEFT JOIN main.fence_home_v1 h"
+    " LEFT JOIN main.fence_life_v1 l",
+    "INSERT INTO main.fence_home_v1(id, name, epoch, active, homes, participants, ring, protocol,"
+    " seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
+    "UPDATE main.fence_home_v1 SET name = ?2, epoch = ?3, active = ?4, homes = ?5,"
+    " participants = ?6, ring = ?7, protocol = ?8, seal = ?9 WHERE id = ?1",
+    "INSERT INTO main.fence_life_v1(id, incarnation, counter, clean, began_ms, boot, file, seal)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+    "UPDATE main.fence_life_v1 SET incarnation = ?2, counter = ?3, clean = ?4, began_ms = ?5,"
+    " boot = ?6, file = ?7, seal = ?8 WHERE id = ?1",
+    "SELECT effects, longest_ms, before_ms, incarnation, seal FROM main.fence_scope_v1 WHERE scope "
+    "= ?1",
+    "SELECT effects, longest_ms, before_ms, incarnation, seal, scope FROM main.fence_scope_v1 "
+    "WHERE effects = 'external'",
+    "INSERT INTO main.fence_scope_v1(scope, effects, longest_ms, before_ms, incarnation, seal)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+    "UPDATE main.fence_scope_v1 SET effects = ?2, longest_ms = ?3, before_ms = ?4,"
+    " incarnation = ?5, seal = ?6 WHERE scope = ?1",
+    DELEGATION_ROWS " WHERE scope = ?1 AND key = ?2",
+    "SELECT count(*) FROM main.fence_delegation_v1",
+    "SELECT count(*) FROM main.fence_delegation_v1"
+    " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0",
+    "SELECT count(*) FROM main.fence_delegation_v1"
+    " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0 AND holder = ?3",
+    "SELECT max(deadline_ms) FROM main.fence_delegation_v1"
+    " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0 AND scope = ?3",
+    DELEGATION_ROWS " WHERE holder = ?1 AND released = 0 ORDER BY scope, key",
+    DELEGATION_ROWS " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0 ORDER BY holder",
+    DELEGATION_ROWS
+    " WHERE (incarnation, deadline_ms) < (?1, ?2)"
+    " ORDER BY incarnation, deadline_ms LIMIT ?3",
+    "INSERT INTO main.fence_delegation_v1(scope, key, holder, epoch, incarnation, first, counter,"
+    " deadline_ms, recalled_ms, released, recovery, request, seal)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)",
+    "UPDATE main.fence_delegation_v1 SET holder = ?3, epoch = ?4, incarnation = ?5, first = ?6,"
+    " counter = ?7, deadline_ms = ?8, recalled_ms = ?9, released = ?10, recovery = ?11,"
+    " request = ?12, seal = ?13 WHERE scope = ?1 AND key = ?2",
+    "DELETE FROM main.fence_delegation_v1 WHERE scope = ?1 AND key = ?2",
+    "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
+    " WHERE scope = ?1 AND key = ?2 ORDER BY seq",
+    "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
+    " WHERE ?1 IS NULL OR scope = ?1 ORDER BY seq",
+    "INSERT INTO main.fence_waiter_v1(seq, scope, key, holder, since_ms, seen_ms, until_ms, seal)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+    "UPDATE main.fence_waiter_v1 SET scope = ?2, key = ?3, holder = ?4, since_ms = ?5,"
+    " seen_ms = ?6, until_ms = ?7, seal = ?8 WHERE seq = ?1",
+    "DELETE FROM main.fence_waiter_v1 WHERE seq = ?1",
+    "SELECT epoch, incarnation, counter, holder, seal FROM main.fence_token_floor_v1"
+    " WHERE scope = ?1 AND key = ?2",
+    "INSERT INTO main.fence_token_floor_v1(scope, key, epoch, incarnation, counter, holder, seal)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
+    "UPDATE main.fence_token_floor_v1 SET epoch = ?3, incarnation = ?4, counter = ?5, holder = ?6,"
+    " seal = ?7 WHERE scope = ?1 AND key = ?2",
+    "PRAGMA main.data_version",
+    "PRAGMA main.wal_autocheckpoint",
     "PRAGMA main.schema_version",
     "PRAGMA read_uncommitted",
     "PRAGMA database_list",

@@ -68,9 +68,39 @@ enum class Sql : unsigned char {
   insert_executor,
   update_executor,
   delete_executor,
-  reported,  // the elements of a JSON array of shards with their epochs
-  numbers,   // the elements of a JSON array of numbers
-  epochs,    // the keys of a namespace with the epochs of their records
+  reported,   // the elements of a JSON array of shards with their epochs
+  numbers,    // the elements of a JSON array of numbers
+  epochs,     // the keys of a namespace with the epochs of their records
+  read_home,  // control row, home and life
+  insert_home,
+  update_home,
+  insert_life,
+  update_life,
+  read_scope,
+  external_scopes,
+  insert_scope,
+  update_scope,
+  read_delegation,
+  count_delegations,       // all rows
+  count_live_delegations,  // of a life, that had not lapsed at a time
+  count_of_holder,         // likewise, his
+  longest_of_scope,        // the last deadline of a scope in a life
+  delegations_of_holder,   // not released, in the order of their names
+  delegations_of_life,     // likewise, of all holders
+  oldest_delegations,      // that lapsed before a time, so many at most
+  insert_delegation,
+  update_delegation,
+  delete_delegation,
+  waiters,           // of a key, in their order
+  waiters_of_scope,  // their numbers and keys; of all scopes where it is NULL
+  insert_waiter,
+  update_waiter,
+  delete_waiter,
+  read_token_floor,
+  insert_token_floor,
+  update_token_floor,
+  data_version,
+  wal_autocheckpoint,
   schema_version,
   read_uncommitted,
   database_list,

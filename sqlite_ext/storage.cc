@@ -7,7 +7,7 @@
 
 namespace fence {
 
-static_assert(oldest_format == 1 && file_format == 3, "as other_format says");
+static_assert(oldest_format == 1 && file_format == 4, "as other_format says");
 
 namespace reasons {
 const Reason not_installed = {Code::configuration, "Fence is not installed in this file",
@@ -17,7 +17,7 @@ const Reason partly_installed = {
     "restore the file from a backup: what the missing tables held cannot be made up"};
 const Reason other_format = {
     Code::configuration,
-    "the file has Fence's format %n, which this build does not know: it knows formats 1 to 3",
+    "the file has Fence's format %n, which this build does not know: it knows formats 1 to 4",
     "load the version of Fence that the file was made for, or a newer one"};
 const Reason marker_missing = {Code::configuration,
                                "the table fence is missing or stands before Fence's triggers",

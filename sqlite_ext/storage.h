@@ -10,12 +10,14 @@ struct Connection;
 
 // The file format of new files, and the oldest that this build reads and writes. What a format
 // adds to the one before it is in a script of its own (install.h).
-constexpr int64_t file_format = 3;
+constexpr int64_t file_format = 4;
 constexpr int64_t oldest_format = 1;
 // The first that knows tables of the application.
 constexpr int64_t protected_format = 2;
 // And shard spaces.
 constexpr int64_t shards_format = 3;
+// And record locks.
+constexpr int64_t delegations_format = 4;
 
 // Longest name of a journal mode ("truncate"), and room to spare.
 struct JournalMode {

@@ -1,6 +1,8 @@
 #include "sqlite_ext/transaction.h"
 
+#include "core/delegation.h"
 #include "core/layer.h"
+#include "sqlite_ext/boot_clock.h"
 #include "sqlite_ext/connection.h"
 #include "sqlite_ext/virtual_table.h"
 
@@ -14,6 +16,32 @@ const Reason not_enlisted = {
 
 namespace {
 
+const Reason judges_locks = {
+    Code::configuration,
+    "the TEMP table fence_transaction judges the delegations of this transaction at its COMMIT",
+    "keep it: Fence makes it and needs it"};
+
+// Does each delegation that was asserted still count? A release gives none of them more time. Where
+// nothing is written they may have been renewed since.
+bool check_locks(Connection* connection, Failure* failure) noexcept {
+  Refusal refusal;
+  int64_t first = 0;
+  if (!connection->transaction.locks.find_lowest(&refusal.ns, &refusal.key, &first) ||
+      sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_WRITE ||
+      !layer(Layer::deadline_check)) {
+    return true;
+  }
+  const DelegationEnd end = DelegationEnd::unpack(first);
+  if (boot_ms() < end.ms) {
+    return true;
+  }
+  refusal.reason = end.recalled ? &reasons::delegation_recalled : &reasons::delegation_lapsed;
+  refusal.of_delegation = true;
+  failure->refuse(refusal);
+  connection->evidence.keep(refusal);
+  return false;
+}
+
 struct TransactionTable : VirtualTable {
   static constexpr const char* columns = "CREATE TABLE x(unused)";
   // Were it eponymous as well, temp.fence_transaction would resolve to main's.
@@ -23,7 +51,8 @@ struct TransactionTable : VirtualTable {
 
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     Transaction& transaction = connection->transaction;
-    if (!transaction.doomed || !layer(Layer::tx_destroy)) {
+    const bool judges = transaction.doomed || transaction.locks.size() > 0;
+    if (!judges || !layer(Layer::tx_destroy)) {
       // SQLite forgets a dropped table without a word about its transaction.
       if (transaction.carrier == table) {
         transaction.clear();
@@ -32,7 +61,11 @@ struct TransactionTable : VirtualTable {
       return true;
     }
     Failure failure;
-    failure.refuse_doomed(transaction.first.get());
+    if (transaction.doomed) {
+      failure.refuse_doomed(transaction.first.get());
+    } else {
+      failure.refuse(judges_locks);
+    }
     failure.raise(table);
     return false;
   }
@@ -63,12 +96,13 @@ struct TransactionTable : VirtualTable {
   static void created(sqlite3_vtab* table) noexcept { begin(table); }
 
   static int sync(sqlite3_vtab* table) noexcept {
-    const Transaction& transaction = connection_of(table)->transaction;
-    if (!transaction.doomed) {
+    Connection* connection = connection_of(table);
+    Failure failure;
+    if (connection->transaction.doomed) {
+      failure.refuse_doomed(connection->transaction.first.get());
+    } else if (check_locks(connection, &failure)) {
       return SQLITE_OK;
     }
-    Failure failure;
-    failure.refuse_doomed(transaction.first.get());
     return failure.raise(table);
   }
 
@@ -95,6 +129,7 @@ struct TransactionTable : VirtualTable {
     }
     transaction.keys.lower_to(transaction.level);
     transaction.shards.lower_to(transaction.level);
+    transaction.locks.lower_to(transaction.level);
     return SQLITE_OK;
   }
 
@@ -104,6 +139,7 @@ struct TransactionTable : VirtualTable {
     Connection* connection = connection_of(table);
     connection->transaction.keys.forget_above(number);
     connection->transaction.shards.forget_above(number);
+    connection->transaction.locks.forget_above(number);
     connection->protected_tables.forget();  // the schema may be an older one again
     return SQLITE_OK;
   }
@@ -153,6 +189,7 @@ void Transaction::clear() noexcept {
   tables_compared = false;
   keys.clear();
   shards.clear();
+  locks.clear();
 }
 
 bool in_transaction(sqlite3* db) noexcept {

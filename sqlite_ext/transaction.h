@@ -16,6 +16,17 @@ namespace fence {
 
 struct Connection;
 
+// When an asserted delegation ceases to count, as a number whose order is that of time. A
+// transaction that writes holds main's write lock, and its snapshot was the newest: nobody can have
+// renewed, recalled or taken over the key since. So at its commit only the clock is asked.
+struct DelegationEnd {
+  int64_t ms = 0;
+  bool recalled = false;  // it was asked back, and would have lasted longer
+
+  int64_t packed() const noexcept { return ms * 2 + (recalled ? 1 : 0); }
+  static DelegationEnd unpack(int64_t packed) noexcept { return {packed / 2, packed % 2 != 0}; }
+};
+
 struct Transaction {
   // The table through which SQLite asks at COMMIT; nullptr: none is enlisted.
   sqlite3_vtab* carrier = nullptr;
@@ -28,6 +39,7 @@ struct Transaction {
   bool tables_compared = false;
   AssertedKeys keys;
   AssertedKeys shards;  // by their space and their number as text
+  AssertedKeys locks;   // delegations, each with when it ends (see DelegationEnd)
 
   bool enlisted() const noexcept { return carrier != nullptr; }
   void clear() noexcept;

@@ -94,6 +94,8 @@ bool Verifier::start_phase(Phase phase, Failure* failure) noexcept {
     case Phase::shards:
       // They belong to no namespace.
       return !looks_at_all() || format_ < shards_format || shards_.start(connection_, failure);
+    case Phase::locks:
+      return !looks_at_all() || format_ < delegations_format || locks_.start(connection_, failure);
     case Phase::keys:
       return keys_.start(connection_, range_, failure);
     case Phase::schema:
@@ -115,6 +117,8 @@ VerifyStep Verifier::run_phase(Failure* failure) noexcept {
       return check_protection();
     case Phase::shards:
       return shards_.next(&report_, failure);
+    case Phase::locks:
+      return locks_.next(&report_, failure);
     case Phase::keys:
       return keys_.next(&report_, failure);
     case Phase::schema:

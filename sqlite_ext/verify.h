@@ -4,6 +4,7 @@
 #define FENCE_SQLITE_EXT_VERIFY_H
 
 #include "sqlite_ext/protection_store.h"
+#include "sqlite_ext/verify_locks.h"
 #include "sqlite_ext/verify_schema.h"
 #include "sqlite_ext/verify_shards.h"
 
@@ -25,6 +26,7 @@ class Verifier {
     namespaces,
     protections,
     shards,
+    locks,
     keys,
     done
   };
@@ -54,6 +56,7 @@ class Verifier {
   bool protections_readable_ = true;
   Walk walk_;  // of the control row, settings, namespaces
   ShardWalk shards_{&context_};
+  LockWalk locks_{&context_};
   KeyWalk keys_{&context_};
 };
 

@@ -14,7 +14,12 @@ namespace {
 // Views whose names an application is likely to have a table or a view of already: then it keeps
 // that, and does without ours (fence_install makes them IF NOT EXISTS).
 bool is_optional(std::string_view name) noexcept {
-  return same_name(name, "executors") || same_name(name, "shard_assignments");
+  for (const char* one : {"executors", "shard_assignments", "delegations", "delegation_waiters"}) {
+    if (same_name(name, one)) {
+      return true;
+    }
+  }
+  return false;
 }
 
 // In the order of Differs.
@@ -104,9 +109,12 @@ bool SchemaCheck::take_model(sqlite3* model, Failure* failure) noexcept {
 namespace {
 
 int make_model(sqlite3* model, int64_t format) noexcept {
-  const char* const in_order[] = {scripts::tables, scripts::triggers, scripts::views,
+  const char* const in_order[] = {scripts::tables,
+                                  scripts::triggers,
+                                  scripts::views,
                                   format >= protected_format ? scripts::protected_tables : "",
-                                  format >= shards_format ? scripts::shards : ""};
+                                  format >= shards_format ? scripts::shards : "",
+                                  format >= delegations_format ? scripts::delegations : ""};
   int rc = SQLITE_OK;
   for (const char* script : in_order) {
     rc = rc == SQLITE_OK ? sqlite3_exec(model, script, nullptr, nullptr, nullptr) : rc;

@@ -62,7 +62,7 @@ class SchemaCheck {
 
  private:
   enum class Phase : unsigned char { of_main, of_temp, missing, marker, done };
-  static constexpr int most_expected = 96;
+  static constexpr int most_expected = 160;
 
   bool read_stated_format(int64_t* format, Failure* failure) noexcept;
   bool take_model(sqlite3* model, Failure* failure) noexcept;

@@ -40,47 +40,41 @@ constexpr PhaseRule rules[] = {
 
 }  // namespace
 
-bool ShardWalk::start(Connection* connection, Failure* failure) noexcept {
-  connection_ = connection;
-  return start_phase(Phase::spaces, failure);
+const char* ShardWalk::sql_of(ShardPhase phase) noexcept {
+  return rules[static_cast<size_t>(phase)].sql;
 }
 
-bool ShardWalk::start_phase(Phase phase, Failure* failure) noexcept {
-  phase_ = phase;
-  if (phase == Phase::done) {
-    walk_.stop();
-    return true;
-  }
-  return walk_.start(connection_, rules[static_cast<size_t>(phase)].sql, {}, failure);
+Problem ShardWalk::unreadable_of(ShardPhase phase) noexcept {
+  return rules[static_cast<size_t>(phase)].unreadable;
 }
 
 void ShardWalk::judge(VerifyReport* report) noexcept {
-  const PhaseRule& rule = rules[static_cast<size_t>(phase_)];
-  sqlite3_stmt* row = walk_.row();
+  const PhaseRule& rule = rules[static_cast<size_t>(current)];
+  sqlite3_stmt* row = walk.row();
   std::string_view space;
   Maybe<int64_t> number;
   const bool named = read_text(row, rule.columns, &space) && check_name(space) == NameFault::none;
   report->begin(named ? space : std::string_view(), {});
   bool sound = false;
-  switch (phase_) {
-    case Phase::spaces: {
+  switch (current) {
+    case ShardPhase::spaces: {
       StoredSpace stored;
       sound = take_space(row, context_->seal_key, &stored);
       break;
     }
-    case Phase::executors: {
+    case ShardPhase::executors: {
       Executor executor;
       sound = take_executor(row, context_->seal_key, space, &executor);
       break;
     }
-    case Phase::shards: {
+    case ShardPhase::shards: {
       StoredShard shard;
       int64_t known = 0;
       sound = take_shard(row, context_->seal_key, space, &shard);
       number = read_integer(row, 0, &known) && known >= 0 ? Maybe<int64_t>(known) : number;
       break;
     }
-    case Phase::done:
+    case ShardPhase::done:
       break;
   }
   if ((!sound && context_->seals_known) || !named) {
@@ -88,26 +82,6 @@ void ShardWalk::judge(VerifyReport* report) noexcept {
   } else if (sqlite3_column_int(row, rule.columns + 1) != 0) {
     report->add(rule.related, number);
   }
-}
-
-VerifyStep ShardWalk::next(VerifyReport* report, Failure* failure) noexcept {
-  report->begin({}, {});
-  while (phase_ != Phase::done) {
-    if (walk_.at_row()) {
-      judge(report);
-      return walk_.advance(failure) ? VerifyStep::found : VerifyStep::failed;
-    }
-    const bool readable = walk_.readable();
-    const Problem problem = rules[static_cast<size_t>(phase_)].unreadable;
-    if (!start_phase(static_cast<Phase>(static_cast<int>(phase_) + 1), failure)) {
-      return VerifyStep::failed;
-    }
-    if (!readable) {
-      report->add(problem);
-      return VerifyStep::found;
-    }
-  }
-  return VerifyStep::done;
 }
 
 }  // namespace fence

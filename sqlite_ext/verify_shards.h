@@ -2,31 +2,24 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_SHARDS_H
 #define FENCE_SQLITE_EXT_VERIFY_SHARDS_H
 
-#include "sqlite_ext/verify_walk.h"
+#include "sqlite_ext/verify_phases.h"
 
 namespace fence {
 
+enum class ShardPhase : unsigned char { spaces, executors, shards, done };
+
 // All spaces, then all executors, then all shards. What is found is about the space, in the place
 // of a namespace; of a shard its number is the idx.
-class ShardWalk {
+class ShardWalk : public PhasedWalk<ShardWalk, ShardPhase> {
  public:
   explicit ShardWalk(const VerifyContext* context) noexcept : context_(context) {}
 
-  // The file must be of a format that has them.
-  bool start(Connection* connection, Failure* failure) noexcept;
-  // Fills report with what the next row has; done: there is none.
-  VerifyStep next(VerifyReport* report, Failure* failure) noexcept;
-
- private:
-  enum class Phase : unsigned char { spaces, executors, shards, done };
-
-  bool start_phase(Phase phase, Failure* failure) noexcept;
+  static const char* sql_of(ShardPhase phase) noexcept;
+  static Problem unreadable_of(ShardPhase phase) noexcept;
   void judge(VerifyReport* report) noexcept;
 
+ private:
   const VerifyContext* context_;
-  Connection* connection_ = nullptr;
-  Phase phase_ = Phase::done;
-  Walk walk_;
 };
 
 }  // namespace fence

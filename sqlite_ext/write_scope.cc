@@ -67,11 +67,11 @@ void settle_joined(Connection* connection, const WriteProgress& progress,
   }
 }
 
-bool check_alone(Connection* connection, Failure* failure) noexcept {
+bool check_alone(Connection* connection, Failure* failure, const Reason& reason) noexcept {
   if (!layer(Layer::claim_alone) || !in_transaction(connection->db)) {
     return true;
   }
-  failure->refuse(reasons::claim_in_transaction);
+  failure->refuse(reason);
   return false;
 }
 

@@ -43,7 +43,8 @@ void settle_joined(Connection* connection, const WriteProgress& progress,
 
 // Fails (ZF012) where the application has a transaction open: for calls that are
 // a transaction of their own.
-bool check_alone(Connection* connection, Failure* failure) noexcept;
+bool check_alone(Connection* connection, Failure* failure,
+                 const Reason& reason = reasons::claim_in_transaction) noexcept;
 
 // Runs a write. judge(Failure*) reads and decides without writing; it is asked
 // before the lock is taken where the order above says so, and must answer false

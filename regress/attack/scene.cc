@@ -1,5 +1,7 @@
 #include "regress/attack/scene.h"
 
+#include "sqlite_ext/own_tables.h"
+
 namespace fence::test {
 
 namespace {
@@ -106,8 +108,7 @@ void Attack::SetUp() {
 std::vector<std::string> Attack::stored() const {
   Database observer(path, Setup::plain);
   std::vector<std::string> all;
-  for (const char* table : {"fence_control_v1", "fence_setting_v1", "fence_namespace_v1",
-                            "fence_meta_v1", "fence_oplog_v1", "fence_value_v1"}) {
+  for (const char* table : own_tables) {
     all.emplace_back(table);
     for (const std::string& row :
          observer.rows(std::string("SELECT rowid, * FROM ") + table + " ORDER BY rowid")) {

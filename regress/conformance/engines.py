@@ -59,6 +59,8 @@ class Sqlite:
                 connection.load_extension(extension)
                 connection.execute("PRAGMA foreign_keys = ON")
                 connection.execute("SELECT fence_install()")
+                # No holder of a record lock loses it because a file runs slowly.
+                connection.execute("SELECT fence_config('recall_grace', 60000)")
                 yield SqliteSession(connection)
 
 
@@ -66,10 +68,13 @@ class SqliteSession:
     # SQLite has neither booleans nor JSON values: the contract says which results are
     # of these types. A result is known by its column's name, which is that of the
     # function where the column is a call.
-    BOOLEAN = {"deleted", "executor_deregister", "fence_check", "fenced_publish", "fenced_put",
-               "fenced_remove", "identical_repeat"}
-    JSON = {"executor_register", "executor_renew", "key_columns", "oplog_metadata_upsert_many",
-            "try_oplog_metadata_upsert"}
+    BOOLEAN = {"delegation_accept", "delegation_recall", "delegation_release", "deleted",
+               "executor_deregister", "fence_check", "fenced_publish", "fenced_put",
+               "fenced_remove", "identical_repeat", "recalled", "recovery"}
+    JSON = {"delegation_grant", "delegation_renew", "delegation_renew_all", "executor_register",
+            "executor_renew", "home_set_name", "key_columns", "membership_activate",
+            "membership_current", "membership_drain_status", "membership_install",
+            "membership_stage", "oplog_metadata_upsert_many", "try_oplog_metadata_upsert"}
 
     # All that SQLite has room for is one text: "ZF001 stale_epoch: text; hint: hint {detail}".
     MESSAGE = re.compile(r"(ZF\d{3} \w+: [^{]+); hint: ([^{]+) ({.*})", re.DOTALL)

@@ -10,7 +10,8 @@ then read the difference line by line, for it is the contract.
 In the files
   - a statement ends with a semicolon at the end of a line;
   - :w1 to :w5 are writers and :e1 to :e9 executors, put in as text literals;
-  - what is left of a lease is shown as a bound, in whole tens of seconds;
+  - what is left of a lease is shown as a bound, in whole tens of seconds, and a token as T1, T2 …
+    in the order in which they are first seen;
   - a payload is 'text' without a backslash: bytes and arrays differ between engines,
     and so do values that an engine's own type input refuses before Fence sees them;
   - a call that is refused inside a transaction stands between SAVEPOINT and ROLLBACK TO,
@@ -61,10 +62,27 @@ def with_uuids(statement):
 
 def without_clock(value):
     """An answer in which the time that a lease has left does not depend on how fast this runs."""
-    left = value.get("remaining_ms") if isinstance(value, dict) else None
-    if not isinstance(left, str) or not left.isdecimal():
+    if isinstance(value, list):
+        return [without_clock(element) for element in value]
+    if not isinstance(value, dict):
         return value
-    return {**value, "remaining_ms": f"up to {-(-int(left) // 10000) * 10000}"}
+    shown = {name: without_clock(member) for name, member in value.items()}
+    left = value.get("remaining_ms")
+    if isinstance(left, str) and left.isdecimal():
+        shown["remaining_ms"] = f"up to {-(-int(left) // 10000) * 10000}"
+    return shown
+
+
+class Tokens:
+    """Names for the tokens of record locks: each home counts its lives differently."""
+    PATTERN = re.compile(r"\b[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-f]{16}\b")
+
+    def __init__(self):
+        self.names = {}
+
+    def name_in(self, line):
+        return self.PATTERN.sub(
+            lambda found: self.names.setdefault(found[0], f"T{len(self.names) + 1}"), line)
 
 
 def show_value(value):
@@ -93,13 +111,14 @@ def show_result(result):
 def transcript(engine, path):
     """What the file prints on the engine."""
     lines = []
+    tokens = Tokens()
     with engine.session() as session:
         for source, statement in split(path.read_text(encoding="utf-8")):
             lines.append(source)
             if statement is None:
                 continue
             try:
-                lines += show_result(session.execute(with_uuids(statement)))
+                lines += map(tokens.name_in, show_result(session.execute(with_uuids(statement))))
             except Broken as broken:
                 raise Broken(f"{broken}\nstatement: {source}") from None
     return "\n".join(lines) + "\n"

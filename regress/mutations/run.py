@@ -78,7 +78,8 @@ class Postgresql:
             return [sys.executable, *PYTEST, *TWO_AT_ONCE, f"--junitxml={report}", *others,
                     "regress/pg"]
         if suite == "stress":
-            stress = ["-k", "appears_after", "regress/e2e/test_pg_stress.py"]
+            stress = ["-k", "appears_after or no_update", "regress/e2e/test_pg_lock_stress.py",
+                      "regress/e2e/test_pg_stress.py"]
             return [sys.executable, *PYTEST, f"--junitxml={report}", *stress]
         return [*server, TOP / "scripts/pg-regress", suite, report]
 

@@ -1,5 +1,6 @@
 """Fixtures that several files share."""
 import pytest
+from locks import Database, Lock, make_table
 from many_keys import ManyKeys
 from pgserver import Server
 from scene import Scene
@@ -11,6 +12,23 @@ def scene(server):
     scene = Scene(server)
     yield scene
     scene.close()
+
+
+@pytest.fixture(name="lock")
+def record_lock(server, scene):
+    make_table(server)
+    return Lock(scene.observer, scene.key)
+
+
+@pytest.fixture(name="home")
+def home_of_its_own(server):
+    """A Scene in a database that has no other user."""
+    database = Database(server)
+    make_table(database)
+    scene = Scene(database)
+    yield scene
+    scene.close()
+    database.drop()
 
 
 @pytest.fixture

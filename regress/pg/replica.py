@@ -1,4 +1,4 @@
-"""A second server in a folder of the first one's: a standby, or a copy that recovers."""
+"""A second server in a folder of the first one's: a standby, or a copy."""
 import subprocess
 
 import psycopg
@@ -16,8 +16,11 @@ class Replica:
         self.folder = server.folder / name
         self.process = None
         self.source = of.ask if of else server.sql
-        server.run("pg_basebackup", "-D", self.folder, "-c", "fast", "--no-sync",
-                   *(["-R"] if standby else []), *(["-p", of.port] if of else []))
+        self.copy(standby, of)
+
+    def copy(self, standby, of):
+        self.server.run("pg_basebackup", "-D", self.folder, "-c", "fast", "--no-sync",
+                        *(["-R"] if standby else []), *(["-p", of.port] if of else []))
 
     def recover(self, **settings):
         """Recovers up to a target when it is started, and goes on from there."""
@@ -65,10 +68,23 @@ class Replica:
     def wait_for_end_of_recovery(self):
         wait_until(lambda: not self.ask("SELECT pg_is_in_recovery()"), 60)
 
-    def stop(self):
+    def rewind(self, other):
+        """Makes a stopped one a standby of another that it shares a past with."""
+        self.server.run("pg_rewind", "-D", self.folder, "-R", "--no-sync", "--source-server",
+                        self.server.dsn(port=other.port))
+        self.source = other.ask
+
+    def stop(self, mode="immediate"):
         if self.process:
             self.process.poll()
             if self.process.returncode is None:
-                self.server.run("pg_ctl", "stop", "-s", "-D", self.folder, "-m", "immediate")
+                self.server.run("pg_ctl", "stop", "-s", "-D", self.folder, "-m", mode)
                 self.process.wait()
             self.process = None
+
+
+class ColdCopy(Replica):
+    """Of the files, as they are while the server is stopped."""
+
+    def copy(self, standby, of):
+        self.server.run("/bin/cp", "-a", self.server.data, self.folder)

@@ -1,9 +1,10 @@
 """fence_doctor about Fence's own tables, the extension, the server and namespaces. About
 protected tables: test_doctor_tables.py; about roles: test_doctor_roles.py; about shards:
-test_doctor_shards.py."""
+test_doctor_shards.py; about record locks: test_doctor_homes.py."""
 import doctor
 import psycopg
 import pytest
+import test_doctor_homes
 import test_doctor_roles
 import test_doctor_shards
 import test_doctor_tables
@@ -50,10 +51,12 @@ OWN = [
     guard("CREATE RULE swallow AS ON INSERT TO fence_internal.value DO INSTEAD NOTHING;", kind="own_rule",
           thing="rule swallow on fence_internal.value", problem="is not Fence's own"),
     fault("own_unlogged", "ALTER TABLE fence_internal.trim_mark SET UNLOGGED;", "trim_mark", "is not logged"),
+    fault("own_unlogged", "ALTER TABLE fence_internal.incarnation SET UNLOGGED;", "incarnation", "is not logged", "of a home"),
 ]
 
 PLACE = "array_position(extconfig, 'fence_internal.{}'::regclass::oid)"
-ALL_DUMPED = ("record", "entry", "trim_mark", "value", "namespace", "lineage", "protected", "shard_space", "shard", "executor", "access")
+ALL_DUMPED = ("record", "entry", "trim_mark", "value", "namespace", "lineage", "protected", "shard_space", "shard", "executor",
+              "home", "incarnation", "external_scope", "token_floor", "access")
 EXTENSION = [
     Case("not_member", "ALTER EXTENSION fence DROP TABLE fence_internal.access;",
          [("error", "table fence_internal.access", "does not belong to the extension"),
@@ -129,7 +132,8 @@ def start_healthy():
 
 
 def test_every_kind_of_row_is_tested(healthy):
-    tested = {case.kind for case in CASES + test_doctor_tables.TABLES + test_doctor_roles.ROLES + test_doctor_shards.SHARDS}
+    tested = {case.kind for case in CASES + test_doctor_tables.TABLES + test_doctor_roles.ROLES + test_doctor_shards.SHARDS
+              + test_doctor_homes.HOMES}
     listed = doctor.run_sql(healthy, "SELECT kind FROM fence_internal.weakness").split("\n")
     assert sorted(listed) == sorted(tested | ALONE)
 

@@ -2,6 +2,7 @@
 import psycopg
 import pytest
 
+from locks import TABLE, Lock
 from pgserver import Server
 from scene import owner
 
@@ -55,3 +56,26 @@ def test_plain_table_costs_what_it_costs_without_fence(bare):
         with session.transaction():
             session.execute("SELECT fence.fence_assert('n', '1', 1, %s)", (owner(1),))
             assert fence_locks(session) >= 2
+
+
+def test_plain_writes_beside_a_delegation_are_not_checked(bare):  # R69, R73
+    """Of 100,000 rows and one the one is, also where the key is given back before the others."""
+    fill = "INSERT INTO plain SELECT i, 0 FROM generate_series(1, 100000) AS i"
+    plain = "DROP TABLE IF EXISTS plain; CREATE TABLE plain(id bigint PRIMARY KEY, n bigint)"
+    with psycopg.connect(bare, autocommit=True) as session:
+        session.execute(plain)
+        without = cost(session, fill)
+        session.execute("CREATE EXTENSION fence")
+        session.execute(TABLE)
+        lock = Lock(session, "k")
+        token = lock.grant(1).token
+        session.execute(plain)
+        with session.transaction():
+            session.execute(lock.assert_sql(1, token))
+            fired, = cost(session, lock.write_sql("one"))["triggers"]
+            assert fired["Calls"] == 1
+            assert lock.release(1, token) is True
+            held = fence_locks(session)
+            assert cost(session, fill) == without
+            assert fence_locks(session) == held
+        assert lock.value() == "one"

@@ -1,4 +1,5 @@
-"""shard_of against the golden vectors that every engine and client has in common."""
+"""shard_of and home_of against the golden vectors that every engine and client has in common."""
+import itertools
 import json
 
 import psycopg
@@ -27,3 +28,17 @@ def test_shard_of(spaces, shards):
         asked = spaces.execute("SELECT fence.shard_of(%s, %s)",
                                (f"vectors {shards}", vector["key"])).fetchone()
         assert asked == (vector["shard"],), vector
+
+
+def test_home_of(server):
+    """Each list of homes is a membership of its own, in a database where nobody else needs one."""
+    server.sql("CREATE DATABASE vectors_homes")
+    server.sql("CREATE EXTENSION fence", database="vectors_homes")
+    memberships = itertools.groupby(VECTORS["homes"], key=lambda vector: vector["homes"])
+    with psycopg.connect(server.dsn(dbname="vectors_homes"), autocommit=True) as connection:
+        for epoch, (homes, vectors) in enumerate(memberships, start=2):
+            connection.execute("SELECT fence.membership_install(%s, %s)", (epoch, json.dumps(homes)))
+            for vector in vectors:
+                asked = connection.execute("SELECT fence.home_of(%s, %s)",
+                                           (vector["scope"], vector["key"])).fetchone()
+                assert asked == (vector["home"],), vector

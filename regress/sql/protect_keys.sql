@@ -202,7 +202,7 @@ SELECT left(try_protect('plain', 'pk', columns, NULL, 'epoch', 'refuse'), 70), l
 SELECT try_protect('plain', 'pk', '["id"]', 'a', 'epoch', 'refuse');
 SELECT try_protect('plain', 'pk', '[]', '', 'epoch', 'refuse');
 SELECT try_protect('plain', 'pk', '[]', repeat('x', 256), 'epoch', 'refuse');
-SELECT try_protect('plain', 'pk', '["id"]', NULL, authority, 'refuse'), authority FROM unnest(ARRAY[NULL, '', 'Epoch', 'epoch ', 'nothing', 'shard', 'delegation']) AS authority;
+SELECT try_protect('plain', 'pk', '["id"]', NULL, authority, 'refuse'), authority FROM unnest(ARRAY[NULL, '', 'Epoch', 'epoch ', 'nothing', 'shard']) AS authority;
 SELECT try_protect('plain', 'pk', '["id"]', NULL, 'epoch', policy), policy FROM unnest(ARRAY[NULL, '', 'REFUSE', 'both']) AS policy;
 SELECT relation FROM fence_protected WHERE relation = 'plain'::regclass;
 SELECT count(*) FROM pg_trigger WHERE tgrelid = 'plain'::regclass;

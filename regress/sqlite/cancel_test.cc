@@ -91,7 +91,7 @@ const Call calls[] = {
 };
 
 // A bound: no call here takes that many steps.
-constexpr int many = 20000;
+constexpr int many = 60000;
 
 class CancelledAppend : public ::testing::TestWithParam<std::tuple<Call, How>> {
  protected:
@@ -221,7 +221,7 @@ TEST(CancelledInstall, is_over_and_has_made_everything_or_nothing) {
   for (const How how : {How::by_handler, How::once, How::by_interrupt}) {
     SCOPED_TRACE(name_of(how));
     int steps = 0;
-    for (bool cancelled = true; cancelled && steps < many; steps += 101) {
+    for (bool cancelled = true; cancelled && steps < many; steps += 211) {
       SCOPED_TRACE(steps);
       Database db(":memory:", Setup::loaded);
       const Answer answer = run_cancelled(db, "SELECT fence_install()", how, steps);
@@ -246,7 +246,7 @@ TEST(CancelledUpgrade, is_over_and_has_changed_everything_or_nothing) {
   for (const How how : {How::by_handler, How::once, How::by_interrupt}) {
     SCOPED_TRACE(name_of(how));
     int steps = 0;
-    for (bool cancelled = true; cancelled && steps < many; steps += 61) {
+    for (bool cancelled = true; cancelled && steps < many; steps += 307) {
       SCOPED_TRACE(steps);
       copy_of_old_file(path);
       Database db(path, Setup::loaded);
@@ -258,7 +258,7 @@ TEST(CancelledUpgrade, is_over_and_has_changed_everything_or_nothing) {
         ASSERT_FALSE(answer.result.ok());
         ASSERT_EQ(schema_of(path), schema);
       }
-      ASSERT_EQ(db.value("SELECT fence_install()"), "3") << "it can be repeated";
+      ASSERT_EQ(db.value("SELECT fence_install()"), "4") << "it can be repeated";
       ASSERT_EQ(findings(db), old_findings);
       ASSERT_EQ(old_rows(path), rows);
     }

@@ -103,13 +103,13 @@ const DoctorCases whole = {
      {}},
     {Weakness::format_newer,
      "format_newer",
-     edited("UPDATE fence_control_v1 SET format = 4; DROP VIEW oplog_status"),
-     {"error|file|has Fence's format 4, a newer one: no call is served|-- load the version of "
+     edited("UPDATE fence_control_v1 SET format = 5; DROP VIEW oplog_status"),
+     {"error|file|has Fence's format 5, a newer one: no call is served|-- load the version of "
       "Fence "
       "that the file was made for"},
      // As nearly as this version can do it.
      [](Patient& patient) {
-       patient.edit("UPDATE fence_control_v1 SET format = 3");
+       patient.edit("UPDATE fence_control_v1 SET format = 4");
        ASSERT_OK(patient.db(), "SELECT fence_repair()");
      }},
     {Weakness::generation,

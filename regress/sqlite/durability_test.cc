@@ -2,7 +2,8 @@
 // that a power cut takes back would let the old owner write again. Everything
 // else keeps the application's setting.
 #include "regress/sqlite/counting_vfs.h"
-#include "regress/sqlite/harness.h"
+#include "regress/sqlite/failing_memory.h"
+#include "regress/sqlite/lock_calls.h"
 
 namespace fence::test {
 namespace {
@@ -122,6 +123,51 @@ TEST_P(Durability, a_claim_that_fails_leaves_the_setting_alone_too) {
   EXPECT_EQ(db.exec(claim("mine", 2, w1)).rc, SQLITE_BUSY);
   EXPECT_EQ(db.value("PRAGMA synchronous"), level);
   ASSERT_OK(other, "ROLLBACK");
+}
+
+// An authorizer of the application that allows a number of statements, then none.
+int allow_some(void* left, int action, const char*, const char* value, const char*, const char*) {
+  const bool sets = action == SQLITE_PRAGMA && value != nullptr;
+  return !sets || --*static_cast<int*>(left) >= 0 ? SQLITE_OK : SQLITE_DENY;
+}
+
+TEST_P(Durability, the_setting_comes_back_with_the_next_call_where_it_could_not_at_once) {
+  const std::string calls[] = {claim("k", 1, w1), grant('a')};
+  for (const std::string& call : calls) {
+    ASSERT_OK(db, call);  // a home begins its life flushed
+    int left = 1;
+    sqlite3_set_authorizer(db.get(), allow_some, &left);
+    EXPECT_OK(db, call);
+    sqlite3_set_authorizer(db.get(), nullptr, nullptr);
+    ASSERT_OK(db, "SELECT fence_config('max_waiters')");
+    EXPECT_EQ(db.value("PRAGMA synchronous"), level);
+    left = 1;
+    sqlite3_set_authorizer(db.get(), allow_some, &left);
+    EXPECT_OK(db, call);
+    sqlite3_set_authorizer(db.get(), nullptr, nullptr);
+    ASSERT_OK(db, "PRAGMA synchronous = EXTRA; SELECT fence_config('max_waiters')");
+    EXPECT_EQ(db.value("PRAGMA synchronous"), "3") << "what the application sets meanwhile stays";
+    ASSERT_OK(db, "PRAGMA synchronous = " + level);
+  }
+}
+
+TEST(DurabilityMemory, that_runs_out_does_not_change_the_setting) {
+  FailingMemory memory;
+  const TemporaryDirectory directory;
+  Database db(directory.file("fence.db"));
+  ASSERT_OK(db, "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL");
+  bool failed = true;
+  for (int after = 0; failed && after < 5000; ++after) {
+    for (const bool forever : {false, true}) {
+      memory.fail_after(after, forever);
+      db.exec(claim("k", 1, w1));
+      failed = memory.failed();
+      memory.stop();
+      ASSERT_OK(db, "SELECT fence_config('max_waiters')");
+      ASSERT_EQ(db.value("PRAGMA synchronous"), "1") << after;
+    }
+  }
+  EXPECT_FALSE(failed);
 }
 
 TEST_P(Durability, an_append_is_flushed_as_the_application_has_set_it) {

@@ -52,6 +52,23 @@ CALLS = {
     "executor_register": [f"'s', '{A}', '{B}', 'h'", f"'s', '{A}', '{B}', 'h', '[]'"],
     "executor_renew": [f"'s', '{A}'", f"'s', '{A}', '[]'", f"'s', '{A}', '[]', '[]'"],
     "executor_deregister": [f"'s', '{A}'"],
+    "membership_install": ["2, '[\"a\"]'", "2, '[\"a\"]', NULL"],
+    "membership_stage": ["2, '[\"a\"]'", "2, '[\"a\"]', NULL"],
+    "membership_activate": ["1", "1, NULL"],
+    "membership_current": [""],
+    "membership_drain_status": [""],
+    "home_set_name": ["'local'"],
+    "home_of": ["'s', 'k'"],
+    "delegation_grant": [f"'s', 'k', '{A}', 1000, 0{more}" for more in (
+        "", ", 'request'", ", NULL, NULL", ", NULL, NULL, 1")],
+    "delegation_renew": [f"'s', 'k', '{A}', 'x', 1000"],
+    "delegation_renew_all": [f"'{A}', 1000"],
+    "delegation_recall": ["'s', 'k'"],
+    "delegation_release": [f"'s', 'k', '{A}', 'x'"],
+    "delegation_release_all": [f"'{A}'"],
+    "delegation_assert": [f"'s', 'k', '{A}', 'x'"],
+    "delegation_accept": [f"'s', 'k', '{A}', 'x'"],
+    "delegation_scope_set": ["'s'", "'s', 'external'"],
     "fenced_publish": [f"'orders', 'empty', 0, '{B}', 'orders', 'reset', 2"],
 }
 TABLES = {
@@ -59,6 +76,7 @@ TABLES = {
                      f"VALUES ({OWNED}, 200, 'new')",
     "oplog_read": "SELECT * FROM oplog_read('orders', 'o-1')",
     "oplog_keys": "SELECT * FROM oplog_keys('orders')",
+    "delegation_pending": f"SELECT * FROM delegation_pending('{A}')",
 }
 # They answer without looking at the file, say what it is, or serve Fence itself.
 OTHERS = {
@@ -73,9 +91,11 @@ def every_call(connection):
     """The statements, or an AssertionError that names what this list lacks."""
     functions = connection.execute(
         "SELECT DISTINCT name, narg FROM pragma_function_list WHERE name GLOB 'fence*'"
-        " OR name GLOB '*oplog*' OR name GLOB 'shard_*' OR name GLOB 'executor_*'").fetchall()
+        " OR name GLOB '*oplog*' OR name GLOB 'shard_*' OR name GLOB 'executor_*'"
+        " OR name GLOB 'delegation*' OR name GLOB 'membership_*' OR name GLOB 'home_*'").fetchall()
     modules = {name for name, in connection.execute(
-        "SELECT name FROM pragma_module_list WHERE name GLOB 'fence*' OR name GLOB 'oplog*'")}
+        "SELECT name FROM pragma_module_list WHERE name GLOB 'fence*' OR name GLOB 'oplog*'"
+        " OR name GLOB 'delegation*'")}
     unknown = {name for name, _ in functions} - CALLS.keys() - OTHERS
     assert not unknown, f"{unknown}: CALLS lacks them"
     assert not modules - TABLES.keys() - OTHERS, f"{modules}: TABLES lacks some of them"

@@ -68,8 +68,9 @@ const char detail_members[] =
     "code,namespace,key,asserted_epoch,stored_epoch,asserted_writer,stored_writer,already_stored,"
     "deleted";
 
-// Of a refusal about a shard, behind those.
+// Of a refusal about a shard, and of one about a delegation, behind those.
 const char shard_members[] = ",space,shard,address";
+const char lock_members[] = ",asserted_token,stored_token,asserted_holder,stored_holder,home";
 
 // What is wrong with a refusal; empty: nothing.
 std::string fault(const Result& result, const std::string& code, int rc,
@@ -88,7 +89,8 @@ std::string fault(const Result& result, const std::string& code, int rc,
     return "the detail is not JSON";
   }
   const std::string members = ask("SELECT group_concat(key) FROM json_each(" + json + ")");
-  if (members != detail_members && members != std::string(detail_members) + shard_members) {
+  const std::string usual = detail_members;
+  if (members != usual && members != usual + shard_members && members != usual + lock_members) {
     return "the detail has other members";
   }
   if (detail(result, "code") != detail_code) {

@@ -192,13 +192,11 @@ TEST_F(ProtectArgument, policies_are_words) {
     expect_refused(with(value, text("refuse")), "there is no such authority");
     expect_refused(with(text("epoch"), value), "there is no such policy for subscribers");
   }
-  expect_refused(with(text("delegation"), text("refuse")),
-                 "this version does not protect tables by delegation", "ZF012");
   expect_refused(with(text("shard"), text("refuse")),
                  "the namespace is bound to no shard space, so no shard owns a row of t", "ZF012");
   expect_refused(with(text("epoch"), text("apply")),
                  "nothing arrives by replication in SQLite, which could be let through", "ZF012");
-  for (const std::string word : {"any", "epoch"}) {
+  for (const std::string word : {"any", "delegation", "epoch"}) {
     EXPECT_TRUE(succeeded(call(db, "fence_protect", with(text(word), text("refuse")))));
   }
 }

@@ -1,20 +1,6 @@
 // fence_purge: the floors of deleted keys become one floor of the namespace.
-#include <ctime>
-
 #include "regress/sqlite/key_calls.h"
-
-namespace {
-
-int64_t clock_ahead = 0;  // seconds
-
-}  // namespace
-
-// The extension asks this program for the time: the Makefile exports the function.
-extern "C" int timespec_get(std::timespec* time, int base) noexcept {
-  clock_gettime(CLOCK_REALTIME, time);
-  time->tv_sec += clock_ahead;
-  return base;
-}
+#include "regress/sqlite/shard_calls.h"
 
 namespace fence::test {
 namespace {
@@ -36,9 +22,9 @@ TEST_F(Purge, forgets_deleted_keys_and_keeps_their_highest_epoch) {
 }
 
 TEST_F(Purge, of_age_0_takes_keys_that_were_deleted_under_a_clock_that_was_ahead) {
-  clock_ahead = 3600;
+  wall_clock_ahead_s = 3600;
   ASSERT_OK(db, script(claim("a", 9, w1), del("a", 9)));
-  clock_ahead = 0;
+  wall_clock_ahead_s = 0;
   EXPECT_EQ(db.value(purge(1)), "0");
   EXPECT_EQ(db.value(purge(0)), "1");
 }

@@ -72,9 +72,9 @@ TEST_F(Repair, is_a_transaction_of_its_own) {
 TEST_F(Repair, needs_an_installed_file_of_a_format_that_it_knows) {
   Database bare(patient.directory.file("bare.db"), Setup::loaded);
   EXPECT_REFUSED(bare, call, "ZF012", plain_error);
-  patient.edit("UPDATE fence_control_v1 SET format = 4");
+  patient.edit("UPDATE fence_control_v1 SET format = 5");
   EXPECT_REFUSED(patient.db(), call, "ZF012", plain_error);
-  patient.edit("UPDATE fence_control_v1 SET format = 3");
+  patient.edit("UPDATE fence_control_v1 SET format = 4");
   patient.plain("DROP TABLE fence_setting_v1");
   EXPECT_REFUSED(patient.db(), call, "ZF020", auth);
 }

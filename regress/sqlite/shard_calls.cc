@@ -11,6 +11,25 @@
 namespace fence::test {
 
 int64_t clock_ahead_ms = 0;
+int64_t wall_clock_ahead_s = 0;
+
+namespace {
+
+int64_t clock_stands_at_ms = 0;  // 0: it goes on
+
+int64_t ms_of(const std::timespec& time) {
+  return int64_t{time.tv_sec} * 1000 + time.tv_nsec / 1000000;
+}
+
+}  // namespace
+
+void start_clock() { clock_stands_at_ms = 0; }
+void stop_clock() {
+  start_clock();
+  std::timespec now{};
+  syscall(SYS_clock_gettime, CLOCK_BOOTTIME, &now);
+  clock_stands_at_ms = ms_of(now);
+}
 
 namespace {
 
@@ -95,12 +114,19 @@ std::string ShardSpaceTest::member(const std::string& call, const std::string& n
 
 }  // namespace fence::test
 
-// The extension asks this program for the time: the Makefile exports the function.
+// The extension asks this program for the time: the Makefile exports the functions.
+extern "C" int timespec_get(std::timespec* time, int base) noexcept {
+  clock_gettime(CLOCK_REALTIME, time);
+  time->tv_sec += fence::test::wall_clock_ahead_s;
+  return base;
+}
+
 extern "C" int clock_gettime(clockid_t clock, std::timespec* time) noexcept {
   const auto rc = static_cast<int>(syscall(SYS_clock_gettime, clock, time));
   if (clock == CLOCK_BOOTTIME) {
+    const int64_t stands_at = fence::test::clock_stands_at_ms;
     const int64_t ms =
-        int64_t{time->tv_sec} * 1000 + time->tv_nsec / 1000000 + fence::test::clock_ahead_ms;
+        (stands_at != 0 ? stands_at : fence::test::ms_of(*time)) + fence::test::clock_ahead_ms;
     time->tv_sec = ms / 1000;
     time->tv_nsec = ms % 1000 * 1000000 + time->tv_nsec % 1000000;
   }

@@ -8,6 +8,11 @@ namespace fence::test {
 
 // How far the clock of leases is ahead of what it is.
 extern int64_t clock_ahead_ms;
+// Makes it stand still there, so that no test depends on how fast it runs; or go on.
+void stop_clock();
+void start_clock();
+// How far the wall clock is ahead.
+extern int64_t wall_clock_ahead_s;
 
 // The UUID of an executor, or of its process, by a number below 10.
 std::string executor_uuid(int number);

@@ -62,7 +62,7 @@ TEST_F(ShardSpaceCalls, views_can_be_read_under_untrusted_schema) {
   EXPECT_EQ(db.value("SELECT count(*) FROM executors"), "0");
 }
 
-// The two files of earlier formats that are kept.
+// The files of the formats before that are kept.
 class ShardsOfOldFile : public FileTest, public ::testing::WithParamInterface<const char*> {
  protected:
   void SetUp() override {
@@ -94,7 +94,7 @@ TEST_P(ShardsOfOldFile, are_ZF012_before_its_upgrade_and_work_after_it) {
   EXPECT_EQ(db.rows("SELECT rowid, name, sql FROM sqlite_schema"), before);
   EXPECT_EQ(db.rows("SELECT * FROM fence_control_v1"), control);
 
-  EXPECT_EQ(db.value("SELECT fence_install()"), "3");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
   EXPECT_EQ(errors(db), Rows{});
   EXPECT_EQ(findings(db).front(), found);
   ASSERT_OK(db, create_space(8) + ";" + register_executor(1));
@@ -131,7 +131,7 @@ TEST_F(FileOfFormat2, keeps_its_protected_tables_and_gets_the_schema_of_a_new_fi
   };
   use_tables();
   const Rows rows = rows_of(db);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "3");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
   EXPECT_EQ(rows_of(db), rows);
   EXPECT_EQ(errors(db), Rows{});
   use_tables();
@@ -152,7 +152,7 @@ TEST(ShardViews, leave_an_applications_executors_alone) {
     const std::string path = directory.file("log.db");
     Database db(path, Setup::loaded);
     ASSERT_OK(db, made);
-    EXPECT_EQ(db.value("SELECT fence_install()"), "3");
+    EXPECT_EQ(db.value("SELECT fence_install()"), "4");
     EXPECT_OK(db, "SELECT shard_space_create('s', 1)");
     const std::string named =
         "SELECT object FROM fence_doctor WHERE object GLOB '*xecutors*' OR object GLOB '*its_own*'";

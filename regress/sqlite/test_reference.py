@@ -31,7 +31,7 @@ def section(title):
 def test_every_function_has_a_heading_with_its_arguments():
     added = functions(connect()) - functions(sqlite3.connect(":memory:"))
     documented = {}
-    headings = section("Functions") + section("Shards and leases")
+    headings = section("Functions") + section("Shards and leases") + section("Record locks")
     for heading in re.findall(r"^### (.*)$", headings, re.M):
         for name, arguments in re.findall(r"(\w+)\(([^)]*)\)", heading):
             documented.setdefault(name, set()).add(len([a for a in arguments.split(",") if a]))
@@ -95,5 +95,5 @@ def test_every_code_is_listed_with_the_name_that_messages_have():
     rules = (transcript.TOP / "core/refusal.cc").read_text(encoding="utf-8")
     named = dict(re.findall(r'"(ZF\d{3})", "(\w+)"', rules))
     listed = dict(re.findall(r"^\| (ZF\d{3}) \| (\w+) \|", section("Errors"), re.M))
-    assert len(listed) == 14
-    assert listed.items() <= named.items()
+    assert named.pop("ZF006") == "cannot_prepare"  # PostgreSQL's alone
+    assert listed == named

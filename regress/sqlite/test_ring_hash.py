@@ -1,5 +1,6 @@
-"""shard_of against the golden vectors that every engine and client has in common."""
+"""shard_of and home_of against the golden vectors that every engine and client has in common."""
 import contextlib
+import itertools
 import json
 import sys
 
@@ -40,3 +41,17 @@ def test_shard_of(spaces, shards):
         values = (f"vectors {shards}", vector["key"])
         asked = spaces.execute("SELECT shard_of(?, ?)", values).fetchone()
         assert asked == (vector["shard"],), vector
+
+
+def test_home_of():
+    """Each list of homes is a membership of its own."""
+    memberships = itertools.groupby(VECTORS["homes"], key=lambda vector: vector["homes"])
+    with contextlib.closing(connect(":memory:", isolation_level=None)) as connection:
+        connection.execute("SELECT fence_install()").fetchone()
+        for epoch, (homes, vectors) in enumerate(memberships, start=2):
+            values = (epoch, json.dumps(homes))
+            connection.execute("SELECT membership_install(?, ?)", values).fetchone()
+            for vector in vectors:
+                values = (vector["scope"], vector["key"])
+                asked = connection.execute("SELECT home_of(?, ?)", values).fetchone()
+                assert asked == (vector["home"],), vector

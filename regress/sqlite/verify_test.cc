@@ -148,9 +148,8 @@ TEST_F(Verify, names_a_changed_row_of_a_protected_table) {
            of_table(own_seal, std::string(change).find("namespace") == 0 ? "other" : "n"));
   }
   expect(set + "seal = randomblob(16)", of_table(own_seal));
-  for (const char* change :
-       {"authority = 'nobody'", "authority = 'delegation'", "subscriber = 'none'", "seal = x'00'",
-        "key = 'all'", "key_columns = x'00'", "relation = x'00'"}) {
+  for (const char* change : {"authority = 'nobody'", "subscriber = 'none'", "seal = x'00'",
+                             "key = 'all'", "key_columns = x'00'", "relation = x'00'"}) {
     expect(set + change, of_table("a value of it cannot be"));
   }
   expect(set + "namespace = ''", of_table("a value of it cannot be", "NULL"));
@@ -182,7 +181,7 @@ TEST_F(Verify, names_a_changed_control_row) {
   expect("DELETE FROM fence_control_v1", of_control("is missing"));
   expect("INSERT INTO fence_control_v1 SELECT 2, format, seal_key, 0 FROM fence_control_v1",
          of_control("there is more than one"));
-  expect("UPDATE fence_control_v1 SET format = 4",
+  expect("UPDATE fence_control_v1 SET format = 5",
          of_control("its format is not one that this build knows: entries, values and seals were "
                     "not looked at"));
   expect("UPDATE fence_control_v1 SET seal_key = x'00'",

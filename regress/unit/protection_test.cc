@@ -22,15 +22,6 @@ TEST(Protection, AuthoritiesHaveTheirNames) {
   EXPECT_FALSE(parse_authority(std::string_view("epoch\0", 6), &untouched));
 }
 
-TEST(Protection, DelegationsDoNotProtectInThisVersion) {
-  for (const Authority one : {Authority::epoch, Authority::shard, Authority::any}) {
-    EXPECT_EQ(judge_authority(one), nullptr);
-  }
-  const Reason* reason = judge_authority(Authority::delegation);
-  ASSERT_NE(reason, nullptr);
-  EXPECT_EQ(reason->code, Code::configuration);
-}
-
 TEST(Protection, SubscribersHaveTheirNames) {
   Subscriber parsed = Subscriber::apply;
   EXPECT_TRUE(parse_subscriber("refuse", &parsed));

@@ -9,7 +9,7 @@ from fenced_file import EPOCH, OTHER, OWNER, connect
 from fenced_process import IMPATIENT, assert_superseded
 
 UPGRADE = "sql SELECT fence_install()"
-UNKNOWN = "error SQLITE_ERROR ZF012 configuration: the file has Fence's format 3"
+UNKNOWN = "error SQLITE_ERROR ZF012 configuration: the file has Fence's format 4"
 READ = "sql SELECT count(*) FROM oplog_entries"
 # What the old process has prepared before: sqlite3 keeps the statements of these texts.
 UPDATE = "sql UPDATE account SET cents = cents + 1 WHERE id = 1"
@@ -53,7 +53,7 @@ def fixture_pair(versions):
 
 def test_the_old_version_without_a_transaction_is_shut_out(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert_shut_out(old, path)
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
@@ -64,7 +64,7 @@ def test_the_old_version_without_a_transaction_is_shut_out(pair, path):
 def test_it_still_writes_to_tables_that_are_not_protected(pair, path):
     old, new = pair
     before = cents_of(path)
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert old.ask(UPDATE) == "ok None"
     assert cents_of(path) == before + 1
 
@@ -74,14 +74,14 @@ def test_a_statement_of_the_old_version_was_prepared_before_the_upgrade(pair):
     old, new = pair
     kept = "sql SELECT reprep FROM sqlite_stmt WHERE sql LIKE 'INSERT INTO fenced_append%'"
     before = int(old.ask(kept).removeprefix("ok "))
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert old.ask(f"insert {EPOCH} 50").startswith(UNKNOWN)
     assert int(old.ask(kept).removeprefix("ok ")) > before
 
 
 def test_every_call_of_the_old_version_is_refused_and_changes_nothing(pair, path, versions):
     _, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     old = versions.old()
     with contextlib.closing(connect(path)) as connection:
         # Reading by oplog_read and oplog_keys is what the old version does in any format.
@@ -100,7 +100,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_writes_nothing(pair, path
     assert old.ask("sql BEGIN") == "ok None"
     count = old.ask(READ)
     if wal:
-        assert new.ask(UPGRADE) == "ok 3"
+        assert new.ask(UPGRADE) == "ok 4"
         assert old.ask(READ) == count
         for form in ("append", "insert"):
             assert old.ask(f"{form} {EPOCH} 50").startswith("error SQLITE_BUSY_SNAPSHOT ")
@@ -111,7 +111,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_writes_nothing(pair, path
         new.tell(UPGRADE)
         assert old.ask(READ) == count
         assert old.ask("sql COMMIT") == "ok None"
-        assert new.answer() == "ok 3"
+        assert new.answer() == "ok 4"
     assert_shut_out(old, path)
 
 
@@ -122,7 +122,7 @@ def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair,
     new.tell(UPGRADE)
     assert old.ask(f"append {EPOCH} 4") == "ok 4"
     assert old.ask("sql COMMIT") == "ok None"
-    assert new.answer() == "ok 3"
+    assert new.answer() == "ok 4"
     assert log_of(path) == [(1, 5), (2, 5), (3, 5), (4, 5)]
     assert_shut_out(old, path)
 
@@ -135,14 +135,14 @@ def test_an_open_write_transaction_is_busy_to_whoever_does_not_wait(pair, path, 
     assert impatient.ask(UPGRADE) == "error SQLITE_BUSY database is locked"
     assert format_of(path) == 1
     assert old.ask("sql COMMIT") == "ok None"
-    assert impatient.ask(UPGRADE) == "ok 3"
+    assert impatient.ask(UPGRADE) == "ok 4"
     assert_shut_out(old, path)
 
 
 def test_a_transaction_that_has_only_begun_is_refused_in_it(pair, path):
     old, new = pair
     assert old.ask("sql BEGIN") == "ok None"
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert old.ask(f"append {EPOCH} 3").startswith(UNKNOWN)
     assert old.ask(UPDATE) == "ok None"
     assert old.ask("sql COMMIT") == "ok None", "nothing is doomed: no ownership was refused"
@@ -152,7 +152,7 @@ def test_a_transaction_that_has_only_begun_is_refused_in_it(pair, path):
 def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_shut_out(pair, path):
     old, new = pair
     old.stop()
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
     old.thaw()
@@ -163,7 +163,7 @@ def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_shut_out(pair, 
 def test_an_owner_of_the_old_version_goes_on_under_the_new_one(pair, versions, path):
     """The claim is in the file: its writer, with the new library, need not claim again."""
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     old.kill()
     restarted = versions.new(writer=OWNER)
     assert restarted.ask(f"append {EPOCH} 3") == "ok 3"
@@ -188,7 +188,7 @@ WRITES = [
 
 def test_the_old_version_cannot_write_to_a_protected_table(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert new.ask(PROTECT) == "ok None"
     before = contents(path)
     for write in WRITES:  # the first was prepared before
@@ -210,7 +210,7 @@ def test_the_old_version_cannot_write_to_a_protected_table(pair, path):
 
 def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     before = cents_of(path)
     assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
     assert old.ask(UPDATE) == "ok None"
@@ -224,7 +224,7 @@ def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
 @pytest.mark.parametrize("path", ["wal"], indirect=True)  # else a reader holds up the protection
 def test_a_snapshot_of_before_the_protection_is_no_way_to_write(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     before = cents_of(path)
     assert old.ask("sql BEGIN") == "ok None"
     assert old.ask("sql SELECT count(*) FROM account") == "ok 3"
@@ -237,7 +237,7 @@ def test_a_snapshot_of_before_the_protection_is_no_way_to_write(pair, path):
 
 def test_the_owner_with_the_new_version_writes_where_the_old_one_cannot(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 3"
+    assert new.ask(UPGRADE) == "ok 4"
     assert new.ask(PROTECT) == "ok None"
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     before = cents_of(path)

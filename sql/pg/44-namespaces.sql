@@ -8,7 +8,7 @@ COMMENT ON FUNCTION fence.fence_namespace_set(text, text, boolean, text) IS
 CREATE FUNCTION fence.fence_purge(namespace text, older_than_ms bigint)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_purge';
 COMMENT ON FUNCTION fence.fence_purge(text, bigint) IS
-'Forgets keys that were deleted at least older_than_ms milliseconds ago (0: all), at most 1000 a call; the highest of their floors becomes one of the namespace, above which every key without a record must be claimed. Returns how many: call it until that is 0. Leaves keys out that somebody is at. A transaction of its own, flushed';
+'Forgets keys that were deleted at least older_than_ms milliseconds ago (0: all), at most 1000 a call; the highest of their floors becomes one of the namespace, above which every key without a record must be claimed. Returns how many: call it until that is 0. Leaves keys out that somebody is at. Where sessions wait for record locks of the scope of that name, all waits for record locks end with ZF016. A transaction of its own, flushed';
 
 CREATE FUNCTION fence.fence_reset(namespace text, key text, epoch bigint)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_reset';

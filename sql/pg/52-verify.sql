@@ -102,9 +102,18 @@ BEGIN ATOMIC
     FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
     WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
     UNION ALL
-    SELECT 'own_unlogged', format('table fence_internal.%I', c.relname), NULL, format('ALTER TABLE fence_internal.%I SET LOGGED', c.relname)
+    -- What a home knows of its keys is forgotten together, and on purpose (22-homes.sql).
+    SELECT CASE c.relpersistence WHEN 'p' THEN 'own_logged' ELSE 'own_unlogged' END, format('table fence_internal.%I', c.relname), NULL,
+      format('ALTER TABLE fence_internal.%I SET %s', c.relname, CASE c.relpersistence WHEN 'p' THEN 'UNLOGGED' ELSE 'LOGGED' END)
     FROM pg_catalog.pg_class AS c
-    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r' AND c.relpersistence <> 'p'
+    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
+      AND (c.relpersistence = 'p') = (c.relname IN ('life', 'delegation'))
+    UNION ALL
+    -- Also what a crash has not taken from there.
+    SELECT 'own_logged', format('sequence fence_internal.%I', c.relname), NULL, format('ALTER SEQUENCE fence_internal.%I SET UNLOGGED', c.relname)
+      || CASE c.relname WHEN 'life_began' THEN '; ALTER SEQUENCE fence_internal.life_began RESTART' ELSE '' END
+    FROM pg_catalog.pg_class AS c
+    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'S' AND c.relpersistence = 'p'
   ) AS f JOIN fence_internal.weakness AS w ON w.kind = f.kind;
 END;
 COMMENT ON FUNCTION fence_internal.own_table_faults() IS 'What is wrong with Fence''s own tables, for fence_verify and fence_doctor';

@@ -5,6 +5,7 @@
 CREATE VIEW fence_internal.dumped(relation, condition) AS
 VALUES ('record', ''), ('entry', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
   ('shard_space', ''), ('shard', ''), ('executor', ''),
+  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''),
   ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
   ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)');
 COMMENT ON VIEW fence_internal.dumped IS 'Fence''s tables whose rows a dump takes along, and which of them';
@@ -137,7 +138,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
 BEGIN ATOMIC
   SELECT 'space_missing', format('namespace %s', n.namespace), n.shard_space,
     coalesce((SELECT string_agg(fence_internal.protect_call(p.relation, authority => 'epoch'), '; ') FROM fence_internal.protected AS p
-      WHERE p.namespace = n.namespace AND p.authority <> 'epoch') || '; ', '')
+      WHERE p.namespace = n.namespace AND p.authority IN ('shard', 'any')) || '; ', '')
     || format('SELECT fence.fence_namespace_set(%L, %L, %s)', n.namespace, n.mode, n.identical_repeat::text)
   FROM fence_internal.namespace AS n
   WHERE NOT EXISTS (SELECT FROM fence_internal.shard_space AS s WHERE s.space = n.shard_space) AND n.shard_space IS NOT NULL

@@ -207,6 +207,7 @@ BEGIN ATOMIC
       UNION ALL SELECT * FROM fence_internal.setting_faults()
       UNION ALL SELECT * FROM fence_internal.namespace_faults()
       UNION ALL SELECT * FROM fence_internal.shard_faults()
+      UNION ALL SELECT * FROM fence_internal.home_faults()
       UNION ALL SELECT * FROM fence_internal.writer_faults()
       UNION ALL SELECT * FROM fence_internal.privilege_faults()
       UNION ALL SELECT * FROM fence_internal.role_setting_faults()

@@ -15,7 +15,8 @@ DECLARE
     ' fence_internal.assignments(), fence_internal.executors(),'
     ' fence_internal.entries(text, text), fence_internal.extent(text, text),'
     ' fence_internal."values"(text, text),'
-    ' fence_internal.refusals(), fence_internal.stat()';
+    ' fence_internal.refusals(), fence_internal.stat(),'
+    ' fence.home_of(text, text), fence.membership_current(), fence_internal.delegations()';
   writes text := 'fence.oplog_metadata_upsert(text, text, bigint, text),'
     ' fence.try_oplog_metadata_upsert(text, text, bigint, text),'
     ' fence.oplog_metadata_upsert_many(text, jsonb, text),'
@@ -28,7 +29,12 @@ DECLARE
     ' fence.fence_assert(text, text, bigint, text), fence.fence_assert_many(text, jsonb, bigint, text),'
     ' fence.fence_assert_shard(text, integer, bigint, text),'
     ' fence.executor_register(text, text, text, text, jsonb), fence.executor_renew(text, text, jsonb, jsonb),'
-    ' fence.executor_deregister(text, text), fence.shard_release(text, text, jsonb), fence.shard_rebalance(text)';
+    ' fence.executor_deregister(text, text), fence.shard_release(text, text, jsonb), fence.shard_rebalance(text),'
+    ' fence.delegation_grant(text, text, text, bigint, bigint, text, text, bigint),'
+    ' fence.delegation_renew(text, text, text, text, bigint), fence.delegation_renew_all(text, bigint),'
+    ' fence.delegation_release(text, text, text, text), fence.delegation_release_all(text),'
+    ' fence.delegation_recall(text, text), fence.delegation_assert(text, text, text, text),'
+    ' fence.delegation_accept(text, text, text, text), fence.delegation_pending(text)';
 BEGIN
   INSERT INTO fence_internal.access(role, namespace, may_write)
   SELECT grantee, grant_access.namespace, grant_access.may_write
@@ -40,7 +46,7 @@ BEGIN
   EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', reads, role);
   EXECUTE format('GRANT SELECT ON fence.oplog_metadata, fence.oplog_entries, fence.oplog_status,'
     ' fence.fenced_values, fence.fence_namespaces, fence.fence_protected, fence.fence_holders, fence.fence_refusals,'
-    ' fence.fence_stat, fence.shard_assignments, fence.executors TO %I', role);
+    ' fence.fence_stat, fence.shard_assignments, fence.executors, fence.delegations, fence.delegation_waiters TO %I', role);
   IF may_write THEN
     EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', writes, role);
     -- SELECT for RETURNING; it shows nothing.

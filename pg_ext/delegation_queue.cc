@@ -1,0 +1,267 @@
+#include "pg_ext/delegation_queue.h"
+
+#include "core/layer.h"
+#include "pg_ext/clock.h"
+#include "pg_ext/compat.h"
+#include "pg_ext/delegation_call.h"
+#include "pg_ext/earlier_writers.h"
+#include "pg_ext/home_store.h"
+#include "pg_ext/key_lock.h"
+#include "pg_ext/namespace_store.h"
+#include "pg_ext/settings.h"
+
+extern "C" {
+#include "libpq/libpq-be.h"
+#include "pgstat.h"
+#include "storage/latch.h"
+#include "utils/wait_event.h"
+}
+
+namespace fence {
+
+namespace {
+
+// The longest sleep of the first one: some of what it waits for wakes nobody.
+constexpr int64_t longest_sleep_ms = 250;
+// Who does not want to wait still does where the key is free and somebody is at it.
+constexpr int64_t glance_ms = 100;
+// A commit that was under way when its delegation ended is waited for by everybody.
+constexpr int64_t commit_patience_ms = 1000;
+// Who waits for his client in a pipeline is known to do so since the first look at him.
+constexpr int64_t first_look_ms = 20;
+
+class Waiter {
+ public:
+  explicit Waiter(const GrantRequest& request)
+      : request_(request),
+        deadline_(monotonic_ms() + request.wait_ms),
+        ended_waits_(home_now().ended_waits) {
+    asking_.holder = request.holder;
+  }
+
+  Turn wait() {
+    Turn turn = look();
+    if (is_own_turn(&turn)) {
+      return settle(turn);
+    }
+    stand_in_queue(turn);
+    for (;;) {
+      ResetLatch(MyLatch);
+      check_still_asked();
+      turn = look();
+      if (is_own_turn(&turn) || (is_to_take(turn) && take_key(&turn))) {
+        return settle(turn);
+      }
+      if (!is_to_take(turn)) {
+        sleep(turn);
+      }
+    }
+  }
+
+ private:
+  static bool is_to_take(const Turn& turn) {
+    return turn.verdict.action == GrantVerdict::Action::take;
+  }
+
+  // The holder has it already, and keeps it.
+  bool is_own_turn(Turn* turn) {
+    if (turn->verdict.action == GrantVerdict::Action::renew) {
+      lock_holder(request_.holder);
+      lock_for_renewal(request_.name);
+      *turn = look();
+      if (turn->verdict.action == GrantVerdict::Action::renew) {
+        return true;
+      }
+      let_go(key_tag(request_.name.hash), ShareLock);
+      let_go(holder_tag(request_.holder), ExclusiveLock);  // he has others to renew
+    }
+    return turn->verdict.action == GrantVerdict::Action::repeat;
+  }
+
+  Turn look() {
+    Turn turn;
+    turn.stored = read_delegation(request_.name);
+    const Life life = find_life();
+    turn.moment = moment_of(request_.name.ns, life);
+    asking_.same_request = !request_.id.empty() && turn.stored.request == request_.id;
+    asking_.contended = !first_ && is_waited_for(request_.name);
+    turn.verdict = judge_grant(turn.stored.delegation, asking_, life.clean, turn.moment);
+    return turn;
+  }
+
+  Refusal contended(const Turn& turn) const {
+    const bool own = turn.stored.delegation.holder == request_.holder;
+    Refusal refusal =
+        lock_refusal(request_.name, own ? reasons::renewal_recalled : reasons::contended,
+                     turn.stored.delegation, nullptr);
+    refusal.asserted_writer = request_.holder;
+    return refusal;
+  }
+
+  int64_t left() const { return deadline_ - monotonic_ms(); }
+
+  // Seen by the holder, who is asked to give the key back, and by those who want to wait as well.
+  void show() {
+    if (shown_) {
+      return;
+    }
+    const Holders others = find_holders(waiter_tag(request_.name.hash), AccessExclusiveLock);
+    if (others.count >= settings.max_waiters) {
+      raise_error(about(request_.name, reasons::too_many_waiters, others.count));
+    }
+    hold_lock(waiter_tag(request_.name.hash), AccessShareLock);
+    hold_lock(any_waiter_tag(), AccessShareLock);
+    shown_ = true;
+  }
+
+  // The server hands the lock straight to who has waited longest: nobody can pass. Its holder may
+  // have got the key, and his client has not read that to the end; one that comes to this later is
+  // ended by the next who asks.
+  void stand_in_queue(const Turn& turn) {
+    const LOCKTAG queue = queue_tag(request_.name.hash);
+    if (!try_hold_lock(queue, ExclusiveLock) && layer(Layer::fair_queue)) {
+      end_idle_blockers(queue, deadline_);
+      const bool is_free = is_to_take(turn);
+      if (request_.wait_ms == 0 && !is_free) {
+        raise_error(contended(turn));
+      }
+      show();
+      hold_lock_or_refuse(queue, ExclusiveLock, Max(left(), is_free ? glance_ms : 0),
+                          contended(turn));
+    }
+    first_ = true;
+  }
+
+  // What was asked at the beginning may have lost its sense.
+  void check_still_asked() {
+    check_arbiter(request_.name, request_.requester);
+    if (home_now().ended_waits != ended_waits_) {
+      raise_error(about(request_.name, reasons::wait_ended));
+    }
+    if (shown_ && MyProcPort != nullptr && !pq_check_connection()) {
+      ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
+                      errmsg("the client that waited for a delegation has gone")));
+    }
+  }
+
+  // Under the lock all commits by the earlier token are done; it may have been renewed before.
+  bool take_key(Turn* turn) {
+    if (!turn->stored.delegation.released) {
+      end_earlier_writers(request_.name, request_.holder, AtWork::leave,
+                          Min(deadline_, give_up_on_writers(*turn)) + first_look_ms);
+    }
+    const LOCKTAG key = key_tag(request_.name.hash);
+    end_idle_blockers(key, deadline_);
+    hold_lock_or_refuse(key, ExclusiveLock, Max(left(), commit_patience_ms), contended(*turn));
+    *turn = look();
+    if (turn->verdict.action == GrantVerdict::Action::take) {
+      return true;
+    }
+    let_go(key, ExclusiveLock);
+    return false;
+  }
+
+  // From here on nobody changes what the verdict rests on: the membership, where the effects are,
+  // the row itself. What has changed while these locks were waited for is for the next request.
+  Turn settle(const Turn& turn) {
+    if (turn.verdict.action == GrantVerdict::Action::repeat) {
+      return turn;
+    }
+    settle_effects();
+    if (is_to_take(turn)) {
+      lock_domain_for_claim();
+    }
+    settle_membership(request_.name, request_.requester);
+    const Turn settled = look();
+    if (settled.verdict.action != turn.verdict.action) {
+      raise_error(contended(settled));
+    }
+    return settled;
+  }
+
+  // They have had fence.evict_after since the delegation was over.
+  int64_t give_up_on_writers(const Turn& turn) const {
+    const int64_t since = asking_.since_ms == 0 ? turn.moment.now_ms : asking_.since_ms;
+    return monotonic_ms() + since + settings.recall_grace + settings.evict_after -
+           turn.moment.now_ms;
+  }
+
+  void sleep(const Turn& turn) {
+    if (left() <= 0) {
+      raise_error(contended(turn));
+    }
+    show();
+    const int64_t first = turn.stored.delegation.first;
+    if (asking_.since_ms == 0 || asking_.since_first != first) {
+      asking_.since_ms = turn.moment.now_ms;
+      asking_.since_first = first;
+      return;  // judged anew, by that
+    }
+    const int64_t due = turn.verdict.look_again_ms - turn.moment.now_ms;
+    const int64_t sleep_ms = Max(int64_t{1}, Min(Min(due, left()), longest_sleep_ms));
+    WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, static_cast<long>(sleep_ms),
+              PG_WAIT_EXTENSION);
+    CHECK_FOR_INTERRUPTS();
+  }
+
+  const GrantRequest& request_;
+  int64_t deadline_;
+  int64_t ended_waits_;
+  bool first_ = false;
+  bool shown_ = false;
+  Asking asking_;
+};
+
+}  // namespace
+
+Turn wait_for_turn(const GrantRequest& request) { return Waiter(request).wait(); }
+
+bool is_waited_for(const RecordName& name) {
+  const Holders waiting = find_holders(waiter_tag(name.hash), AccessExclusiveLock);
+  pfree(waiting.ids);
+  return waiting.count > 0;
+}
+
+bool is_scope_waited_for(std::string_view scope) {
+  bool found = false;
+  if (find_holders(any_waiter_tag(), AccessExclusiveLock).count > 0) {
+    DelegationScan scan;
+    while (!found && scan.next()) {
+      found = scan.name().ns == scope && is_waited_for(scan.name());
+    }
+    scan.end();
+  }
+  return found;
+}
+
+void settle_effects() { hold_lock_past_idle(renewals_tag(), RowExclusiveLock); }
+
+void settle_membership(const RecordName& name, const Requester& requester) {
+  settle_namespace_rule(name.ns);
+  check_arbiter(name, requester);
+}
+
+void lock_holder(const WriterHash& holder) {
+  hold_lock_past_idle(holder_tag(holder), ExclusiveLock);
+}
+
+void lock_for_renewal(const RecordName& name) {
+  hold_lock_past_idle(key_tag(name.hash), ShareLock);
+}
+
+bool try_lock_for_renewal(const RecordName& name) {
+  return try_hold_lock(key_tag(name.hash), ShareLock);
+}
+
+void wake_first(const RecordName& name) {
+  const Holders first = find_holders(queue_tag(name.hash), RowShareLock);
+  for (int i = 0; i < first.count; ++i) {
+    PGPROC* process = compat::process_of(first.ids[i]);
+    if (process != nullptr) {
+      SetLatch(&process->procLatch);
+    }
+  }
+  pfree(first.ids);
+}
+
+}  // namespace fence

@@ -1,0 +1,58 @@
+// A request's way to a key that others have or want: a fair queue in the server's lock table, whose
+// first one looks for its turn while the others sleep.
+#ifndef FENCE_PG_EXT_DELEGATION_QUEUE_H
+#define FENCE_PG_EXT_DELEGATION_QUEUE_H
+
+#include "core/delegation.h"
+#include "core/membership.h"
+#include "pg_ext/delegation_store.h"
+
+namespace fence {
+
+struct GrantRequest {
+  RecordName name;
+  WriterHash holder{};
+  int64_t lease_ms = 0;
+  int64_t wait_ms = 0;
+  std::string_view id;  // request_id; empty: none
+  Requester requester;
+};
+
+// What is to be done for the request, and the locks that go with it: to take the key, or to renew
+// it, all that it needs; none to repeat an answer.
+struct Turn {
+  StoredDelegation stored;
+  GrantVerdict verdict;
+  Moment moment;
+};
+
+// Waits at most request.wait_ms for another holder, then ZF016; for longer only to a commit under
+// way. ZF011 too many wait, ZF015 the membership has changed, ZF016 the wait was ended. One that
+// waits ends sessions that have asserted an earlier delegation of the key and wait for their
+// clients for fence.evict_after.
+Turn wait_for_turn(const GrantRequest& request);
+
+// Does anybody else wait for the key?
+bool is_waited_for(const RecordName& name);
+// The same of any key of the scope.
+bool is_scope_waited_for(std::string_view scope);
+
+// Nobody changes where the effects of a scope are any more, nor renews very many delegations at
+// once.
+void settle_effects();
+// Nobody changes the membership any more; refuses where this database does not arbitrate by now.
+void settle_membership(const RecordName& name, const Requester& requester);
+
+// Renewals of one holder come one after another. Commits under his delegations go on beside them.
+void lock_holder(const WriterHash& holder);
+// After lock_holder(): nobody grants it or gives it back to the end of the transaction.
+void lock_for_renewal(const RecordName& name);
+// The same at once, or not at all: then it is being granted, given back or recalled.
+bool try_lock_for_renewal(const RecordName& name);
+
+// A delegation was given back, which others see by now: the first who waits looks again.
+void wake_first(const RecordName& name);
+
+}  // namespace fence
+
+#endif

@@ -1,0 +1,200 @@
+#include "pg_ext/delegation_store.h"
+
+#include "pg_ext/current_row.h"
+#include "pg_ext/failure.h"
+#include "pg_ext/relations.h"
+
+extern "C" {
+#include "storage/bufmgr.h"
+}
+
+namespace fence {
+
+namespace {
+
+// The columns of fence_internal.delegation, in its order (sql/pg/22-homes.sql).
+enum Column {
+  column_scope,
+  column_key,
+  column_hash,
+  column_holder,
+  column_epoch,
+  column_incarnation,
+  column_first,
+  column_counter,
+  column_deadline_ms,
+  column_recalled_ms,
+  column_released,
+  column_recovery,
+  column_acquired,
+  column_flush_to,
+  column_request,
+  column_count
+};
+static_assert(column_count == delegation_columns, "as many as the table has");
+
+// Of a holder that cannot be: no call is his, and his deadline passes.
+StoredDelegation stored_of(TupleTableSlot* row) {
+  StoredDelegation stored;
+  Delegation& one = stored.delegation;
+  one.exists = true;
+  read_16_bytes(row, column_holder, one.holder.bytes);
+  one.reign = {number_at(row, column_epoch), number_at(row, column_incarnation)};
+  one.first = number_at(row, column_first);
+  one.counter = number_at(row, column_counter);
+  one.deadline_ms = number_at(row, column_deadline_ms);
+  one.recalled_ms = number_at(row, column_recalled_ms);
+  one.released = flag_at(row, column_released);
+  one.recovery = flag_at(row, column_recovery);
+  stored.acquired = static_cast<uint64_t>(number_at(row, column_acquired));
+  stored.flush_to = static_cast<uint64_t>(number_at(row, column_flush_to));
+  if (!is_null_at(row, column_request)) {
+    const std::string_view request = bytes_at(row, column_request);
+    stored.request = {pnstrdup(request.data(), request.size()), request.size()};
+  }
+  stored.row = row->tts_tid;
+  return stored;
+}
+
+RecordName name_of_row(TupleTableSlot* row) {
+  return {bytes_at(row, column_scope), bytes_at(row, column_key),
+          static_cast<uint64_t>(number_at(row, column_hash)), Kind::delegation};
+}
+
+// Where rows stood when this session last saw them. While an old snapshot keeps the dead versions
+// of a key that is locked again and again, its index leads to the oldest of thousands; from here it
+// is a few steps to the newest.
+struct Place {
+  Oid table = InvalidOid;
+  uint64_t hash = 0;
+  ItemPointerData row{};
+};
+constexpr int places_kept = 64;
+Place places[places_kept];
+
+Place* place_of(const RecordName& name) { return &places[name.hash % places_kept]; }
+
+void remember(const RecordName& name, const ItemPointerData& row) {
+  *place_of(name) = {relations().delegation.table, name.hash, row};
+}
+
+bool find_from_place(const RecordName& name, StoredDelegation* stored) {
+  const Place& place = *place_of(name);
+  if (place.hash != name.hash || place.table != relations().delegation.table ||
+      !ItemPointerIsValid(&place.row)) {
+    return false;
+  }
+  Relation table = open_table(relations().delegation, AccessShareLock);
+  ItemPointerData row = place.row;
+  bool found = false;
+  if (ItemPointerGetBlockNumber(&row) < RelationGetNumberOfBlocks(table)) {
+    TupleTableSlot* slot = table_slot_create(table, nullptr);
+    TableScanDesc scan = table_beginscan_tid(table, SnapshotSelf);
+    table_tuple_get_latest_tid(scan, &row);
+    table_endscan(scan);
+    found = table_tuple_fetch_row_version(table, &row, SnapshotSelf, slot) &&
+            same_record(name_of_row(slot), name);
+    if (found) {
+      *stored = stored_of(slot);
+    }
+    ExecDropSingleTupleTableSlot(slot);
+  }
+  table_close(table, NoLock);
+  return found;
+}
+
+// Dead versions go, so that the next one finds room beside them and needs no index entry. Scans do
+// that on their way; who knows the place does not come by.
+void make_room(Relation table, BlockNumber page) {
+  const Buffer buffer = ReadBuffer(table, page);
+  heap_page_prune_opt(table, buffer);
+  ReleaseBuffer(buffer);
+}
+
+}  // namespace
+
+StoredDelegation read_delegation(const RecordName& name) {
+  StoredDelegation stored;
+  const bool found =
+      find_from_place(name, &stored) ||
+      find_current_row(
+          relations().delegation,
+          [&](IndexScan* scan) {
+            scan->equal(name.ns);
+            scan->equal(name.key);
+          },
+          [&](TupleTableSlot* row) { stored = stored_of(row); }, BackwardScanDirection);
+  if (found) {
+    remember(name, stored.row);
+  }
+  return stored;
+}
+
+void write_delegation(const RecordName& name, const StoredDelegation& stored) {
+  const Delegation& one = stored.delegation;
+  Relation table = open_table(relations().delegation, RowExclusiveLock);
+  Datum values[column_count] = {};
+  bool nulls[column_count] = {};
+  values[column_scope] = text_datum(name.ns);
+  values[column_key] = text_datum(name.key);
+  values[column_hash] = Int64GetDatum(static_cast<int64_t>(name.hash));
+  values[column_holder] = bytes_datum(one.holder.bytes);
+  values[column_epoch] = Int64GetDatum(one.reign.epoch);
+  values[column_incarnation] = Int64GetDatum(one.reign.incarnation);
+  values[column_first] = Int64GetDatum(one.first);
+  values[column_counter] = Int64GetDatum(one.counter);
+  values[column_deadline_ms] = Int64GetDatum(one.deadline_ms);
+  values[column_recalled_ms] = Int64GetDatum(one.recalled_ms);
+  values[column_released] = BoolGetDatum(one.released);
+  values[column_recovery] = BoolGetDatum(one.recovery);
+  values[column_acquired] = Int64GetDatum(static_cast<int64_t>(stored.acquired));
+  values[column_flush_to] = Int64GetDatum(static_cast<int64_t>(stored.flush_to));
+  nulls[column_request] = stored.request.empty();
+  values[column_request] = text_datum(stored.request);
+  ItemPointerData row = stored.row;
+  if (ItemPointerIsValid(&row)) {
+    make_room(table, ItemPointerGetBlockNumber(&row));
+  }
+  if (!ItemPointerIsValid(&row) || !replace_row(table, row, values, nulls)) {
+    store_row(table, row, values, nulls);  // which says why it cannot be replaced
+  }
+  table_close(table, NoLock);
+}
+
+void remove_delegation(const StoredDelegation& stored) {
+  Relation table = open_table(relations().delegation, RowExclusiveLock);
+  remove_row(table, stored.row);
+  table_close(table, NoLock);
+}
+
+DelegationScan::DelegationScan(BlockNumber page)
+    : table_(open_table(relations().delegation, AccessShareLock)),
+      row_(table_slot_create(table_, nullptr)),
+      snapshot_(RegisterSnapshot(GetLatestSnapshot())),
+      scan_(table_beginscan_strat(table_, SnapshotAny, 0, nullptr, true, false)) {
+  if (page != InvalidBlockNumber) {
+    heap_setscanlimits(scan_, page, 1);
+  }
+}
+
+// With a snapshot of its own a scan would make serializable transactions depend on all of the
+// table.
+bool DelegationScan::next() {
+  do {
+    if (!table_scan_getnextslot(scan_, ForwardScanDirection, row_)) {
+      return false;
+    }
+  } while (!table_tuple_satisfies_snapshot(table_, row_, snapshot_));
+  name_ = name_of_row(row_);
+  stored_ = stored_of(row_);
+  return true;
+}
+
+void DelegationScan::end() {
+  table_endscan(scan_);
+  UnregisterSnapshot(snapshot_);
+  ExecDropSingleTupleTableSlot(row_);
+  table_close(table_, NoLock);
+}
+
+}  // namespace fence

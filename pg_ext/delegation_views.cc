@@ -1,0 +1,207 @@
+// What the views delegations and delegation_waiters show, delegation_pending, and
+// membership_drain_status. A standby has none: delegations are not logged.
+#include "core/argument.h"
+#include "pg_ext/access.h"
+#include "pg_ext/clock.h"
+#include "pg_ext/delegation_call.h"
+#include "pg_ext/delegation_queue.h"
+#include "pg_ext/home_store.h"
+#include "pg_ext/json_text.h"
+#include "pg_ext/key_lock.h"
+#include "pg_ext/relations.h"
+#include "pg_ext/rows.h"
+#include "pg_ext/scope_store.h"
+#include "pg_ext/sequences.h"
+
+extern "C" {
+#include "access/xlog.h"
+}
+
+namespace fence {
+
+namespace {
+
+// Calls take(name, stored, moment) for each that the caller may see.
+template <typename Take>
+void for_each_seen(Take take) {
+  if (RecoveryInProgress()) {
+    return;
+  }
+  const Life life = find_life();
+  DelegationScan scan;
+  while (scan.next()) {
+    const Moment moment = moment_of(scan.name().ns, life);
+    if (may_read(scan.name().ns)) {
+      take(scan.name(), scan.stored().delegation, moment);
+    }
+  }
+  scan.end();
+}
+
+int64_t left_of(const Delegation& one, const Moment& moment) {
+  return end_of(one, moment) - moment.now_ms;
+}
+
+Datum token_datum(const Delegation& one) { return text_datum(spell_token(one.token()).view()); }
+
+}  // namespace
+
+// () -> (scope, key, holder, token, remaining_ms, recalled, recovery, held, hash, holder_hash)
+FENCE_FUNCTION(fence_pg_delegations) {
+  Rows rows(fcinfo);
+  for_each_seen([&](const RecordName& name, const Delegation& one, const Moment& moment) {
+    const uint64_t holder_hash = claimant_hash(name.hash, {0, one.holder});
+    Datum values[10] = {text_datum(name.ns),
+                        text_datum(name.key),
+                        CStringGetTextDatum(fingerprint(one.holder).text),
+                        token_datum(one),
+                        Int64GetDatum(left_of(one, moment)),
+                        BoolGetDatum(one.recalled_ms != 0),
+                        BoolGetDatum(one.recovery),
+                        BoolGetDatum(is_held(one, moment)),
+                        Int64GetDatum(static_cast<int64_t>(name.hash)),
+                        Int64GetDatum(static_cast<int64_t>(holder_hash))};
+    bool nulls[10] = {};
+    rows.add(values, nulls);
+  });
+  return 0;
+}
+
+// (holder) -> (scope, key, token)
+FENCE_FUNCTION(fence_pg_pending) {
+  const WriterHash holder = read_holder(Arguments(fcinfo), 0);
+  Rows rows(fcinfo);
+  for_each_seen([&](const RecordName& name, const Delegation& one, const Moment& moment) {
+    if (one.holder == holder && is_held(one, moment) &&
+        (one.recalled_ms != 0 || is_waited_for(name))) {
+      Datum values[3] = {text_datum(name.ns), text_datum(name.key), token_datum(one)};
+      bool nulls[3] = {};
+      rows.add(values, nulls);
+    }
+  });
+  return 0;
+}
+
+// () -> (epoch, active, sound, counter, highest)
+FENCE_FUNCTION(fence_pg_home_state) {
+  Rows rows(fcinfo);
+  const Home& home = home_now();
+  Datum values[5] = {Int64GetDatum(home.membership.epoch), BoolGetDatum(home.membership.active),
+                     BoolGetDatum(home.fault == nullptr)};
+  bool nulls[5] = {false, false, false, true, true};
+  if (!RecoveryInProgress()) {
+    int64_t highest = find_life().forgotten;
+    DelegationScan scan;
+    while (scan.next()) {
+      highest = Max(highest, scan.stored().delegation.counter);
+    }
+    scan.end();
+    values[3] = Int64GetDatum(last_value_of(relations().delegation_counter));
+    values[4] = Int64GetDatum(highest);
+    nulls[3] = nulls[4] = false;
+  }
+  rows.add(values, nulls);
+  return 0;
+}
+
+namespace {
+
+// Delegations of one holder that a home still has to wait for.
+struct Outstanding {
+  WriterHash holder;
+  int count;
+  int64_t left_ms;
+};
+
+struct Drain {
+  Outstanding* holders = nullptr;
+  int holder_count = 0;
+  int count = 0;
+  int64_t left_ms = 0;
+  int64_t quarantine_ms = 0;
+};
+
+void add(const Delegation& one, int64_t left_ms, Drain* drain) {
+  ++drain->count;
+  drain->left_ms = Max(drain->left_ms, left_ms);
+  for (int i = 0; i < drain->holder_count; ++i) {
+    Outstanding* known = &drain->holders[i];
+    if (known->holder == one.holder) {
+      ++known->count;
+      known->left_ms = Max(known->left_ms, left_ms);
+      return;
+    }
+  }
+  const auto room = sizeof(Outstanding) * (static_cast<size_t>(drain->holder_count) + 1);
+  drain->holders = static_cast<Outstanding*>(
+      drain->holders == nullptr ? palloc(room) : repalloc(drain->holders, room));
+  drain->holders[drain->holder_count++] = {one.holder, 1, left_ms};
+}
+
+// Whatever the membership is by now: nobody told the holders that it has changed.
+Drain find_outstanding() {
+  Drain drain;
+  const Life life = find_life();
+  DelegationScan scan;
+  while (scan.next()) {
+    const Delegation& one = scan.stored().delegation;
+    const Moment moment = moment_of(scan.name().ns, life);
+    const int64_t left_ms = one.deadline_ms + moment.patience.skew_ms - moment.now_ms;
+    if (!one.released && one.reign.incarnation == life.incarnation && left_ms > 0) {
+      add(one, left_ms, &drain);
+    }
+  }
+  scan.end();
+  return drain;
+}
+
+// What an earlier life granted may still count outside the database.
+int64_t find_quarantine() {
+  const int64_t longest = longest_lease_before(find_life().incarnation);
+  return longest == 0 ? 0 : quarantine_left(note_life_began(), longest, moment_of({}, Life()));
+}
+
+bool still_grants(const Home& home) {
+  return home.membership.active && home.membership.homes.contains(home.name);
+}
+
+const char* reason_to_wait(const Home& home, const Drain& drain) {
+  return still_grants(home)        ? "\"leaving\""
+         : drain.count > 0         ? "\"delegations\""
+         : drain.quarantine_ms > 0 ? "\"quarantine\""
+                                   : "null";
+}
+
+}  // namespace
+
+FENCE_FUNCTION(fence_pg_drain_status) {
+  static_cast<void>(fcinfo);
+  check_can_write();
+  const Home& home = home_now();
+  Drain drain = find_outstanding();
+  drain.quarantine_ms = find_quarantine();
+  const char* reason = reason_to_wait(home, drain);
+  JsonText json;
+  json.put(strcmp(reason, "null") == 0 ? "{\"complete\":true" : "{\"complete\":false");
+  json.put(",\"waiting_for\":");
+  json.put(reason);
+  json.put(",\"outstanding\":");
+  json.put_small_number(drain.count);
+  json.put(",\"remaining_ms\":");
+  json.put_number_or_null(Max(drain.left_ms, drain.quarantine_ms));
+  json.put(",\"holders\":[");
+  for (int i = 0; i < drain.holder_count; ++i) {
+    const Outstanding& one = drain.holders[i];
+    json.put(i == 0 ? "{\"holder\":" : ",{\"holder\":");
+    json.put_text(fingerprint(one.holder).text);
+    json.put(",\"delegations\":");
+    json.put_small_number(one.count);
+    json.put(",\"remaining_ms\":");
+    json.put_number_or_null(one.left_ms);
+    json.put("}");
+  }
+  json.put("]}");
+  PG_RETURN_DATUM(json.as_jsonb());
+}
+
+}  // namespace fence

@@ -1,0 +1,280 @@
+// delegation_grant, _renew and _renew_all: how a holder comes to a key, and keeps it.
+#include "core/argument.h"
+#include "core/name.h"
+#include "core/number.h"
+#include "pg_ext/access.h"
+#include "pg_ext/clock.h"
+#include "pg_ext/commit.h"
+#include "pg_ext/delegation_call.h"
+#include "pg_ext/delegation_queue.h"
+#include "pg_ext/delegation_room.h"
+#include "pg_ext/home_store.h"
+#include "pg_ext/json_text.h"
+#include "pg_ext/key_lock.h"
+#include "pg_ext/lineage.h"
+#include "pg_ext/namespace_store.h"
+#include "pg_ext/own_transaction.h"
+#include "pg_ext/record_store.h"
+#include "pg_ext/scope_store.h"
+#include "pg_ext/settings.h"
+#include "pg_ext/transaction.h"
+#include "pg_ext/unflushed.h"
+
+extern "C" {
+#include "access/transam.h"
+#include "access/xlog.h"
+#include "commands/sequence.h"
+}
+
+namespace fence {
+
+namespace {
+
+GrantRequest read_request(Arguments arguments) {
+  GrantRequest request;
+  request.name = arguments.lock_name();
+  request.holder = read_holder(arguments, 2);
+  request.lease_ms =
+      arguments.bounded(3, least_delegation_ms, most_delegation_ms, reasons::bad_delegation_ms);
+  request.wait_ms = arguments.bounded(4, 0, most_wait_ms, reasons::bad_wait_ms);
+  if (!arguments.is_null(5)) {
+    request.id = arguments.name(5, reasons::bad_request_id);
+  }
+  if (!arguments.is_null(6)) {
+    request.requester.node = arguments.name(6, reasons::bad_node);
+  }
+  if (!arguments.is_null(7)) {
+    request.requester.epoch =
+        arguments.bounded(7, 1, greatest_number, reasons::bad_membership_epoch);
+  }
+  return request;
+}
+
+// ZF017, at once.
+void check_quarantine(const RecordName& name, const Moment& moment) {
+  const int64_t longest_ms = find_scope(name.ns).longest_before(find_life().incarnation);
+  if (longest_ms == 0) {
+    return;
+  }
+  const int64_t left = quarantine_left(note_life_began(), longest_ms, moment);
+  if (left > 0) {
+    Refusal refusal = about(name, reasons::quarantined, left);
+    refusal.of_delegation = true;
+    raise_error(refusal);
+  }
+}
+
+int64_t next_counter(const RecordName& name, const Delegation& stored, const Moment& moment) {
+  const int64_t counter = nextval_internal(relations().delegation_counter, false);
+  const Reason* reason = judge_counter(counter, stored, find_life().forgotten, moment);
+  if (reason != nullptr) {
+    raise_error(lock_refusal(name, *reason, stored, nullptr));
+  }
+  return counter;
+}
+
+// What the one before has committed must not vanish under the next one. His own commits may have
+// waited for no flush; this one comes after them in the WAL. Returns what is noted of the next
+// one's.
+uint64_t secure_predecessor(const StoredDelegation& before, const WriterHash& holder) {
+  const Delegation& one = before.delegation;
+  bool unflushed = one.exists && before.flush_to > GetFlushRecPtr(nullptr);
+  if (one.exists && one.holder != holder && (!one.released || unflushed)) {
+    flush_with_this_transaction();
+    unflushed = false;
+  }
+  return unflushed || commits_unflushed() ? unknown_position : 0;
+}
+
+// After the last lock that is waited for, renewals_tag() among them.
+StoredDelegation store_grant(const GrantRequest& request, const Turn& turn) {
+  note_lease(request.name.ns, request.lease_ms, turn.moment.reign.incarnation);
+  const StoredDelegation& before = turn.stored;
+  if (!before.delegation.exists) {
+    sweep_page(turn.moment);
+  }
+  StoredDelegation stored = before;
+  stored.flush_to = secure_predecessor(before, request.holder);
+  const int64_t counter = next_counter(request.name, before.delegation, turn.moment);
+  check_room(request.name, request.holder, counter, turn.moment);
+  take(request.holder, turn.verdict, counter, request.lease_ms, turn.moment, &stored.delegation);
+  stored.acquired = U64FromFullTransactionId(GetTopFullTransactionId());
+  stored.request = request.id;
+  write_delegation(request.name, stored);
+  return stored;
+}
+
+// After lock_for_renewal(), and under a lock of renewals_tag().
+StoredDelegation store_renewal(const RecordName& name, int64_t lease_ms, const Moment& moment,
+                               const StoredDelegation& before) {
+  note_lease(name.ns, lease_ms, moment.reign.incarnation);
+  StoredDelegation stored = before;
+  renew(next_counter(name, before.delegation, moment), lease_ms, moment, &stored.delegation);
+  write_delegation(name, stored);
+  return stored;
+}
+
+void put_token(const Delegation& delegation, JsonText* json) {
+  json->put("\"token\":\"");
+  json->put(spell_token(delegation.token()).view());
+  json->put("\",\"remaining_ms\":");
+  json->put_number_or_null(Max(int64_t{0}, delegation.deadline_ms - boottime_ms()));
+}
+
+Datum answer(const Delegation& delegation, bool recovery) {
+  JsonText json;
+  json.put("{");
+  put_token(delegation, &json);
+  json.put(recovery ? ",\"recovery\":true,\"home\":" : ",\"recovery\":false,\"home\":");
+  json.put_text(home_now().name);
+  json.put("}");
+  return json.as_jsonb();
+}
+
+}  // namespace
+
+// (scope, key, holder, lease_ms, wait_ms, request_id, node, membership_epoch)
+FENCE_FUNCTION(fence_pg_grant) {
+  check_not_doomed();
+  GrantRequest request = read_request(Arguments(fcinfo));
+  check_rights_to_write(request.name.ns);
+  check_alone(request.name, reasons::grant_in_transaction);
+  check_arbiter(request.name, request.requester);
+  if (!request.requester.epoch.known) {
+    request.requester.epoch = home_now().membership.epoch;  // another one ends the wait
+  }
+  check_home(request.name.ns);
+  begin_own_transaction();
+  check_quarantine(request.name, moment_of(request.name.ns, Life()));
+  begin_life_if_new();
+  const Turn turn = wait_for_turn(request);
+  Delegation granted = turn.stored.delegation;
+  if (turn.verdict.action == GrantVerdict::Action::take) {
+    granted = store_grant(request, turn).delegation;
+  } else if (turn.verdict.action == GrantVerdict::Action::renew) {
+    StoredDelegation before = turn.stored;
+    before.request = request.id.empty() ? before.request : request.id;
+    granted = store_renewal(request.name, request.lease_ms, turn.moment, before).delegation;
+  }
+  PG_RETURN_DATUM(answer(granted, granted.recovery));
+}
+
+// (scope, key, holder, token, lease_ms)
+FENCE_FUNCTION(fence_pg_renew_delegation) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  const RecordName name = arguments.lock_name();
+  const Holding by = read_holding(arguments, read_holder(arguments, 2), 3);
+  const int64_t lease_ms =
+      arguments.bounded(4, least_delegation_ms, most_delegation_ms, reasons::bad_delegation_ms);
+  check_rights_to_write(name.ns);
+  check_alone(name, reasons::grant_in_transaction);
+  check_arbiter(name, {});
+  check_home(name.ns);
+  begin_own_transaction();
+  lock_holder(by.holder);
+  lock_for_renewal(name);
+  settle_effects();
+  settle_membership(name, {});
+  const StoredDelegation stored = read_delegation(name);
+  const Moment moment = moment_of(name.ns, find_life());
+  const Reason* reason = judge_renewal(stored.delegation, by, is_waited_for(name), moment);
+  if (reason != nullptr) {
+    raise_error(lock_refusal(name, *reason, stored.delegation, &by));
+  }
+  PG_RETURN_DATUM(answer(store_renewal(name, lease_ms, moment, stored).delegation, false));
+}
+
+namespace {
+
+int compare_names(const void* left, const void* right) {
+  const auto& one = *static_cast<const RecordName*>(left);
+  const auto& other = *static_cast<const RecordName*>(right);
+  const int by_scope = one.ns.compare(other.ns);
+  return by_scope != 0 ? by_scope : one.key.compare(other.key);
+}
+
+std::string_view kept(std::string_view text) {
+  return {pnstrdup(text.data(), text.size()), text.size()};
+}
+
+// Those that the holder has where the caller may write, by scope and key.
+int find_own_locks(const WriterHash& holder, RecordName** locks) {
+  int count = 0;
+  int room = 64;
+  *locks = static_cast<RecordName*>(palloc(sizeof **locks * static_cast<size_t>(room)));
+  const Life life = find_life();
+  DelegationScan scan;
+  while (scan.next()) {
+    const Delegation& one = scan.stored().delegation;
+    const bool held = one.holder == holder && is_held(one, moment_of(scan.name().ns, life));
+    if (!held || !may_write(scan.name().ns)) {
+      continue;
+    }
+    if (count == room) {
+      room *= 2;
+      *locks =
+          static_cast<RecordName*>(repalloc(*locks, sizeof **locks * static_cast<size_t>(room)));
+    }
+    const RecordName& name = scan.name();
+    (*locks)[count++] = {kept(name.ns), kept(name.key), name.hash, name.kind};
+  }
+  scan.end();
+  qsort(*locks, static_cast<size_t>(count), sizeof **locks, compare_names);
+  return count;
+}
+
+}  // namespace
+
+// (holder, lease_ms). Each by its own lock, so that nobody else is waited for; very many by the one
+// lock that keeps everybody from granting and giving back.
+FENCE_FUNCTION(fence_pg_renew_all) {
+  check_not_doomed();
+  const Arguments arguments(fcinfo);
+  const WriterHash holder = read_holder(arguments, 0);
+  const int64_t lease_ms =
+      arguments.bounded(1, least_delegation_ms, most_delegation_ms, reasons::bad_delegation_ms);
+  check_can_write();
+  check_alone({}, reasons::grant_in_transaction);
+  check_home({});
+  begin_own_transaction();
+  lock_holder(holder);
+  RecordName* locks = nullptr;
+  const int count = find_own_locks(holder, &locks);
+  const bool many = count > most_marked;
+  if (many) {
+    hold_lock_past_idle(renewals_tag(), ShareLock);
+  } else {
+    settle_effects();
+  }
+  settle_rules();
+  JsonText json;
+  json.put("[");
+  bool first = true;
+  for (int i = 0; i < count; ++i) {
+    CHECK_FOR_INTERRUPTS();
+    const RecordName& name = locks[i];
+    if (!many && !try_lock_for_renewal(name)) {
+      continue;
+    }
+    const StoredDelegation stored = read_delegation(name);
+    const Moment moment = moment_of(name.ns, find_life());
+    const Holding by = {holder, stored.delegation.token()};
+    if (judge_renewal(stored.delegation, by, is_waited_for(name), moment) != nullptr) {
+      continue;
+    }
+    const StoredDelegation renewed = store_renewal(name, lease_ms, moment, stored);
+    json.put(first ? "{\"scope\":" : ",{\"scope\":");
+    json.put_text(name.ns);
+    json.put(",\"key\":");
+    json.put_text(name.key);
+    json.put(",");
+    put_token(renewed.delegation, &json);
+    json.put("}");
+    first = false;
+  }
+  json.put("]");
+  PG_RETURN_DATUM(json.as_jsonb());
+}
+
+}  // namespace fence

@@ -1,0 +1,198 @@
+// membership_install, _stage, _activate, _current, home_set_name, home_of: who arbitrates record
+// locks.
+#include "core/argument.h"
+#include "core/name.h"
+#include "core/number.h"
+#include "pg_ext/access.h"
+#include "pg_ext/arguments.h"
+#include "pg_ext/home_store.h"
+#include "pg_ext/json_array.h"
+#include "pg_ext/json_text.h"
+#include "pg_ext/lineage.h"
+#include "pg_ext/own_transaction.h"
+#include "pg_ext/record_store.h"
+#include "pg_ext/transaction.h"
+
+namespace fence {
+
+namespace {
+
+NameList read_names(const Arguments& arguments, int argument, const Reason& fault) {
+  if (arguments.is_null(argument)) {
+    arguments.refuse(fault);
+  }
+  const JsonArray array(arguments.datum(argument));
+  if (!array.is_array() || array.count() > most_members) {
+    arguments.refuse(fault);
+  }
+  const int count = array.count();
+  auto* names = static_cast<std::string_view*>(
+      palloc(sizeof(std::string_view) * static_cast<size_t>(count + 1)));
+  for (int i = 0; i < count; ++i) {
+    if (!array.text_at(i, &names[i]) || check_name(names[i]) != NameFault::none) {
+      arguments.refuse(fault, i + 1);
+    }
+  }
+  return pack_names(names, count, static_cast<char*>(palloc(packed_room(count) + 1)));
+}
+
+int64_t read_epoch(const Arguments& arguments) {
+  return arguments.bounded(0, 1, greatest_number, reasons::bad_membership_epoch);
+}
+
+// (epoch, homes, participants)
+Membership read_membership(const Arguments& arguments) {
+  Membership wanted;
+  wanted.epoch = read_epoch(arguments);
+  wanted.homes = read_names(arguments, 1, reasons::bad_homes);
+  wanted.any_node = arguments.is_null(2);
+  if (!wanted.any_node) {
+    wanted.participants = read_names(arguments, 2, reasons::bad_participants);
+  }
+  return wanted;
+}
+
+void put_names(const NameList& names, JsonText* json) {
+  json->put("[");
+  bool first = true;
+  for (const std::string_view name : names) {
+    json->put(first ? "" : ",");
+    json->put_text(name);
+    first = false;
+  }
+  json->put("]");
+}
+
+Datum describe(const Home& home) {
+  const Membership& membership = home.membership;
+  JsonText json;
+  json.put("{\"epoch\":");
+  json.put_number_or_null(membership.epoch);
+  json.put(membership.active ? ",\"state\":\"active\",\"homes\":"
+                             : ",\"state\":\"staged\",\"homes\":");
+  put_names(membership.homes, &json);
+  json.put(",\"participants\":");
+  if (membership.any_node) {
+    json.put("null");
+  } else {
+    put_names(membership.participants, &json);
+  }
+  json.put(",\"home\":");
+  json.put_text(home.name);
+  json.put(",\"digest\":\"");
+  json.put(spell_digest(membership).text);
+  json.put("\"}");
+  return json.as_jsonb();
+}
+
+// What comes after the ZF010 of a call that changes it, and the lock.
+Home begin_change() {
+  check_may_administer();
+  check_alone({});
+  check_home({});
+  begin_own_transaction();
+  lock_home();
+  return home_now();
+}
+
+Datum finish_change(const Home& home) {
+  write_home(home);
+  flush_with_this_transaction();
+  return describe(home);
+}
+
+void check_accepted(const Reason* reason, const Home& home) {
+  if (reason != nullptr) {
+    raise_error(*reason, home.membership.epoch);
+  }
+}
+
+Datum apply(const MembershipVerdict& verdict, const Membership& wanted, bool active, Home* home) {
+  check_accepted(verdict.refusal, *home);
+  if (verdict.action == MembershipVerdict::Action::nothing) {
+    return describe(*home);
+  }
+  if (verdict.action == MembershipVerdict::Action::narrow) {
+    const Membership& stored = home->membership;
+    char* homes = static_cast<char*>(palloc(stored.homes.packed().size() + 1));
+    char* participants = static_cast<char*>(palloc(stored.participants.packed().size() + 1));
+    home->membership = common_membership(stored, wanted, homes, participants);
+  } else {
+    home->membership = wanted;
+    home->membership.active = active;
+  }
+  return finish_change(*home);
+}
+
+}  // namespace
+
+// (epoch, homes, participants)
+FENCE_FUNCTION(fence_pg_membership_stage) {
+  check_not_doomed();
+  const Membership wanted = read_membership(Arguments(fcinfo));
+  Home home = begin_change();
+  PG_RETURN_DATUM(apply(judge_stage(home.membership, wanted), wanted, false, &home));
+}
+
+// (epoch, homes, participants)
+FENCE_FUNCTION(fence_pg_membership_install) {
+  check_not_doomed();
+  const Membership wanted = read_membership(Arguments(fcinfo));
+  Home home = begin_change();
+  PG_RETURN_DATUM(apply(judge_install(home.membership, wanted), wanted, true, &home));
+}
+
+// (epoch, digest)
+FENCE_FUNCTION(fence_pg_membership_activate) {
+  check_not_doomed();
+  const Arguments arguments(fcinfo);
+  const int64_t epoch = read_epoch(arguments);
+  const std::string_view digest =
+      arguments.is_null(1) ? std::string_view() : arguments.name(1, reasons::bad_digest);
+  Home home = begin_change();
+  if (home.fault != nullptr) {
+    raise_error(*home.fault);
+  }
+  check_accepted(judge_activate(home.membership, epoch, digest), home);
+  home.membership.active = true;
+  PG_RETURN_DATUM(finish_change(home));
+}
+
+// (name). Two databases that swapped their names within one epoch would both arbitrate for the same
+// keys, so with another name the membership ends.
+FENCE_FUNCTION(fence_pg_home_set_name) {
+  check_not_doomed();
+  const std::string_view name = Arguments(fcinfo).name(0, reasons::bad_home_name);
+  Home home = begin_change();
+  if (name == home.name) {
+    PG_RETURN_DATUM(describe(home));
+  }
+  home.name = name;
+  home.membership.active = false;
+  home.membership.homes = NameList();
+  PG_RETURN_DATUM(finish_change(home));
+}
+
+FENCE_FUNCTION(fence_pg_membership_current) {
+  static_cast<void>(fcinfo);
+  PG_RETURN_DATUM(describe(home_now()));
+}
+
+// (scope, key)
+FENCE_FUNCTION(fence_pg_home_of) {
+  const Arguments arguments(fcinfo);
+  const std::string_view scope = arguments.name(0, reasons::bad_scope);
+  const std::string_view key = arguments.name(1, reasons::bad_key);
+  const Home& home = home_now();
+  if (home.fault != nullptr) {
+    raise_error(*home.fault);
+  }
+  const std::string_view found =
+      home.membership.active ? home_of(home.membership.homes, scope, key) : std::string_view();
+  if (found.empty()) {
+    PG_RETURN_NULL();
+  }
+  PG_RETURN_DATUM(text_datum(found));
+}
+
+}  // namespace fence

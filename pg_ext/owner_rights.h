@@ -1,0 +1,30 @@
+// For what a call does on behalf of Fence and its caller has no right to.
+#ifndef FENCE_PG_EXT_OWNER_RIGHTS_H
+#define FENCE_PG_EXT_OWNER_RIGHTS_H
+
+#include "pg_ext/relations.h"
+
+namespace fence {
+
+// The owner of Fence's tables.
+inline Oid fence_owner() {
+  Relation registry = table_open(relations().protected_table.table, AccessShareLock);
+  const Oid owner = registry->rd_rel->relowner;
+  table_close(registry, AccessShareLock);
+  return owner;
+}
+
+// The end of the transaction, or of the savepoint, takes it back where an error leaves it so.
+template <typename Work>
+void as_owner_of_fence(Work work) {
+  Oid caller = InvalidOid;
+  int context = 0;
+  GetUserIdAndSecContext(&caller, &context);
+  SetUserIdAndSecContext(fence_owner(), context | SECURITY_LOCAL_USERID_CHANGE);
+  work();
+  SetUserIdAndSecContext(caller, context);
+}
+
+}  // namespace fence
+
+#endif

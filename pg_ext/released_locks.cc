@@ -1,0 +1,76 @@
+#include "pg_ext/released_locks.h"
+
+#include "pg_ext/commit.h"
+#include "pg_ext/delegation_call.h"
+#include "pg_ext/delegation_queue.h"
+#include "pg_ext/unflushed.h"
+
+extern "C" {
+#include "access/xlog.h"
+}
+
+namespace fence {
+
+namespace {
+
+// WAL up to which the holder's commits may be unflushed; 0: none is. Those of very many keys are
+// not waited for.
+uint64_t flush_position(const StoredDelegation& stored, int count) {
+  if (count > most_marked) {
+    return unknown_position;
+  }
+  return stored.flush_to == 0 ? 0 : GetXLogInsertRecPtr();
+}
+
+// For wake_for(): the list of all who may stand in the queue fits into its first block.
+MemoryContext room_to_wake = nullptr;
+
+void make_room_to_wake() {
+  const Size list = sizeof(VirtualTransactionId) * (static_cast<Size>(MaxBackends) + 1);
+  const Size block = MAXALIGN(2 * list + ALLOCSET_SMALL_INITSIZE);
+  room_to_wake =
+      AllocSetContextCreate(TopTransactionContext, "fence wake", block, block, 8 * block);
+}
+
+}  // namespace
+
+// What this very transaction commits under it is flushed at once, and all before it.
+void give_back(const Assertions& released, const Assertions& asserted) {
+  if (released.empty()) {
+    return;
+  }
+  make_room_to_wake();
+  const Life life = find_life();
+  for (int i = 0; i < released.count(); ++i) {
+    const Assertion& one = released[i];
+    StoredDelegation stored = read_delegation(one.name);
+    const Holding by = {one.claimant.writer, one.token};
+    // It was the newest token when he was told that he gives it back: a renewal since, by another
+    // of his sessions, does not keep it.
+    if (!is_his(stored.delegation, by, moment_of(one.name.ns, life))) {
+      continue;
+    }
+    const bool wrote = asserted.find(one.name) != nullptr;
+    if (wrote) {
+      ForceSyncCommit();
+    }
+    stored.delegation.released = true;
+    stored.flush_to = wrote ? 0 : flush_position(stored, released.count());
+    write_delegation(one.name, stored);
+  }
+}
+
+// What is needed is there before: an error would be a crash of the server by then.
+void wake_for(const Assertions& released) {
+  if (released.empty()) {
+    return;
+  }
+  MemoryContext outer = MemoryContextSwitchTo(room_to_wake);
+  for (int i = 0; i < released.count(); ++i) {
+    wake_first(released[i].name);
+    MemoryContextReset(room_to_wake);
+  }
+  MemoryContextSwitchTo(outer);
+}
+
+}  // namespace fence

@@ -1,0 +1,103 @@
+-- Who arbitrates record locks: one home for each key, and a membership that only moves forward.
+
+-- A fresh database is the home of all keys, and is called local.
+SELECT membership_current();
+SELECT home_of('s', 'k'), home_of('t', 'k'), home_of('s', 'another');
+SELECT delegation_grant('s', 'k', :w1, 25000, 0);
+
+-- The order of names does not matter, nor does one that comes twice. The same again: nothing.
+SELECT membership_install(2, '["west", "local", "east"]');
+SELECT membership_install(2, '["east", "west", "local", "east"]');
+SELECT membership_stage(2, '["local", "east", "west"]');
+SELECT membership_activate(2);
+-- Which home a key has is the same everywhere.
+SELECT home_of('s', 'k1'), home_of('s', 'k2'), home_of('s', 'k3'), home_of('s', 'k4'), home_of('s', 'k5'), home_of('s', 'k6');
+SELECT home_of('t', 'k1'), home_of('t', 'k2'), home_of('t', 'k3'), home_of('t', 'k4'), home_of('t', 'k5'), home_of('t', 'k6');
+SELECT home_of('ab', 'c'), home_of('a', 'bc'), home_of('s', 'ключ');
+-- Other names under that epoch, or an older one: refused.
+SELECT membership_install(2, '["west", "local"]');
+SELECT membership_install(1, '["local"]');
+SELECT membership_stage(1, '["local"]');
+SELECT membership_stage(2, '["west", "local"]');
+SELECT membership_activate(1);
+SELECT membership_activate(3);
+
+-- Requests go to the key's home.
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+SELECT delegation_grant('s', 'k2', :w1, 25000, 0);
+SELECT delegation_grant('s', 'k3', :w1, 25000, 0);
+SELECT delegation_grant('s', 'k4', :w1, 25000, 0);
+SELECT delegation_recall('s', 'k1');
+SELECT delegation_recall('s', 'k2');
+SELECT delegation_recall('s', 'k3');
+
+-- Staged: from then on nothing is active. Whoever is left out by one of several coordinators leaves.
+SELECT membership_stage(5, '["local", "west"]');
+SELECT home_of('s', 'k1');
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+SELECT membership_stage(5, '["local", "east"]');
+SELECT membership_activate(4);
+SELECT membership_activate(5);
+SELECT membership_activate(5);
+SELECT membership_current();
+SELECT home_of('s', 'k1'), home_of('s', 'k2');
+
+-- With participants only these may hold.
+SELECT membership_install(6, '["local"]', '["n2", "n1"]');
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0, NULL, 'n3');
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0, NULL, 'n1', 5);
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0, NULL, 'n1', 6);
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0, NULL, 'n2');
+SELECT membership_stage(7, '["local"]', '["n1", "n2", "n3"]');
+SELECT membership_stage(7, '["local"]', '["n2", "n3"]');
+SELECT membership_stage(7, '["local"]');
+SELECT membership_activate(7);
+
+-- Nobody arbitrates.
+SELECT membership_install(8, '[]');
+SELECT home_of('s', 'k1');
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+
+-- Under another name the membership ends.
+SELECT membership_install(9, '["local"]');
+SELECT home_set_name('local');
+SELECT home_set_name('north');
+SELECT home_of('s', 'k1');
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+SELECT membership_install(9, '["north"]');
+SELECT membership_install(10, '["north"]');
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+
+-- Each is a transaction of its own.
+BEGIN;
+SAVEPOINT s;
+SELECT membership_install(11, '["north"]');
+ROLLBACK TO s;
+SELECT membership_stage(11, '["north"]');
+ROLLBACK TO s;
+SELECT membership_activate(11);
+ROLLBACK TO s;
+SELECT home_set_name('south');
+ROLLBACK TO s;
+SELECT membership_current();
+COMMIT;
+
+-- What is no argument.
+SELECT membership_install(0, '["a"]');
+SELECT membership_install(NULL, '["a"]');
+SELECT membership_install(11, NULL);
+SELECT membership_install(11, '["a", ""]');
+SELECT membership_install(11, '["a", 1]');
+SELECT membership_install(11, '["a"]', '[null]');
+SELECT membership_activate(0);
+SELECT membership_activate(NULL);
+SELECT home_set_name(NULL);
+SELECT home_set_name('');
+SELECT home_of(NULL, 'k');
+SELECT home_of('s', '');
+
+-- May this database be taken away?
+SELECT membership_drain_status();
+SELECT membership_install(11, '["south"]');
+SELECT membership_drain_status();

@@ -1,0 +1,119 @@
+"""Tokens of record locks: which one counts, for whom, and that none is given twice."""
+import itertools
+
+import pytest
+from locks import Lock, outcome
+from scene import owner, wait_until
+
+# Made of the live token.
+FOREIGN = {
+    "empty": lambda token: "",
+    "a word": lambda token: "token",
+    "too short": lambda token: token[:-1],
+    "too long": lambda token: token + "0",
+    "a space behind": lambda token: token + " ",
+    "upper case": lambda token: token.upper().replace("0", "A", 1),
+    "above all": lambda token: "-".join(["7fffffffffffffff"] * 3),
+    "not a number of 63 bits": lambda token: "-".join(["ffffffffffffffff"] * 3),
+    "zero": lambda token: "-".join(["0" * 16] * 3),
+    "a megabyte": lambda token: token * 20_000,
+    "not granted yet": lambda token: token[:34] + f"{int(token[34:], 16) + 1000:016x}",
+    "of another life": lambda token: token[:17] + f"{int(token[17:33], 16) + 1:016x}" + token[33:],
+    "of another membership": lambda token: f"{2:016x}" + token[16:],
+}
+
+
+@pytest.mark.parametrize("name", FOREIGN)
+def test_token_that_is_not_the_live_one_does_nothing(scene, lock, name):  # M2, R68
+    token = lock.grant(1).token
+    wrong = FOREIGN[name](token)
+    assert outcome(lock.renew, 1, wrong) == "ZF008"
+    assert lock.release(1, wrong) is False
+    own = scene.connect()
+    own.execute("BEGIN; SAVEPOINT s")
+    assert outcome(own.execute, lock.assert_sql(1, wrong)) == "ZF008"
+    own.execute("ROLLBACK TO s")
+    assert outcome(own.execute, lock.assert_sql(1, token)) == "ZF009"
+    own.execute("ROLLBACK")
+    assert lock.is_held_by(1, token)
+
+
+def test_only_the_newest_token_gives_the_key_back(scene, lock):  # R44
+    """A release that was overtaken by a renewal is one that nobody means any more."""
+    first = lock.grant(1).token
+    second = lock.renew(1, first).token
+    assert lock.release(1, first) is False
+    assert lock.is_held_by(1, second)
+    assert lock.release(1, second) is True
+    third = lock.grant(1).token
+    for old in (first, second):  # of an earlier tenure, though of the same holder
+        assert lock.release(1, old) is False
+        assert outcome(lock.write, 1, old, "late") == "ZF008"
+    assert lock.is_held_by(1, third)
+
+
+def test_token_is_worth_nothing_without_its_holder(scene, lock):  # R44, M8, pains 43, 68
+    """Everybody who may read sees it, beside a fingerprint."""
+    token = lock.grant(1).token
+    fingerprint, seen, _ = lock.holder()
+    assert seen == token
+    assert lock.release(2, token) is False
+    assert outcome(lock.renew, 2, token) == "ZF008"
+    assert outcome(lock.write, 2, token, "late") == "ZF008"
+    for call in ("delegation_release", "delegation_assert"):
+        assert outcome(lock.ask, f"SELECT fence.{call}({lock.name}, '{fingerprint}', '{token}')") == "ZF010"
+    assert outcome(lock.connection.execute, lock.write_sql("without")) == "ZF005"
+    assert lock.is_held_by(1, token) and lock.value() is None
+
+
+def test_role_acts_in_its_own_scopes_only(scene, lock):  # R44
+    """Whatever it knows."""
+    token = lock.grant(1).token
+    by = scene.connect()
+    by.execute("DROP ROLE IF EXISTS elsewhere; CREATE ROLE elsewhere; SELECT fence.fence_grant_writer('elsewhere', 'other')")
+    try:
+        by.execute("SET ROLE elsewhere")
+        assert outcome(lock.release, 1, token, by) == "42501"
+        assert outcome(lock.renew, 1, token, by=by) == "42501"
+        assert outcome(lock.grant, 2, by=by) == "42501"
+        assert outcome(lock.recall, by=by) == "42501"
+        assert lock.ask(f"SELECT fence.delegation_release_all('{owner(1)}')", by=by) == 0
+        assert lock.ask("SELECT count(*) FROM fence.delegations", by=by) == 0
+        assert Lock(by, lock.key, "other").grant(1).recovery is False
+    finally:
+        by.execute("RESET ROLE; DROP OWNED BY elsewhere; DROP ROLE elsewhere")
+    assert lock.is_held_by(1, token)
+
+
+def test_tokens_rise_whatever_becomes_of_the_row(lock):  # R45, pain 69
+    """Nor does one come twice. Their order is that of texts, in SQL as well."""
+    tokens = []
+    for holder, gone in zip(itertools.cycle([1, 1, 2]), range(30)):
+        granted = lock.grant(holder)
+        tokens.append(granted.token)
+        lock.write(holder, granted.token, "value")
+        tokens.append(lock.renew(holder, granted.token).token)
+        with lock.connection.transaction():
+            lock.connection.execute(lock.assert_sql(holder, tokens[-1]))
+            if gone % 2:
+                lock.connection.execute("DELETE FROM account WHERE id = %s", [lock.key])
+            assert lock.release(holder, tokens[-1]) is True
+    assert tokens == sorted(set(tokens))
+    assert lock.ask("SELECT array_agg(t ORDER BY t) FROM unnest(%s::text[]) AS t", tokens[::-1]) == tokens
+
+
+def test_next_holder_is_told_who_did_not_release(scene, lock):  # R25, R64, pain 44
+    """And the same one again hears what it was told first, however often it renews."""
+    by = scene.connect()
+    by.execute("SET fence.recall_grace = 0; SET fence.lease_skew = 0")
+    token = lock.grant(1).token
+    for _ in range(3):
+        assert lock.grant(1).recovery is False
+        assert lock.renew(1, token).recovery is False
+    assert lock.grant(2, lease_ms=100, wait_ms=10_000, by=by).recovery is True  # revoked
+    wait_until(lambda: lock.holder() is None)
+    granted = lock.grant(3, by=by)
+    assert granted.recovery is True  # lapsed
+    assert lock.grant(3).recovery is True  # the first answer may have been lost
+    assert lock.release(3, lock.holder()[1]) is True
+    assert lock.grant(4).recovery is False

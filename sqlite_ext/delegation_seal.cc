@@ -1,0 +1,126 @@
+#include "sqlite_ext/delegation_seal.h"
+
+namespace fence {
+
+namespace {
+
+// After those of seal.cc.
+constexpr uint64_t home_kind = 9;
+constexpr uint64_t life_kind = 10;
+constexpr uint64_t scope_kind = 11;
+constexpr uint64_t delegation_kind = 12;
+constexpr uint64_t waiter_kind = 13;
+constexpr uint64_t token_floor_kind = 14;
+constexpr uint64_t request_kind = 15;
+
+class Sealing {
+ public:
+  Sealing(const SealKey& seal_key, uint64_t kind) noexcept : hash_(seal_key.bytes) {
+    hash_.add_u64(kind);
+  }
+
+  Sealing& add(std::string_view text) noexcept {
+    hash_.add_text(text);
+    return *this;
+  }
+  Sealing& add(int64_t number) noexcept {
+    hash_.add_u64(static_cast<uint64_t>(number));
+    return *this;
+  }
+  Sealing& add(const unsigned char (&bytes)[16]) noexcept {
+    hash_.add(bytes, sizeof bytes);
+    return *this;
+  }
+  Sealing& add(const LockName& name) noexcept { return add(name.scope).add(name.key); }
+  Seal finish() const noexcept { return hash_.finish(); }
+
+ private:
+  SipHash128 hash_;
+};
+
+int64_t number_of(bool value) noexcept { return value ? 1 : 0; }
+
+}  // namespace
+
+Seal seal_home(const SealKey& seal_key, const StoredHome& home) noexcept {
+  const Membership& membership = home.membership;
+  return Sealing(seal_key, home_kind)
+      .add(home.name)
+      .add(membership.epoch)
+      .add(number_of(membership.active))
+      .add(membership.homes.packed())
+      .add(number_of(membership.any_node))
+      .add(membership.participants.packed())
+      .add(int64_t{membership.ring})
+      .add(int64_t{membership.protocol})
+      .finish();
+}
+
+Seal seal_life(const SealKey& seal_key, const Life& life) noexcept {
+  return Sealing(seal_key, life_kind)
+      .add(life.incarnation)
+      .add(life.counter)
+      .add(number_of(life.clean))
+      .add(life.began_ms)
+      .add(life.boot.bytes)
+      .add(life.file.bytes)
+      .finish();
+}
+
+Seal seal_scope(const SealKey& seal_key, std::string_view scope,
+                const StoredScope& stored) noexcept {
+  return Sealing(seal_key, scope_kind)
+      .add(scope)
+      .add(std::string_view(effects_name(stored.effects)))
+      .add(stored.longest_ms)
+      .add(stored.before_ms)
+      .add(stored.incarnation)
+      .finish();
+}
+
+Seal seal_delegation(const SealKey& seal_key, const LockName& name,
+                     const StoredDelegation& delegation) noexcept {
+  const Delegation& state = delegation.state;
+  return Sealing(seal_key, delegation_kind)
+      .add(name)
+      .add(state.holder.bytes)
+      .add(state.reign.epoch)
+      .add(state.reign.incarnation)
+      .add(state.first)
+      .add(state.counter)
+      .add(state.deadline_ms)
+      .add(state.recalled_ms)
+      .add(number_of(state.released))
+      .add(number_of(state.recovery))
+      .add(number_of(delegation.request.known))
+      .add(delegation.request.value.bytes)
+      .finish();
+}
+
+Seal seal_waiter(const SealKey& seal_key, const LockName& name, const Waiter& waiter) noexcept {
+  return Sealing(seal_key, waiter_kind)
+      .add(waiter.seq)
+      .add(name)
+      .add(waiter.holder.bytes)
+      .add(waiter.since_ms)
+      .add(waiter.seen_ms)
+      .add(waiter.until_ms)
+      .finish();
+}
+
+Seal seal_token_floor(const SealKey& seal_key, const LockName& name,
+                      const TokenFloor& floor) noexcept {
+  return Sealing(seal_key, token_floor_kind)
+      .add(name)
+      .add(floor.token.epoch)
+      .add(floor.token.incarnation)
+      .add(floor.token.counter)
+      .add(floor.holder.bytes)
+      .finish();
+}
+
+Seal hash_request(const SealKey& seal_key, std::string_view request) noexcept {
+  return Sealing(seal_key, request_kind).add(request).finish();
+}
+
+}  // namespace fence

@@ -1,0 +1,80 @@
+// What is stored for record locks, without its seals, and these.
+#ifndef FENCE_SQLITE_EXT_DELEGATION_SEAL_H
+#define FENCE_SQLITE_EXT_DELEGATION_SEAL_H
+
+#include "core/delegation.h"
+#include "core/membership.h"
+#include "sqlite_ext/file_mark.h"
+#include "sqlite_ext/seal.h"
+
+namespace fence {
+
+// The home that this database is, as fence_home_v1 has it.
+struct StoredHome {
+  std::string_view name;
+  Membership membership;
+};
+
+// Its life, as fence_life_v1 has it.
+struct Life {
+  int64_t incarnation = 0;  // 0: it has not granted anything yet
+  int64_t counter = 0;
+  bool clean = true;  // a key without a row was never left half done
+  int64_t began_ms = 0;
+  BootId boot;
+  FileMark file;
+};
+
+// A scope for which delegation_scope_set was called, as fence_scope_v1 has it.
+struct StoredScope {
+  Effects effects = Effects::database;
+  int64_t longest_ms = 0;   // lease that was given while its effects were external
+  int64_t before_ms = 0;    // the same, before that life of the home
+  int64_t incarnation = 0;  // in which the longest one was given
+
+  // What a life has to wait out. Its own leases are no reason to wait.
+  int64_t longest_before(int64_t life) const noexcept {
+    return life == incarnation ? before_ms : longest_ms;
+  }
+  void note_lease(int64_t lease_ms, int64_t life) noexcept {
+    before_ms = longest_before(life);
+    incarnation = life;
+    longest_ms = lease_ms > longest_ms ? lease_ms : longest_ms;
+  }
+};
+
+struct StoredDelegation {
+  Delegation state;
+  Maybe<Seal> request;  // a hash of what it was granted to
+};
+
+struct Waiter {
+  int64_t seq = 0;
+  WriterHash holder{};
+  int64_t since_ms = 0;
+  int64_t seen_ms = 0;   // when its process last said that it lives
+  int64_t until_ms = 0;  // when it gives up
+};
+
+// What a record lock is named by.
+struct LockName {
+  std::string_view scope;
+  std::string_view key;
+};
+
+Seal seal_home(const SealKey& seal_key, const StoredHome& home) noexcept;
+Seal seal_life(const SealKey& seal_key, const Life& life) noexcept;
+Seal seal_scope(const SealKey& seal_key, std::string_view scope,
+                const StoredScope& stored) noexcept;
+Seal seal_delegation(const SealKey& seal_key, const LockName& name,
+                     const StoredDelegation& delegation) noexcept;
+Seal seal_waiter(const SealKey& seal_key, const LockName& name, const Waiter& waiter) noexcept;
+Seal seal_token_floor(const SealKey& seal_key, const LockName& name,
+                      const TokenFloor& floor) noexcept;
+
+// Stands for the text of a request.
+Seal hash_request(const SealKey& seal_key, std::string_view request) noexcept;
+
+}  // namespace fence
+
+#endif

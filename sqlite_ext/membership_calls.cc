@@ -1,0 +1,270 @@
+// Who arbitrates record locks: membership_install, membership_stage, membership_activate,
+// membership_current, home_set_name, home_of.
+#include "core/argument.h"
+#include "core/failpoint.h"
+#include "sqlite_ext/arguments.h"
+#include "sqlite_ext/functions.h"
+#include "sqlite_ext/json_text.h"
+#include "sqlite_ext/lock_state.h"
+#include "sqlite_ext/own_transaction.h"
+#include "sqlite_ext/text_list.h"
+
+namespace fence {
+
+namespace {
+
+bool refuse(const Reason& reason, int64_t number, Failure* failure) noexcept {
+  failure->refuse(reason, number);
+  return false;
+}
+
+bool read_epoch(sqlite3_value* value, int64_t* epoch, Failure* failure) noexcept {
+  return read_number(value, reasons::bad_membership_epoch, epoch, failure) &&
+         (*epoch >= 1 || refuse(reasons::bad_membership_epoch, 0, failure));
+}
+
+// A JSON array of names.
+bool read_names(Connection* connection, sqlite3_value* value, const Reason& fault, Arena* arena,
+                NameList* names, Failure* failure) noexcept {
+  std::string_view json;
+  TextList list;
+  if (sqlite3_value_type(value) != SQLITE_TEXT) {
+    return refuse(fault, 0, failure);
+  }
+  if (!read_bytes(value, fault, &json, failure) ||
+      !read_texts(connection, json, arena, &list, failure)) {
+    return false;
+  }
+  const bool is_array = !list.fault.known || list.fault.value > 0;
+  for (int64_t i = 0; is_array && i < list.count; ++i) {
+    if (i == most_members || check_name(list.texts[i]) != NameFault::none) {
+      list.fault = i + 1;  // at or before the one that is known
+      break;
+    }
+  }
+  if (list.fault.known) {
+    return refuse(fault, list.fault.value, failure);
+  }
+  const auto count = static_cast<int>(list.count);
+  auto* sorted = arena->make<std::string_view>(static_cast<size_t>(count) + 1);
+  auto* packed = static_cast<char*>(arena->allocate(packed_room(count) + 1));
+  if (sorted == nullptr || packed == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
+  for (int i = 0; i < count; ++i) {
+    sorted[i] = list.texts[i];
+  }
+  *names = pack_names(sorted, count, packed);
+  return true;
+}
+
+// (epoch, homes[, participants])
+bool read_membership(Connection* connection, int count, sqlite3_value** values, Arena* arena,
+                     Membership* wanted, Failure* failure) noexcept {
+  wanted->any_node = count < 3 || sqlite3_value_type(values[2]) == SQLITE_NULL;
+  return read_epoch(values[0], &wanted->epoch, failure) &&
+         read_names(connection, values[1], reasons::bad_homes, arena, &wanted->homes, failure) &&
+         (wanted->any_node || read_names(connection, values[2], reasons::bad_participants, arena,
+                                         &wanted->participants, failure));
+}
+
+void put_names(const char* member, const NameList& names, JsonText* json) noexcept {
+  json->put(member);
+  const char* before = "[";
+  for (const std::string_view name : names) {
+    json->put(before);
+    json->put_name(name);
+    before = ",";
+  }
+  json->put(names.empty() ? "[]" : "]");
+}
+
+void answer_membership(sqlite3_context* context, const StoredHome& home) noexcept {
+  const Membership& membership = home.membership;
+  JsonText json(context);
+  json.put("{\"epoch\":");
+  json.put_number_or_null(membership.epoch);
+  json.put(membership.active ? ",\"state\":\"active\"" : ",\"state\":\"staged\"");
+  put_names(",\"homes\":", membership.homes, &json);
+  if (membership.any_node) {
+    json.put(",\"participants\":null");
+  } else {
+    put_names(",\"participants\":", membership.participants, &json);
+  }
+  json.put(",\"home\":");
+  json.put_name(home.name);
+  json.put(",\"digest\":\"");
+  json.put(spell_digest(membership).text);
+  json.put("\"}");
+  json.finish();
+}
+
+// Runs act(Home*, bool* changed, Failure*) under the lock, in a flushed transaction of its own, and
+// stores what it has changed.
+template <typename Act>
+bool change_home(Connection* connection, Arena* arena, Home* home, Act act,
+                 Failure* failure) noexcept {
+  const auto write = [&](WriteProgress*, Failure* refused) {
+    bool changed = false;
+    if (!read_home(connection, arena, home, refused) ||
+        !check_generation(connection, home->control.generation, refused) ||
+        !act(home, &changed, refused)) {
+      return false;
+    }
+    FENCE_FAILPOINT("membership.before_store");
+    // Others may have granted the keys that come to this home: of them it knows nothing.
+    home->life.clean = home->life.clean && !changed;
+    return !changed ||
+           (store_membership(connection, *home, refused) && store_life(connection, *home, refused));
+  };
+  return run_alone(connection, write, failure);
+}
+
+// What both have; a list of any is the other's.
+bool narrow(const Membership& wanted, Arena* arena, Membership* stored, Failure* failure) noexcept {
+  char* homes = static_cast<char*>(arena->allocate(stored->homes.packed().size() + 1));
+  char* nodes = static_cast<char*>(arena->allocate(stored->participants.packed().size() + 1));
+  if (homes == nullptr || nodes == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
+  *stored = common_membership(*stored, wanted, homes, nodes);
+  return true;
+}
+
+using Judge = MembershipVerdict(const Membership&, const Membership&) noexcept;
+
+void take_membership(sqlite3_context* context, int count, sqlite3_value** values, Judge* judge,
+                     bool active) noexcept {
+  Connection* connection = connection_of(context);
+  Arena arena;
+  Membership wanted;
+  Home home;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  const auto act = [&](Home* now, bool* changed, Failure* refused) {
+    Membership* stored = &now->stored.membership;
+    const MembershipVerdict verdict = judge(*stored, wanted);
+    switch (verdict.action) {
+      case MembershipVerdict::Action::refuse:
+        return refuse(*verdict.refusal, stored->epoch, refused);
+      case MembershipVerdict::Action::nothing:
+        return true;
+      case MembershipVerdict::Action::narrow:
+        *changed = true;
+        return narrow(wanted, &arena, stored, refused);
+      case MembershipVerdict::Action::replace:
+        break;
+    }
+    *changed = true;
+    *stored = wanted;
+    stored->active = active;
+    return true;
+  };
+  if (!scope.entered() || !read_membership(connection, count, values, &arena, &wanted, &failure) ||
+      !change_home(connection, &arena, &home, act, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  answer_membership(context, home.stored);
+}
+
+}  // namespace
+
+void membership_install(sqlite3_context* context, int count, sqlite3_value** values) {
+  take_membership(context, count, values, judge_install, true);
+}
+
+void membership_stage(sqlite3_context* context, int count, sqlite3_value** values) {
+  take_membership(context, count, values, judge_stage, false);
+}
+
+// (epoch[, digest])
+void membership_activate(sqlite3_context* context, int count, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  Arena arena;
+  Home home;
+  int64_t epoch = 0;
+  std::string_view digest;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  const auto act = [&](Home* now, bool* changed, Failure* refused) {
+    Membership* stored = &now->stored.membership;
+    const Reason* reason = judge_activate(*stored, epoch, digest);
+    if (reason != nullptr) {
+      return refuse(*reason, stored->epoch, refused);
+    }
+    *changed = !stored->active;
+    stored->active = true;
+    return true;
+  };
+  const bool compared = count > 1 && sqlite3_value_type(values[1]) != SQLITE_NULL;
+  if (!scope.entered() || !read_epoch(values[0], &epoch, &failure) ||
+      (compared && !read_name(values[1], reasons::bad_digest, &digest, &failure)) ||
+      !change_home(connection, &arena, &home, act, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  answer_membership(context, home.stored);
+}
+
+// (name). Under another name the keys are others': only a higher epoch says whose, or two databases
+// that swap their names would both grant one key.
+void home_set_name(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  Arena arena;
+  Home home;
+  std::string_view name;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  const auto act = [&](Home* now, bool* changed, Failure*) {
+    *changed = now->stored.name != name;
+    if (*changed) {
+      now->stored.name = name;
+      now->stored.membership.homes = NameList();
+      now->stored.membership.active = false;
+    }
+    return true;
+  };
+  if (!scope.entered() || !read_name(values[0], reasons::bad_home_name, &name, &failure) ||
+      !change_home(connection, &arena, &home, act, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  answer_membership(context, home.stored);
+}
+
+void membership_current(sqlite3_context* context, int, sqlite3_value**) {
+  Connection* connection = connection_of(context);
+  Arena arena;
+  Home home;
+  Failure failure;
+  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
+  if (!scope.entered() || !read_home(connection, &arena, &home, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  answer_membership(context, home.stored);
+}
+
+// (scope, key)
+void home_of_key(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  Arena arena;
+  Home home;
+  LockName name;
+  Failure failure;
+  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
+  if (!scope.entered() || !read_lock_name(values, &name, &failure) ||
+      !read_home(connection, &arena, &home, &failure) || !check_versions(home, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  const std::string_view found = home.home_of(name);
+  if (!found.empty()) {
+    sqlite3_result_text(context, found.data(), static_cast<int>(found.size()), SQLITE_TRANSIENT);
+  }
+}
+
+}  // namespace fence

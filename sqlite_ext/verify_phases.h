@@ -1,0 +1,62 @@
+// What goes through the rows of several tables one after another, for fence_verify.
+#ifndef FENCE_SQLITE_EXT_VERIFY_PHASES_H
+#define FENCE_SQLITE_EXT_VERIFY_PHASES_H
+
+#include "sqlite_ext/verify_walk.h"
+
+namespace fence {
+
+// Self has an enumeration Phase, from the first table on and with done at its end, and
+//   static const char* sql_of(Phase)         the rows of a table
+//   static Problem unreadable_of(Phase)      what is reported where they cannot be read to the end
+//   void judge(VerifyReport*)                of the row that walk stands at
+template <typename Self, typename Phase>
+class PhasedWalk {
+ public:
+  // The file must be of a format that has the tables.
+  bool start(Connection* connection, Failure* failure) noexcept {
+    connection_ = connection;
+    return start_phase(Phase{}, failure);
+  }
+
+  // Fills report with what the next row has; done: there is none.
+  VerifyStep next(VerifyReport* report, Failure* failure) noexcept {
+    report->begin({}, {});
+    while (current != Phase::done) {
+      if (walk.at_row()) {
+        static_cast<Self*>(this)->judge(report);
+        return walk.advance(failure) ? VerifyStep::found : VerifyStep::failed;
+      }
+      const bool readable = walk.readable();
+      const Problem problem = Self::unreadable_of(current);
+      if (!start_phase(static_cast<Phase>(static_cast<int>(current) + 1), failure)) {
+        return VerifyStep::failed;
+      }
+      if (!readable) {
+        report->add(problem);
+        return VerifyStep::found;
+      }
+    }
+    return VerifyStep::done;
+  }
+
+ protected:
+  Phase current = Phase::done;
+  Walk walk;
+
+ private:
+  bool start_phase(Phase phase, Failure* failure) noexcept {
+    current = phase;
+    if (phase == Phase::done) {
+      walk.stop();
+      return true;
+    }
+    return walk.start(connection_, Self::sql_of(phase), {}, failure);
+  }
+
+  Connection* connection_ = nullptr;
+};
+
+}  // namespace fence
+
+#endif
