@@ -173,9 +173,10 @@ bench: sqlite $(BUILD)/bench/sqlite $(BUILD)/bench/sqlite_protected  ## ratios a
 	@$(BUILD)/bench/sqlite
 	@$(BUILD)/bench/sqlite_protected
 
-bench-pg: pg  ## the same on a throw-away PostgreSQL server: protected tables, leases of shards
+bench-pg: pg  ## the same on a throw-away PostgreSQL server: protected tables, leases of shards, record locks
 	@scripts/pg run bench/protected_tables.py
 	@scripts/pg run bench/shard_leases.py
+	@scripts/pg run bench/record_locks.py
 
 $(BUILD)/bench/%: bench/%.cc bench/measure.h Makefile
 	@mkdir -p $(@D)

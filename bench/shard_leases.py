@@ -5,15 +5,12 @@ EXECUTORS executors.
 
 usage: scripts/pg run bench/shard_leases.py [SHARDS EXECUTORS SECONDS]   (make bench-pg)
 """
-import re
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
-from pathlib import Path
 
 import psycopg
+from pg_rates import flush_for_real, rate
 
 SHARDS, EXECUTORS, SECONDS = (int(one) for one in (sys.argv[1:4] or (1024, 50, 10)))
 CLIENTS = 8
@@ -23,19 +20,6 @@ EXECUTOR = "('00000000-0000-4000-8000-' || lpad({}::text, 12, '0'))"
 RENEW = f"\\set i random(1, {EXECUTORS})\nSELECT fence.executor_renew('bench', {EXECUTOR.format(':i')});\n"
 BY_HAND = (f"\\set i random(1, {EXECUTORS})\n"
            "UPDATE lease SET deadline = clock_timestamp() + interval '1 minute' WHERE id = :i RETURNING shards;\n")
-
-
-def rate(script, connection):
-    """Transactions a second of CLIENTS sessions."""
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "script.sql"
-        path.write_text(script, encoding="utf-8")
-        done = subprocess.run(
-            ["pgbench", "-n", "-M", "prepared", "-c", str(CLIENTS), "-j", "2", "-T", str(SECONDS),
-             "-f", path, "-h", connection.info.host, "-p", str(connection.info.port),
-             "-U", connection.info.user, connection.info.dbname],
-            capture_output=True, text=True, check=True)
-    return float(re.search(r"tps = ([0-9.]+)", done.stdout).group(1))
 
 
 def timed(connection, statement):
@@ -61,21 +45,13 @@ def prepare(connection):
         (SHARDS // EXECUTORS, EXECUTORS))
 
 
-def flush_for_real(connection):
-    """The throw-away server of the tests does not."""
-    connection.execute("ALTER SYSTEM SET fsync = on")
-    connection.execute("SELECT pg_reload_conf()")
-    while connection.execute("SHOW fsync").fetchone()[0] != "on":
-        time.sleep(0.01)
-
-
 def main():
     with psycopg.connect("", autocommit=True) as connection:
         flush_for_real(connection)
         prepare(connection)
         for _ in range(ROUNDS):
-            by_hand = rate(BY_HAND, connection)
-            fenced = rate(RENEW, connection)
+            by_hand = rate(BY_HAND, connection, CLIENTS, SECONDS)
+            fenced = rate(RENEW, connection, CLIENTS, SECONDS)
             print(f"renewals a second, {CLIENTS} sessions: {fenced:.0f}; by hand {by_hand:.0f}; ratio {fenced / by_hand:.2f}",
                   flush=True)
 
