@@ -102,6 +102,21 @@ def test_promotion(own, before, replica):
         Lock(session, "a").grant(4)
 
 
+def test_old_primary_that_wins_again(before, replica):  # pain 37
+    """It takes no token of its successor, and its own show a client that it is the older one."""
+    standby = replica().start()
+    standby.catch_up()
+    standby.promote()
+    with connect(standby, before) as session:
+        newer = Lock(session, "a").grant(1).token
+    with before.connect() as session:
+        a = Lock(session, "a")
+        assert (outcome(a.write, 1, newer, "lost"), outcome(a.renew, 1, newer)) == ("ZF008", "ZF008")
+        assert a.value() == "before"
+    live_on(before)
+    assert before.highest < newer
+
+
 def test_recovery_to_an_earlier_time(own, before, replica):
     copy = replica(standby=False)
     own.sql("SELECT pg_create_restore_point('earlier')")

@@ -89,11 +89,20 @@ def test_scope_that_becomes_external_under_its_holders(outside):
     assert outside.lock("c", "mail").grant(1).recovery is True
 
 
-def test_clean_restart(outside):
-    outside.grant("a")
+def test_library_that_is_loaded_anew_carries_all_on(outside):  # R50
+    """By a clean restart: grants, the counter, and how long a later life has to wait."""
+    before = outside.grant("a").token
     outside.server.restart()
     outside.reconnect()
-    outside.grant("b")
+    assert outcome(outside.grant, "a", 2) == "ZF016"
+    after = outside.grant("b", lease_ms=100).token
+    assert after > before and after[:33] == before[:33]
+    outside.crash()
+    begin = boot_ms()
+    assert outside.refusal()[1] >= begin + LEASE
+    outside.server.restart()
+    outside.reconnect()
+    assert outside.refusal()[1] >= begin + LEASE
 
 
 # ---- what a new life waits for --------------------------------------------------------------
