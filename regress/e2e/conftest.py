@@ -1,8 +1,6 @@
 """A database of either engine, for the tests that run on both (shard_database.py asks it)."""
 import contextlib
 import itertools
-import os
-import subprocess
 
 import log_file
 import pytest
@@ -26,7 +24,7 @@ def make_place_of(engine, tmp_path, request):
             missing = without[engine] if without else None
             if engine == "sqlite":
                 return sqlite_place(tmp_path, missing)
-            server = (opened.enter_context(Server(build=pg_build(missing))) if missing
+            server = (opened.enter_context(Server(build=variant.pg_build(missing))) if missing
                       else request.getfixturevalue("server"))
             return postgresql_place(server, opened)
 
@@ -39,26 +37,13 @@ def one_place(make_place):
 
 
 def sqlite_place(folder, missing):
-    extension = (variant.build(f"without/{folder_of(missing)}", f"WITHOUT={missing}") if missing
-                 else variant.extension())
+    extension = variant.build_unchecked(missing) if missing else variant.extension()
     path = str(folder / f"place{next(NUMBERS)}.db")
     connection = log_file.connect(path, extension)
     connection.execute("PRAGMA journal_mode = WAL")
     connection.execute("SELECT fence_install()")
     connection.close()
     return "sqlite", path, extension
-
-
-def pg_build(missing):
-    build = f"build/without/{folder_of(missing)}"
-    subprocess.run(["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={build}",
-                    f"WITHOUT={missing}", "pg"], cwd=variant.TOP, check=True, timeout=600)
-    return build
-
-
-def folder_of(missing):
-    """Other tests use the same build."""
-    return "all_ownership" if missing == variant.OWNERSHIP_CHECK else missing.replace(",", "-")
 
 
 def postgresql_place(server, opened):

@@ -92,10 +92,7 @@ def test_a_pipe_gets_no_colour_codes(stage):
 
 
 def test_without_the_check_at_commit_the_demo_fails(tmp_path):
-    build = "build/without/commit_check"
-    subprocess.run(["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={build}",
-                    "WITHOUT=commit_check", "pg"], cwd=variant.TOP, check=True, timeout=600)
-    with Server(build=build) as unchecked:
+    with Server(build=variant.pg_build("commit_check")) as unchecked:
         done = Stage(tmp_path, unchecked).run()
 
     assert done.returncode == 1

@@ -1,7 +1,5 @@
 """The examples of examples/postgresql, as processes that are frozen where it hurts most and wake
 up when their work has long been given to another (pains 1, 2, 3, 5, 7, 10, 11, 39, 53, 70)."""
-import os
-import subprocess
 
 import pytest
 import variant
@@ -276,10 +274,7 @@ def test_the_doctor_finds_nothing(stage):
 @pytest.fixture(name="unchecked", scope="module")
 def fixture_unchecked():
     """A server whose COMMIT does not ask who owns what."""
-    build = "build/without/commit_check"
-    subprocess.run(["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={build}",
-                    "WITHOUT=commit_check", "pg"], cwd=variant.TOP, check=True, timeout=600)
-    with Server(build=build) as server:
+    with Server(build=variant.pg_build("commit_check")) as server:
         yield server
 
 

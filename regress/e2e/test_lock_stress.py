@@ -14,8 +14,6 @@ import log_file
 import variant
 
 SECONDS = float(os.environ.get("STRESS_SECONDS", "20"))
-# Who may have the key, and whose token counts.
-LOCK_CHECK = "exclusion,holder_check,token_check,deadline_check"
 WORKER = Path(__file__).with_name("lock_worker.py")
 
 
@@ -90,7 +88,7 @@ def test_no_update_is_lost(tmp_path):
 
 
 def test_without_the_checks_updates_are_lost(tmp_path):
-    unchecked = variant.build("without/record_locks", f"WITHOUT={LOCK_CHECK}")
+    unchecked = variant.build_unchecked(variant.LOCK_CHECK)
 
     def is_lost(connection):
         return connection.execute("SELECT count(*) > count(DISTINCT v) FROM section").fetchone()[0]

@@ -5,10 +5,10 @@ PG_LOCK_STRESS_SECONDS is how long each run takes, 4 by default."""
 import os
 
 import pytest
-from conftest import pg_build
 from lock_chaos import Chaos
 from pg_lock_stress import SETTINGS, Stress
 from pgserver import Server
+from variant import pg_build
 
 SECONDS = float(os.environ.get("PG_LOCK_STRESS_SECONDS", "4"))
 

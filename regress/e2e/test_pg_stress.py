@@ -3,7 +3,6 @@
 PG_STRESS_SECONDS is how long each run takes, 30 by default."""
 
 import os
-import subprocess
 
 import pg_stress
 import pytest
@@ -43,10 +42,7 @@ def test_nor_when_clients_are_paused_and_killed(tmp_path, level):
 
 @pytest.mark.parametrize("layer", ["commit_check", "bare_check"])
 def test_without_a_check_the_same_stress_finds_violations(tmp_path, layer):
-    folder = f"build/without/{layer}"
-    subprocess.run(["make", "--no-print-directory", "-s", f"BUILD={folder}", f"WITHOUT={layer}", "pg"],
-                   cwd=variant.TOP, check=True, timeout=600)
-    with start(build=folder) as server:
+    with start(build=variant.pg_build(layer)) as server:
         outcome = pg_stress.Stress(server, tmp_path).run(120, stop_at_first=True)
     print(outcome)
     assert outcome.late != []

@@ -5,7 +5,7 @@ import shard_fleet
 import variant
 
 # What keeps a stale owner of a key from writing, and one of a shard from claiming.
-CHECKS = {"sqlite": variant.OWNERSHIP_CHECK, "postgresql": "epoch_check,writer_check,bound_claim"}
+CHECKS = dict.fromkeys(("sqlite", "postgresql"), variant.OWNERSHIP_CHECK)
 
 
 @pytest.fixture(name="fleet")
