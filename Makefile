@@ -45,9 +45,10 @@ STATIC_OBJ := $(EXT:%.cc=$(BUILD)/obj/static/%.o)
 
 all: sqlite  ## everything that is installed
 	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory pg
+	+@[ -z '$(HAVE_CLIENT_LIBS)' ] || $(MAKE) --no-print-directory client-built
 
 help:  ## this list
-	@grep -hE '^[a-z0-9 -]+:.*##' Makefile regress/suites.mk | sed -E 's/:.*## */\t/; s/\$$\$$/$$/g' | expand -t 22
+	@grep -hE '^[a-z0-9 -]+:.*##' Makefile client/client.mk regress/suites.mk | sed -E 's/:.*## */\t/; s/\$$\$$/$$/g' | expand -t 22
 
 deps:  ## installs the packages that are missing (root), or says which
 	@scripts/deps check
@@ -109,8 +110,10 @@ install: sqlite  ## installs under $(DESTDIR)$(PREFIX), and into the server of P
 	install -m 644 $(BUILD)/sqlite/fence.so $(BUILD)/sqlite/libfence.a $(DESTDIR)$(LIBDIR)
 	install -m 644 $(BUILD)/sqlite/fence_sqlite.h $(DESTDIR)$(INCLUDEDIR)
 	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory install-pg
+	+@if [ -n '$(HAVE_CLIENT_LIBS)' ]; then $(MAKE) --no-print-directory install-client; \
+	  else echo 'install: without the client library; `make client` brings what it needs'; fi
 
-uninstall:  ## removes what install put there
+uninstall: uninstall-client  ## removes what install put there
 	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,fence.so libfence.a) $(DESTDIR)$(INCLUDEDIR)/fence_sqlite.h
 	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory uninstall-pg
 
@@ -165,6 +168,7 @@ demo-pg:  ## the same on a throw-away server, frozen inside an open transaction
 	@$(MAKE) --no-print-directory -s -j$(JOBS) pg
 	@scripts/pg run $(PYTHON) demo/paused_transaction.py
 
+include client/client.mk
 include regress/suites.mk
 
 # ---- the rest --------------------------------------------------------------
@@ -183,7 +187,7 @@ $(BUILD)/bench/%: bench/%.cc bench/measure.h Makefile
 	$(CXX) $(COMMON) -Wno-conversion -o $@ $< -lsqlite3
 
 format:  ## formats the C++ files
-	clang-format -i $(CXX_FILES)
+	clang-format -i $(sort $(realpath $(CXX_FILES)))
 
 dist:  ## the source archive of the committed tree
 	@mkdir -p $(BUILD)
@@ -194,7 +198,7 @@ clean:  ## removes all that was built, the server of pg-start, too
 	rm -rf $(BUILD)
 
 .PHONY: all help deps sqlite install uninstall sqlite-shell demo pg install-pg uninstall-pg pg-start pg-stop \
-  pg-env demo-pg tests threads check check-all lint fuzz fuzzers bench bench-pg format dist clean \
-  $(addprefix check-,$(SUITES) $(SLOW_SUITES) mutations valgrind fresh)
+  pg-env demo-pg tests client-tests threads soak check check-all lint fuzz fuzzers bench bench-pg format dist clean \
+  $(addprefix check-,$(SUITES) $(SLOW_SUITES) mutations mutations-client valgrind fresh)
 
 -include $(wildcard $(BUILD)/obj/*/*.d $(BUILD)/obj/*/*/*.d $(BUILD)/obj/*/*/*/*.d)

@@ -1,0 +1,109 @@
+#include "client/cli/arguments.h"
+
+#include <getopt.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "core/number.h"
+
+namespace fence::cli {
+
+namespace {
+
+[[noreturn]] void reject(const std::string& fault) {
+  throw ProgrammingError(fault + "; hint: see fence --help");
+}
+
+}  // namespace
+
+int64_t parse_number(const std::string& name, const std::string& text, int64_t least,
+                     int64_t most) {
+  const ParsedNumber parsed = parse_decimal(text);
+  if (!parsed.ok || parsed.value < least || parsed.value > most) {
+    reject(name + " must be a whole number from " + std::to_string(least) + " to " +
+           std::to_string(most));
+  }
+  return parsed.value;
+}
+
+std::string environment(const char* name) { return Value(std::getenv(name)).text(); }
+
+void Arguments::parse(int count, char** words) {
+  std::string letters = ":";
+  std::vector<option> options;
+  for (const Flag& flag : flags) {
+    const bool takes_value = *flag.value != '\0';
+    letters += flag.letter + std::string(takes_value ? ":" : "");
+    options.push_back(
+        {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
+  }
+  options.emplace_back();
+  for (int letter = 0;
+       (letter = getopt_long(count, words, letters.c_str(), options.data(), nullptr)) != -1;) {
+    const auto flag = std::find_if(flags.begin(), flags.end(),
+                                   [&](const Flag& one) { return one.letter == letter; });
+    if (flag == flags.end()) {
+      const std::string word = letter == ':' || optopt == 0
+                                   ? words[optind - 1]
+                                   : std::string{'-', static_cast<char>(optopt)};
+      reject(word.substr(0, word.find('=')) + (letter == ':' ? " needs a value" : " is no option"));
+    }
+    given_[flag->name] = Value(optarg).text();
+  }
+  if (optind == count) {
+    return;
+  }
+  const std::string name = words[optind];
+  const auto found = std::find_if(commands.begin(), commands.end(),
+                                  [&](const Command& one) { return one.name == name; });
+  if (found == commands.end()) {
+    reject("there is no command " + name);
+  }
+  command_ = &*found;
+  operands_.assign(words + optind + 1, words + count);
+  if (!has("help")) {
+    check();
+  }
+}
+
+void Arguments::check() const {
+  const std::string wanted = command_->operands;
+  const size_t most = wanted.empty() ? 0 : 1 + std::count(wanted.begin(), wanted.end(), ' ');
+  const size_t least = most - std::count(wanted.begin(), wanted.end(), '[');
+  if (operands_.size() < least || operands_.size() > most) {
+    reject(command_->name + (" takes " + (wanted.empty() ? "no operand" : wanted)));
+  }
+  for (const Flag& flag : flags) {
+    if (has(flag.name) && !takes(command_, flag)) {
+      reject(std::string(command_->name) + " takes no --" + flag.name);
+    }
+  }
+}
+
+int64_t Arguments::number(const std::string& flag, int64_t otherwise, int64_t least,
+                          int64_t most) const {
+  return has(flag) ? parse_number("--" + flag, given_.at(flag), least, most) : otherwise;
+}
+
+std::string Arguments::url() const {
+  std::string url = has("url") ? given_.at("url") : environment("FENCE_URL");
+  if (url.empty()) {
+    throw ProgrammingError(
+        "no database is named; hint: pass --url sqlite:PATH or --url postgresql://HOST/DATABASE, "
+        "or set FENCE_URL");
+  }
+  return url;
+}
+
+Database Arguments::open(Options options) const {
+  options.timeout = Duration(number("timeout", options.timeout.count(), 1, most_ms));
+  return Database::open(url(), Fencing::unfenced, options);
+}
+
+Database Arguments::open_to_read(Options options) const {
+  options.any_host = true;
+  return open(options);
+}
+
+}  // namespace fence::cli

@@ -1,0 +1,50 @@
+// The command line, checked against the tables of commands.h. A fault is a ProgrammingError.
+#ifndef FENCE_CLI_ARGUMENTS_H
+#define FENCE_CLI_ARGUMENTS_H
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "client/cli/commands.h"
+#include "fence/database.h"
+
+namespace fence::cli {
+
+// A day: the longest of all times that can be given.
+constexpr int64_t most_ms = 86'400'000;
+
+class Arguments {
+ public:
+  // Flags that were read before a fault stay known.
+  void parse(int count, char** words);
+
+  const Command* command() const noexcept { return command_; }  // nullptr: none was named
+  const std::vector<std::string>& operands() const noexcept { return operands_; }
+  bool has(const std::string& flag) const { return given_.count(flag) > 0; }
+  int64_t number(const std::string& flag, int64_t otherwise, int64_t least = 0,
+                 int64_t most = INT64_MAX) const;
+
+  std::string url() const;
+  // Also one that cannot fence: that is what some commands are there to show, or to mend.
+  Database open(Options options = {}) const;
+  // The same, and a standby will do.
+  Database open_to_read(Options options = {}) const;
+
+ private:
+  void check() const;
+
+  const Command* command_ = nullptr;
+  std::vector<std::string> operands_;
+  std::map<std::string, std::string> given_;
+};
+
+int64_t parse_number(const std::string& name, const std::string& text, int64_t least = 0,
+                     int64_t most = INT64_MAX);
+
+// Empty where it is not set.
+std::string environment(const char* name);
+
+}  // namespace fence::cli
+
+#endif

@@ -1,0 +1,156 @@
+// The tables of commands.h for people, for man, and for shells.
+#include <sstream>
+
+#include "client/cli/report.h"
+
+namespace fence::cli {
+
+namespace {
+
+constexpr const char* purpose =
+    "look at the ownership fences of a PostgreSQL database or a SQLite file";
+
+std::string joined(const std::string& first, const std::string& second) {
+  return second.empty() ? first : first + " " + second;
+}
+
+std::string spelled(const Flag& flag) {
+  return joined(std::string("-") + flag.letter + ", --" + flag.name, flag.value);
+}
+
+std::string item(std::string term, size_t width, const std::string& text) {
+  term.resize(width, ' ');
+  return "  " + term + text + "\n";
+}
+
+std::string wrapped(const std::string& text) {
+  std::istringstream words(text);
+  std::string lines;
+  std::string line;
+  for (std::string word; words >> word; line += (line.empty() ? "" : " ") + word) {
+    if (line.size() + word.size() >= 80) {
+      lines += line + "\n";
+      line.clear();
+    }
+  }
+  return lines + line + "\n";
+}
+
+std::string flags_of(const Command* command) {
+  std::string names;
+  for (const Flag& flag : flags) {
+    names += takes(command, flag) ? std::string(" --") + flag.name : "";
+  }
+  return names;
+}
+
+std::string roff_item(const std::string& term, const std::string& text) {
+  std::string escaped;
+  for (const char letter : ".TP\n.B " + term + "\n" + text + "\n") {
+    escaped += letter == '-' ? "\\-" : std::string(1, letter);
+  }
+  return escaped;
+}
+
+std::string for_bash() {
+  std::string names;
+  std::string cases;
+  for (const Command& command : commands) {
+    names += std::string(" ") + command.name;
+    cases +=
+        std::string("    ") + command.name + ") offered='" + flags_of(&command) + "'; break ;;\n";
+  }
+  return "_fence() {\n"
+         "  local word offered='" +
+         names + flags_of(nullptr) +
+         "'\n"
+         "  for word in \"${COMP_WORDS[@]:1:$((COMP_CWORD - 1))}\"; do\n"
+         "    case $word in\n" +
+         cases +
+         "    esac\n"
+         "  done\n"
+         "  COMPREPLY=($(compgen -W \"$offered\" -- \"${COMP_WORDS[COMP_CWORD]}\"))\n"
+         "}\n"
+         "complete -o default -F _fence fence\n";
+}
+
+std::string for_fish() {
+  std::ostringstream script;
+  for (const Command& command : commands) {
+    script << "complete -c fence -f -n __fish_use_subcommand -a " << command.name << " -d \""
+           << command.summary << "\"\n";
+  }
+  for (const Flag& flag : flags) {
+    script << "complete -c fence -s " << flag.letter << " -l " << flag.name
+           << (*flag.value == '\0' ? "" : " -r") << " -d \"" << flag.text << "\"\n";
+  }
+  return script.str();
+}
+
+}  // namespace
+
+std::string help(const Command* command) {
+  std::string text;
+  if (command == nullptr) {
+    text = std::string("usage: fence COMMAND [OPERAND]... [OPTION]...\n") + purpose + "\n\n";
+    for (const Command& one : commands) {
+      text += item(joined(one.name, one.operands), 28, one.summary);
+    }
+  } else {
+    text = "usage: fence " + joined(command->name, command->operands) + " [OPTION]...\n" +
+           command->summary + "\n\n" + wrapped(command->text);
+  }
+  text += "\noptions:\n";
+  for (const Flag& flag : flags) {
+    text += takes(command, flag) ? item(spelled(flag), 19, flag.text) : "";
+  }
+  text += "\nexit status:\n";
+  for (size_t status = 0; status < exit_texts.size(); ++status) {
+    text += item(std::to_string(status), 3, exit_texts[status]);
+  }
+  return text;
+}
+
+Exit manual(const Arguments& /*arguments*/) {
+  std::string page =
+      std::string(".TH FENCE 1 \"\" \"Fence " FENCE_VERSION "\"\n.SH NAME\nfence \\- ") + purpose +
+      "\n.SH SYNOPSIS\n.B fence\nCOMMAND [OPERAND]... [OPTION]...\n.SH COMMANDS\n";
+  for (const Command& command : commands) {
+    std::string term = joined(command.name, command.operands);
+    for (const Flag& flag : flags) {
+      term += takes(&command, flag) && !takes(nullptr, flag)
+                  ? " [--" + joined(flag.name, flag.value) + "]"
+                  : "";
+    }
+    page += roff_item(term, std::string(command.summary) + "\n.br\n" + command.text);
+  }
+  page += ".SH OPTIONS\n";
+  for (const Flag& flag : flags) {
+    page += roff_item(spelled(flag), flag.text);
+  }
+  page += ".SH ENVIRONMENT\n" + roff_item("FENCE_URL", "the database, where --url names none") +
+          roff_item("FENCE_WRITER", "the UUID as which claim, drain and evict act") +
+          roff_item("PGHOST, PGUSER, ...", "what a postgresql:// URL leaves out") +
+          ".SH EXIT STATUS\n";
+  for (size_t status = 0; status < exit_texts.size(); ++status) {
+    page += roff_item(std::to_string(status), exit_texts[status]);
+  }
+  print(page);
+  return Exit::done;
+}
+
+Exit completion(const Arguments& arguments) {
+  const std::string& shell = arguments.operands()[0];
+  if (shell == "bash") {
+    print(for_bash());
+  } else if (shell == "zsh") {
+    print("autoload -U +X bashcompinit && bashcompinit\n" + for_bash());
+  } else if (shell == "fish") {
+    print(for_fish());
+  } else {
+    throw ProgrammingError("SHELL is bash, zsh or fish");
+  }
+  return Exit::done;
+}
+
+}  // namespace fence::cli

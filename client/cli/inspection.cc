@@ -1,0 +1,61 @@
+// The commands that look once.
+#include <algorithm>
+
+#include "client/cli/progress.h"
+#include "client/cli/views.h"
+
+namespace fence::cli {
+
+namespace {
+
+Exit show_findings(const Result& findings, const Arguments& arguments) {
+  show({{"findings", findings, Section::Form::records}}, arguments);
+  const bool harmless = std::all_of(findings.rows.begin(), findings.rows.end(),
+                                    [](const Values& row) { return row[0].text() == "info"; });
+  return harmless ? Exit::done : Exit::found;
+}
+
+}  // namespace
+
+Exit status(const Arguments& arguments) {
+  const Views views(arguments);
+  return show({views.description(), views.keys()}, arguments);
+}
+
+Exit holders(const Arguments& arguments) { return show({Views(arguments).holders()}, arguments); }
+
+Exit shards(const Arguments& arguments) {
+  const Views views(arguments);
+  return show({views.executors(), views.shards()}, arguments);
+}
+
+Exit locks(const Arguments& arguments) {
+  const Views views(arguments);
+  return show({views.delegations(), views.waiters()}, arguments);
+}
+
+Exit refusals(const Arguments& arguments) {
+  const Views views(arguments);
+  return show({views.refusals(), views.counts()}, arguments);
+}
+
+Exit verify(const Arguments& arguments) {
+  Options options;
+  options.timeout = Duration(most_ms);
+  const Database database = arguments.open_to_read(options);
+  Values names(arguments.operands().begin(), arguments.operands().end());
+  names.resize(2);
+  const std::string sql = "SELECT severity, object, problem, namespace, key, idx FROM " +
+                          database.qualified("fence_verify($1, $2)");
+  return show_findings(with_progress("verifying", {}, [&] { return database.query(sql, names); }),
+                       arguments);
+}
+
+Exit doctor(const Arguments& arguments) {
+  const Database database = arguments.open_to_read();
+  const std::string sql = "SELECT * FROM " + database.qualified("fence_doctor()");
+  return show_findings(with_progress("examining", {}, [&] { return database.query(sql); }),
+                       arguments);
+}
+
+}  // namespace fence::cli

@@ -1,0 +1,101 @@
+// The commands that go on looking.
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <sstream>
+#include <thread>
+
+#include "client/cli/views.h"
+#include "fence/log.h"
+
+namespace fence::cli {
+
+namespace {
+
+Duration interval(const Arguments& arguments) {
+  return Duration(arguments.number("interval", 1000, 1, most_ms));
+}
+
+std::string line_of(const Entry& entry, const Arguments& arguments) {
+  if (arguments.has("json")) {
+    return json_of({"idx", "epoch", "payload", "payload_hex"},
+                   {entry.idx, entry.epoch, entry.payload, hex(entry.payload)})
+        .dump();
+  }
+  return std::to_string(entry.idx) + "\t" + (entry.epoch ? std::to_string(*entry.epoch) : "-") +
+         "\t" + printable(entry.payload);
+}
+
+// Over the picture before, without wrapping or scrolling. Each leaves the terminal as it found it,
+// so Ctrl-C needs no handler.
+std::string on_screen(const std::string& picture) {
+  winsize size{};
+  const int height =
+      ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0 ? size.ws_row : 24;
+  std::istringstream lines(picture);
+  std::string text = "\033[H\033[?7l";
+  std::string line;
+  for (int row = 1; row < height && std::getline(lines, line); ++row) {
+    text += "\033[K" + line + "\n";
+  }
+  return text + "\033[J\033[?7h";
+}
+
+}  // namespace
+
+Exit tail(const Arguments& arguments) {
+  const Duration pause = interval(arguments);
+  const Views views(arguments);
+  const std::string& ns = arguments.operands()[0];
+  const std::string& key = arguments.operands()[1];
+  const Database& database = views.database();
+  const Result last =
+      database.query("SELECT coalesce(last_idx, -1) FROM " + database.qualified("oplog_status") +
+                         " WHERE namespace = $1 AND key = $2",
+                     {ns, key});
+  if (last.rows.empty() && !arguments.has("follow")) {
+    throw ProgrammingError(
+        "there is no such key; hint: `fence status` lists them, and --follow waits for it");
+  }
+  int64_t shown =
+      last.rows.empty()
+          ? -1
+          : std::max<int64_t>(last.value().integer() - arguments.number("limit", 10), -1);
+  const int64_t end = arguments.has("follow") ? INT64_MAX : last.value().integer();
+  while (shown < end) {
+    const std::vector<Entry> entries = read_log(database, ns, key, shown + 1);
+    for (const Entry& entry : entries) {
+      print(entry.idx <= end ? line_of(entry, arguments) + "\n" : "");
+      shown = entry.idx;
+    }
+    if (entries.empty() && !arguments.has("follow")) {
+      break;
+    }
+    std::this_thread::sleep_for(entries.empty() ? pause : Duration(0));
+  }
+  return Exit::done;
+}
+
+Exit top(const Arguments& arguments) {
+  const Duration pause = interval(arguments);
+  const Views views(arguments, 8);
+  const bool screen = isatty(STDOUT_FILENO) != 0 && !arguments.has("json");
+  for (int64_t left = arguments.number("count", INT64_MAX, 1); left > 0; --left) {
+    std::string picture;
+    try {
+      picture = render({views.owners(), views.executors(), views.delegations(), views.waiters(),
+                        views.holders(), views.refusals()},
+                       arguments);
+    } catch (const Error& error) {
+      if (!screen) {
+        throw;
+      }
+      picture = printable(error.what());  // a failover is just when somebody is watching
+    }
+    print(screen ? on_screen(picture) : picture);
+    std::this_thread::sleep_for(left > 1 ? pause : Duration(0));
+  }
+  return Exit::done;
+}
+
+}  // namespace fence::cli

@@ -1,0 +1,70 @@
+// The command `fence`: docs/cli.md.
+#include <clocale>
+#include <cstdio>
+
+#include "client/cli/report.h"
+
+namespace fence::cli {
+
+namespace {
+
+Exit exit_of(ErrorKind kind) {
+  switch (kind) {
+    case ErrorKind::programming:
+      return Exit::usage;
+    case ErrorKind::refused:
+      return Exit::refused;
+    case ErrorKind::connection:
+      return Exit::connection;
+    case ErrorKind::contended:
+    case ErrorKind::busy:
+    case ErrorKind::serialization:
+      return Exit::busy;
+    case ErrorKind::unknown:
+      return Exit::unknown;
+    case ErrorKind::database:
+      break;
+  }
+  return Exit::failed;
+}
+
+Exit complain(const Error& error, const Arguments& arguments) {
+  const Detail& detail = error.detail();
+  const auto known = [](const std::string& text) { return text.empty() ? Value() : text; };
+  const std::string message =
+      printable(error.what()) + (detail.state == "3F000" ? "; hint: run `fence install`" : "");
+  const Json json = json_of({"error", "state", "message", "stored_epoch", "stored_writer"},
+                            {to_string(error.kind()), known(detail.state), message,
+                             detail.stored_epoch, known(detail.stored_writer)});
+  std::fprintf(stderr, "%s\n", (arguments.has("json") ? json.dump() : "fence: " + message).c_str());
+  return exit_of(error.kind());
+}
+
+Exit run(int count, char** words) {
+  Arguments arguments;
+  try {
+    arguments.parse(count, words);
+    if (arguments.has("version") || arguments.has("help")) {
+      print(arguments.has("help") ? help(arguments.command()) : "fence " FENCE_VERSION "\n");
+      return Exit::done;
+    }
+    if (arguments.command() == nullptr) {
+      std::fputs(help(nullptr).c_str(), stderr);
+      return Exit::usage;
+    }
+    return arguments.command()->run(arguments);
+  } catch (const Error& error) {
+    return complain(error, arguments);
+  } catch (const std::exception& error) {
+    return complain(DatabaseError(error.what()), arguments);
+  }
+}
+
+}  // namespace
+
+}  // namespace fence::cli
+
+int main(int count, char** words) {
+  std::setlocale(LC_CTYPE, "C.UTF-8");  // that of Fence's names
+  return static_cast<int>(fence::cli::run(count, words));
+}

@@ -1,0 +1,94 @@
+// The commands that change something. A writer never stands on the command line, which others can
+// read.
+#include <algorithm>
+
+#include "client/cli/progress.h"
+#include "client/cli/views.h"
+
+namespace fence::cli {
+
+namespace {
+
+Values owner(const Arguments& arguments, const std::string& writer = environment("FENCE_WRITER")) {
+  if (writer.empty()) {
+    throw ProgrammingError(
+        "only the key's owner may do that; hint: set FENCE_WRITER to its writer, which `fence "
+        "claim` prints");
+  }
+  const std::vector<std::string>& operands = arguments.operands();
+  return {operands[0], operands[1], parse_number("EPOCH", operands[2]), writer};
+}
+
+Exit show_answer(const Arguments& arguments, std::vector<std::string> columns, const Values& row) {
+  return show({{arguments.command()->name, {std::move(columns), {row}}, Section::Form::record}},
+              arguments);
+}
+
+// SQLite has one writer a file, so no earlier owner's write is open behind a claim.
+constexpr const char* check_on_sqlite = "SELECT fence_check($1, $2, $3, $4)";
+
+}  // namespace
+
+Exit claim(const Arguments& arguments) {
+  const Database database = arguments.open();
+  const std::string given = environment("FENCE_WRITER");
+  const Values who = owner(arguments, given.empty() ? database.writer() : given);
+  const Value fingerprint =
+      database.query("SELECT " + database.qualified("fence_fingerprint($1)"), {who[3]}).value();
+  const std::string sql = "SELECT " + database.qualified("oplog_metadata_upsert($1, $2, $3, $4)");
+  const Value last =
+      with_progress("claiming", {}, [&] { return database.query(sql, who); }).value();
+  return show_answer(arguments, {"namespace", "key", "epoch", "last_idx", "fingerprint", "writer"},
+                     {who[0], who[1], who[2], last, fingerprint, given.empty() ? who[3] : Value()});
+}
+
+Exit drain(const Arguments& arguments) {
+  const Values who = owner(arguments);
+  const Duration wait(arguments.number("wait", 10000, 0, most_ms / 2));
+  Options options;
+  options.timeout += wait;
+  const Database database = arguments.open(options);
+  const std::string sql =
+      database.engine() == Engine::sqlite
+          ? check_on_sqlite
+          : "SELECT fence.fence_drain($1, $2, $3, $4, " + std::to_string(wait.count()) + ")";
+  const Value drained =
+      with_progress("draining", wait, [&] { return database.query(sql, who); }).value();
+  show_answer(arguments, {"drained"}, {drained});
+  return drained.integer() != 0 ? Exit::done : Exit::found;
+}
+
+Exit evict(const Arguments& arguments) {
+  const Values who = owner(arguments);
+  const Database database = arguments.open();
+  const bool sqlite = database.engine() == Engine::sqlite;
+  const std::string sql = sqlite ? check_on_sqlite : "SELECT fence.fence_evict($1, $2, $3, $4)";
+  const Value ended =
+      with_progress("evicting", {}, [&] { return database.query(sql, who); }).value();
+  return show_answer(arguments, {"evicted"}, {sqlite ? 0 : ended});
+}
+
+Exit adopt(const Arguments& arguments) {
+  const Database database = arguments.open();
+  if (database.engine() == Engine::sqlite) {
+    throw ProgrammingError(
+        "a SQLite file cannot tell that it is a copy, and needs no adoption; hint: fence_anchor() "
+        "notices an older one");
+  }
+  if (!arguments.has("yes")) {
+    throw ProgrammingError(
+        "if the original still takes writes, each key would have two owners; hint: stop it for "
+        "good, then pass --yes");
+  }
+  const Result generation =
+      with_progress("adopting", {}, [&] { return database.query("SELECT fence.fence_adopt()"); });
+  return show_answer(arguments, {"generation"}, {generation.value()});
+}
+
+Exit install(const Arguments& arguments) {
+  Options options;
+  options.install = true;
+  return show({describe(arguments.open(options))}, arguments);
+}
+
+}  // namespace fence::cli

@@ -1,0 +1,97 @@
+#include "client/cli/views.h"
+
+namespace fence::cli {
+
+namespace {
+
+constexpr const char* kept_elsewhere = "SQLite keeps them in the connection that was refused";
+
+}  // namespace
+
+Section describe(const Database& database) {
+  const bool sqlite = database.engine() == Engine::sqlite;
+  Json able;
+  if (sqlite ||
+      !database.query("SELECT 1 FROM pg_extension WHERE extname = 'fence'").rows.empty()) {
+    able = Json::parse(
+        database.query("SELECT " + database.qualified("fence_capabilities()")).value().text());
+  }
+  if (able.is_null() ||
+      (sqlite && database.query("SELECT 1 FROM sqlite_schema WHERE name = 'fence_control_v1'")
+                     .rows.empty())) {
+    throw ProgrammingError("Fence is not installed in this database; hint: run `fence install`");
+  }
+  const Values row = {able["engine"].text(), able["engine_version"].text(),
+                      able["fence_version"].text(), able["fencing"].is_true(),
+                      able["reason"].is_null() ? Value() : able["reason"].text()};
+  return {"database",
+          {{"engine", "engine_version", "fence_version", "fencing", "reason"}, {row}},
+          Section::Form::record};
+}
+
+Views::Views(const Arguments& arguments, int64_t limit)
+    : operands_(arguments.operands()),
+      limit_(arguments.number("limit", limit)),
+      database_(arguments.open_to_read()),
+      description_(describe(database_)) {}
+
+Result Views::select(const std::string& columns, const std::string& view,
+                     const std::vector<std::string>& by, const std::string& rest) const {
+  std::string sql = "SELECT " + columns + " FROM " + database_.qualified(view) + " WHERE true";
+  Values values;
+  for (size_t i = 0; i < by.size() && i < operands_.size(); ++i) {
+    values.emplace_back(operands_[i]);
+    sql += " AND " + by[i] + " = $" + std::to_string(i + 1);
+  }
+  return database_.query(sql + " " + rest + " LIMIT " + std::to_string(limit_), values);
+}
+
+Section Views::keys() const {
+  return {"keys", select("*", "oplog_status", {"namespace", "key"}, "ORDER BY 1, 2")};
+}
+
+// Counts no entries, so that it can be asked every second.
+Section Views::owners() const {
+  return {"owners", select("namespace, writer, count(*) AS keys, max(epoch) AS highest_epoch",
+                           "oplog_metadata", {}, "GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2")};
+}
+
+Section Views::holders() const {
+  if (database_.engine() == Engine::postgresql) {
+    return {"holders", select("*", "fence_holders", {"namespace", "key"}, "ORDER BY since, pid")};
+  }
+  return {
+      "holders",
+      select(
+          "nullif(CAST(substr(object, length('process ')) AS INTEGER), 0) AS pid, problem AS state",
+          "fence_doctor", {}, "AND problem LIKE 'has held the write lock%'")};
+}
+
+Section Views::executors() const {
+  return {"executors", select("*", "executors", {"space"}, "ORDER BY space, address")};
+}
+
+Section Views::shards() const {
+  return {"shards", select("*", "shard_assignments", {"space"}, "ORDER BY 1, 2")};
+}
+
+Section Views::delegations() const {
+  return {"locks", select("*", "delegations", {"scope", "key"}, "ORDER BY 1, 2")};
+}
+
+Section Views::waiters() const {
+  return {"waiters",
+          select("*", "delegation_waiters", {"scope", "key"}, "ORDER BY waited_ms DESC")};
+}
+
+Section Views::refusals() const {
+  return {"refusals", select("*", "fence_refusals", {"namespace", "key"}, "ORDER BY at DESC"),
+          Section::Form::table, database_.engine() == Engine::sqlite ? kept_elsewhere : "none"};
+}
+
+Section Views::counts() const {
+  return {"counts", select("*", "fence_stat", {}, "AND count > 0 ORDER BY 1"), Section::Form::table,
+          database_.engine() == Engine::sqlite ? kept_elsewhere : "none"};
+}
+
+}  // namespace fence::cli

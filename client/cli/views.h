@@ -1,0 +1,43 @@
+// Fence's views as sections of a report, narrowed by the operands and by --limit.
+#ifndef FENCE_CLI_VIEWS_H
+#define FENCE_CLI_VIEWS_H
+
+#include "client/cli/report.h"
+
+namespace fence::cli {
+
+// fence_capabilities(). ProgrammingError where Fence is not installed.
+Section describe(const Database& database);
+
+class Views {
+ public:
+  // limit: where none is given.
+  explicit Views(const Arguments& arguments, int64_t limit = INT64_MAX);
+
+  const Database& database() const noexcept { return database_; }
+  const Section& description() const noexcept { return description_; }
+
+  Section keys() const;
+  Section owners() const;
+  Section holders() const;
+  Section executors() const;
+  Section shards() const;
+  Section delegations() const;
+  Section waiters() const;
+  Section refusals() const;
+  Section counts() const;
+
+ private:
+  // The operands stand for the columns `by`.
+  Result select(const std::string& columns, const std::string& view,
+                const std::vector<std::string>& by, const std::string& rest) const;
+
+  std::vector<std::string> operands_;
+  int64_t limit_;
+  Database database_;
+  Section description_;
+};
+
+}  // namespace fence::cli
+
+#endif

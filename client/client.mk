@@ -1,0 +1,80 @@
+# The client library and the command `fence`, included by the Makefile.
+
+CLIENT := $(BUILD)/client
+CLIENT_SOURCES := $(wildcard client/src/*.cc)
+CLI_SOURCES := $(wildcard client/cli/*.cc)
+CLIENT_HEADERS := $(wildcard client/include/fence/*.h)
+CLIENT_PACKAGES := libpq sqlite3 jansson
+CLIENT_LIBS := -lpq -lsqlite3 -ljansson -pthread
+CLIENT_INCLUDES = -Iclient/include -isystem $(shell pkg-config --variable=includedir libpq)
+HAVE_CLIENT_LIBS = $(shell pkg-config --exists $(CLIENT_PACKAGES) 2>/dev/null && echo yes)
+# Before 1.0 each minor version may change the interface.
+SONAME := libfence_client.so.$(basename $(VERSION))
+# With the extension for SQLite in it, so that a program needs no second file.
+CLIENT_OBJ := $(CLIENT_SOURCES:%.cc=$(BUILD)/obj/client/%.o) $(CORE_OBJ) $(STATIC_OBJ)
+
+client:  ## the C++ library and the command: build/client/fence
+	@scripts/deps client
+	@$(MAKE) --no-print-directory -s -j$(JOBS) client-built
+
+client-built: $(addprefix $(CLIENT)/,libfence_client.a libfence_client.so fence fence.1 fence.bash fence-client.pc)
+
+$(BUILD)/obj/client/%.o: %.cc Makefile
+	@mkdir -p $(@D)
+	$(CXX) $(COMMON) $(CLIENT_INCLUDES) $(EXTRA_CXXFLAGS) -c $< -o $@
+
+$(CLIENT)/libfence_client.a: $(CLIENT_OBJ)
+	@mkdir -p $(@D)
+	rm -f $@
+	$(AR) qcs $@ $^
+
+$(CLIENT)/libfence_client.so: $(CLIENT_OBJ) client/exports.map
+	@mkdir -p $(@D)
+	$(CXX) -shared -Wl,-z,relro,-z,now,--no-undefined,-soname,$(SONAME),--version-script=client/exports.map \
+	  -o $(@D)/$(SONAME) $(CLIENT_OBJ) $(CLIENT_LIBS) $(LDFLAGS) $(EXTRA_LDFLAGS)
+	ln -sf $(SONAME) $@
+
+LINK_CLIENT = mkdir -p $(@D) && $(CXX) -o $@ $^ $(CLIENT_LIBS) $(LDFLAGS) $(EXTRA_LDFLAGS)
+$(CLIENT)/fence: $(CLI_SOURCES:%.cc=$(BUILD)/obj/client/%.o) $(CLIENT)/libfence_client.a
+	$(LINK_CLIENT)
+
+$(CLIENT)/fence.1: $(CLIENT)/fence
+	$< manual > $@
+
+$(CLIENT)/fence.bash: $(CLIENT)/fence
+	$< completion bash > $@
+
+# $(call fill,TEMPLATE,INCLUDEDIR,LIBDIR,MORE FOR THE LINKER)
+fill = sed -e 's|@VERSION@|$(VERSION)|; s|@SONAME@|$(SONAME)|; s|@LIBS@|$(CLIENT_LIBS)|' \
+  -e 's|@INCLUDEDIR@|$(2)|; s|@LIBDIR@|$(3)|; s|@MORE@|$(4)|' client/$(1).in
+
+# For programs that use the library where it was built: PKG_CONFIG_PATH=build/client.
+$(CLIENT)/fence-client.pc: client/fence-client.pc.in Makefile
+	@mkdir -p $(@D)
+	$(call fill,fence-client.pc,$(CURDIR)/client/include,$(abspath $(CLIENT)), -Wl$(comma)-rpath$(comma)$${libdir}) > $@
+
+CXX_EXAMPLES := $(patsubst examples/cpp/%.cc,$(BUILD)/examples/%,$(wildcard examples/cpp/*.cc))
+examples: $(CXX_EXAMPLES)  ## the programs of examples/cpp, into build/examples
+$(CXX_EXAMPLES): $(BUILD)/examples/%: $(BUILD)/obj/client/examples/cpp/%.o $(CLIENT)/libfence_client.a
+	$(LINK_CLIENT)
+
+CMAKE_DIR = $(DESTDIR)$(LIBDIR)/cmake/Fence
+install-client: client-built
+	install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR)/fence $(CLIENT_HEADERS)
+	install -D -m 644 -t $(DESTDIR)$(LIBDIR) $(CLIENT)/libfence_client.a $(CLIENT)/$(SONAME)
+	ln -sf $(SONAME) $(DESTDIR)$(LIBDIR)/libfence_client.so
+	install -D $(CLIENT)/fence $(DESTDIR)$(PREFIX)/bin/fence
+	install -D -m 644 $(CLIENT)/fence.1 $(DESTDIR)$(PREFIX)/share/man/man1/fence.1
+	install -D -m 644 $(CLIENT)/fence.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/fence
+	install -d $(DESTDIR)$(LIBDIR)/pkgconfig $(CMAKE_DIR)
+	$(call fill,fence-client.pc,$(INCLUDEDIR),$(LIBDIR)) > $(DESTDIR)$(LIBDIR)/pkgconfig/fence-client.pc
+	$(call fill,FenceConfig.cmake,$(INCLUDEDIR),$(LIBDIR)) > $(CMAKE_DIR)/FenceConfig.cmake
+	$(call fill,FenceConfigVersion.cmake) > $(CMAKE_DIR)/FenceConfigVersion.cmake
+
+uninstall-client:
+	rm -f $(CLIENT_HEADERS:client/include/%=$(DESTDIR)$(INCLUDEDIR)/%) \
+	  $(addprefix $(DESTDIR)$(LIBDIR)/,libfence_client.a libfence_client.so $(SONAME) pkgconfig/fence-client.pc) \
+	  $(addprefix $(DESTDIR)$(PREFIX)/,bin/fence share/man/man1/fence.1 share/bash-completion/completions/fence) \
+	  $(CMAKE_DIR)/FenceConfig.cmake $(CMAKE_DIR)/FenceConfigVersion.cmake
+
+.PHONY: client client-built examples install-client uninstall-client

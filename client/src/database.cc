@@ -1,0 +1,112 @@
+#include "fence/database.h"
+
+#include <filesystem>
+
+#include "client/src/json.h"
+#include "client/src/pool.h"
+
+namespace fence {
+inline namespace client {
+
+namespace {
+
+std::pair<Engine, std::string> locate(const std::string& url) {
+  const auto begins_with = [&](const char* scheme) {
+    return url.rfind(scheme, 0) == 0 && url.find('\0') == std::string::npos;
+  };
+  if (begins_with("postgresql://") || begins_with("postgres://")) {
+    return {Engine::postgresql, url};
+  }
+  if (!begins_with("sqlite:")) {
+    throw ProgrammingError("the URL begins with neither postgresql:// nor sqlite:");
+  }
+  const std::string path = url.substr(url.find(':') + 1);
+  if (path.empty() || path == ":memory:") {
+    throw ProgrammingError("sqlite: needs the path of a file, which all connections share");
+  }
+  // Later connections must find the same file, wherever the process has gone by then.
+  return {Engine::sqlite, std::filesystem::absolute(path)};
+}
+
+void install(Pool* pool) {
+  if (pool->engine == Engine::sqlite) {
+    pool->insist({"PRAGMA journal_mode = WAL", {}}, Effect::commits);
+    pool->insist(pool->call("fence_install", {}), Effect::commits);
+    return;
+  }
+  try {
+    pool->run({"CREATE EXTENSION IF NOT EXISTS fence", {}}, Effect::commits);
+  } catch (const DatabaseError& error) {
+    if (error.detail().state != "23505") {  // another process did the same meanwhile
+      throw;
+    }
+  }
+}
+
+void require_ability(Pool* pool) {
+  std::string reason;
+  try {
+    const Json able =
+        Json::parse(pool->run(pool->call("fence_capabilities", {}), Effect::none).value().text());
+    if (able["fencing"].is_true()) {
+      return;
+    }
+    reason = able["reason"].text();
+    if (pool->engine == Engine::postgresql) {
+      reason += "; hint: if the state lives here now, run `fence adopt`";
+    } else if (able["format"].is_null()) {
+      reason += "; hint: run `fence install`, or set Options::install";
+    } else {
+      reason += "; hint: `fence doctor` says what to change";
+    }
+  } catch (const ProgrammingError& error) {
+    if (error.detail().state == "3F000") {
+      reason =
+          "Fence is not installed in it; hint: a superuser says CREATE EXTENSION fence, or runs "
+          "`fence install`";
+    } else if (error.detail().state == "42501") {
+      reason =
+          "this role may not use Fence; hint: an administrator calls "
+          "fence.fence_grant_writer(role)";
+    } else {
+      throw;
+    }
+  }
+  local_error(Code::configuration, "this database cannot fence: " + reason).raise();
+}
+
+}  // namespace
+
+Database Database::open(const std::string& url, Fencing fencing, Options options) {
+  require_range("Options::timeout", options.timeout, Duration(1));
+  auto [engine, place] = locate(url);
+  const auto pool = make_local<Pool>(engine, std::move(place), fencing, std::move(options));
+  if (pool->options.install) {
+    install(pool.get());
+  }
+  if (fencing == Fencing::required) {
+    require_ability(pool.get());
+  } else {
+    pool->run({"SELECT 1", {}}, Effect::none);
+  }
+  return Database(pool);
+}
+
+Engine Database::engine() const { return usable(pool_)->engine; }
+
+const std::string& Database::writer() const { return usable(pool_)->writer; }
+
+std::string Database::qualified(const std::string& name) const {
+  return usable(pool_)->qualified(name);
+}
+
+Result Database::query(const std::string& sql, const Values& values) const {
+  return usable(pool_)->run({sql, values}, Effect::commits);
+}
+
+void Database::transact(const Work& work) const {
+  std::shared_ptr(usable(pool_))->transact({}, work);
+}
+
+}  // namespace client
+}  // namespace fence

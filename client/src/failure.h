@@ -1,0 +1,32 @@
+// Makes an Error of what an engine has said, or of what the library finds by itself.
+#ifndef FENCE_CLIENT_FAILURE_H
+#define FENCE_CLIENT_FAILURE_H
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "fence/error.h"
+
+namespace fence {
+inline namespace client {
+
+// From SQLSTATE, primary message with hint, and DETAIL.
+Error postgresql_error(const std::string& state, const std::string& message,
+                       std::string_view detail);
+
+// From the extended result code and the message. commits: the statement ends its transaction.
+Error sqlite_error(int result_code, const std::string& message, bool commits);
+
+// What the database would say with that code, said without asking it.
+Error local_error(Code code, const std::string& message);
+
+// Calls step where nothing may be thrown. False: it has failed, which on_error is told if there is
+// one.
+bool run_reported(const std::function<void()>& step,
+                  const std::function<void(const std::exception&)>& on_error) noexcept;
+
+}  // namespace client
+}  // namespace fence
+
+#endif

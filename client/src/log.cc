@@ -1,0 +1,115 @@
+#include "fence/log.h"
+
+#include "client/src/access.h"
+#include "client/src/entries.h"
+
+namespace fence {
+inline namespace client {
+
+namespace {
+
+// In a transaction, not in autocommit: one that is stuck in the network then cannot land after a
+// later change of the same value, since changes of one owner wait for each other.
+int64_t change(LogState* log, const char* function, Values more) {
+  const Statement statement = log->call(function, std::move(more));
+  int64_t answer = 0;
+  log->transact([&](Transaction& transaction) {
+    answer = transaction.query(statement.sql, statement.values).value().integer();
+  });
+  return answer;
+}
+
+}  // namespace
+
+Log Log::open(const Database& database, const std::string& ns, const std::string& key,
+              int64_t epoch) {
+  return Log(LogState::open(Access::pool(database), ns, key, epoch));
+}
+
+const std::string& Log::ns() const { return usable(state_)->ns; }
+const std::string& Log::key() const { return usable(state_)->key; }
+int64_t Log::epoch() const { return usable(state_)->epoch; }
+std::optional<Latch> Log::latch() const { return usable(state_)->latch(); }
+void Log::require_open() const { usable(state_)->require_open(); }
+void Log::check() const { usable(state_)->check(); }
+
+std::optional<int64_t> Log::last_idx() const {
+  const int64_t last = usable(state_)->committed();
+  return last < 0 ? std::nullopt : std::optional(last);
+}
+
+int64_t Log::add(std::string payload) const { return usable(state_)->add(std::move(payload)); }
+
+Receipt Log::commit() const {
+  LogState& log = *usable(state_);
+  return Access::receipt(log, log.commit());
+}
+
+Receipt Log::append(std::string payload) const {
+  LogState& log = *usable(state_);
+  return Access::receipt(log, log.append(std::move(payload)));
+}
+
+std::vector<std::optional<Receipt>> Log::commit_all(const std::vector<Log>& logs) {
+  std::vector<LogState*> states;
+  for (const Log& log : logs) {
+    states.push_back(usable(log.state_).get());
+    if (states.back()->pool != states.front()->pool) {
+      throw ProgrammingError("commit_all takes logs of one Database");
+    }
+  }
+  const std::map<const LogState*, int64_t> done = LogState::commit_together(states);
+  std::vector<std::optional<Receipt>> receipts;
+  for (LogState* log : states) {
+    try {
+      receipts.emplace_back(
+          Access::receipt(*log, done.count(log) > 0 ? done.at(log) : log->commit()));
+    } catch (const Refused&) {
+      receipts.emplace_back();
+    }
+  }
+  return receipts;
+}
+
+std::vector<Entry> Log::read(int64_t from_idx, size_t max) const {
+  return usable(state_)->read(from_idx, max);
+}
+
+void Log::transact(const Work& work) const { std::shared_ptr(usable(state_))->transact(work); }
+
+void Log::put(const std::string& name, std::string value) const {
+  change(usable(state_).get(), "fenced_put", {name, Value::bytes(std::move(value))});
+}
+
+std::optional<std::string> Log::get(const std::string& name) const {
+  LogState& log = *usable(state_);
+  const std::string sql = "SELECT value FROM " + log.pool->qualified("fenced_values") +
+                          " WHERE namespace = $1 AND key = $2 AND name = $3";
+  const Value value = log.read_as_owner({sql, {log.ns, log.key, name}}).value();
+  return value.is_null() ? std::nullopt : std::optional(value.text());
+}
+
+bool Log::remove(const std::string& name) const {
+  return change(usable(state_).get(), "fenced_remove", {name}) != 0;
+}
+
+int64_t Log::drop_prefix(int64_t through_idx) const {
+  return change(usable(state_).get(), "fenced_drop_prefix", {through_idx});
+}
+
+void Log::close() const {
+  if (is_usable(state_)) {
+    state_->set_latch(Refused("the log was closed"));
+  }
+}
+
+std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
+                            int64_t from_idx, size_t max) {
+  Pool& pool = *Access::pool(database);
+  return decode_entries(pool.insist(
+      pool.rows_of("oplog_read", {ns, key, from_idx, Value(), std::min<uint64_t>(max, INT64_MAX)}),
+      Effect::none));
+}
+
+}  // namespace client
+}  // namespace fence

@@ -1,0 +1,227 @@
+// Opening, latching and reading. Buffering and committing: log_commit.cc.
+#include "client/src/log_state.h"
+
+#include "client/src/attempts.h"
+#include "client/src/entries.h"
+
+namespace fence {
+inline namespace client {
+
+namespace {
+
+std::atomic<uint64_t> handles = 0;
+
+}  // namespace
+
+LogState::LogState(std::shared_ptr<Pool> in_pool, std::string in_ns, std::string of_key,
+                   int64_t at_epoch)
+    : pool(std::move(in_pool)),
+      ns(std::move(in_ns)),
+      key(std::move(of_key)),
+      epoch(at_epoch),
+      number(++handles) {}
+
+LogState::~LogState() { pool->logs.forget(*this); }
+
+std::shared_ptr<LogState> LogState::open(const std::shared_ptr<Pool>& pool, const std::string& ns,
+                                         const std::string& key, int64_t epoch) {
+  const auto fresh = make_local<LogState>(pool, ns, key, epoch);
+  std::shared_ptr<LogState> log;
+  for (;;) {
+    log = pool->logs.share(fresh, log.get());
+    // Of a latched one, too: its last commit must be over before the last idx is read again.
+    const Turn turn = log->take_turn();
+    if (log == fresh || !log->latch()) {
+      log->claim();
+      return log;
+    }
+  }
+}
+
+void LogState::claim() {
+  if (claimed_) {
+    return;
+  }
+  const Statement statement =
+      is_fenced() ? call("oplog_metadata_upsert")
+                  : Statement{"SELECT last_idx FROM " + pool->qualified("oplog_status") +
+                                  " WHERE namespace = $1 AND key = $2",
+                              {ns, key}};
+  try {
+    insist([&] {
+      const Value last = pool->run(statement, Effect::commits).value();
+      committed_ = last.is_null() ? -1 : last.integer();
+    });
+  } catch (const Refused& refusal) {
+    set_latch(refusal);
+  }
+  claimed_ = true;
+}
+
+LogState::Turn LogState::take_turn() {
+  pool->require_no_transaction();
+  return Turn(turn_);
+}
+
+Statement LogState::call(const char* function, Values more) const {
+  more.insert(more.begin(), {ns, key, is_fenced() ? Value(epoch) : Value(), pool->writer});
+  return pool->call(function, std::move(more));
+}
+
+std::optional<Latch> LogState::latch() const {
+  const std::lock_guard lock(mutex_);
+  std::optional<Latch> latch = latch_;
+  if (latch) {
+    latch->in_doubt = in_doubt_;
+  }
+  return latch;
+}
+
+void LogState::require_open() const {
+  const std::lock_guard lock(mutex_);
+  if (latch_) {
+    latch_->why.raise();
+  }
+}
+
+void LogState::set_latch(const Error& why) {
+  std::unique_lock lock(mutex_);
+  if (latch_) {
+    return;
+  }
+  const std::string way_out =
+      "; this handle is latched: to go on, open the log anew at an epoch above " +
+      std::to_string(std::max(epoch, why.detail().stored_epoch.value_or(0)));
+  latch_ = Latch{Error(why.kind(), why.what() + way_out, why.detail()),
+                 std::chrono::system_clock::now()};
+  const auto listener = std::exchange(on_latch_, nullptr);
+  changed_.notify_all();
+  lock.unlock();
+  if (listener) {
+    listener(why);
+  }
+}
+
+void LogState::on_latch(std::function<void(const Error&)> listener) {
+  std::unique_lock lock(mutex_);
+  if (!latch_) {
+    on_latch_ = std::move(listener);
+    return;
+  }
+  lock.unlock();
+  listener(latch_->why);
+}
+
+void LogState::wait(Instant end, const std::function<bool()>& holds) {
+  std::unique_lock lock(mutex_);
+  wait_until(changed_, lock, end, [&] { return holds() || latch_; });
+}
+
+void LogState::change(const std::function<void()>& what) {
+  const std::lock_guard lock(mutex_);
+  what();
+  changed_.notify_all();
+}
+
+// Where several keys share a transaction, a refusal is about one of them.
+bool LogState::ends_handle(const Error& error) const {
+  const Detail& detail = error.detail();
+  return error.kind() == ErrorKind::refused && error.code() != Code::delegation_lost &&
+         detail.ns == ns && detail.key == key && detail.asserted_epoch.value_or(epoch) == epoch;
+}
+
+// The way of all statements that are this log's alone, and do no harm twice.
+void LogState::insist(const std::function<void()>& step) {
+  const auto once = [&] {
+    require_open();
+    step();
+  };
+  try {
+    attempt(pool->options.backoff, once, is_unanswered);
+  } catch (const Refused& refusal) {
+    set_latch(refusal);
+    require_open();
+  }
+}
+
+void LogState::check() {
+  insist([&] {
+    if (is_fenced()) {
+      pool->run(call("fence_check"), Effect::none);
+    }
+  });
+}
+
+// Of earlier owners, and of this one where a connection was cut unnoticed. Refused like a write.
+void LogState::end_frozen_transactions() {
+  if (is_fenced()) {
+    pool->run(call(pool->engine == Engine::postgresql ? "fence_evict" : "fence_check"),
+              Effect::none);
+  }
+}
+
+Result LogState::read_as_owner(const Statement& reading) {
+  std::vector<Statement> statements = {reading};
+  if (is_fenced()) {
+    statements.push_back(call("fence_check"));
+  }
+  Result result;
+  insist([&] { result = std::move(pool->run_all(statements, Effect::none).at(0)); });
+  return result;
+}
+
+std::vector<Entry> LogState::read(int64_t from_idx, size_t max) {
+  const Turn turn = take_turn();
+  std::vector<Entry> entries;
+  if (from_idx <= committed_) {
+    entries = decode_entries(read_as_owner(pool->rows_of(
+        "oplog_read", {ns, key, from_idx, committed(), std::min<uint64_t>(max, INT64_MAX)})));
+  }
+  for (const Entry& entry : buffer_) {
+    if (entry.idx >= from_idx && entries.size() < max) {
+      entries.push_back(entry);
+    }
+  }
+  if (entries.empty()) {
+    require_open();  // or a stale handle would pass for the end of the log
+  }
+  return entries;
+}
+
+void LogState::prepare_transaction() {
+  const Turn turn = take_turn();
+  if (in_doubt_) {
+    flush_earlier();
+  }
+  if (!evicted_) {
+    insist([this] { end_frozen_transactions(); });
+    evicted_ = true;
+  }
+}
+
+void LogState::transact(const Work& work) {
+  require_open();
+  prepare_transaction();
+  try {
+    pool->transact(is_fenced() ? std::optional(call("fence_assert")) : std::nullopt,
+                   [&](Transaction& transaction) {
+                     work(transaction);
+                     require_open();
+                   });
+  } catch (const Error& error) {
+    if (ends_handle(error)) {
+      set_latch(error);
+    } else if (error.kind() == ErrorKind::connection || error.kind() == ErrorKind::unknown) {
+      // A successor may have evicted the session. Or it lives on, cut off, with the locks of rows.
+      run_reported([this] { check(); }, nullptr);
+      evicted_ = false;
+    }
+    if (error.kind() != ErrorKind::unknown) {
+      require_open();
+    }
+    throw;
+  }
+}
+
+}  // namespace client
+}  // namespace fence

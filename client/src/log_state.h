@@ -1,0 +1,99 @@
+// What stands behind a Log: the buffer, the latch, and the commit that may be in doubt.
+#ifndef FENCE_CLIENT_LOG_STATE_H
+#define FENCE_CLIENT_LOG_STATE_H
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <mutex>
+
+#include "client/src/pool.h"
+#include "fence/log.h"
+
+namespace fence {
+inline namespace client {
+
+class LogState : public ProcessLocal {
+ public:
+  LogState(std::shared_ptr<Pool> in_pool, std::string in_ns, std::string of_key, int64_t at_epoch);
+  ~LogState();
+
+  const std::shared_ptr<Pool> pool;
+  const std::string ns;
+  const std::string key;
+  const int64_t epoch;
+  const uint64_t number;  // of this handle among all of the process: its receipts carry it
+
+  // As the calls of Log; idx stand for receipts.
+  static std::shared_ptr<LogState> open(const std::shared_ptr<Pool>& pool, const std::string& ns,
+                                        const std::string& key, int64_t epoch);
+  int64_t add(std::string payload);
+  int64_t commit();
+  int64_t append(std::string payload);
+  std::vector<Entry> read(int64_t from_idx, size_t max);
+  void transact(const Work& work);
+  void check();
+  // One attempt for all. Returns the last idx of those that it has committed; the others are left
+  // to their own commit().
+  static std::map<const LogState*, int64_t> commit_together(std::vector<LogState*> logs);
+
+  // function(namespace, key, epoch, writer, more…)
+  Statement call(const char* function, Values more = {}) const;
+  // Reads, and asks who owns the key behind that in the same round trip.
+  Result read_as_owner(const Statement& reading);
+
+  int64_t committed() const noexcept { return committed_; }
+  std::optional<Latch> latch() const;
+  void require_open() const;
+  // The first reason stays.
+  void set_latch(const Error& why);
+  // Told once, by the thread that latches it; at once where it is latched.
+  void on_latch(std::function<void(const Error&)> listener);
+
+  // For who waits for the latch or for something else, which the latch's mutex then guards: wait
+  // returns when the condition holds, the log is latched or the time has come.
+  void wait(Instant end, const std::function<bool()>& holds);
+  void change(const std::function<void()>& what);
+
+ private:
+  using Turn = std::unique_lock<std::mutex>;
+
+  Turn take_turn();
+  bool is_fenced() const noexcept { return pool->fencing == Fencing::required; }
+  bool ends_handle(const Error& error) const;
+  void insist(const std::function<void()>& step);
+  void end_frozen_transactions();
+  void prepare_transaction();
+
+  // With the turn.
+  void claim();
+  int64_t buffer(std::string payload);
+  void flush();
+  void flush_earlier();
+  bool is_stored();
+  Statement batch() const;
+  static void send(const std::vector<LogState*>& logs);
+  void settle();
+
+  // Held across statements; guards the three below. Taken before mutex_.
+  std::mutex turn_;
+  bool claimed_ = false;
+  std::vector<Entry> buffer_;
+  size_t buffered_bytes_ = 0;
+
+  // Written with the turn, read by anybody.
+  std::atomic<int64_t> committed_ = -1;
+  std::atomic<bool> in_doubt_ = false;  // buffer_ was sent and is not answered; it stays as it is
+  std::atomic<bool> evicted_ = false;
+
+  // Never held across a statement or a callback.
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  std::optional<Latch> latch_;
+  std::function<void(const Error&)> on_latch_;
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif

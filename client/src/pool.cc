@@ -1,0 +1,253 @@
+#include "client/src/pool.h"
+
+#include "client/src/access.h"
+#include "client/src/attempts.h"
+
+namespace fence {
+inline namespace client {
+
+namespace {
+
+constexpr size_t most_idle = 8;
+
+// Those in whose transact() this thread is.
+thread_local std::vector<const Pool*> transacting;
+
+std::string placeholders(size_t count) {
+  std::string list;
+  for (size_t place = 1; place <= count; ++place) {
+    list += (place == 1 ? "$" : ", $") + std::to_string(place);
+  }
+  return "(" + list + ")";
+}
+
+// libpq would cut a text at its NUL, and so write to another key.
+void require_sendable(const Statement& statement) {
+  bool has_nul = statement.sql.find('\0') != std::string::npos;
+  for (const Value& value : statement.values) {
+    has_nul = has_nul ||
+              (value.type() == Value::Type::text && value.text().find('\0') != std::string::npos);
+    if (value.text().size() > largest_value) {
+      local_error(Code::out_of_range, "a value has more than 500 MB").raise();
+    }
+  }
+  if (has_nul) {
+    local_error(Code::out_of_range, "a text has a NUL in it; hint: pass bytes as Value::bytes")
+        .raise();
+  }
+}
+
+}  // namespace
+
+// A connection, for as long as this exists. It goes back with no transaction open, or not at all.
+class Pool::Loan {
+ public:
+  Loan(Pool* pool, Duration timeout) : pool_(pool), timeout_(timeout) {
+    pool->require_no_transaction();
+    do {
+      connection_ = take_idle();
+    } while (connection_ && !connection_->is_sound());
+    if (!connection_) {
+      connection_ = pool->connect(now() + timeout);
+    }
+  }
+
+  ~Loan() {
+    run_reported([this] { give_back(); }, nullptr);
+  }
+
+  Connection* operator->() const noexcept { return connection_.get(); }
+
+  std::vector<Result> run(const std::vector<Statement>& statements, Effect effect) {
+    std::for_each(statements.begin(), statements.end(), require_sendable);
+    trace(Trace::sending, statements);
+    // Found before COMMIT is sent, it leaves nothing unknown.
+    if (connection_->in_transaction() && !connection_->is_sound()) {
+      throw ConnectionError("the server has ended the session, and rolled its transaction back");
+    }
+    std::vector<Result> results = connection_->run(statements, effect, now() + timeout_);
+    trace(Trace::answered, statements);
+    return results;
+  }
+
+ private:
+  std::unique_ptr<Connection> take_idle() {
+    const std::lock_guard lock(pool_->mutex_);
+    if (pool_->idle_.empty()) {
+      return nullptr;
+    }
+    std::unique_ptr<Connection> newest = std::move(pool_->idle_.back());
+    pool_->idle_.pop_back();
+    return newest;
+  }
+
+  void give_back() {
+    if (pool_->inherited()) {
+      [[maybe_unused]] const Connection* the_parents = connection_.release();
+      return;
+    }
+    const bool sound = connection_->is_sound();
+    if (sound && connection_->in_transaction()) {
+      connection_->run({{"ROLLBACK", {}}}, Effect::none, now() + timeout_);
+    }
+    const std::lock_guard lock(pool_->mutex_);
+    if (!sound) {
+      pool_->idle_.clear();  // they lead to the same server, and would each fail once
+    } else if (pool_->idle_.size() < most_idle) {
+      pool_->idle_.push_back(std::move(connection_));
+    }
+  }
+
+  void trace(Trace when, const std::vector<Statement>& statements) const {
+    if (pool_->options.trace) {
+      const Awaited in_callback;
+      for (const Statement& statement : statements) {
+        run_reported([&] { pool_->options.trace(when, statement.sql); }, nullptr);
+      }
+    }
+  }
+
+  Pool* pool_;
+  Duration timeout_;
+  std::unique_ptr<Connection> connection_;
+};
+
+class Pool::OpenTransaction final : public Transaction {
+ public:
+  OpenTransaction(Pool* pool, const std::optional<Statement>& assertion)
+      : pool_(pool), loan_(pool, pool->options.timeout) {
+    // A transaction that begins by reading could be refused the write lock for good (517).
+    std::vector<Statement> begin = {
+        {pool->engine == Engine::sqlite ? "BEGIN IMMEDIATE" : "BEGIN", {}}};
+    if (assertion) {
+      begin.push_back(*assertion);
+    }
+    loan_.run(begin, Effect::none);
+    transacting.push_back(pool);
+  }
+
+  ~OpenTransaction() override { transacting.pop_back(); }
+
+  Result query(const std::string& sql, const Values& values) override {
+    return send({sql, values}, Effect::none);
+  }
+
+  void commit() { send({"COMMIT", {}}, Effect::commits); }
+
+  // PostgreSQL answers the COMMIT of a failed transaction without an error.
+  void require_unbroken() const {
+    if (pool_->inherited()) {
+      throw ProgrammingError("this transaction came through fork(), and is the parent's");
+    }
+    if (failure_) {
+      failure_->raise();
+    }
+  }
+
+  bool was_refused() const noexcept { return failure_ && failure_->kind() == ErrorKind::refused; }
+
+ private:
+  Result send(const Statement& statement, Effect effect) {
+    require_unbroken();
+    try {
+      std::vector<Result> results = loan_.run({statement}, effect);
+      if (effect == Effect::none && !loan_->in_transaction()) {
+        throw ProgrammingError(
+            "a statement has ended the transaction; hint: return to commit, throw to roll back");
+      }
+      return std::move(results.at(0));
+    } catch (const Error& error) {
+      failure_ = error;
+      for (const auto& listener : Access::listeners(*this)) {
+        listener(error);
+      }
+      throw;
+    }
+  }
+
+  Pool* pool_;
+  Loan loan_;
+  Awaited holds_locks_;
+  std::optional<Error> failure_;
+};
+
+Pool::Pool(Engine of_engine, std::string place, Fencing with_fencing, Options with_options)
+    : engine(of_engine),
+      fencing(with_fencing),
+      options(std::move(with_options)),
+      place_(std::move(place)) {}
+
+std::string Pool::qualified(const std::string& name) const {
+  return engine == Engine::postgresql ? "fence." + name : name;
+}
+
+Statement Pool::call(const char* function, Values values) const {
+  std::string sql = "SELECT " + qualified(function) + placeholders(values.size());
+  return {std::move(sql), std::move(values), true};
+}
+
+Statement Pool::rows_of(const char* function, Values values) const {
+  std::string sql = "SELECT * FROM " + qualified(function) + placeholders(values.size());
+  return {std::move(sql), std::move(values), true};
+}
+
+std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effect effect,
+                                  std::optional<Duration> timeout) {
+  Loan loan(this, timeout.value_or(options.timeout));
+  std::vector<Result> results = loan.run(statements, effect);
+  if (loan->in_transaction()) {
+    throw ProgrammingError("a query leaves no transaction open; hint: use transact()");
+  }
+  return results;
+}
+
+Result Pool::run(Statement statement, Effect effect, std::optional<Duration> timeout) {
+  std::vector<Statement> one;
+  one.push_back(std::move(statement));
+  return std::move(run_all(one, effect, timeout).at(0));
+}
+
+Result Pool::insist(const Statement& statement, Effect effect) {
+  return attempt(
+      options.backoff, [&] { return run(statement, effect); }, is_unanswered);
+}
+
+void Pool::transact(const std::optional<Statement>& assertion, const Work& work) {
+  OpenTransaction transaction(this, assertion);
+  try {
+    work(transaction);
+  } catch (const std::exception&) {
+    if (transaction.was_refused()) {  // whatever work has made of it
+      transaction.require_unbroken();
+    }
+    throw;
+  }
+  transaction.commit();
+}
+
+std::unique_ptr<Connection> Pool::connect(Instant deadline) const {
+  return (engine == Engine::postgresql ? connect_postgresql : connect_sqlite)(place_, options,
+                                                                              deadline);
+}
+
+Duration Pool::timeout_within(Duration lease) const {
+  return std::min(options.timeout, std::max(lease / 3, Duration(1000)));
+}
+
+void Pool::require_no_transaction() const {
+  if (std::count(transacting.begin(), transacting.end(), this) > 0) {
+    throw ProgrammingError(
+        "this thread is inside transact(); hint: use its Transaction, or make this call before or "
+        "after it");
+  }
+}
+
+void Pool::require_fencing(const char* who) const {
+  if (fencing != Fencing::required) {
+    throw ProgrammingError(std::string(who) +
+                           " needs a Database that was opened with Fencing::required");
+  }
+}
+
+}  // namespace client
+}  // namespace fence

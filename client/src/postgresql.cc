@@ -1,0 +1,270 @@
+// libpq, always in pipeline mode and with unnamed statements: a batch is one Sync, and nothing is
+// left in a session that a pooler hands to others.
+#include <libpq-fe.h>
+#include <poll.h>
+
+#include <cerrno>
+#include <sstream>
+
+#include "client/src/connection.h"
+
+namespace fence {
+inline namespace client {
+
+namespace {
+
+// From pg_type.dat; they never change.
+constexpr Oid bool_oid = 16;
+constexpr Oid bytea_oid = 17;
+constexpr Oid int8_oid = 20;
+constexpr Oid int2_oid = 21;
+constexpr Oid int4_oid = 23;
+
+using Answer = std::unique_ptr<PGresult, decltype(&PQclear)>;
+template <typename Memory>
+using Allocated = std::unique_ptr<Memory, decltype(&PQfreemem)>;
+
+std::string one_line(const std::string& text) {
+  std::istringstream words(text);
+  std::string line;
+  for (std::string word; words >> word;) {
+    line += (line.empty() ? "" : " ") + word;
+  }
+  return line;
+}
+
+std::string field(const PGresult* answer, int which) {
+  const char* text = PQresultErrorField(answer, which);
+  return text == nullptr ? "" : text;
+}
+
+Value value_of(const PGresult* answer, int row, int column) {
+  if (PQgetisnull(answer, row, column) != 0) {
+    return {};
+  }
+  const char* text = PQgetvalue(answer, row, column);
+  switch (PQftype(answer, column)) {
+    case bool_oid:
+      return text[0] == 't' ? 1 : 0;
+    case int2_oid:
+    case int4_oid:
+    case int8_oid:
+      return Value(text).integer();
+    case bytea_oid: {
+      size_t size = 0;
+      const Allocated<unsigned char> bytes(
+          PQunescapeBytea(reinterpret_cast<const unsigned char*>(text), &size), PQfreemem);
+      if (!bytes) {
+        throw std::bad_alloc();
+      }
+      return Value::bytes({bytes.get(), bytes.get() + size});
+    }
+    default:
+      return text;
+  }
+}
+
+Result result_of(const PGresult* answer) {
+  Result result;
+  result.rows.resize(PQntuples(answer));
+  for (int column = 0; column < PQnfields(answer); ++column) {
+    result.columns.emplace_back(PQfname(answer, column));
+    for (int row = 0; row < PQntuples(answer); ++row) {
+      result.rows[row].push_back(value_of(answer, row, column));
+    }
+  }
+  return result;
+}
+
+class Postgresql final : public Connection {
+ public:
+  explicit Postgresql(PGconn* connection) : connection_(connection, PQfinish) {
+    if (PQstatus(pq()) != CONNECTION_OK || PQsetnonblocking(pq(), 1) != 0 ||
+        PQenterPipelineMode(pq()) != 1) {
+      throw ConnectionError(one_line(PQerrorMessage(pq())));
+    }
+    PQsetNoticeReceiver(pq(), take_notice, this);
+  }
+
+  std::vector<Result> run(const std::vector<Statement>& statements, Effect effect,
+                          Instant deadline) override {
+    effect_ = effect;
+    deadline_ = deadline;
+    in_step_ = false;
+    for (const Statement& statement : statements) {
+      send(statement);
+    }
+    require(PQpipelineSync(pq()) == 1);
+    return receive();
+  }
+
+  bool is_sound() override {
+    if (!in_step_ || PQconsumeInput(pq()) != 1) {
+      return false;
+    }
+    PQisBusy(pq());  // parses what has come: the farewell of a session that was ended
+    return !ended_ && PQstatus(pq()) == CONNECTION_OK;
+  }
+
+  bool in_transaction() const override { return PQtransactionStatus(pq()) != PQTRANS_IDLE; }
+
+  int listen(Instant deadline) override {
+    // A pooler greets with a process number of its own making.
+    const Value backend =
+        run({{"SELECT pg_catalog.pg_backend_pid()", {}}}, Effect::none, deadline)[0].value();
+    if (backend.integer() != PQbackendPID(pq())) {
+      return -1;
+    }
+    run({{"LISTEN fence_recall", {}}}, Effect::none, deadline);
+    return PQsocket(pq());
+  }
+
+  std::vector<std::string> take_recalls() override {
+    std::vector<std::string> holders;
+    while (const Allocated<PGnotify> recall{PQnotifies(pq()), PQfreemem}) {
+      holders.emplace_back(recall->extra);
+    }
+    return holders;
+  }
+
+ private:
+  PGconn* pq() const noexcept { return connection_.get(); }
+
+  // An error that comes between two statements reaches a client as a notice.
+  static void take_notice(void* self, const PGresult* notice) noexcept {
+    const char* severity = PQresultErrorField(notice, PG_DIAG_SEVERITY_NONLOCALIZED);
+    if (severity != nullptr && std::string_view(severity) == "FATAL") {
+      static_cast<Postgresql*>(self)->ended_ = true;
+    }
+  }
+
+  [[noreturn]] void lose(const std::string& why) const {
+    if (effect_ == Effect::commits) {
+      throw UnknownOutcome("it is unknown whether it was committed: " + one_line(why));
+    }
+    throw ConnectionError(one_line(why));
+  }
+
+  void require(bool done) const {
+    if (!done) {
+      lose(PQerrorMessage(pq()));
+    }
+  }
+
+  void send(const Statement& statement) {
+    std::vector<Oid> types;
+    std::vector<const char*> values;
+    std::vector<int> sizes;
+    std::vector<int> formats;
+    for (const Value& value : statement.values) {
+      const bool binary = value.type() == Value::Type::bytes;
+      types.push_back(binary && !statement.is_call ? bytea_oid : 0);
+      values.push_back(value.is_null() ? nullptr : value.text().c_str());
+      sizes.push_back(static_cast<int>(value.text().size()));
+      formats.push_back(binary ? 1 : 0);
+    }
+    require(PQsendQueryParams(pq(), statement.sql.c_str(), static_cast<int>(values.size()),
+                              types.data(), values.data(), sizes.data(), formats.data(), 0) == 1);
+  }
+
+  // The socket is looked at before the clock: a process that was paused finds its answer there.
+  Answer next_answer() {
+    while (PQisBusy(pq()) != 0) {
+      const int unsent = PQflush(pq());
+      require(unsent >= 0);
+      if (PQisBusy(pq()) == 0) {  // flushing reads, too
+        break;
+      }
+      pollfd socket{PQsocket(pq()), static_cast<short>(unsent == 0 ? POLLIN : POLLIN | POLLOUT), 0};
+      const bool overdue = now() >= deadline_;
+      if (poll(&socket, 1, static_cast<int>(nap_until(deadline_).count())) > 0) {
+        require(PQconsumeInput(pq()) == 1);
+      } else if (overdue) {
+        lose("the server did not answer in time");
+      }
+    }
+    return {PQgetResult(pq()), PQclear};
+  }
+
+  // Only a plain ERROR of the server says that the transaction is rolled back.
+  Error error_of(const PGresult* answer) const {
+    const std::string state = field(answer, PG_DIAG_SQLSTATE);
+    const bool cancelled = state == "57014" && effect_ == Effect::commits;
+    if (field(answer, PG_DIAG_SEVERITY_NONLOCALIZED) != "ERROR" || cancelled) {
+      lose(PQresultErrorMessage(answer));
+    }
+    const std::string hint = field(answer, PG_DIAG_MESSAGE_HINT);
+    return postgresql_error(
+        state, field(answer, PG_DIAG_MESSAGE_PRIMARY) + (hint.empty() ? "" : "; hint: " + hint),
+        field(answer, PG_DIAG_MESSAGE_DETAIL));
+  }
+
+  // Rows prove nothing: the refusal of a pipeline can come behind them, at the Sync.
+  std::vector<Result> receive() {
+    std::vector<Result> results;
+    std::optional<Error> failure;
+    while (!in_step_) {
+      const Answer answer = next_answer();
+      if (!answer) {
+        require(PQstatus(pq()) == CONNECTION_OK);
+        continue;
+      }
+      switch (PQresultStatus(answer.get())) {
+        case PGRES_PIPELINE_SYNC:
+          in_step_ = true;
+          break;
+        case PGRES_PIPELINE_ABORTED:
+          break;
+        case PGRES_FATAL_ERROR:
+          failure = failure ? *failure : error_of(answer.get());
+          break;
+        case PGRES_COPY_IN:
+        case PGRES_COPY_OUT:
+          throw ProgrammingError("COPY to or from the client needs a connection of your own");
+        default:
+          results.push_back(result_of(answer.get()));
+      }
+    }
+    if (failure) {
+      ended_ = ended_ || failure->kind() == ErrorKind::connection;
+      failure->raise();
+    }
+    return results;
+  }
+
+  std::unique_ptr<PGconn, decltype(&PQfinish)> connection_;
+  Effect effect_ = Effect::none;  // of the batch under way
+  Instant deadline_;
+  bool in_step_ = true;  // all that was sent is answered
+  bool ended_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Connection> connect_postgresql(const std::string& url, const Options& options,
+                                               Instant deadline) {
+  // libpq's own message would repeat the URL, password and all.
+  PQconninfoOption* parsed = PQconninfoParse(url.c_str(), nullptr);
+  if (parsed == nullptr) {
+    throw ProgrammingError(
+        "libpq cannot read the URL; hint: "
+        "postgresql://USER@HOST:PORT,HOST:PORT/DATABASE?NAME=VALUE");
+  }
+  PQconninfoFree(parsed);
+  // For each host, so that one which is silent leaves time for the next. libpq's least is 2.
+  const std::string seconds =
+      std::to_string(std::clamp<int64_t>(left_until(deadline).count() / 1000, 2, 5));
+  // The URL overrides what stands before it.
+  const char* names[] = {"connect_timeout", "target_session_attrs", "fallback_application_name",
+                         "dbname",          "client_encoding",      nullptr};
+  const char* values[] = {seconds.c_str(),
+                          options.any_host ? "any" : "read-write",
+                          program_invocation_short_name,
+                          url.c_str(),
+                          "UTF8",
+                          nullptr};
+  return std::make_unique<Postgresql>(PQconnectdbParams(names, values, 1));
+}
+
+}  // namespace client
+}  // namespace fence

@@ -1,0 +1,83 @@
+// What belongs to one process: its secrets, its objects across fork(), its threads.
+#ifndef FENCE_CLIENT_PROCESS_H
+#define FENCE_CLIENT_PROCESS_H
+
+#include <unistd.h>
+
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "fence/error.h"
+
+namespace fence {
+inline namespace client {
+
+// A random UUID from the kernel, so that no copy of this process draws the same one.
+std::string random_uuid();
+
+// The state behind a handle. The child of a fork() must not touch it: the writer and the sockets
+// are the parent's, its threads are gone, and its mutexes may be locked for ever.
+class ProcessLocal {
+ public:
+  bool inherited() const noexcept { return getpid() != maker_; }
+
+ private:
+  pid_t maker_ = getpid();
+};
+
+template <typename State, typename... Arguments>
+std::shared_ptr<State> make_local(Arguments&&... arguments) {
+  return {new State(std::forward<Arguments>(arguments)...), [](State* state) {
+            if (!state->inherited()) {
+              delete state;
+            }
+          }};
+}
+
+template <typename State>
+bool is_usable(const std::shared_ptr<State>& state) noexcept {
+  return state && !state->inherited();
+}
+
+// The way from a handle to its state.
+template <typename State>
+const std::shared_ptr<State>& usable(const std::shared_ptr<State>& state) {
+  if (!is_usable(state)) {
+    throw ProgrammingError(state ? "this handle came through fork(); hint: the child calls "
+                                   "Database::open for itself, and is a writer of its own"
+                                 : "this handle was moved from, or unlocked");
+  }
+  return state;
+}
+
+// While one exists, this thread is something that threads of the library may be waiting for: one of
+// them, a callback, an open transaction. So it must not wait for their end.
+class Awaited {
+ public:
+  Awaited() noexcept;
+  Awaited(const Awaited&) = delete;
+  ~Awaited();
+};
+
+// The threads of one handle. Each keeps the handle's state alive, and takes no signal that is meant
+// for the application.
+class Threads {
+ public:
+  ~Threads();
+  void start(std::function<void()> body);
+  // Waits for their end, unless this thread is Awaited.
+  void join();
+
+ private:
+  std::mutex mutex_;
+  std::vector<std::thread> threads_;
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif
