@@ -18,6 +18,15 @@ threads: $(BUILD)/regress/threads
 $(BUILD)/regress/threads: $(call test_objects,threads) $(BUILD)/sqlite/libfence.a
 	@mkdir -p $(@D)
 	$(CXX) -o $@ $^ -lsqlite3 -lpthread $(LDFLAGS) $(EXTRA_LDFLAGS)
+# Those of the client library know its headers, and nothing of the extension's.
+CLIENT_TEST_OBJ := $(call test_objects,client) $(call test_objects,e2e)
+$(CLIENT_TEST_OBJ): $(BUILD)/obj/test/%.o: %.cc Makefile
+	@mkdir -p $(@D)
+	$(CXX) $(TEST_FLAGS) $(CLIENT_INCLUDES) -c $< -o $@
+$(BUILD)/regress/client: $(call test_objects,client) $(CLIENT)/libfence_client.a
+	$(LINK_CLIENT) -lgtest_main -lgtest
+$(BUILD)/regress/actor: $(call test_objects,e2e) $(CLIENT)/libfence_client.a
+	$(LINK_CLIENT) -Wl,--wrap=PQpipelineSync
 # Clocks (shard_calls.cc) and a file system (doctor_case.cc) that a test can set.
 $(BUILD)/regress/sqlite: LDFLAGS += $(patsubst %,-Wl$(comma)--export-dynamic-symbol=%,timespec_get clock_gettime statfs)
 
@@ -38,12 +47,13 @@ export FENCE_EXTENSION = $(abspath $(BUILD))/sqlite/fence.so
 export PYTHONDONTWRITEBYTECODE = 1
 
 # In the order in which they begin, the longest first: two run side by side.
-SUITES := lint sqlite pg e2e differential unit conformance fuzz isolation
-SLOW_SUITES := sanitize tidy protection lineage majors-sqlite mutations-postgresql mutations-sqlite stress threads majors-headers
+SUITES := sqlite pg client e2e lint differential isolation unit conformance
+SLOW_SUITES := sanitize mutations-postgresql mutations-sqlite stress majors-sqlite tidy examples soak \
+  protection lineage threads fuzz majors-headers
 check:  ## all of the following, then one line that counts; starts servers of its own
 	@scripts/run-checks $(RESULTS) $(SUITES)
 
-check-all:  ## check and the slow suites (sanitizers, protection, lineage, mutations, stress, threads, majors), counted together
+check-all:  ## check and the slow suites (sanitizers, mutations, stress, soak, examples, majors and more), counted together
 	@scripts/run-checks $(RESULTS) $(SUITES) $(SLOW_SUITES)
 
 check-unit: $(BUILD)/regress/unit  ## the rules of core/
@@ -51,7 +61,7 @@ check-unit: $(BUILD)/regress/unit  ## the rules of core/
 	$(OWN) gtest -- $< --gtest_brief=1 --gtest_output=xml:$(HERE)/gtest.xml
 	$(SUMMARY)
 
-check-sqlite: sqlite tests  ## the extension: C++, attacks, Python, installed
+check-sqlite: sqlite tests client-built  ## the extension: C++, attacks, Python, installed
 	$(BEGIN)
 	$(OWN) gtest -- $(BUILD)/regress/sqlite --gtest_brief=1 --gtest_output=xml:$(HERE)/gtest.xml
 	$(OWN) attack -- $(BUILD)/regress/attack --gtest_brief=1 --gtest_output=xml:$(HERE)/attack.xml
@@ -59,12 +69,10 @@ check-sqlite: sqlite tests  ## the extension: C++, attacks, Python, installed
 	$(STEP) install -- scripts/check-install $(BUILD)
 	$(SUMMARY)
 
-# All compile what they test against; the examples for Node use what its driver's suite made.
-check-majors-sqlite: sqlite tests  ## the newest SQLite, Node's driver and the examples for it, an older Fence
+# Both compile what they test against.
+check-majors-sqlite: sqlite tests  ## the newest SQLite, an older Fence
 	$(BEGIN)
 	$(OWN) --timeout 2400 newest -- env BUILD=$(BUILD) $(PYTHON) regress/sqlite/newest/run.py $(HERE)
-	$(OWN) node -- env BUILD=$(BUILD) regress/sqlite/node/run $(HERE)
-	$(OWN) node-examples -- env EXAMPLES_IN=node $(PYTEST)node-examples.xml regress/e2e/test_examples_sqlite.py
 	$(OWN) versions -- env BUILD=$(BUILD) $(PYTEST)versions.xml regress/versions
 	$(SUMMARY)
 
@@ -76,11 +84,11 @@ check-pg: pg  ## the PostgreSQL extension: pg_regress, Python
 	$(OWN) pytest -- $(PYTEST)pytest.xml -n $(WORKERS) --dist loadfile $(PROTECTION:%=--ignore=%) $(LINEAGE:%=--ignore=%) regress/pg
 	$(SUMMARY)
 
-# Whole servers, processes and catalogs for each case. The programs share a build without a layer.
+# Whole servers, processes and catalogs for each case.
 PROTECTION := $(wildcard regress/pg/test_doctor*.py) regress/pg/test_ddl_guard.py \
   regress/pg/test_many_keys.py regress/pg/test_protect_copy.py regress/pg/test_replication.py \
-  regress/e2e/test_demo_pg.py regress/e2e/test_examples_pg.py
-check-protection: pg  ## fence_doctor, replication, 100,000 keys, demo and examples
+  regress/e2e/test_demo_pg.py
+check-protection: pg  ## fence_doctor, replication, 100,000 keys, the demo
 	$(BEGIN)
 	$(OWN) --timeout 2400 pytest -- $(PYTEST)pytest.xml -n $(WORKERS) --dist loadfile $(filter regress/pg/%,$(PROTECTION))
 	$(OWN) --timeout 2400 programs -- $(PYTEST)programs.xml $(filter regress/e2e/%,$(PROTECTION))
@@ -104,31 +112,63 @@ check-conformance: sqlite pg  ## SQL files with one expected output for every en
 	$(OWN) runner -- $(PYTEST)runner.xml regress/conformance
 	$(SUMMARY)
 
+# Tests that show that others can fail, by a wrong model or another build: for check-stress.
+CAN_FAIL := notices_a_wrong_rule or without_the_check
+
 # Random calls against every engine and a model of the contract in Python.
 FENCE_FUZZ_STEPS := 20000
 export FENCE_FUZZ_STEPS
 check-differential: sqlite pg  ## FENCE_FUZZ_STEPS=20000 random calls: every engine as the model
 	$(BEGIN)
-	$(OWN) --timeout 3600 pytest -- scripts/pg run $(PYTEST)pytest.xml regress/differential
+	$(OWN) --timeout 3600 pytest -- scripts/pg run $(PYTEST)pytest.xml -k 'not ($(CAN_FAIL))' regress/differential
 	$(SUMMARY)
 
-check-e2e: sqlite pg  ## real processes: the demos, the examples, stress, kill -9
+STRESS := $(patsubst %,regress/e2e/test_%.py,stress pg_stress pg_content_stress)
+EXAMPLES := $(wildcard regress/e2e/test_examples_*.py)
+CLIENT_PROGRAMS := regress/e2e/test_cli.py regress/e2e/test_client.py
+SOAK := regress/e2e/test_soak.py
+E2E := $(filter-out $(STRESS) $(EXAMPLES) $(CLIENT_PROGRAMS) $(SOAK) $(PROTECTION),$(wildcard regress/e2e/test_*.py))
+check-e2e: sqlite pg  ## real processes: the demo, fleets, record locks, kill -9
 	$(BEGIN)
-	$(OWN) pytest -- $(PYTEST)pytest.xml $(PG_STRESS:%=--ignore=%) $(PROTECTION:%=--ignore=%) \
-	  $(LOSES_UPDATES:%=--deselect=%) regress/e2e
+	$(OWN) pytest -- $(PYTEST)pytest.xml -k 'not ($(CAN_FAIL))' $(E2E)
 	$(SUMMARY)
 
-PG_STRESS := regress/e2e/test_pg_stress.py regress/e2e/test_pg_content_stress.py
-# Each builds the extension once more, without what keeps updates.
-LOSES_UPDATES := regress/e2e/test_lock_stress.py::test_without_the_checks_updates_are_lost \
-  regress/e2e/test_pg_lock_stress.py::test_without_the_check_at_commit_the_same_stress_loses_updates
-check-stress: sqlite pg  ## claims against writes on PostgreSQL, for minutes; record locks without their checks
+check-stress: sqlite pg  ## claims against writes, for minutes; tests that must fail without their checks
 	$(BEGIN)
-	$(OWN) --timeout 3600 pytest -- $(PYTEST)pytest.xml $(PG_STRESS) $(LOSES_UPDATES)
+	$(OWN) --timeout 3600 pytest -- $(PYTEST)pytest.xml $(STRESS)
+	$(OWN) --timeout 3600 unchecked -- $(PYTEST)unchecked.xml -k '$(CAN_FAIL)' $(E2E)
+	$(OWN) --timeout 3600 models -- scripts/pg run $(PYTEST)models.xml -k '$(CAN_FAIL)' regress/differential
 	$(OWN) turns -- env FENCE_LOCK_SECONDS=15 $(PYTEST)turns.xml regress/pg/test_delegation_turns.py
 	$(SUMMARY)
 
-CXX_FILES := $(wildcard $(foreach d,core sqlite_ext pg_ext bench $(wildcard regress/*),$(d)/*.cc $(d)/*.h))
+COUNTING_SERVER := scripts/pg -c shared_preload_libraries=pg_stat_statements run
+client-tests: client-built $(BUILD)/regress/client $(BUILD)/regress/actor
+check-client: sqlite pg client-tests  ## the client library and the command, on both engines
+	$(BEGIN)
+	$(OWN) gtest -- $(COUNTING_SERVER) $(BUILD)/regress/client --gtest_brief=1 --gtest_output=xml:$(HERE)/gtest.xml
+	$(OWN) pytest -- $(PYTEST)pytest.xml $(CLIENT_PROGRAMS)
+	$(SUMMARY)
+
+# Those for Node use the driver that its own tests have compiled.
+check-examples: sqlite pg client-built examples  ## examples/ in Python, Node and C++; the programs of the guide
+	$(BEGIN)
+	$(OWN) node -- env BUILD=$(BUILD) regress/sqlite/node/run $(HERE)
+	$(OWN) --timeout 2400 pytest -- $(PYTEST)pytest.xml $(EXAMPLES)
+	$(SUMMARY)
+
+check-soak: sqlite pg $(BUILD)/regress/actor  ## each fault of the soak once; without the checks it must fail
+	$(BEGIN)
+	$(OWN) --timeout 2400 pytest -- $(PYTEST)pytest.xml $(SOAK)
+	$(SUMMARY)
+
+MINUTES := 10
+ENGINES := sqlite postgresql
+soak:  ## random faults and the history checker, MINUTES=10 for each of ENGINES; SEED=n repeats
+	@scripts/deps check
+	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg $(BUILD)/regress/actor
+	@$(PYTHON) regress/e2e/soak.py --minutes $(MINUTES) $(SEED:%=--seed %) $(ENGINES)
+
+CXX_FILES := $(wildcard $(foreach d,core sqlite_ext pg_ext client/* client/include/fence examples/cpp bench regress/*,$(d)/*.cc $(d)/*.h))
 TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj
 # What a compiler must know to read pg_ext/; which server's headers is added to it.
 PG_SYNTAX = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I.
@@ -145,10 +185,11 @@ check-lint: sqlite pg  ## format, static analysis, symbols, scripts
 	$(SUMMARY)
 
 # It takes minutes, and what it says of the rules is said by check-lint.
-check-tidy: sqlite pg  ## static analysis of sqlite_ext/ and pg_ext/
+check-tidy: sqlite pg  ## static analysis of sqlite_ext/, pg_ext/ and client/
 	$(BEGIN)
 	$(STEP) sqlite -- scripts/run-tidy $(EXT) -- $(TIDY_FLAGS)
 	$(STEP) pg -- scripts/run-tidy $(wildcard pg_ext/*.cc) -- $(PG_SYNTAX) -isystem $(shell $(PG_CONFIG) --includedir-server)
+	$(STEP) --timeout 2400 client -- scripts/run-tidy $(CLIENT_SOURCES) $(CLI_SOURCES) -- $(TIDY_FLAGS) $(CLIENT_INCLUDES)
 	$(SUMMARY)
 
 check-majors-headers:  ## pg_ext/ against the headers of PostgreSQL 17 and 18
@@ -166,12 +207,15 @@ sanitized = env FENCE_EXTENSION=$(abspath $(BUILD))/asan/sqlite/fence.so $(BUILD
 clang_variant = $(call variant,$(1)) CC=clang CXX=clang++ CXXFLAGS='-O1 -g1' EXTRA_CXXFLAGS='$(2)' \
   EXTRA_LDFLAGS='$(2) $(SANITIZER_RUNTIME)'
 # A server that was not built for it does not start under AddressSanitizer: PostgreSQL's have UBSan alone.
-check-sanitize:  ## built by clang: the tests under AddressSanitizer and UBSan; PostgreSQL's under UBSan
+check-sanitize: pg  ## built by clang: the tests under AddressSanitizer and UBSan; PostgreSQL's under UBSan
 	$(BEGIN)
 	$(STEP) build -- $(call clang_variant,asan,$(SANITIZE)) sqlite tests
 	$(STEP) unit -- $(call sanitized,unit)
 	$(STEP) --timeout 2400 sqlite -- $(call sanitized,sqlite)
 	$(STEP) --timeout 2400 attack -- $(call sanitized,attack)
+	$(STEP) build-client -- $(call clang_variant,asan,$(SANITIZE)) $(addprefix $(BUILD)/asan/,regress/client client/fence)
+	$(STEP) client -- $(COUNTING_SERVER) $(call sanitized,client)
+	$(OWN) cli -- env FENCE_COMMAND=$(abspath $(BUILD))/asan/client/fence $(PYTEST)cli.xml regress/e2e/test_cli.py
 	$(STEP) build-pg -- $(call clang_variant,ubsan,$(UBSAN)) pg
 	$(STEP) pg -- env BUILD=$(BUILD)/ubsan scripts/pg run scripts/pg-regress sql $(HERE)/pg/regress.xml
 	$(SUMMARY)
@@ -182,11 +226,11 @@ TSAN := -U_FORTIFY_SOURCE -fno-omit-frame-pointer -fsanitize=thread
 tsan_variant = $(call variant,tsan) CC=clang CXX=clang++ CXXFLAGS='-O1 -g1' EXTRA_CXXFLAGS='$(TSAN)' \
   EXTRA_LDFLAGS='$(TSAN) -Wl,-z,undefs'
 # The same numbers again in every thread; what comes in between them is another matter.
-SEED := 1
-check-threads: sqlite threads  ## 100 threads in 4 processes under ThreadSanitizer, SEED=1
+check-threads: sqlite pg threads  ## under ThreadSanitizer: 100 threads in 4 processes (SEED=1), the client library
 	$(BEGIN)
-	$(STEP) build -- $(tsan_variant) sqlite threads
-	$(OWN) --timeout 2400 threads -- env FENCE_THREADS_SEED=$(SEED) $(PYTEST)threads.xml regress/threads
+	$(STEP) build -- $(tsan_variant) sqlite threads $(BUILD)/tsan/regress/client
+	$(OWN) --timeout 2400 threads -- env FENCE_THREADS_SEED=$(or $(SEED),1) $(PYTEST)threads.xml regress/threads
+	$(STEP) client -- $(COUNTING_SERVER) $(BUILD)/tsan/regress/client --gtest_brief=1
 	$(SUMMARY)
 
 VALGRIND := valgrind --quiet --error-exitcode=1 --leak-check=full \
@@ -219,10 +263,17 @@ $(FUZZERS:%=$(BUILD)/%): $(BUILD)/%: $(BUILD)/obj/test/%.o $(BUILD)/sqlite/libfe
 # For how long each engine's layers are tried; 0: all of them.
 MUTATION_MINUTES := 0
 MUTATE = $(PYTHON) regress/mutations/run.py --minutes $(MUTATION_MINUTES)
-check-mutations: check-mutations-sqlite check-mutations-postgresql  ## one protective layer less at a time: some test must notice
+check-mutations: check-mutations-sqlite check-mutations-postgresql check-mutations-client  ## one protective layer less at a time: some test must notice
 check-mutations-sqlite check-mutations-postgresql: sqlite pg tests
 	$(BEGIN)
 	$(OWN) --timeout 3600 $(SUITE) -- $(MUTATE) --engine $(SUITE:mutations-%=%) --junit $(HERE)/$(SUITE).xml
+	$(SUMMARY)
+
+check-mutations-client: pg $(BUILD)/regress/client
+	$(BEGIN)
+	$(OWN) --timeout 3600 pytest -- env COMPILE='$(CXX) -std=c++17 -I. $(CLIENT_INCLUDES)' \
+	  LINK='$(call test_objects,client) $(CLIENT)/libfence_client.a $(CLIENT_LIBS) -lgtest_main -lgtest' \
+	  $(COUNTING_SERVER) $(PYTEST)pytest.xml regress/mutations/test_client_rules.py
 	$(SUMMARY)
 
 check-fresh:  ## demo and check from a fresh clone in an empty Debian (root)

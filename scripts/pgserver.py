@@ -45,6 +45,10 @@ def quoted(value):
     return "'" + str(value).replace("\\", "\\\\").replace("'", "''") + "'"
 
 
+def url_of(dsn):
+    return "postgresql://?" + dsn.replace(" ", "&")
+
+
 def identity():
     """The arguments that make subprocess leave root; none for an ordinary user."""
     if os.geteuid() != 0:
@@ -79,10 +83,13 @@ def children(pid):
 
 class Server:
     """build: the folder of `make BUILD=...`; conf: more settings; extension: created in
-    the database. As a context manager it is started, and in the end removed, also when
+    the database; within: where its folder is made; variables: more for the environment of
+    the server itself. As a context manager it is started, and in the end removed, also when
     this process is killed."""
 
-    def __init__(self, build=None, conf=None, extension=True, pg_config=None):
+    def __init__(self, build=None, conf=None, extension=True, pg_config=None, within=None,
+                 variables=None):
+        self.within, self.own_variables = within, variables or {}
         self.build = TOP / (build or os.environ.get("BUILD", "build"))
         self.settings = {**SETTINGS, **(conf or {})}
         self.extension = extension
@@ -128,7 +135,7 @@ class Server:
 
     def make(self):
         """The tree and an empty cluster."""
-        self.place(Path(tempfile.mkdtemp(prefix=PREFIX)))
+        self.place(Path(tempfile.mkdtemp(prefix=PREFIX, dir=self.within)))
         self.copy_tree()
         self.copy_extension()
         if self.identity:
@@ -255,6 +262,9 @@ class Server:
         values = {"host": self.folder, "port": PORT, "user": USER, "dbname": DATABASE, **more}
         return " ".join(f"{name}={value}" for name, value in values.items())
 
+    def url(self, **more):
+        return url_of(self.dsn(**more))
+
     # ---- its life ------------------------------------------------------------------
 
     def create_database(self):
@@ -268,8 +278,8 @@ class Server:
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 [self.bindir / "postgres", "-D", self.data], stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, cwd=self.folder, env=self.environment(), start_new_session=True,
-                **self.identity)
+                stderr=log, cwd=self.folder, env={**self.environment(), **self.own_variables},
+                start_new_session=True, **self.identity)
         deadline = time.monotonic() + seconds
         while not self.is_ready():
             if self.process.poll() is not None or time.monotonic() > deadline:

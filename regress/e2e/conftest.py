@@ -5,7 +5,9 @@ import itertools
 import log_file
 import pytest
 import variant
-from pgserver import Server
+from pgserver import Server, url_of
+from program import Program
+from shard_database import open_database
 
 NUMBERS = itertools.count(1)
 
@@ -34,6 +36,30 @@ def make_place_of(engine, tmp_path, request):
 @pytest.fixture(name="place")
 def one_place(make_place):
     return make_place()
+
+
+@pytest.fixture(name="url")
+def url_of_place(place):
+    """The same for the client library."""
+    return f"sqlite:{place[1]}" if place[0] == "sqlite" else url_of(place[1])
+
+
+@pytest.fixture(name="database")
+def open_place(place):
+    with contextlib.closing(open_database(place)) as database:
+        yield database
+
+
+@pytest.fixture(name="start")
+def start_programs(tmp_path):
+    """Starts a Program that ends with the test."""
+    with contextlib.ExitStack() as started:
+        def start(*command, **options):
+            program = Program(command, tmp_path / f"output{next(NUMBERS)}", **options)
+            started.callback(program.end)
+            return program
+
+        yield start
 
 
 def sqlite_place(folder, missing):

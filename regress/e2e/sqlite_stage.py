@@ -2,7 +2,6 @@
 programs as processes, in Python or for Node."""
 import functools
 import json
-import os
 import shutil
 import sqlite3
 import subprocess
@@ -44,12 +43,11 @@ def node_modules():
 
 
 def ways():
-    """The languages, and the modes of Python's transactions, that are tried here. check-e2e asks
-    for Python, check-majors-sqlite for Node."""
+    """The languages, and the modes of Python's transactions, that are tried here. And those that
+    are missing."""
     there = {"explicit": True, "default": True, "no-autocommit": newer_python(),
              NODE: node_modules()}
-    wanted = os.environ.get("EXAMPLES_IN", "explicit default no-autocommit").split()
-    return [way for way in wanted if there[way]], [way for way in wanted if not there[way]]
+    return [way for way in there if there[way]], [way for way in there if not there[way]]
 
 
 def interpreter_of(way):

@@ -1,0 +1,120 @@
+"""A process between clients and a PostgreSQL server that loses what it is told to.
+
+    proxy.py SOCKET [--tcp]
+
+It listens beside the server's socket, or on 127.0.0.1 (for a network namespace: whoever reaches it is
+a superuser). It prints its port, answers each line of its input with a number, and ends with its
+input. The first three orders are spent on the next request with TEXT in it:
+
+    cut-before TEXT   the connection ends, and the server never sees the request
+    cut-after TEXT    it ends when the server has answered, and the client never sees the answer
+    hold TEXT         the request stays here, also when its client has gone
+    free              sends what is held, and waits for the server's answer
+    unspent           how many of those orders still wait for their request
+    syncs             how many Sync messages have passed
+"""
+import contextlib
+import os
+import socket
+import sys
+import threading
+from pathlib import Path
+
+SYNC = b"S\0\0\0\4"
+READY = b"Z\0\0\0\5"
+
+
+def in_background(work, *arguments):
+    threading.Thread(target=work, args=arguments, daemon=True).start()
+
+
+class Link:
+    def __init__(self, client):
+        self.client, self.server = client, socket.socket(socket.AF_UNIX)
+        self.mute = False
+        self.freed, self.answered = threading.Event(), threading.Event()
+
+    def cut(self):
+        for end in self.client, self.server:
+            with contextlib.suppress(OSError):
+                end.shutdown(socket.SHUT_RDWR)
+        self.answered.set()
+
+    def pass_answers(self):
+        with contextlib.suppress(OSError):
+            while answer := self.server.recv(1 << 16):
+                if READY in answer:
+                    self.answered.set()
+                if not self.mute:
+                    self.client.sendall(answer)
+        self.cut()
+
+
+class Proxy:
+    def __init__(self, target):
+        self.target = target
+        self.orders, self.held, self.syncs = [], [], 0
+        self.lock = threading.Lock()
+
+    def accept(self, listener):
+        while True:
+            in_background(self.pass_requests, Link(listener.accept()[0]))
+
+    def fate_of(self, request, link):
+        with self.lock:
+            self.syncs += request.count(SYNC)
+            for fate, text in self.orders:
+                if text in request:
+                    self.orders.remove((fate, text))
+                    link.answered.clear()
+                    link.freed.clear()
+                    self.held += [link] if fate == "hold" else []
+                    return fate
+        return None
+
+    def pass_requests(self, link):
+        with contextlib.suppress(OSError):
+            link.server.connect(self.target)
+            in_background(link.pass_answers)
+            while not link.mute and (request := link.client.recv(1 << 20)):
+                fate = self.fate_of(request, link)
+                if fate == "cut-before":
+                    break
+                if fate == "hold":
+                    link.freed.wait()
+                link.mute = fate == "cut-after"
+                link.server.sendall(request)
+                if fate:
+                    link.answered.wait()
+        link.cut()
+
+    def obey(self, order, text):
+        if order == "free":
+            while self.held:
+                link = self.held.pop()
+                link.freed.set()
+                link.answered.wait(30)
+        with self.lock:
+            if text:
+                self.orders.append((order, text.encode()))
+            return self.syncs if order == "syncs" else len(self.orders)
+
+
+def main():
+    proxy, port = Proxy(sys.argv[1]), 10000 + os.getpid() % 20000
+    if "--tcp" in sys.argv:
+        listener = socket.create_server(("127.0.0.1", port))
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    else:
+        path = Path(proxy.target).with_suffix(f".{port}")
+        path.unlink(missing_ok=True)
+        listener = socket.create_server(str(path), family=socket.AF_UNIX)
+    in_background(proxy.accept, listener)
+    print(port, flush=True)
+    for line in sys.stdin:
+        order, _, text = line.strip().partition(" ")
+        print(proxy.obey(order, text), flush=True)
+
+
+if __name__ == "__main__":
+    main()

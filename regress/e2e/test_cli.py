@@ -1,0 +1,220 @@
+"""The command `fence` on both engines: what it prints, and how it exits."""
+import contextlib
+import json
+import os
+import pty
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+import variant
+from log_file import new_writer
+from program import LONGEST, wait_until
+from shard_database import one
+
+FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
+COMMANDS = "status holders verify doctor drain evict claim tail shards locks refusals top adopt demo".split()
+ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
+ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
+WRITER = new_writer()
+
+
+@pytest.fixture(autouse=True)
+def clean_environment(monkeypatch):
+    for name in "FENCE_URL", "FENCE_WRITER":
+        monkeypatch.delenv(name, raising=False)
+
+
+@pytest.fixture(name="owned")
+def make_owned(database, url, monkeypatch):
+    """Key n/k at epoch 1 with twelve entries, in the database of FENCE_URL."""
+    monkeypatch.setenv("FENCE_URL", url)
+    database.rows("SELECT oplog_metadata_upsert('n', 'k', 1, ?)", WRITER)
+    for idx in range(1, 13):
+        append(database, idx, b"entry")
+    return database
+
+
+def append(database, idx, payload):
+    database.rows("SELECT fenced_append('n', 'k', 1, ?, ?, ?)", WRITER, idx, payload)
+
+
+def fence(line, status=0):
+    done = subprocess.run([FENCE, *shlex.split(line)], capture_output=True, text=True, timeout=LONGEST, check=False)
+    assert done.returncode == status, done
+    assert (done.stderr if status < 2 else done.stdout) == ""
+    return done.stdout + done.stderr
+
+
+def answer(line, status=0):
+    return json.loads(fence(f"--json {line}", status))
+
+
+def on_terminal(line):
+    ours, theirs = pty.openpty()
+    shown = b""
+    with subprocess.Popen([FENCE, *line.split()], stdout=theirs, stderr=theirs), contextlib.suppress(OSError):
+        os.close(theirs)
+        while more := os.read(ours, 4096):
+            shown += more
+    os.close(ours)
+    return shown.decode()
+
+
+def test_status(owned, engine):
+    fence(f"claim other k {2**63 - 1}")
+    status = answer("status n")
+    assert (status["database"]["engine"], status["database"]["fencing"]) == (engine, True)
+    assert status["keys"] == [{
+        "namespace": "n", "key": "k", "epoch": "1", "writer": one(owned, "SELECT fence_fingerprint(?)", WRITER),
+        "first_idx": "1", "last_idx": "12", "length": 12, "deleted": False}]
+    assert answer("status other k")["keys"][0]["epoch"] == str(2**63 - 1)
+    assert len(answer("status --limit 1")["keys"]) == 1
+
+
+def test_names_are_aligned_and_do_not_steer_the_terminal(owned):
+    owned.rows("SELECT oplog_metadata_upsert('n', ?, 1, ?)", "日本\x1b[2J", WRITER)
+    assert re.search(r"\n  n {10}k {12}1 .*\n  n {10}日本\\x1b\[2J  1 ", fence("status"))
+
+
+def test_claim_drain_evict(owned, monkeypatch):
+    assert "FENCE_WRITER" in fence("drain n k 1", status=2)
+    claim = answer("claim n k 2")["claim"]
+    assert (claim["last_idx"], claim["fingerprint"]) == ("12", one(owned, "SELECT writer FROM oplog_metadata"))
+    monkeypatch.setenv("FENCE_WRITER", claim["writer"])
+    assert claim["writer"] not in fence("claim n k 2")
+    assert answer("drain n k 2") == {"drain": {"drained": True}}
+    assert answer("evict n k 2") == {"evict": {"evicted": 0}}
+    for command in "claim", "drain", "evict":
+        refusal = answer(f"{command} n k 1", status=3)
+        assert (refusal["error"], refusal["state"], refusal["stored_epoch"]) == ("refused", "ZF001", "2")
+
+
+@ON_POSTGRESQL
+def test_frozen_owner_is_shown_waited_for_and_evicted(owned, monkeypatch):  # pain 51
+    owned.rows("BEGIN")
+    append(owned, 13, b"late")
+    monkeypatch.setenv("FENCE_WRITER", answer("claim n k 2")["claim"]["writer"])
+    holder, = answer("holders n k")["holders"]
+    assert (holder["pid"], holder["state"]) == (owned.connection.info.backend_pid, "superseded")
+    assert answer("drain n k 2 --wait 0", status=1) == {"drain": {"drained": False}}
+    assert re.search(r"\rdraining \[#+\.+\] 0\.1 s", on_terminal("drain n k 2 --wait 600"))
+    assert answer("drain n k 2 --timeout 200", status=6)["error"] == "unknown"
+    assert answer("evict n k 2") == {"evict": {"evicted": 1}}
+    fence("drain n k 2")
+
+
+@ON_SQLITE
+def test_who_holds_the_file_is_shown(owned):
+    owned.rows("BEGIN IMMEDIATE")
+    assert [holder["pid"] for holder in answer("holders")["holders"]] == [os.getpid()]
+    assert answer("claim n k 2 --timeout 50", status=5)["error"] == "busy"
+
+
+@ON_POSTGRESQL
+@pytest.mark.usefixtures("owned")
+def test_refusals_newest_first():  # pain 38
+    fence("claim n k 0", status=3)
+    fence("claim n k 1", status=3)
+    shown = answer("refusals")
+    assert [(row["code"], row["application_name"]) for row in shown["refusals"]] == [("ZF002", "fence"), ("ZF001", "fence")]
+    assert [(row["code"], row["count"]) for row in shown["counts"]] == [("ZF001", 1), ("ZF002", 1)]
+
+
+def test_tail(owned, start):
+    assert fence("tail n k") == "".join(f"{idx}\t1\tentry\n" for idx in range(3, 13))
+    fence("tail n missing", status=2)
+    follower = start(FENCE, *"tail n k -n 1 --follow --interval 10".split())
+    follower.wait_until_it_says("12\t")
+    append(owned, 2**63 - 1, b"\0\xff\n")
+    follower.wait_until_it_says("807\t1\t\\x00\\xff\\x0a\n")
+    assert answer("tail n k") == {"idx": str(2**63 - 1), "epoch": "1", "payload": None, "payload_hex": "00ff0a"}
+
+
+def test_shards_locks_top(owned, place, start):
+    owned.rows("SELECT shard_space_create('s', 2)")
+    owned.rows("SELECT executor_register('s', ?, ?, 'here')", new_writer(), WRITER)
+    owned.rows("SELECT delegation_scope_set('n', 'external')")
+    owned.rows("SELECT delegation_grant('n', 'k', ?, 300000, 0)", WRITER)
+    wait = f"SELECT delegation_grant('n', 'k', '{new_writer()}', 1000, 30000)"
+    start("/usr/bin/python3", "-c", f"from shard_database import *; open_database({place}).rows({wait!r})",
+          environment={"PYTHONPATH": str(Path(__file__).parent)})
+    assert [(row["shard"], row["address"]) for row in answer("shards s")["shards"]] == [(0, "here"), (1, "here")]
+    wait_until(lambda: answer("locks n k")["waiters"])
+    assert answer("locks other") == {"locks": [], "waiters": []}
+    _, picture = map(json.loads, fence("top --json --count 2 --interval 1").splitlines())
+    assert [len(picture[part]) for part in ("owners", "executors", "locks", "waiters", "refusals")] == [1, 1, 1, 1, 0]
+    assert on_terminal("top --count 2 --interval 1").count("\x1b[H") == 2
+
+
+def test_verify_and_doctor(owned, engine):
+    append(owned, 20, b"behind a gap")
+    assert [row["severity"] for row in answer("verify n k")["findings"]] == ["info"]
+    owned.rows({"sqlite": "DROP TRIGGER fence_oplog_insert",
+                "postgresql": "ALTER TABLE fence_internal.entry DISABLE TRIGGER guard_rows"}[engine])
+    assert "trigger" in fence("verify", status=1)
+    repair, = (row["repair"] for row in answer("doctor", status=1)["findings"] if "trigger" in row["object"])
+    owned.rows(repair)
+    fence("verify")
+
+
+def test_install_and_adopt(server, monkeypatch):
+    server.sql("CREATE DATABASE original")
+    monkeypatch.setenv("FENCE_URL", server.url(dbname="original"))
+    assert "fence install" in fence("status", status=2)
+    fence("install")
+    server.sql("CREATE DATABASE copied TEMPLATE original")
+    monkeypatch.setenv("FENCE_URL", server.url(dbname="copied"))
+    assert "--yes" in fence("adopt", status=2)
+    assert "fence adopt" in fence(f"demo --url {os.environ['FENCE_URL']}", status=2)
+    assert answer("claim n k 1", status=3)["state"] == "ZF007"
+    assert answer("adopt --yes") == {"adopt": {"generation": 2}}
+    fence("claim n k 1")
+
+
+def test_demo_touches_only_what_it_is_given(owned, url, tmp_path, monkeypatch):
+    (tmp_path / "temporary").mkdir()
+    monkeypatch.setenv("TMPDIR", str(tmp_path / "temporary"))
+    assert "A  is refused: ZF001" in fence("demo")
+    assert (list((tmp_path / "temporary").iterdir()), one(owned, "SELECT count(*) FROM oplog_status")) == ([], 1)
+    assert fence(f"demo --url {url}").endswith("B  reads the log: 'created' 'shipped'\n")
+
+
+@pytest.mark.parametrize("line", [
+    "", "stat", "status", "status --url", "status --url x", "status --nope", "status -Z", "doctor --follow", "tail n",
+    "status a b c", "status -d sqlite:x --limit -1", "top -d sqlite:x --interval 0", "completion csh"])
+def test_wrong_command_line(line):
+    assert fence(line, status=2).startswith("fence: " if line else "usage: ")
+
+
+def test_what_is_no_database_is_left_alone(tmp_path):
+    file = tmp_path / "file"
+    fence(f"status --url sqlite:{file}", status=4)
+    assert not file.exists()
+    file.write_text("a letter\n" * 100)
+    fence(f"install --url sqlite:{file}", status=7)
+    assert file.read_text() == "a letter\n" * 100
+
+
+def test_manual_and_completion_know_every_command():
+    page = subprocess.run(["groff", "-man", "-ww", "-Tascii", "-P-cbou"], input=fence("manual"), text=True,
+                          capture_output=True, check=True)
+    assert page.stderr == ""
+
+    def offered(*words):
+        script = f"COMP_WORDS=(fence {shlex.join(words)}); COMP_CWORD={len(words)}; _fence; echo ${{COMPREPLY[@]}}"
+        return subprocess.check_output(["bash", "-c", fence("completion bash") + script], text=True).split()
+
+    assert set(COMMANDS) <= set(offered("")) & set(re.findall(r"^ {7}(\w+)", page.stdout, re.M))
+    assert (offered("tail", "--f"), offered("status", "--f")) == (["--follow"], [])
+
+
+def test_its_page_shows_what_it_prints(tmp_path, monkeypatch):
+    page = (variant.TOP / "docs/cli.md").read_text()
+    assert fence("--help") in page
+    shown = re.search(r"```console\n(.*?)```", page, re.S)[1]
+    script = "".join(f"echo {shlex.quote(line)}; {line[2:]}\n" for line in re.findall(r"^\$ .*", shown, re.M))
+    monkeypatch.setenv("PATH", str(Path(FENCE).parent), prepend=":")
+    assert subprocess.check_output(["bash", "-c", script], cwd=tmp_path, text=True, stderr=subprocess.STDOUT) == shown

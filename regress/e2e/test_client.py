@@ -1,0 +1,69 @@
+"""The client library from outside: before a compiler, behind a pooler, through a failover."""
+import re
+import subprocess
+import sys
+
+import pytest
+import variant
+from pgserver import Server
+from soak_world import Postgresql
+
+sys.path.append(str(variant.TOP / "regress/pg"))
+from pooler import PORT, Pooler  # noqa: E402 (the line before is for these)
+from replica import Replica  # noqa: E402
+
+
+def errors_of(source, *flags):
+    """The numbers of the lines that do not compile."""
+    done = subprocess.run(["g++", "-std=c++17", "-fsyntax-only", f"-I{variant.TOP}/client/include", *flags, "-xc++", "-"],
+                          input=source, text=True, capture_output=True, check=False)
+    print(done.stderr)
+    lines = {int(line) for line in re.findall(r"^<stdin>:(\d+):\d+: error", done.stderr, re.M)}
+    assert bool(lines) == bool(done.returncode)
+    return lines
+
+
+@pytest.mark.parametrize("shortcut", range(6))
+def test_code_that_skips_the_commit_does_not_compile(shortcut):
+    source = (variant.TOP / "regress/client/compile/forbidden.cc").read_text()
+    expected = {number + 1 for number, line in enumerate(source.splitlines(), 1) if line.endswith(f"== {shortcut}")}
+    assert errors_of(source, f"-DSHORTCUT={shortcut}") == expected
+
+
+def test_what_its_page_shows_compiles():
+    shown = re.findall(r"```cpp\n(.*?)```", (variant.TOP / "docs/client.md").read_text(), re.S)
+    assert shown and not errors_of(
+        "#include <fence/client.h>\nvoid charge(int64_t), post(std::string), stop_timers_of(std::vector<fence::Shard>);\n"
+        f"void shown(int64_t epoch) {{ {''.join(shown)} }}")
+
+
+def test_behind_a_pooler():  # pains 50, 51
+    tests = ["Logs.*", "RecordLocks.Holders*", "RecordLocks.Recalled*", "Executors.Revoked*"]
+    with Server(conf={"shared_preload_libraries": "pg_stat_statements"}) as server, Pooler(server, 4) as pooler:
+        said = subprocess.run(
+            [variant.built("regress/client"), "--gtest_filter=" + ":".join(f"{test}/postgresql" for test in tests)],
+            env={**server.environment(), "PGHOST": str(pooler.folder), "PGPORT": PORT},
+            text=True, capture_output=True, timeout=300, check=False)
+        assert said.returncode == 0 and said.stdout.count(" OK ]") > 15, said.stdout
+        assert server.sql("SELECT count(*) FROM pg_stat_statements WHERE query ~ '^LISTEN'", "postgres") == "0"
+
+
+def test_failover_while_the_old_primary_still_answers():  # pain 35
+    with Postgresql(variant.built(""), isolated=False) as world:
+        world.set_up()
+        old = world.server
+        new = Replica(old, "new", 5433).start()
+        world.callback(new.stop)
+        old.conf(synchronous_standby_names="*")
+        world.url = old.url(host=f"{old.folder},{old.folder}", port="5433,5432")
+        world.start_all()
+        world.wait_until_all_work()
+
+        since = world.from_now_on()
+        old.conf(default_transaction_read_only="on")
+        new.promote()
+        world.place = "postgresql", old.dsn(port=new.port)
+        world.wait_until_all_work()
+
+        assert ["connection", "25006"] in [event.words[:2] for event in since("error")]
+        assert world.violations() == []

@@ -1,0 +1,81 @@
+"""The examples of examples/cpp on both engines, and the two workers of the guide."""
+import re
+import subprocess
+
+import pytest
+import variant
+from program import LONGEST, wait_until
+from shard_database import one
+
+
+@pytest.fixture(name="example")
+def set_up_example(start, url):
+    def set_up(name):
+        program = variant.built(f"examples/{name}")
+        subprocess.run([program, url, "setup"], check=True, timeout=LONGEST)
+        return lambda argument: start(program, url, argument)
+    return set_up
+
+
+@pytest.fixture(name="freeze")
+def freeze_harmlessly(url):
+    """At a moment when it keeps nobody else from writing, as on SQLite it can."""
+    def others_can_write(program):
+        program.thaw()
+        program.freeze()
+        claim = [variant.built("client/fence"), "claim", "probe", "probe", "1", "--timeout=500", f"--url={url}"]
+        return subprocess.run(claim, capture_output=True, check=False).returncode == 0
+    return lambda program: wait_until(lambda: others_can_write(program))
+
+
+def test_jobs_of_a_frozen_worker_are_finished_once(example, freeze, database):
+    worker = example("worker")
+    first = worker("first")
+    first.wait_until_it_says("order-2: reserve")
+    freeze(first)
+    second = worker("second")
+    assert second.process.wait(LONGEST) == 0
+    first.thaw()
+    assert first.process.wait(LONGEST) == 0
+    assert "refused: ZF0" in first.said()
+    assert database.rows("SELECT count(*), count(DISTINCT id), count(DISTINCT worker) FROM finished") == [(8, 8, 2)]
+    assert database.rows("SELECT payload FROM oplog_entries ORDER BY key, idx") == [(b"reserve",), (b"charge",), (b"ship",)] * 8
+
+
+def test_frozen_leader_writes_nothing_behind_its_successor(example, freeze, database):
+    leader = example("leader")
+
+    def runs():
+        return "".join(name for name, in database.rows("SELECT leader FROM run ORDER BY n"))
+    first = leader("a")
+    wait_until(runs)
+    freeze(first)
+    leader("b")
+    wait_until(lambda: "b" in runs())
+    first.thaw()
+    first.wait_until_it_says("term 0 is over")
+    before = len(runs())
+    wait_until(lambda: len(runs()) > before + 3)
+    assert re.fullmatch("a+b+", runs())
+
+
+def test_counters_lose_no_update(example, database):
+    counter = example("counter")
+    assert [program.process.wait(LONGEST) for program in [counter(200) for _ in range(3)]] == [0, 0, 0]
+    assert one(database, "SELECT n FROM counter") == 600
+
+
+def test_workers_of_the_guide(tmp_path, start, monkeypatch):
+    chapter = (variant.TOP / "docs/guide.md").read_text().split("\n## ")[1]
+    _make, python, cpp, prepare, run = re.findall(r"```\w+\n(.*?)```", chapter, re.S)
+    first, second, look = (f"exec {line}" for line in run.splitlines())
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "build").symlink_to(variant.built(""))
+    (tmp_path / "worker.py").write_text(python)
+    (tmp_path / "worker.cc").write_text(cpp)
+    subprocess.run(["sh", "-ec", prepare], check=True)
+    old = start("sh", "-c", first)
+    old.wait_until_it_says("Python: step 1")
+    start("sh", "-c", second).wait_until_it_says("C++: step")
+    old.wait_until_it_says("Python stops: ZF001")
+    assert re.fullmatch(r"(\d+\t1\tby Python\n)+(\d+\t2\tby C\+\+\n)+", subprocess.check_output(["sh", "-c", look], text=True))

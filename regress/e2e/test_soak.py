@@ -1,0 +1,32 @@
+"""A round of the soak on each engine, and the proofs that it can fail."""
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import variant
+from history import FALLING, TWO_HOLDERS
+
+
+def soak(*arguments):
+    done = subprocess.run([sys.executable, Path(__file__).with_name("soak.py"), "--seed=1", *arguments],
+                          stdout=subprocess.PIPE, text=True, timeout=900, check=False)
+    print(done.stdout)
+    return done.returncode, done.stdout
+
+
+def test_every_fault_and_no_violation(engine):  # L60
+    status, said = soak(engine)
+    assert (status, said.splitlines()[-1]) == (0, "  no violation")
+
+
+@pytest.mark.parametrize("layers, violation", [(variant.OWNERSHIP_CHECK, FALLING), (variant.LOCK_CHECK, TWO_HOLDERS)])
+def test_without_the_check_a_violation_within_a_minute(engine, layers, violation):  # L60
+    build = variant.pg_build(layers) if engine == "postgresql" else Path(variant.build_unchecked(layers)).parents[1]
+    status, said = soak(engine, "--minutes=1", f"--build={build}")
+    assert status == 1 and f"violation: {violation}" in said
+
+
+def test_kind_that_has_not_come_is_a_failure():
+    status, said = soak("sqlite", "--minutes=0.001")
+    assert status == 1 and "no fault of the kind" in said

@@ -1,0 +1,71 @@
+"""Breaks one rule of the client library at a time, in a copy of its file: the named test must fail.
+
+make check-mutations-client gives it a server, and the commands in COMPILE and LINK."""
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+TOP = Path(__file__).resolve().parents[2]
+
+# rule: (file of client/src, what stands there, what is put in its place, the test)
+RULES = {
+    "required can fence": ("database", "require_ability(pool.get());", "", "RequiredFails"),
+    "refusal latches": ("log_state", "set_latch(refusal); require_open();", "throw;", "RefusedAppend"),
+    "latch sends nothing": ("log_state", "require_open(); step();", "step();", "RefusedCommit"),
+    "first reason stays": ("log_state", "if (latch_) { return; }", "", "RefusedOpen"),
+    "read asks": ("log_state", 'statements.push_back(call("fence_check"));', "", "RefusedRead"),
+    "transaction latches": ("log_state", "set_latch(error);", "", "RefusedTransaction"),
+    "eviction latches": ("log_state", "[this] { check(); }", "[] {}", "EvictedConnection"),
+    "latched is not shared": ("log_state", "log == fresh || !log->latch()", "true", "NeverHandedOut"),
+    "successor stays listed": ("open_logs", "&& place->second.expired()", "", "NeverHandedOut"),
+    "doubt stops work": ("log_commit", "if (in_doubt_ || buffer_", "if (buffer_", "NoNewWork"),
+    "doubt is kept": ("log_commit", "= error.kind() == ErrorKind::unknown", "= false", "WhileInDoubt"),
+    "read back first": ("log_commit", "in_doubt_ && is_stored()", "false", "FailedReadBack"),
+    "missing is resent": ("log_commit", "in_doubt_ && is_stored()", "in_doubt_", "LostRequest"),
+    "no gap": ("log_commit", "more[2] = committed();", "", "DoesNotEnd"),
+    "cancel is unknown": ("postgresql", "|| cancelled", "", "CancelledAppend"),
+    "25006 reconnects": ("postgresql", "failure->kind() == ErrorKind::connection", "false", "ReadOnlyMeans"),
+    "rows prove nothing": ("postgresql", "if (failure) {", "if (failure && results.empty()) {", "BehindTheRows"),
+    "swallowed error": ("pool", "failure_ = error;", "", "NothingIsCommitted"),
+    "write lock first": ("pool", '"BEGIN IMMEDIATE"', '"BEGIN"', "BusyIsNoRefusal"),
+    "own receipt": ("invocation", "!Access::is_of(receipt, log) ||", "", "EachStep"),
+    "retry stops": ("retry", "log.require_open(); try", "try", "ScheduledBefore"),
+    "retry backs off": ("retry", "return pause +", "return", "RouterBacksOff"),
+    "fork": ("log", "payload) const { LogState& log = *usable(state_);", "payload) const { LogState& log = *state_;", "ChildOfAFork"),
+    "callback stops": ("process", "awaited > 0", "false", "CallbackMayDestroy"),
+    "stop waits": ("executor_state", "threads_.join();", "", "StopWaits"),
+    "lease from the send": ("executor_keeper", "sent, now())", "now(), now())", "LateAnswer"),
+    "older answer": ("lease", "version < version_", "false", "OvertakenAnswer"),
+    "lapse by the clock": ("executor_state", "lapse().raise();", "", "LapseCloses"),
+    "admission closes": ("executor_state", "|| found->second->loss", "", "RevokedShard"),
+    "drain": ("executor_sweeper", "tenure.admitted == 0", "true", "RevokedShard"),
+    "release comes last": ("executor_sweeper", "if (tenures_.count(shard) == 0) {", "{", "RevokedShard"),
+    "loss latches": ("executor_sweeper", "log->set_latch(why);", "", "StartReturns"),
+    "grant from the send": ("locks_grant", "deadline = sent +", "deadline = now() +", "LateGrantCounts"),
+    "late grant": ("locks_grant", "!grant->is_live()", "false", "BehindItsLease"),
+    "one recall": ("locks_grant", "token == slot->recalled_token", "false", "RecallsOnce"),
+    "membership moved": ("locks_grant", "map.epoch() < map_->epoch()", "false", "AskedForAgain"),
+    "tenure in doubt": ("locks_grant", "if (slot->in_doubt)", "if (false)", "TheNextSection"),
+    "lapse is final": ("locks_keeper", "grant && grant->is_live()", "grant", "LapseNeedsNoAnswer"),
+    "locked stays": ("locks_keeper", "|| !slot.line.empty()", "", "RecalledKey"),
+}
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_broken_rule_is_noticed(rule, tmp_path):
+    file, intact, broken, test = RULES[rule]
+    source, places = re.subn(r"\s+".join(map(re.escape, intact.split())), broken,
+                             (TOP / f"client/src/{file}.cc").read_text())
+    assert places == 1
+    (tmp_path / "mutant.cc").write_text(source)
+    subprocess.run([*os.environ["COMPILE"].split(), "-o", tmp_path / "mutant", tmp_path / "mutant.cc",
+                    *os.environ["LINK"].split()], cwd=TOP, check=True)
+
+    def passes(program):
+        return subprocess.run([program, f"--gtest_filter=*{test}*", "--gtest_fail_fast"], cwd=TOP, timeout=300,
+                              env={**os.environ, "TEST_TMPDIR": f"{tmp_path}/"}, check=False).returncode == 0
+    assert passes(TOP / os.environ["BUILD"] / "regress/client") and not passes(tmp_path / "mutant")
+    (tmp_path / "mutant").unlink()
