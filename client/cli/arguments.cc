@@ -39,6 +39,7 @@ void Arguments::parse(int count, char** words) {
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
   options.emplace_back();
+  std::string fault;
   for (int letter = 0;
        (letter = getopt_long(count, words, letters.c_str(), options.data(), nullptr)) != -1;) {
     const auto flag = std::find_if(flags.begin(), flags.end(),
@@ -47,9 +48,16 @@ void Arguments::parse(int count, char** words) {
       const std::string word = letter == ':' || optopt == 0
                                    ? words[optind - 1]
                                    : std::string{'-', static_cast<char>(optopt)};
-      reject(word.substr(0, word.find('=')) + (letter == ':' ? " needs a value" : " is no option"));
+      fault = word.substr(0, word.find('=')) + (letter == ':' ? " needs a value" : " is no option");
+      continue;
     }
     given_[flag->name] = Value(optarg).text();
+  }
+  if (!fault.empty()) {
+    reject(fault);
+  }
+  if (optind < count && std::string(words[optind]) == "help") {
+    given_[words[optind++]] = "";
   }
   if (optind == count) {
     return;
@@ -96,8 +104,9 @@ std::string Arguments::url() const {
   return url;
 }
 
-Database Arguments::open(Options options) const {
-  options.timeout = Duration(number("timeout", options.timeout.count(), 1, most_ms));
+Database Arguments::open(Options options, Duration wait) const {
+  options.timeout = std::min(
+      wait + Duration(number("timeout", options.timeout.count(), 1, most_ms)), Duration(most_ms));
   return Database::open(url(), Fencing::unfenced, options);
 }
 

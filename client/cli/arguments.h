@@ -16,7 +16,7 @@ constexpr int64_t most_ms = 86'400'000;
 
 class Arguments {
  public:
-  // Flags that were read before a fault stay known.
+  // The sound flags are known after a fault, too.
   void parse(int count, char** words);
 
   const Command* command() const noexcept { return command_; }  // nullptr: none was named
@@ -27,7 +27,8 @@ class Arguments {
 
   std::string url() const;
   // Also one that cannot fence: that is what some commands are there to show, or to mend.
-  Database open(Options options = {}) const;
+  // wait: what a statement takes on purpose, beside --timeout.
+  Database open(Options options = {}, Duration wait = {}) const;
   // The same, and a standby will do.
   Database open_to_read(Options options = {}) const;
 

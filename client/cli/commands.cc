@@ -48,7 +48,8 @@ const std::vector<Command> commands = {
      "Two processes and a real SIGSTOP, on a temporary SQLite file. With --url, never by "
      "FENCE_URL, on that database, in the namespace fence-demo."},
     {"completion", "SHELL", "", completion, "print the completion script for bash, zsh or fish",
-     "For this shell only: eval \"$(fence completion bash)\"."},
+     "For this shell only: eval \"$(fence completion bash)\", likewise for zsh; fence completion "
+     "fish | source."},
     {"manual", "", "", manual, "print the manual page",
      "To read it without installing it: fence manual | man -l -"},
 };

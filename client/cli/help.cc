@@ -10,6 +10,8 @@ namespace {
 constexpr const char* purpose =
     "look at the ownership fences of a PostgreSQL database or a SQLite file";
 
+constexpr const char* shells = "bash zsh fish";
+
 std::string joined(const std::string& first, const std::string& second) {
   return second.empty() ? first : first + " " + second;
 }
@@ -57,18 +59,20 @@ std::string for_bash() {
   std::string cases;
   for (const Command& command : commands) {
     names += std::string(" ") + command.name;
-    cases +=
-        std::string("    ") + command.name + ") offered='" + flags_of(&command) + "'; break ;;\n";
+    cases += std::string("    ") + command.name + ") offered='" +
+             (command.run == completion ? shells : flags_of(&command)) + "'; break ;;\n";
   }
   return "_fence() {\n"
          "  local word offered='" +
-         names + flags_of(nullptr) +
+         names +
          "'\n"
          "  for word in \"${COMP_WORDS[@]:1:$((COMP_CWORD - 1))}\"; do\n"
          "    case $word in\n" +
          cases +
          "    esac\n"
          "  done\n"
+         "  case ${COMP_WORDS[COMP_CWORD - 1]} in -d | --url) offered='sqlite: postgresql://' ;; "
+         "esac\n"
          "  COMPREPLY=($(compgen -W \"$offered\" -- \"${COMP_WORDS[COMP_CWORD]}\"))\n"
          "}\n"
          "complete -o default -F _fence fence\n";
@@ -76,13 +80,15 @@ std::string for_bash() {
 
 std::string for_fish() {
   std::ostringstream script;
+  script << "complete -c fence -f\n"
+         << "complete -c fence -n '__fish_seen_subcommand_from completion' -a '" << shells << "'\n";
   for (const Command& command : commands) {
     script << "complete -c fence -f -n __fish_use_subcommand -a " << command.name << " -d \""
            << command.summary << "\"\n";
   }
   for (const Flag& flag : flags) {
     script << "complete -c fence -s " << flag.letter << " -l " << flag.name
-           << (*flag.value == '\0' ? "" : " -r") << " -d \"" << flag.text << "\"\n";
+           << (*flag.value == '\0' ? "" : " -rF") << " -d \"" << flag.text << "\"\n";
   }
   return script.str();
 }
@@ -135,7 +141,10 @@ Exit manual(const Arguments& /*arguments*/) {
   for (size_t status = 0; status < exit_texts.size(); ++status) {
     page += roff_item(std::to_string(status), exit_texts[status]);
   }
-  print(page);
+  print(page + ".SH EXAMPLES\n" +
+        roff_item("fence top --url postgresql://db1/orders", "watch a fleet") +
+        roff_item("fence tail jobs report --follow --url sqlite:jobs.db", "watch one log") +
+        ".SH SEE ALSO\npsql(1), sqlite3(1)\n");
   return Exit::done;
 }
 
@@ -144,7 +153,10 @@ Exit completion(const Arguments& arguments) {
   if (shell == "bash") {
     print(for_bash());
   } else if (shell == "zsh") {
-    print("autoload -U +X bashcompinit && bashcompinit\n" + for_bash());
+    print(
+        "(( $+functions[compdef] )) || { autoload -U compinit && compinit; }\n"
+        "autoload -U +X bashcompinit && bashcompinit\n" +
+        for_bash());
   } else if (shell == "fish") {
     print(for_fish());
   } else {

@@ -47,14 +47,19 @@ Exit verify(const Arguments& arguments) {
   names.resize(2);
   const std::string sql = "SELECT severity, object, problem, namespace, key, idx FROM " +
                           database.qualified("fence_verify($1, $2)");
-  return show_findings(with_progress("verifying", {}, [&] { return database.query(sql, names); }),
-                       arguments);
+  const Result findings = with_progress("verifying", {}, [&] { return database.read(sql, names); });
+  if (findings.rows.empty() && !names[0].is_null() &&
+      Views(arguments, 1).keys().result.rows.empty()) {
+    throw ProgrammingError(
+        "there is no key of that name to verify; hint: `fence status` lists them");
+  }
+  return show_findings(findings, arguments);
 }
 
 Exit doctor(const Arguments& arguments) {
   const Database database = arguments.open_to_read();
   const std::string sql = "SELECT * FROM " + database.qualified("fence_doctor()");
-  return show_findings(with_progress("examining", {}, [&] { return database.query(sql); }),
+  return show_findings(with_progress("examining", {}, [&] { return database.read(sql); }),
                        arguments);
 }
 

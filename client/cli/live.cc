@@ -2,6 +2,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <sstream>
 #include <thread>
 
@@ -26,19 +27,32 @@ std::string line_of(const Entry& entry, const Arguments& arguments) {
          "\t" + printable(entry.payload);
 }
 
-// Over the picture before, without wrapping or scrolling. Each leaves the terminal as it found it,
-// so Ctrl-C needs no handler.
-std::string on_screen(const std::string& picture) {
+// With the columns that tell most, and fewer rows of the longest tables until all have room.
+std::string fitted(Report report, const Arguments& arguments) {
   winsize size{};
-  const int height =
-      ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0 ? size.ws_row : 24;
-  std::istringstream lines(picture);
-  std::string text = "\033[H\033[?7l";
-  std::string line;
-  for (int row = 1; row < height && std::getline(lines, line); ++row) {
-    text += "\033[K" + line + "\n";
+  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row == 0) {
+    size = {24, 80, 0, 0};
   }
-  return text + "\033[J\033[?7h";
+  for (Section& section : report) {
+    section.keep_columns({"at", "code", "pid", "namespace", "scope", "space", "key", "keys",
+                          "writer", "holder", "address", "highest_epoch", "asserted_writer",
+                          "shards", "remaining_ms", "waited_ms", "recalled", "state"});
+  }
+  std::string picture;
+  for (size_t most = size.ws_row; most > 0; --most) {
+    std::for_each(report.begin(), report.end(), [&](Section& section) { section.keep_rows(most); });
+    picture = render(report, arguments);
+    if (std::count(picture.begin(), picture.end(), '\n') < size.ws_row) {
+      break;
+    }
+  }
+  std::istringstream lines(picture);
+  std::string text;
+  std::string line;
+  for (int row = 1; row < size.ws_row && std::getline(lines, line); ++row) {
+    text += clipped(line, size.ws_col) + "\n";
+  }
+  return text;
 }
 
 }  // namespace
@@ -49,10 +63,11 @@ Exit tail(const Arguments& arguments) {
   const std::string& ns = arguments.operands()[0];
   const std::string& key = arguments.operands()[1];
   const Database& database = views.database();
+  read_log(database, ns, key, 0, 0);  // says so where the role may not see it; the view does not
   const Result last =
-      database.query("SELECT coalesce(last_idx, -1) FROM " + database.qualified("oplog_status") +
-                         " WHERE namespace = $1 AND key = $2",
-                     {ns, key});
+      database.read("SELECT coalesce(last_idx, -1) FROM " + database.qualified("oplog_status") +
+                        " WHERE namespace = $1 AND key = $2",
+                    {ns, key});
   if (last.rows.empty() && !arguments.has("follow")) {
     throw ProgrammingError(
         "there is no such key; hint: `fence status` lists them, and --follow waits for it");
@@ -83,16 +98,17 @@ Exit top(const Arguments& arguments) {
   for (int64_t left = arguments.number("count", INT64_MAX, 1); left > 0; --left) {
     std::string picture;
     try {
-      picture = render({views.owners(), views.executors(), views.delegations(), views.waiters(),
-                        views.holders(), views.refusals()},
-                       arguments);
+      const Report report = {views.owners(),  views.executors(), views.delegations(),
+                             views.waiters(), views.holders(),   views.refusals()};
+      picture = screen ? fitted(report, arguments) : render(report, arguments);
     } catch (const Error& error) {
       if (!screen) {
         throw;
       }
       picture = printable(error.what());  // a failover is just when somebody is watching
     }
-    print(screen ? on_screen(picture) : picture);
+    // No mode of the terminal is changed, so Ctrl-C needs no handler.
+    print((screen ? "\033[H\033[J" : "") + picture);
     std::this_thread::sleep_for(left > 1 ? pause : Duration(0));
   }
   return Exit::done;

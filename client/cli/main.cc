@@ -28,11 +28,26 @@ Exit exit_of(ErrorKind kind) {
   return Exit::failed;
 }
 
+// For what the engines say without one. The numbers are SQLite's result codes.
+std::string hint_for(const std::string& state) {
+  constexpr const char* unwritable =
+      "SQLite must write to the file and to its folder, in WAL mode also to read";
+  static const std::map<std::string, std::string> hints = {
+      {"3F000", "run `fence install`"},
+      {"42501",
+       "looking takes fence.fence_grant_reader(role), claiming fence.fence_grant_writer(role); "
+       "verify, doctor, adopt and install are for administrators"},
+      {"5", "`fence holders` shows who has the file"},
+      {"8", unwritable},
+      {"1544", unwritable},
+      {"26", "--url or FENCE_URL names another kind of file"}};
+  return hints.count(state) == 0 ? "" : "; hint: " + hints.at(state);
+}
+
 Exit complain(const Error& error, const Arguments& arguments) {
   const Detail& detail = error.detail();
   const auto known = [](const std::string& text) { return text.empty() ? Value() : text; };
-  const std::string message =
-      printable(error.what()) + (detail.state == "3F000" ? "; hint: run `fence install`" : "");
+  const std::string message = printable(error.what()) + hint_for(detail.state);
   const Json json = json_of({"error", "state", "message", "stored_epoch", "stored_writer"},
                             {to_string(error.kind()), known(detail.state), message,
                              detail.stored_epoch, known(detail.stored_writer)});

@@ -1,9 +1,8 @@
 // The commands that change something. A writer never stands on the command line, which others can
 // read.
-#include <algorithm>
-
 #include "client/cli/progress.h"
 #include "client/cli/views.h"
+#include "core/writer.h"
 
 namespace fence::cli {
 
@@ -14,6 +13,9 @@ Values owner(const Arguments& arguments, const std::string& writer = environment
     throw ProgrammingError(
         "only the key's owner may do that; hint: set FENCE_WRITER to its writer, which `fence "
         "claim` prints");
+  }
+  if (UuidText spelled{}; !spell_uuid(writer, &spelled)) {
+    throw ProgrammingError("FENCE_WRITER is no UUID");
   }
   const std::vector<std::string>& operands = arguments.operands();
   return {operands[0], operands[1], parse_number("EPOCH", operands[2]), writer};
@@ -45,15 +47,13 @@ Exit claim(const Arguments& arguments) {
 Exit drain(const Arguments& arguments) {
   const Values who = owner(arguments);
   const Duration wait(arguments.number("wait", 10000, 0, most_ms / 2));
-  Options options;
-  options.timeout += wait;
-  const Database database = arguments.open(options);
+  const Database database = arguments.open({}, wait);
   const std::string sql =
       database.engine() == Engine::sqlite
           ? check_on_sqlite
           : "SELECT fence.fence_drain($1, $2, $3, $4, " + std::to_string(wait.count()) + ")";
   const Value drained =
-      with_progress("draining", wait, [&] { return database.query(sql, who); }).value();
+      with_progress("draining", wait, [&] { return database.read(sql, who); }).value();
   show_answer(arguments, {"drained"}, {drained});
   return drained.integer() != 0 ? Exit::done : Exit::found;
 }
@@ -75,14 +75,15 @@ Exit adopt(const Arguments& arguments) {
         "a SQLite file cannot tell that it is a copy, and needs no adoption; hint: fence_anchor() "
         "notices an older one");
   }
-  if (!arguments.has("yes")) {
+  const bool is_copy = !capabilities(database)["fencing"].is_true();
+  if (is_copy && !arguments.has("yes")) {
     throw ProgrammingError(
         "if the original still takes writes, each key would have two owners; hint: stop it for "
         "good, then pass --yes");
   }
   const Result generation =
       with_progress("adopting", {}, [&] { return database.query("SELECT fence.fence_adopt()"); });
-  return show_answer(arguments, {"generation"}, {generation.value()});
+  return show_answer(arguments, {"was_copy", "generation"}, {is_copy, generation.value()});
 }
 
 Exit install(const Arguments& arguments) {

@@ -13,8 +13,8 @@ namespace {
 
 // SQLite has no such type, and the output is to be the same on both engines.
 bool is_boolean(const std::string& column) {
-  static const std::set<std::string> names = {"deleted", "recalled", "recovery", "fencing",
-                                              "drained"};
+  static const std::set<std::string> names = {"deleted", "recalled", "recovery",
+                                              "fencing", "drained",  "was_copy"};
   return names.count(column) > 0;
 }
 
@@ -60,7 +60,7 @@ std::string aligned(const std::vector<std::vector<std::string>>& lines) {
 std::string text_of(const Section& section) {
   const auto& [columns, rows] = section.result;
   if (rows.empty()) {
-    return section.name + ": " + section.if_empty + "\n";
+    return section.name + ": " + (section.has_more ? "not shown" : section.if_empty) + "\n";
   }
   const bool table = section.form == Section::Form::table;
   std::vector<std::vector<std::string>> lines;
@@ -79,10 +79,37 @@ std::string text_of(const Section& section) {
       }
     }
   }
-  return section.name + ":\n" + aligned(lines);
+  return section.name + (section.has_more ? " (there are more):\n" : ":\n") + aligned(lines);
 }
 
 }  // namespace
+
+void Section::keep_rows(size_t most) {
+  has_more = has_more || result.rows.size() > most;
+  result.rows.resize(std::min(result.rows.size(), most));
+}
+
+void Section::keep_columns(const std::set<std::string>& names) {
+  for (size_t i = result.columns.size(); i-- > 0;) {
+    if (names.count(result.columns[i]) == 0) {
+      result.columns.erase(result.columns.begin() + i);
+      for (Values& row : result.rows) {
+        row.erase(row.begin() + i);
+      }
+    }
+  }
+}
+
+std::string clipped(std::string line, size_t columns) {
+  if (width(line) <= columns) {
+    return line;
+  }
+  // Not in the middle of a character.
+  for (bool whole = true; !line.empty() && (!whole || width(line) >= columns); line.pop_back()) {
+    whole = (line.back() & 0xc0) != 0x80;
+  }
+  return line + ">";
+}
 
 std::string hex(const std::string& bytes) {
   std::string digits;

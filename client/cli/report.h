@@ -2,6 +2,7 @@
 #ifndef FENCE_CLI_REPORT_H
 #define FENCE_CLI_REPORT_H
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -20,12 +21,18 @@ struct Section {
   Result result;
   Form form = Form::table;
   std::string if_empty = "none";
+  bool has_more = false;  // rows were left out
+
+  void keep_rows(size_t most);
+  void keep_columns(const std::set<std::string>& names);
 };
 
 using Report = std::vector<Section>;
 
 // Names and payloads are anybody's: what a terminal would obey, and what is no UTF-8, becomes \xNN.
 std::string printable(const std::string& bytes);
+// As much of a printable line as fits into so many columns of a terminal.
+std::string clipped(std::string line, size_t columns);
 std::string hex(const std::string& bytes);
 
 Json json_of(const std::vector<std::string>& columns, const Values& row);

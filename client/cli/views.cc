@@ -2,25 +2,23 @@
 
 namespace fence::cli {
 
-namespace {
-
-constexpr const char* kept_elsewhere = "SQLite keeps them in the connection that was refused";
-
-}  // namespace
-
-Section describe(const Database& database) {
+Json capabilities(const Database& database) {
   const bool sqlite = database.engine() == Engine::sqlite;
   Json able;
-  if (sqlite ||
-      !database.query("SELECT 1 FROM pg_extension WHERE extname = 'fence'").rows.empty()) {
+  if (sqlite || !database.read("SELECT 1 FROM pg_extension WHERE extname = 'fence'").rows.empty()) {
     able = Json::parse(
-        database.query("SELECT " + database.qualified("fence_capabilities()")).value().text());
+        database.read("SELECT " + database.qualified("fence_capabilities()")).value().text());
   }
   if (able.is_null() ||
-      (sqlite && database.query("SELECT 1 FROM sqlite_schema WHERE name = 'fence_control_v1'")
-                     .rows.empty())) {
+      (sqlite &&
+       database.read("SELECT 1 FROM sqlite_schema WHERE name = 'fence_control_v1'").rows.empty())) {
     throw ProgrammingError("Fence is not installed in this database; hint: run `fence install`");
   }
+  return able;
+}
+
+Section describe(const Database& database) {
+  const Json able = capabilities(database);
   const Values row = {able["engine"].text(), able["engine_version"].text(),
                       able["fence_version"].text(), able["fencing"].is_true(),
                       able["reason"].is_null() ? Value() : able["reason"].text()};
@@ -35,63 +33,67 @@ Views::Views(const Arguments& arguments, int64_t limit)
       database_(arguments.open_to_read()),
       description_(describe(database_)) {}
 
-Result Views::select(const std::string& columns, const std::string& view,
-                     const std::vector<std::string>& by, const std::string& rest) const {
+Section Views::select(const char* name, const std::string& columns, const std::string& view,
+                      const std::vector<std::string>& by, const std::string& rest) const {
   std::string sql = "SELECT " + columns + " FROM " + database_.qualified(view) + " WHERE true";
   Values values;
   for (size_t i = 0; i < by.size() && i < operands_.size(); ++i) {
     values.emplace_back(operands_[i]);
     sql += " AND " + by[i] + " = $" + std::to_string(i + 1);
   }
-  return database_.query(sql + " " + rest + " LIMIT " + std::to_string(limit_), values);
+  sql += " " + rest + (limit_ == INT64_MAX ? "" : " LIMIT " + std::to_string(limit_ + 1));
+  Section section{name, database_.read(sql, values)};
+  section.keep_rows(limit_);
+  if (database_.engine() == Engine::sqlite && (view == "fence_refusals" || view == "fence_stat")) {
+    section.if_empty = "SQLite keeps them in the connection that was refused";
+  } else if (!values.empty()) {
+    section.if_empty = "none of that name that you may see";
+  }
+  return section;
 }
 
 Section Views::keys() const {
-  return {"keys", select("*", "oplog_status", {"namespace", "key"}, "ORDER BY 1, 2")};
+  return select("keys", "*", "oplog_status", {"namespace", "key"}, "ORDER BY 1, 2");
 }
 
 // Counts no entries, so that it can be asked every second.
 Section Views::owners() const {
-  return {"owners", select("namespace, writer, count(*) AS keys, max(epoch) AS highest_epoch",
-                           "oplog_metadata", {}, "GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2")};
+  return select("owners", "namespace, writer, count(*) AS keys, max(epoch) AS highest_epoch",
+                "oplog_metadata", {}, "GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2");
 }
 
 Section Views::holders() const {
   if (database_.engine() == Engine::postgresql) {
-    return {"holders", select("*", "fence_holders", {"namespace", "key"}, "ORDER BY since, pid")};
+    return select("holders", "*", "fence_holders", {"namespace", "key"}, "ORDER BY since, pid");
   }
-  return {
+  return select(
       "holders",
-      select(
-          "nullif(CAST(substr(object, length('process ')) AS INTEGER), 0) AS pid, problem AS state",
-          "fence_doctor", {}, "AND problem LIKE 'has held the write lock%'")};
+      "nullif(CAST(substr(object, length('process ')) AS INTEGER), 0) AS pid, problem AS state",
+      "fence_doctor", {}, "AND problem LIKE 'has held the write lock%'");
 }
 
 Section Views::executors() const {
-  return {"executors", select("*", "executors", {"space"}, "ORDER BY space, address")};
+  return select("executors", "*", "executors", {"space"}, "ORDER BY space, address");
 }
 
 Section Views::shards() const {
-  return {"shards", select("*", "shard_assignments", {"space"}, "ORDER BY 1, 2")};
+  return select("shards", "*", "shard_assignments", {"space"}, "ORDER BY 1, 2");
 }
 
 Section Views::delegations() const {
-  return {"locks", select("*", "delegations", {"scope", "key"}, "ORDER BY 1, 2")};
+  return select("locks", "*", "delegations", {"scope", "key"}, "ORDER BY 1, 2");
 }
 
 Section Views::waiters() const {
-  return {"waiters",
-          select("*", "delegation_waiters", {"scope", "key"}, "ORDER BY waited_ms DESC")};
+  return select("waiters", "*", "delegation_waiters", {"scope", "key"}, "ORDER BY waited_ms DESC");
 }
 
 Section Views::refusals() const {
-  return {"refusals", select("*", "fence_refusals", {"namespace", "key"}, "ORDER BY at DESC"),
-          Section::Form::table, database_.engine() == Engine::sqlite ? kept_elsewhere : "none"};
+  return select("refusals", "*", "fence_refusals", {"namespace", "key"}, "ORDER BY at DESC");
 }
 
 Section Views::counts() const {
-  return {"counts", select("*", "fence_stat", {}, "AND count > 0 ORDER BY 1"), Section::Form::table,
-          database_.engine() == Engine::sqlite ? kept_elsewhere : "none"};
+  return select("counts", "*", "fence_stat", {}, "AND count > 0 ORDER BY 1");
 }
 
 }  // namespace fence::cli

@@ -7,6 +7,7 @@
 namespace fence::cli {
 
 // fence_capabilities(). ProgrammingError where Fence is not installed.
+Json capabilities(const Database& database);
 Section describe(const Database& database);
 
 class Views {
@@ -29,8 +30,8 @@ class Views {
 
  private:
   // The operands stand for the columns `by`.
-  Result select(const std::string& columns, const std::string& view,
-                const std::vector<std::string>& by, const std::string& rest) const;
+  Section select(const char* name, const std::string& columns, const std::string& view,
+                 const std::vector<std::string>& by, const std::string& rest) const;
 
   std::vector<std::string> operands_;
   int64_t limit_;

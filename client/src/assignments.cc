@@ -15,9 +15,11 @@ std::vector<std::optional<Route>> read_assignments(Pool* pool, const std::string
                          : std::optional(Route{{shard, row[0].integer()}, row[1].text()}));
   }
   if (routes.empty()) {
-    local_error(Code::configuration,
-                "there is no shard space " + space +
-                    " that this role may see; hint: an administrator calls shard_space_create")
+    local_error(
+        Code::configuration,
+        "there is no shard space " + space +
+            " that this role may see; hint: an administrator calls shard_space_create, binds a "
+            "namespace to it by fence_namespace_set, and grants the role that namespace")
         .raise();
   }
   return routes;

@@ -24,6 +24,10 @@ std::pair<Engine, std::string> locate(const std::string& url) {
   if (path.empty() || path == ":memory:") {
     throw ProgrammingError("sqlite: needs the path of a file, which all connections share");
   }
+  if (begins_with("sqlite://") && !begins_with("sqlite:///")) {
+    throw ProgrammingError(
+        "a SQLite file has no host; hint: sqlite:relative.db or sqlite:/absolute.db");
+  }
   // Later connections must find the same file, wherever the process has gone by then.
   return {Engine::sqlite, std::filesystem::absolute(path)};
 }
@@ -102,6 +106,10 @@ std::string Database::qualified(const std::string& name) const {
 
 Result Database::query(const std::string& sql, const Values& values) const {
   return usable(pool_)->run({sql, values}, Effect::commits);
+}
+
+Result Database::read(const std::string& sql, const Values& values) const {
+  return usable(pool_)->run({sql, values}, Effect::none);
 }
 
 void Database::transact(const Work& work) const {

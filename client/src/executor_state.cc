@@ -99,6 +99,9 @@ Duration ExecutorState::remaining() {
 // Reads the clock itself: after a pause no thread of the library need have run yet.
 std::shared_ptr<Tenure> ExecutorState::admit(const std::string& key) {
   const Held held(mutex_);
+  if (!started_) {
+    throw ProgrammingError("the executor was not started");
+  }
   if (!lease_.is_alive(now())) {
     lapse().raise();
   }

@@ -93,6 +93,8 @@ ErrorKind kind_of_result(int result_code, bool commits) {
       return ErrorKind::connection;
     case SQLITE_ERROR:
     case SQLITE_AUTH:
+    case SQLITE_READONLY:
+    case SQLITE_NOTADB:
     case SQLITE_MISUSE:
     case SQLITE_MISMATCH:
     case SQLITE_RANGE:

@@ -35,13 +35,14 @@ void count(const fence::Database& database, int times) {
       std::cout << "lost the lock: nothing was stored" << std::endl;
     }
   }
-  std::cout << "counted " << times << std::endl;
+  std::cout << "counted " << times << "; it stands at "
+            << database.read("SELECT n FROM counter").value().text() << std::endl;
 }
 
 }  // namespace
 
 int main(int argc, char** argv) try {
-  if (argc != 3) {
+  if (argc != 3 || (std::string(argv[2]) != "setup" && std::atoi(argv[2]) <= 0)) {
     throw std::invalid_argument("usage: counter URL setup|TIMES");
   }
   fence::Options options;

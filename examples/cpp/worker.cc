@@ -56,7 +56,7 @@ void work(const fence::Database& database, const std::string& name) {
   for (;; std::this_thread::sleep_for(100ms)) {
     try {
       const fence::Result open =
-          database.query("SELECT id FROM job EXCEPT SELECT id FROM finished ORDER BY 1");
+          database.read("SELECT id FROM job EXCEPT SELECT id FROM finished ORDER BY 1");
       if (open.rows.empty()) {
         return;
       }

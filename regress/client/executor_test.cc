@@ -77,6 +77,7 @@ ON_BOTH(Executors);
 
 TEST_P(Executors, StartReturnsAfterTheSweepAndStopEndsTheLease) {
   EXPECT_EQ(OUTCOME(Executor(admin, options).start()), "programming ZF012");
+  EXPECT_THROW(Executor(admin, options).admit("k"), ProgrammingError);
   start(4);
   EXPECT_EQ(events.all(), Texts{"gained 4"});
   executor->admit("k").open("n").append("a");

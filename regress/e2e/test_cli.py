@@ -72,6 +72,7 @@ def test_status(owned, engine):
         "first_idx": "1", "last_idx": "12", "length": 12, "deleted": False}]
     assert answer("status other k")["keys"][0]["epoch"] == str(2**63 - 1)
     assert len(answer("status --limit 1")["keys"]) == 1
+    assert "keys (there are more):" in fence("status --limit 1")
 
 
 def test_names_are_aligned_and_do_not_steer_the_terminal(owned):
@@ -101,7 +102,7 @@ def test_frozen_owner_is_shown_waited_for_and_evicted(owned, monkeypatch):  # pa
     assert (holder["pid"], holder["state"]) == (owned.connection.info.backend_pid, "superseded")
     assert answer("drain n k 2 --wait 0", status=1) == {"drain": {"drained": False}}
     assert re.search(r"\rdraining \[#+\.+\] 0\.1 s", on_terminal("drain n k 2 --wait 600"))
-    assert answer("drain n k 2 --timeout 200", status=6)["error"] == "unknown"
+    fence("drain n k 2 --wait 1200 --timeout 1000", status=1)
     assert answer("evict n k 2") == {"evict": {"evicted": 1}}
     fence("drain n k 2")
 
@@ -121,6 +122,31 @@ def test_refusals_newest_first():  # pain 38
     shown = answer("refusals")
     assert [(row["code"], row["application_name"]) for row in shown["refusals"]] == [("ZF002", "fence"), ("ZF001", "fence")]
     assert [(row["code"], row["count"]) for row in shown["counts"]] == [("ZF001", 1), ("ZF002", 1)]
+
+
+@ON_POSTGRESQL
+def test_top_fits_a_small_terminal(owned):
+    for number in range(9):
+        owned.rows("SELECT oplog_metadata_upsert(?, 'k', 1, ?)", f"{number}" + "ü" * 90, WRITER)
+        fence("claim n k 0", status=3)
+    lines = on_terminal("top --count 1").splitlines()
+    assert len(lines) < 24 and max(map(len, lines)) == 80 and "ZF001" in lines[-1]
+
+
+@ON_POSTGRESQL
+def test_missing_right_is_named(owned, url):
+    owned.rows("CREATE ROLE stranger LOGIN")
+    assert "fence_grant_reader" in fence(f"status --url {url}&user=stranger", status=2)
+    owned.rows("SELECT fence_grant_writer('stranger', 'other')")
+    assert "permission denied" in fence(f"tail n k --url {url}&user=stranger", status=2)
+
+
+@ON_POSTGRESQL
+def test_only_a_change_has_an_unknown_outcome(owned):
+    owned.rows("BEGIN")
+    owned.rows("LOCK fence_internal.record")
+    fence("status --timeout 500", status=4)
+    fence("claim n k 2 --timeout 500", status=6)
 
 
 def test_tail(owned, start):
@@ -150,6 +176,7 @@ def test_shards_locks_top(owned, place, start):
 
 
 def test_verify_and_doctor(owned, engine):
+    fence("verify typo", status=2)
     append(owned, 20, b"behind a gap")
     assert [row["severity"] for row in answer("verify n k")["findings"]] == ["info"]
     owned.rows({"sqlite": "DROP TRIGGER fence_oplog_insert",
@@ -170,7 +197,8 @@ def test_install_and_adopt(server, monkeypatch):
     assert "--yes" in fence("adopt", status=2)
     assert "fence adopt" in fence(f"demo --url {os.environ['FENCE_URL']}", status=2)
     assert answer("claim n k 1", status=3)["state"] == "ZF007"
-    assert answer("adopt --yes") == {"adopt": {"generation": 2}}
+    assert answer("adopt --yes") == {"adopt": {"was_copy": True, "generation": 2}}
+    assert answer("adopt") == {"adopt": {"was_copy": False, "generation": 2}}
     fence("claim n k 1")
 
 
@@ -189,12 +217,16 @@ def test_wrong_command_line(line):
     assert fence(line, status=2).startswith("fence: " if line else "usage: ")
 
 
+def test_failure_is_json_wherever_that_is_asked_for():
+    assert json.loads(fence("status --nope --json", status=2))["error"] == "programming"
+
+
 def test_what_is_no_database_is_left_alone(tmp_path):
     file = tmp_path / "file"
     fence(f"status --url sqlite:{file}", status=4)
     assert not file.exists()
     file.write_text("a letter\n" * 100)
-    fence(f"install --url sqlite:{file}", status=7)
+    fence(f"install --url sqlite:{file}", status=2)
     assert file.read_text() == "a letter\n" * 100
 
 
@@ -208,6 +240,7 @@ def test_manual_and_completion_know_every_command():
         return subprocess.check_output(["bash", "-c", fence("completion bash") + script], text=True).split()
 
     assert set(COMMANDS) <= set(offered("")) & set(re.findall(r"^ {7}(\w+)", page.stdout, re.M))
+    assert offered("completion", "z") == ["zsh"]
     assert (offered("tail", "--f"), offered("status", "--f")) == (["--follow"], [])
 
 

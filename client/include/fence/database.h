@@ -80,6 +80,8 @@ class Database {
   // One statement in autocommit, with $1, $2, … for the values on both engines. Never repeated; one
   // whose answer is lost is an UnknownOutcome.
   Result query(const std::string& sql, const Values& values = {}) const;
+  // The same for a statement that changes nothing, so that a lost answer is a ConnectionError.
+  Result read(const std::string& sql, const Values& values = {}) const;
 
   // Runs work in a transaction (SQLite: BEGIN IMMEDIATE) that asserts nothing. It is committed when
   // work returns and rolled back when that throws. Never repeated: see retry(). UnknownOutcome
