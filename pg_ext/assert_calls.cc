@@ -94,6 +94,15 @@ void check_in_space(const RecordName& name) {
   pg_unreachable();
 }
 
+// Returns LockJudgement::acquired.
+uint64_t check_holding(const RecordName& name, const Holding& by) {
+  const LockJudgement judgement = judge_stored_lock(name, by);
+  if (judgement.refusal.refused()) {
+    refuse(judgement.refusal);
+  }
+  return judgement.acquired;
+}
+
 }  // namespace
 
 // (space, shard, epoch, writer)
@@ -137,17 +146,15 @@ FENCE_FUNCTION(fence_pg_assert_delegation) {
   check_rights_to_write(name.ns);
   check_in_block(name);
   check_home_for_write(name.ns);
-  assert_owner(name, {0, by.holder}, Mode::required, by.token);
-  const LockJudgement judgement = judge_stored_lock(name, by);
-  if (judgement.refusal.refused()) {
-    refuse(judgement.refusal);
-  }
+  const Claimant tenure = tenure_of(by.holder, check_holding(name, by));
+  assert_owner(name, tenure, Mode::required, by.token);
   if (layer(Layer::earlier_writers)) {
     // He may come to wait for their row locks, and in such a wait nobody ends one that is frozen.
-    end_earlier_writers(name, by.holder, AtWork::wait_for,
-                        monotonic_ms() + settings.evict_after + settings.commit_wait);
+    outlast_earlier_writers(name, tenure, by,
+                            monotonic_ms() + settings.evict_after + settings.commit_wait);
   }
-  if (!is_fresh_enough(judgement.acquired)) {
+  // Once more behind the marks: a successor has seen those, or is seen here.
+  if (!is_fresh_enough(check_holding(name, by))) {
     raise_outdated_snapshot();
   }
   PG_RETURN_VOID();

@@ -112,7 +112,7 @@ FENCE_FUNCTION(fence_pg_accept) {
   }
   check_home(name.ns);
   begin_own_transaction();
-  end_earlier_writers(name, by.holder, AtWork::leave,
+  end_earlier_writers(name, tenure_of(by.holder, read_floor(name).acquired),
                       monotonic_ms() + settings.evict_after + settings.commit_wait);
   lock_for_claim(name.hash);
   settle_namespace_rule(name.ns);

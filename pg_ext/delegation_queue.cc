@@ -147,7 +147,7 @@ class Waiter {
   // Under the lock all commits by the earlier token are done; it may have been renewed before.
   bool take_key(Turn* turn) {
     if (!turn->stored.delegation.released) {
-      end_earlier_writers(request_.name, request_.holder, AtWork::leave,
+      end_earlier_writers(request_.name, tenure_of(request_.holder, turn->stored.acquired),
                           Min(deadline_, give_up_on_writers(*turn)) + first_look_ms);
     }
     const LOCKTAG key = key_tag(request_.name.hash);

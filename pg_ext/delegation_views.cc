@@ -8,6 +8,7 @@
 #include "pg_ext/home_store.h"
 #include "pg_ext/json_text.h"
 #include "pg_ext/key_lock.h"
+#include "pg_ext/lock_holder.h"
 #include "pg_ext/relations.h"
 #include "pg_ext/rows.h"
 #include "pg_ext/scope_store.h"
@@ -32,7 +33,7 @@ void for_each_seen(Take take) {
   while (scan.next()) {
     const Moment moment = moment_of(scan.name().ns, life);
     if (may_read(scan.name().ns)) {
-      take(scan.name(), scan.stored().delegation, moment);
+      take(scan.name(), scan.stored(), moment);
     }
   }
   scan.end();
@@ -49,8 +50,9 @@ Datum token_datum(const Delegation& one) { return text_datum(spell_token(one.tok
 // () -> (scope, key, holder, token, remaining_ms, recalled, recovery, held, hash, holder_hash)
 FENCE_FUNCTION(fence_pg_delegations) {
   Rows rows(fcinfo);
-  for_each_seen([&](const RecordName& name, const Delegation& one, const Moment& moment) {
-    const uint64_t holder_hash = claimant_hash(name.hash, {0, one.holder});
+  for_each_seen([&](const RecordName& name, const StoredDelegation& stored, const Moment& moment) {
+    const Delegation& one = stored.delegation;
+    const uint64_t holder_hash = claimant_hash(name.hash, tenure_of(one.holder, stored.acquired));
     Datum values[10] = {text_datum(name.ns),
                         text_datum(name.key),
                         CStringGetTextDatum(fingerprint(one.holder).text),
@@ -71,7 +73,8 @@ FENCE_FUNCTION(fence_pg_delegations) {
 FENCE_FUNCTION(fence_pg_pending) {
   const WriterHash holder = read_holder(Arguments(fcinfo), 0);
   Rows rows(fcinfo);
-  for_each_seen([&](const RecordName& name, const Delegation& one, const Moment& moment) {
+  for_each_seen([&](const RecordName& name, const StoredDelegation& stored, const Moment& moment) {
+    const Delegation& one = stored.delegation;
     if (one.holder == holder && is_held(one, moment) &&
         (one.recalled_ms != 0 || is_waited_for(name))) {
       Datum values[3] = {text_datum(name.ns), text_datum(name.key), token_datum(one)};

@@ -3,20 +3,22 @@
 #ifndef FENCE_PG_EXT_EARLIER_WRITERS_H
 #define FENCE_PG_EXT_EARLIER_WRITERS_H
 
-#include "core/writer.h"
+#include "pg_ext/lock_holder.h"
 #include "pg_ext/record_name.h"
 #include "pg_ext/server.h"
 
 namespace fence {
 
-// What is done about a session that is at work.
-enum class AtWork : unsigned char { leave, wait_for };
+// Transactions that have asserted the key under another tenure (see tenure_of), be it of the same
+// holder: ends each that has waited for its client for fence.evict_after, and waits for that until
+// the deadline (see clock.h) at most. Not for one that is at work, nor for a superuser's that the
+// caller may not end.
+void end_earlier_writers(const RecordName& name, const Claimant& tenure, int64_t deadline);
 
-// Transactions that have asserted the key for others than the holder: ends each that has waited for
-// its client for fence.evict_after, and waits for that until the deadline (see clock.h) at most.
-// Not for a superuser's that the caller may not end.
-void end_earlier_writers(const RecordName& name, const WriterHash& holder, AtWork at_work,
-                         int64_t deadline);
+// The same for who has the key, and also waits for those at work. It ends when he has lost the key:
+// his successor then waits for him.
+void outlast_earlier_writers(const RecordName& name, const Claimant& tenure, const Holding& by,
+                             int64_t deadline);
 
 // The same of who holds a lock that Exclusive has to wait for: a call about record locks whose
 // client has not read the answer to the end. He is watched from one call to another, so that who

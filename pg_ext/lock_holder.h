@@ -3,6 +3,7 @@
 #define FENCE_PG_EXT_LOCK_HOLDER_H
 
 #include "core/delegation.h"
+#include "core/ownership.h"
 #include "pg_ext/record_name.h"
 #include "pg_ext/server.h"
 
@@ -13,6 +14,11 @@ struct LockJudgement {
   // Full number of the transaction that gave it to him.
   uint64_t acquired = 0;
 };
+
+// What the transactions of one tenure are marked with, in the place of an epoch and a writer.
+inline Claimant tenure_of(const WriterHash& holder, uint64_t acquired) {
+  return {static_cast<int64_t>(acquired), holder};
+}
 
 // Judges by what is committed now, whatever the snapshot: by the delegation where this database is
 // the home of the key, else by the token that was accepted here last. It stays so to the end of the

@@ -235,7 +235,8 @@ void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode, c
   const Assertion* earlier = state.assertions.find(name);
   if (earlier != nullptr) {
     const Reason* reason = judge_same_epoch(earlier->claimant.epoch, claimant.epoch);
-    if (reason != nullptr) {
+    // Of two tenures the first is lost, and refused as that by the next write or the commit.
+    if (reason != nullptr && name.kind != Kind::delegation) {
       Refusal refusal = about_asserted(name, *reason);
       refusal.asserted_epoch = claimant.epoch;
       refusal.stored_epoch = earlier->claimant.epoch;

@@ -90,6 +90,33 @@ def test_holder_who_freezes_after_he_lost_the_key(lock, scene):
     assert outcome(late.execute, "COMMIT") != "COMMIT"
 
 
+def test_transaction_of_his_own_earlier_tenure_is_ended(lock, scene):
+    """Its connection was cut, and the server has not noticed. One of the present tenure stays."""
+    token, cut_off, sibling = lock.grant(1).token, scene.connect(), scene.connect()
+    lock.stage(1, token, "late", cut_off)
+    assert lock.release(1, token) is True
+    newer = lock.grant(1).token
+    assert lock.ask("SELECT state FROM fence.fence_holders WHERE key = %s", lock.key) == "superseded"
+    sibling.execute("BEGIN")
+    sibling.execute(lock.assert_sql(1, newer))
+    assert Background(lock.write, 1, lock.renew(1, newer).token, "own").get() is None
+    sibling.execute("COMMIT")
+    assert lock.value() == "own"
+
+
+def test_who_loses_the_key_while_he_waits_for_earlier_writers_stops_waiting(lock, scene):
+    """Else he and his successor would wait for each other."""
+    token, frozen, second = lock.grant(1).token, scene.connect(), scene.connect()
+    lock.stage(1, token, "late", frozen)
+    assert lock.release(1, token) is True
+    token = lock.grant(2).token
+    second.execute("SET fence.evict_after = '1h'; SET statement_timeout = '20s'")
+    waiting = Background(outcome, lock.stage, 2, token, "second", second)
+    wait_until(lambda: lock.ask("SELECT count(*) FROM fence.fence_holders WHERE key = %s", lock.key) == 2)
+    assert lock.release(2, token) is True
+    assert waiting.get() == "ZF008"
+
+
 def test_write_under_a_lost_key_takes_no_row_along(lock, scene):
     """It fails by itself, and not only its COMMIT."""
     token, late = lock.grant(1).token, scene.connect()
