@@ -10,10 +10,8 @@ namespace fence {
 inline namespace client {
 
 struct Access {
-  static const std::shared_ptr<Pool>& pool(const Database& database) {
-    return usable(database.pool_);
-  }
-  static const std::shared_ptr<LogState>& state(const Log& log) { return usable(log.state_); }
+  static std::shared_ptr<Pool> pool(const Database& database) { return usable(database.pool_); }
+  static std::shared_ptr<LogState> state(const Log& log) { return usable(log.state_); }
   static void on_failure(Transaction* transaction, std::function<void(const Error&)> listener) {
     transaction->listeners_.push_back(std::move(listener));
   }

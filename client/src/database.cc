@@ -112,9 +112,7 @@ Result Database::read(const std::string& sql, const Values& values) const {
   return usable(pool_)->run({sql, values}, Effect::none);
 }
 
-void Database::transact(const Work& work) const {
-  std::shared_ptr(usable(pool_))->transact({}, work);
-}
+void Database::transact(const Work& work) const { usable(pool_)->transact({}, work); }
 
 }  // namespace client
 }  // namespace fence

@@ -24,7 +24,9 @@ Log Admission::open(const std::string& ns) const {
   return Access::log(usable(state_)->open(tenure_, ns, key_));
 }
 
-void Admission::transact(const Work& work) const { usable(state_)->transact(tenure_.get(), work); }
+void Admission::transact(const Work& work) const {
+  usable(state_)->transact(std::shared_ptr(tenure_).get(), work);
+}
 
 Executor::Executor(const Database& database, ExecutorOptions options) {
   Access::pool(database)->require_fencing("an Executor");
@@ -34,8 +36,7 @@ Executor::Executor(const Database& database, ExecutorOptions options) {
 
 Executor::~Executor() { stop(); }
 
-// By a copy of the pointer: on_gained may destroy this object.
-void Executor::start() { std::shared_ptr(usable(state_))->start(); }
+void Executor::start() { usable(state_)->start(); }
 
 Admission Executor::admit(const std::string& key) const { return {usable(state_), key}; }
 bool Executor::owns(const std::string& key) const { return usable(state_)->owns(key); }

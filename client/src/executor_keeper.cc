@@ -51,7 +51,12 @@ void ExecutorState::keep() {
     failures = done ? 0 : std::min(failures + 1, 30);
     held.lock();
   }
-  const Statement farewell = pool_->call("executor_deregister", {options_.space, executor_});
+  deregister(held);
+}
+
+void ExecutorState::deregister(Held& held) {
+  const Statement farewell =
+      pool_->call("executor_deregister", {options_.space, std::exchange(executor_, random_uuid())});
   const Duration timeout = pool_->timeout_within(lease_.granted());
   registered_ = false;
   lease_.end();
@@ -65,10 +70,12 @@ void ExecutorState::register_lease() {
   const Statement statement =
       pool_->call("executor_register",
                   {options_.space, executor_, pool_->writer, options_.address, claimed(lease_)});
+  const Duration timeout =
+      swept_ ? pool_->timeout_within(lease_.granted()) : pool_->options.timeout;
   held.unlock();
   try {
     const Instant sent = now();
-    const Result result = pool_->run(statement, Effect::commits);
+    const Result result = pool_->run(statement, Effect::commits, timeout);
     held.lock();
     registered_ = true;
     wants_share_ = options_.rebalance;

@@ -38,14 +38,15 @@ void ExecutorState::start() {
   } catch (...) {
     held.lock();
     started_ = false;
+    if (shard_count > 0) {
+      deregister(held);  // the answer may be all that was lost
+    }
     throw;
   }
   held.lock();
   shard_count_ = static_cast<int>(shard_count);
-  const bool stopped_meanwhile = drained_ = stopping_;
-  if (stopped_meanwhile) {  // stop() has found no thread to wait for, so none may begin
-    held.unlock();
-    return keep();
+  if (stopping_) {  // stop() has found no thread to wait for, so none may begin
+    return deregister(held);
   }
   threads_.start([self = shared_from_this()] { self->sweep(); });
   threads_.start([self = shared_from_this()] { self->keep(); });

@@ -58,6 +58,7 @@ class ExecutorState : public ProcessLocal, public std::enable_shared_from_this<E
 
   void keep();
   void register_lease();
+  void deregister(Held& held);  // lets go of mutex_
   void ask_for_share();
 
   // Each step lets go of mutex_ while it calls out, and says whether it has done something.

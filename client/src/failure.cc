@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "client/src/json.h"
-#include "client/src/process.h"
 #include "core/refusal.h"
 
 namespace fence {
@@ -115,7 +114,6 @@ void report(const std::function<void(const std::exception&)>& on_error,
             const std::exception& error) noexcept {
   try {
     if (on_error) {
-      const Awaited in_callback;
       on_error(error);
     }
   } catch (...) {  // there is nobody left to tell
@@ -144,6 +142,12 @@ Error local_error(Code code, const std::string& message) {
   const CodeRule& rule = rule_of(code);
   return fence_error(rule.sqlstate, std::string(rule.sqlstate) + " " + rule.name + ": " + message,
                      "");
+}
+
+Error doubted(const Error& error) {
+  Detail detail = error.detail();
+  detail.in_doubt = true;
+  return {error.kind(), error.what(), detail};
 }
 
 bool run_reported(const std::function<void()>& step,

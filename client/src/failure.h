@@ -21,6 +21,9 @@ Error sqlite_error(int result_code, const std::string& message, bool commits);
 // What the database would say with that code, said without asking it.
 Error local_error(Code code, const std::string& message);
 
+// The same error, with Detail::in_doubt.
+Error doubted(const Error& error);
+
 // Calls step where nothing may be thrown. False: it has failed, which on_error is told if there is
 // one.
 bool run_reported(const std::function<void()>& step,

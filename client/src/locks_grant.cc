@@ -32,6 +32,7 @@ bool may_pass(const Error& error) {
 void LocksState::acquire(const LockName& name, Slot* slot, Instant end) {
   for (int failures = 1;; ++failures) {
     Duration pause = pause_after(failures, between_requests);
+    const bool was_in_doubt = slot->in_doubt;
     try {
       return contend(name, slot, end);
     } catch (const Error& error) {
@@ -39,8 +40,8 @@ void LocksState::acquire(const LockName& name, Slot* slot, Instant end) {
         const Held held(mutex_);
         map_doubted_ = true;
       }
-      if (failures == 1 && is_misrouted(error)) {
-        continue;  // a map that was out of date costs none of the wait
+      if ((failures == 1 && is_misrouted(error)) || was_in_doubt != slot->in_doubt) {
+        continue;  // neither a map that was out of date nor the end of a tenure needs a wait
       }
       pause = std::min(pause, left_until(end) - least_wait);
       if (pause < least_wait && error.code() == Code::not_home) {
@@ -135,6 +136,7 @@ void LocksState::request(const HomeMap& map, const LockName& name, Slot* slot, D
     grant->recovery = answer["recovery"].is_true();
   } catch (const UnknownOutcome&) {
     held.lock();
+    slot->recovery = true;  // the answer may have said so
     expect_strays(grant->home, std::max(timeout, options_.lease));
     throw;
   }

@@ -130,21 +130,40 @@ std::shared_ptr<Grant> LocksState::match(Held& held, size_t home, const LockName
   return grant;
 }
 
+// Grants whose last section came before this one are too many.
+uint64_t LocksState::oldest_to_keep(size_t home) const {
+  if (homes_[home].grants <= options_.most_kept) {
+    return 0;
+  }
+  std::vector<uint64_t> sections = {UINT64_MAX};
+  for (const auto& [name, slot] : slots_) {
+    if (slot.grant && slot.grant->home == home) {
+      sections.push_back(slot.grant->section);
+    }
+  }
+  std::nth_element(sections.begin(), sections.begin() + options_.most_kept, sections.end(),
+                   std::greater<>());
+  return sections[options_.most_kept];
+}
+
 void LocksState::release_unwanted(size_t home) {
   Held held(mutex_);
   const Instant begun = now();
+  const uint64_t oldest = oldest_to_keep(home);
   for (auto next = slots_.begin(); next != slots_.end();) {
     auto& [name, slot] = *next;
     const Grant* grant = slot.grant.get();
-    const bool unwanted = grant == nullptr
-                              ? begun >= slot.recall_again
-                              : grant->home == home && (closed_ || !grant->admits(begun) ||
-                                                        begun >= grant->used + options_.keep);
+    const bool unwanted =
+        grant == nullptr
+            ? begun >= slot.forget_at()
+            : grant->home == home && (closed_ || grant->section < oldest || !grant->admits(begun) ||
+                                      begun >= grant->used + options_.keep);
     if (!unwanted || !slot.line.empty()) {
       ++next;
       continue;
     }
     slot.line.emplace_back();
+    slot.keeper_first = true;
     const bool answered = grant == nullptr || release(held, &slot);
     ++next;
     pass_turn(name);

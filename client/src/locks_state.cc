@@ -18,7 +18,10 @@ std::shared_ptr<Grant> LocksState::lock(const LockName& name, Duration wait) {
   require_open();
   Slot& slot = slots_[name];
   const auto place = slot.line.emplace(slot.line.end());
-  wait_until(*place, held, end, [&] { return place == slot.line.begin() || closed_; });
+  // A release is no contention: it is waited for like a statement of this thread.
+  const bool behind_keeper = slot.keeper_first && slot.line.size() == 2;
+  wait_until(*place, held, behind_keeper ? Instant::max() : end,
+             [&] { return place == slot.line.begin() || closed_; });
   if (place != slot.line.begin()) {
     slot.line.erase(place);
     require_open();
@@ -46,10 +49,10 @@ std::shared_ptr<Grant> LocksState::lock(const LockName& name, Duration wait) {
 void LocksState::unlock(Grant* grant) {
   Held held(mutex_);
   grant->used = now();
-  grant->recalled = grant->recalled || homes_[grant->home].grants > options_.most_kept;
+  grant->section = ++sections_;
   if (closed_) {
     release(held, &slots_.at(grant->name));
-  } else if (!grant->admits()) {
+  } else if (!grant->admits() || homes_[grant->home].grants > options_.most_kept) {
     wake_keeper(grant->home);
   }
   pass_turn(grant->name);
@@ -59,9 +62,10 @@ void LocksState::pass_turn(const LockName& name) {
   const auto found = slots_.find(name);
   Slot& slot = found->second;
   slot.line.pop_front();
+  slot.keeper_first = false;
   if (!slot.line.empty()) {
     slot.line.front().notify_one();
-  } else if (!slot.grant && !slot.in_doubt && now() >= slot.recall_again) {
+  } else if (!slot.grant && now() >= slot.forget_at()) {
     slots_.erase(found);
   }
 }
@@ -69,6 +73,7 @@ void LocksState::pass_turn(const LockName& name) {
 bool LocksState::release(Held& held, Slot* slot) {
   const std::shared_ptr<Grant> grant = std::exchange(slot->grant, nullptr);
   const std::string token = grant->newest_token;
+  slot->touched = now();
   --homes_[grant->home].grants;
   held.unlock();
   const std::optional<bool> released = release_token(grant->home, grant->name, token);
@@ -175,9 +180,9 @@ void LocksState::note_failure(Grant* grant, const Error& error) {
   if (error.kind() == ErrorKind::refused &&
       LockName(error.detail().ns, error.detail().key) == grant->name) {
     grant->loss = error;
-  } else if (error.kind() == ErrorKind::unknown) {
+  } else if (error.kind() == ErrorKind::unknown || error.kind() == ErrorKind::connection) {
     grant->loss = local_error(Code::delegation_lost,
-                              "a commit under this delegation is in doubt; hint: unlock, lock "
+                              "a transaction under this delegation is in doubt; hint: unlock, lock "
                               "again, and read what became of it");
     slots_.at(grant->name).in_doubt = true;
   }

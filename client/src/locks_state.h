@@ -28,7 +28,8 @@ struct Grant {
   std::string newest_token;  // a release must state it
   Instant deadline;
   Instant used;
-  bool recovery = false;  // for its first section; guarded by the key's turn
+  uint64_t section = UINT64_MAX;  // the number of its last one that has ended
+  bool recovery = false;          // for its first section; guarded by the key's turn
   bool recalled = false;
   std::optional<Error> loss;
   std::set<std::string> accepted_at;  // other databases, by their writer; guarded by the turn
@@ -59,6 +60,7 @@ class LocksState : public ProcessLocal, public std::enable_shared_from_this<Lock
   struct Slot {
     // Who stands first has the key's turn: alone in locking it, asking for it, or giving it back.
     std::list<std::condition_variable> line;
+    bool keeper_first = false;
     std::shared_ptr<Grant> grant;
     // Of another holder: no recall of that token is sent before that time.
     std::string recalled_token;
@@ -67,6 +69,12 @@ class LocksState : public ProcessLocal, public std::enable_shared_from_this<Lock
     // next section. So none is admitted before the home has confirmed a release.
     bool in_doubt = false;
     bool recovery = false;  // said by a grant that was handed back unused
+    Instant touched = now();
+
+    // Of one without a grant and a line. An hour is twelve of the longest leases.
+    Instant forget_at() const {
+      return in_doubt || recovery ? touched + std::chrono::hours(1) : recall_again;
+    }
   };
 
   struct Home {
@@ -84,6 +92,7 @@ class LocksState : public ProcessLocal, public std::enable_shared_from_this<Lock
   void require_open() const;
   void pass_turn(const LockName& name);
   void wake_keeper(size_t home);
+  uint64_t oldest_to_keep(size_t home) const;
   void expect_strays(size_t home, Duration within);
   // Lets go of mutex_ meanwhile. False: the home has not answered.
   bool release(Held& held, Slot* slot);
@@ -121,6 +130,7 @@ class LocksState : public ProcessLocal, public std::enable_shared_from_this<Lock
   std::map<LockName, Slot> slots_;
   std::vector<Home> homes_;  // one for each pool
   std::shared_ptr<const HomeMap> map_;
+  uint64_t sections_ = 0;
   bool map_doubted_ = true;
   bool closed_ = false;
 };

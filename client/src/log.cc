@@ -41,13 +41,22 @@ std::optional<int64_t> Log::last_idx() const {
 int64_t Log::add(std::string payload) const { return usable(state_)->add(std::move(payload)); }
 
 Receipt Log::commit() const {
-  LogState& log = *usable(state_);
-  return Access::receipt(log, log.commit());
+  const auto log = usable(state_);
+  return Access::receipt(*log, log->commit());
 }
 
 Receipt Log::append(std::string payload) const {
-  LogState& log = *usable(state_);
-  return Access::receipt(log, log.append(std::move(payload)));
+  const auto log = usable(state_);
+  return Access::receipt(*log, log->append(std::move(payload)));
+}
+
+Receipt Log::append_for_effect(std::string entry) const {
+  const Log log = *this;
+  const Receipt receipt = log.append(std::move(entry));
+  if (const std::optional<Latch> meanwhile = log.latch()) {
+    doubted(meanwhile->why).raise();
+  }
+  return receipt;
 }
 
 std::vector<std::optional<Receipt>> Log::commit_all(const std::vector<Log>& logs) {
@@ -75,17 +84,17 @@ std::vector<Entry> Log::read(int64_t from_idx, size_t max) const {
   return usable(state_)->read(from_idx, max);
 }
 
-void Log::transact(const Work& work) const { std::shared_ptr(usable(state_))->transact(work); }
+void Log::transact(const Work& work) const { usable(state_)->transact(work); }
 
 void Log::put(const std::string& name, std::string value) const {
   change(usable(state_).get(), "fenced_put", {name, Value::bytes(std::move(value))});
 }
 
 std::optional<std::string> Log::get(const std::string& name) const {
-  LogState& log = *usable(state_);
-  const std::string sql = "SELECT value FROM " + log.pool->qualified("fenced_values") +
+  const auto log = usable(state_);
+  const std::string sql = "SELECT value FROM " + log->pool->qualified("fenced_values") +
                           " WHERE namespace = $1 AND key = $2 AND name = $3";
-  const Value value = log.read_as_owner({sql, {log.ns, log.key, name}}).value();
+  const Value value = log->read_as_owner({sql, {log->ns, log->key, name}}).value();
   return value.is_null() ? std::nullopt : std::optional(value.text());
 }
 

@@ -70,17 +70,12 @@ Statement LogState::call(const char* function, Values more) const {
 
 std::optional<Latch> LogState::latch() const {
   const std::lock_guard lock(mutex_);
-  std::optional<Latch> latch = latch_;
-  if (latch) {
-    latch->in_doubt = in_doubt_;
-  }
-  return latch;
+  return latch_ && in_doubt_ ? Latch{doubted(latch_->why), latch_->since} : latch_;
 }
 
 void LogState::require_open() const {
-  const std::lock_guard lock(mutex_);
-  if (latch_) {
-    latch_->why.raise();
+  if (const std::optional<Latch> latched = latch()) {
+    latched->why.raise();
   }
 }
 
@@ -188,7 +183,8 @@ std::vector<Entry> LogState::read(int64_t from_idx, size_t max) {
   return entries;
 }
 
-void LogState::prepare_transaction() {
+void LogState::transact(const Work& work) {
+  require_open();
   const Turn turn = take_turn();
   if (in_doubt_) {
     flush_earlier();
@@ -197,11 +193,7 @@ void LogState::prepare_transaction() {
     insist([this] { end_frozen_transactions(); });
     evicted_ = true;
   }
-}
-
-void LogState::transact(const Work& work) {
   require_open();
-  prepare_transaction();
   try {
     pool->transact(is_fenced() ? std::optional(call("fence_assert")) : std::nullopt,
                    [&](Transaction& transaction) {

@@ -63,7 +63,6 @@ class LogState : public ProcessLocal {
   bool ends_handle(const Error& error) const;
   void insist(const std::function<void()>& step);
   void end_frozen_transactions();
-  void prepare_transaction();
 
   // With the turn.
   void claim();
@@ -75,16 +74,16 @@ class LogState : public ProcessLocal {
   static void send(const std::vector<LogState*>& logs);
   void settle();
 
-  // Held across statements; guards the three below. Taken before mutex_.
+  // Held across statements; guards the four below. Taken before mutex_.
   std::mutex turn_;
   bool claimed_ = false;
+  bool evicted_ = false;  // no frozen transaction is left that could hold rows
   std::vector<Entry> buffer_;
   size_t buffered_bytes_ = 0;
 
   // Written with the turn, read by anybody.
   std::atomic<int64_t> committed_ = -1;
   std::atomic<bool> in_doubt_ = false;  // buffer_ was sent and is not answered; it stays as it is
-  std::atomic<bool> evicted_ = false;
 
   // Never held across a statement or a callback.
   mutable std::mutex mutex_;

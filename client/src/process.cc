@@ -1,6 +1,5 @@
 #include "client/src/process.h"
 
-#include <csignal>
 #include <system_error>
 
 #include "core/writer.h"
@@ -11,23 +10,7 @@ inline namespace client {
 namespace {
 
 thread_local int awaited = 0;
-
-// A new thread inherits the mask of its maker.
-class BlockedSignals {
- public:
-  BlockedSignals() noexcept {
-    sigset_t all;
-    sigfillset(&all);
-    for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL}) {
-      sigdelset(&all, fault);
-    }
-    pthread_sigmask(SIG_BLOCK, &all, &before_);
-  }
-  ~BlockedSignals() { pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
-
- private:
-  sigset_t before_{};
-};
+thread_local const Threads* member_of = nullptr;
 
 }  // namespace
 
@@ -55,16 +38,15 @@ Threads::~Threads() {
 }
 
 void Threads::start(std::function<void()> body) {
-  const BlockedSignals blocked;
   const std::lock_guard lock(mutex_);
-  threads_.emplace_back([body = std::move(body)] {
-    const Awaited for_good;
+  threads_.emplace_back([this, body = std::move(body)] {
+    member_of = this;
     body();
   });
 }
 
 void Threads::join() {
-  if (awaited > 0) {
+  if (member_of == this || awaited > 0) {
     return;
   }
   const std::lock_guard lock(mutex_);

@@ -43,9 +43,9 @@ bool is_usable(const std::shared_ptr<State>& state) noexcept {
   return state && !state->inherited();
 }
 
-// The way from a handle to its state.
+// The way from a handle to its state. A copy, since a callback may destroy the handle.
 template <typename State>
-const std::shared_ptr<State>& usable(const std::shared_ptr<State>& state) {
+std::shared_ptr<State> usable(const std::shared_ptr<State>& state) {
   if (!is_usable(state)) {
     throw ProgrammingError(state ? "this handle came through fork(); hint: the child calls "
                                    "Database::open for itself, and is a writer of its own"
@@ -54,8 +54,8 @@ const std::shared_ptr<State>& usable(const std::shared_ptr<State>& state) {
   return state;
 }
 
-// While one exists, this thread is something that threads of the library may be waiting for: one of
-// them, a callback, an open transaction. So it must not wait for their end.
+// While one exists, this thread holds what threads of the library may be waiting for: a
+// transaction, the turn of a log. So it must not wait for their end.
 class Awaited {
  public:
   Awaited() noexcept;
@@ -63,13 +63,12 @@ class Awaited {
   ~Awaited();
 };
 
-// The threads of one handle. Each keeps the handle's state alive, and takes no signal that is meant
-// for the application.
+// The threads of one handle. Each keeps the handle's state alive.
 class Threads {
  public:
   ~Threads();
   void start(std::function<void()> body);
-  // Waits for their end, unless this thread is Awaited.
+  // Waits for their end, unless this thread is one of them, or Awaited.
   void join();
 
  private:

@@ -37,19 +37,20 @@ void Router::refresh() const {
 }
 
 void Router::send(const std::string& key, const std::function<void(const Route&)>& deliver) const {
-  bool doubted = !route(key);
+  const Router self = *this;  // deliver may destroy this one
+  bool outdated = !route(key);
   const auto once = [&] {
-    if (std::exchange(doubted, true)) {
-      refresh();
+    if (std::exchange(outdated, true)) {
+      self.refresh();
     }
-    const std::optional<Route> found = route(key);
+    const std::optional<Route> found = self.route(key);
     if (!found) {
       throw Busy("no live executor owns the shard of " + key + "; hint: start one");
     }
     deliver(*found);
   };
   attempt(state_->backoff, once, [](const Error& error) {
-    return error.transient() || error.kind() == ErrorKind::refused;
+    return error.transient() || (error.kind() == ErrorKind::refused && !error.detail().in_doubt);
   });
 }
 

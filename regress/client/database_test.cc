@@ -146,14 +146,14 @@ TEST_P(Databases, ChildOfAForkSharesNothing) {
 }
 
 TEST_P(Server, SerializationFailureIsRetried) {
-  protect("epoch");
-  const Log log = Log::open(
-      watched({}, url + "?options=-cdefault_transaction_isolation%3Dserializable"), "n", "k", 1);
-  const auto overtake = [&] { meanwhile([&] { log.transact(increment()); }).get(); };
+  ask("CREATE TABLE item(id text PRIMARY KEY, n bigint)");
+  const Database database =
+      watched({}, url + "?options=-cdefault_transaction_isolation%3Dserializable");
+  const auto overtake = [&] { admin.transact(increment()); };
   when(Trace::sending, "INSERT", overtake);
-  EXPECT_THROW(log.transact(increment()), SerializationFailure);
+  EXPECT_THROW(database.transact(increment()), SerializationFailure);
   when(Trace::sending, "INSERT", overtake);
-  retry([&] { log.transact(increment()); });
+  retry([&] { database.transact(increment()); });
   EXPECT_EQ(ask("SELECT n FROM item"), "3");
 }
 

@@ -274,6 +274,31 @@ TEST_P(Executors, StopWaitsForTheCallback) {
   barrier.open = true;
 }
 
+TEST_P(Executors, StopWaitsInTheCallbackOfAnother) {
+  start(1);
+  ask("SELECT @shard_space_create('outer', 1)");
+  ExecutorOptions outer;
+  outer.space = outer.address = "outer";
+  outer.on_gained = [&](const std::vector<Shard>&) {
+    executor.reset();
+    events.add("stopped behind " + std::to_string(sent.count("executor_deregister")));
+  };
+  Executor(admin, outer).start();
+  EXPECT_EQ(events.all().back(), "stopped behind 1");
+}
+
+TEST_P(Executors, RouterOutlastsItsCallbackAndRepeatsNothingInDoubt) {
+  start(1);
+  auto router = std::make_unique<Router>(admin, "s");
+  int tried = 0;
+  const auto deliver = [&](const Route&) {
+    router.reset();
+    (++tried == 1 ? Refused("not stored") : doubted(Refused("perhaps stored"))).raise();
+  };
+  EXPECT_THROW(router->send("k", deliver), Refused);
+  EXPECT_EQ(tried, 2);
+}
+
 TEST_P(Executors, RouterFollowsARefusal) {  // L46
   start(1);
   const Router router(admin, "s");

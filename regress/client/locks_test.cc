@@ -131,6 +131,15 @@ TEST_P(RecordLocks, GrantBehindItsLeaseIsHandedBack) {  // R35
   EXPECT_EQ(OUTCOME(locks.lock("n", "other")), "refused ZF008");
 }
 
+TEST_P(RecordLocks, RecoveryOutlastsAGrantThatWasHandedBack) {
+  ask("SELECT @delegation_grant('n', 'k', '" + admin.writer() + "', 100, 0)");
+  options.lease = 1s;
+  const Locks locks(watched(), options);
+  when(Trace::sending, "delegation_grant", [] { let_pass(1s); });
+  EXPECT_EQ(OUTCOME(locks.lock("n", "k")), "refused ZF008");
+  EXPECT_TRUE(locks.lock("n", "k").recovery());
+}
+
 TEST_P(RecordLocks, LateGrantCountsFromTheSend) {  // R36
   when(Trace::answered, "delegation_grant", [] { let_pass(300ms); });
   EXPECT_LE(Locks(watched()).lock("n", "k").remaining(), options.lease - 300ms);
@@ -158,6 +167,19 @@ TEST_P(RecordLocks, RecallAtWhoIsNotTheHolderIsAnError) {  // R53
   AWAIT(held() == "0");
 }
 
+TEST_P(RecordLocks, KeyThatIsBeingGivenBackIsNotContended) {
+  Barrier keeper;
+  when(Trace::sending, "delegation_release", [&] { keeper.pass(); });
+  const Locks locks(watched());
+  locks.lock("n", "k").unlock();
+  locks.give_back("n", "k");
+  AWAIT(keeper.reached);
+  auto next = meanwhile([&] { (void)locks.lock("n", "k", 0ms); });
+  next.wait_for(100ms);
+  keeper.open = true;
+  EXPECT_EQ(next.get(), "ok");
+}
+
 TEST_P(RecordLocks, WhatIsKeptIsBounded) {
   options.most_kept = 3;
   Locks locks(watched(), options);
@@ -165,6 +187,7 @@ TEST_P(RecordLocks, WhatIsKeptIsBounded) {
     locks.lock("n", std::to_string(key)).unlock();
   }
   AWAIT(held() == "3");
+  EXPECT_EQ(ask("SELECT min(key) FROM @delegations"), "17");
   locks.close();
   EXPECT_EQ(held(), "0");
   options.keep = 0ms;

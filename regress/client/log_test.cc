@@ -56,7 +56,7 @@ TEST_P(Logs, RefusedAppendLatches) {  // L41, L43, M11; pains 16, 38
   expect_latched(log, "refused ZF001");
   const Latch latch = log.latch().value();
   EXPECT_GE(latch.since, before);
-  EXPECT_FALSE(latch.in_doubt);
+  EXPECT_FALSE(latch.why.detail().in_doubt);
   EXPECT_EQ(latch.why.detail().asserted_epoch, 1);
   EXPECT_EQ(latch.why.detail().stored_writer, ask("SELECT writer FROM @oplog_metadata"));
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "open the log anew at an epoch above 7",
@@ -158,6 +158,18 @@ TEST_P(Logs, ThreadsShareOneNumbering) {
     EXPECT_EQ(thread.get(), "ok");
   }
   EXPECT_EQ(stored("shared").size(), 100U);
+}
+
+TEST_P(Logs, TransactionsOfItsThreadsTakeTurns) {
+  protect("epoch");
+  std::future<std::string> second;
+  when(Trace::sending, "INSERT", [&] {
+    second = meanwhile([&] { log.transact(increment()); });
+    second.wait_for(200ms);
+  });
+  log.transact(increment());
+  EXPECT_EQ(second.get(), "ok");
+  EXPECT_EQ(ask("SELECT n FROM item"), "2");
 }
 
 TEST_P(Logs, EffectRunsBehindTheCommitOrNotAtAll) {

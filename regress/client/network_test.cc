@@ -79,7 +79,7 @@ TEST_P(Network, TakeoverWhileInDoubtGivesNoReceipt) {
   EXPECT_THROW(log.append("a"), UnknownOutcome);
   EXPECT_EQ(take_over(2).last_idx(), 1);
   EXPECT_THROW(log.commit(), Refused);
-  EXPECT_TRUE(log.latch().value().in_doubt);
+  EXPECT_TRUE(log.latch().value().why.detail().in_doubt);
 }
 
 TEST_P(Network, AppendThatTimedOutAndLandsLateIsStoredOnce) {
@@ -133,10 +133,36 @@ TEST_P(Network, LateCommitDoesNotLandInTheNextSection) {
       proxy.order("cut-before delegation_release");
     }
     EXPECT_THROW(locks.lock("n", key).transact(increment(key)), UnknownOutcome);
-    const Lock next = locks.lock("n", key);
+    const Lock next = locks.lock("n", key, 0ms);
     proxy.order("free");
     EXPECT_EQ(ask("SELECT count(*) FROM item"), "0") << key;
   }
+}
+
+TEST_P(Network, TransactionThatIsCutOffDoesNotBlockTheNextSection) {
+  protect("delegation");
+  set("evict_after", 100);
+  const Locks locks(connect(1, 1s));
+  proxy.order("hold vanishes");
+  EXPECT_EQ(OUTCOME(locks.lock("n", "k").transact([](Transaction& transaction) {
+              increment()(transaction);
+              transaction.query("SELECT 'vanishes'");
+            })),
+            "connection");
+  locks.lock("n", "k").transact(increment());
+  EXPECT_EQ(ask("SELECT n FROM item"), "1");
+}
+
+TEST_P(Network, FailedStartLeavesNoLease) {
+  ask("SELECT @shard_space_create('s', 1)");
+  ExecutorOptions options;
+  options.space = options.address = "s";
+  Executor executor(connect(1), options);
+  proxy.order("cut-after executor_register");
+  EXPECT_THROW(executor.start(), UnknownOutcome);
+  EXPECT_EQ(ask("SELECT count(*) FROM @executors"), "0");
+  executor.start();
+  EXPECT_EQ(executor.shards().size(), 1U);
 }
 
 TEST_P(Network, GrantThatLandsLateGoesBack) {  // R16, R46
@@ -145,6 +171,7 @@ TEST_P(Network, GrantThatLandsLateGoesBack) {  // R16, R46
   EXPECT_EQ(OUTCOME(locks.lock("n", "k", 0ms)), "unknown");
   proxy.order("free");
   AWAIT(sent.count("delegation_release") == 1 && ask("SELECT count(*) FROM @delegations") == "0");
+  EXPECT_TRUE(locks.lock("n", "k").recovery()) << "as the lost answer may have said";
 }
 
 TEST_P(Network, LateGrantTakesNoLiveOneAlong) {  // R46

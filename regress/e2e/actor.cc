@@ -100,8 +100,9 @@ void append(const fence::Log& log, int count) {
     }
   }
   for (const auto& [payload, idx] : entries) {
-    if (receipt || !log.latch()->in_doubt) {
-      note(receipt ? "ack " + payload + " " + to_string(idx) : "refused " + payload);
+    if (receipt || !log.latch()->why.detail().in_doubt) {
+      note(receipt && receipt->idx() >= idx ? "ack " + payload + " " + to_string(idx)
+                                            : "refused " + payload);
     }
   }
 }

@@ -34,8 +34,8 @@ RULES = {
     "own receipt": ("invocation", "!Access::is_of(receipt, log) ||", "", "EachStep"),
     "retry stops": ("retry", "log.require_open(); try", "try", "ScheduledBefore"),
     "retry backs off": ("retry", "return pause +", "return", "RouterBacksOff"),
-    "fork": ("log", "payload) const { LogState& log = *usable(state_);", "payload) const { LogState& log = *state_;", "ChildOfAFork"),
-    "callback stops": ("process", "awaited > 0", "false", "CallbackMayDestroy"),
+    "fork": ("log", "payload) const { const auto log = usable(state_);", "payload) const { const auto log = state_;", "ChildOfAFork"),
+    "callback stops": ("process", "member_of == this", "false", "CallbackMayDestroy"),
     "stop waits": ("executor_state", "threads_.join();", "", "StopWaits"),
     "lease from the send": ("executor_keeper", "sent, now())", "now(), now())", "LateAnswer"),
     "older answer": ("lease", "version < version_", "false", "OvertakenAnswer"),
@@ -49,6 +49,7 @@ RULES = {
     "one recall": ("locks_grant", "token == slot->recalled_token", "false", "RecallsOnce"),
     "membership moved": ("locks_grant", "map.epoch() < map_->epoch()", "false", "AskedForAgain"),
     "tenure in doubt": ("locks_grant", "if (slot->in_doubt)", "if (false)", "TheNextSection"),
+    "cut ends the tenure": ("locks_state", "|| error.kind() == ErrorKind::connection", "", "IsCutOff"),
     "lapse is final": ("locks_keeper", "grant && grant->is_live()", "grant", "LapseNeedsNoAnswer"),
     "locked stays": ("locks_keeper", "|| !slot.line.empty()", "", "RecalledKey"),
 }

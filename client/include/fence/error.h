@@ -13,7 +13,8 @@
 namespace fence {
 inline namespace client {
 
-// What the caller can do about it. Only after `unknown` the failed statement may have had effect.
+// What the caller can do about it. What has failed had no effect, unless the kind is `unknown` or
+// the detail says in_doubt.
 enum class ErrorKind {
   refused,        // this process may not write, or not this: stop. Repeating never helps
   contended,      // a record lock is not to be had now (ZF011, ZF016, ZF017)
@@ -40,6 +41,9 @@ struct Detail {
   std::string stored_token;
   bool already_stored = false;  // a stale owner's entry is there, byte for byte
   bool deleted = false;         // the key was deleted at stored_epoch
+  // Of a refused Log: entries for which it gave no receipt may be stored all the same, from the
+  // time when it owned the key. The next owner reads what is there.
+  bool in_doubt = false;
   std::optional<int> shard;
   std::string address;  // of the shard's owner
   std::string home;     // of the key, where that is another database

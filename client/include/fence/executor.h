@@ -95,8 +95,8 @@ class Executor {
   void renew() const;
 
   // Gives all shards up and ends the lease, for good; a failure goes to on_error. When it returns
-  // no callback runs any more. Inside a callback or a transaction it closes admission and returns,
-  // and the rest follows.
+  // no callback runs any more. Inside its own callback, a trace or a transaction it closes
+  // admission and returns, and the rest follows.
   void stop();
 
  private:

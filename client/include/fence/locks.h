@@ -24,11 +24,11 @@ struct LockOptions {
   // How often recalls are asked for otherwise, while a key is kept: 1 ms to 24 h. Together with the
   // longest critical section it should stay below recall_grace (300 ms).
   Duration poll{50};
-  // A key goes back when it was not locked for so long (0 to 24 h), or more than so many are kept.
+  // A key goes back when it was not locked for so long (0 to 24 h), or so many others were since.
   Duration keep{60000};
   size_t most_kept = 1000;
   std::string node;  // this process among the participants, where the membership lists any
-  // What failed in the background. From any thread.
+  // What failed in the background. From any thread; it may close, but must not lock.
   std::function<void(const std::exception&)> on_error;
 };
 
@@ -44,16 +44,19 @@ class Lock {
   const std::string& token() const;
   // The first section after a holder that did not give the key back: something may be half done.
   bool recovery() const noexcept { return recovery_; }
-  // Of the delegation, counted from before it was asked for; 0: it is known to be lost.
+  // Of the delegation, counted from before it was asked for; 0: it is known to be lost. A recall
+  // can end it sooner, unless the scope has effects = external.
   Duration remaining() const;
   // Another process waits for the key: finish soon.
   bool recalled() const;
 
   // Database::transact at the key's home, with the delegation asserted. Refused (delegation_lost):
   // nothing was stored; unlock, lock again, and read again. Once it is known to be lost nothing is
-  // sent. UnknownOutcome gives the delegation up, so that the next section reads the final outcome.
+  // sent. UnknownOutcome or ConnectionError gives the delegation up, so that the next section reads
+  // the final outcome.
   void transact(const Work& work) const;
-  // The same for rows in a database that need not be the key's home (delegation_accept).
+  // The same for rows in a database that need not be the key's home (delegation_accept). Earlier
+  // holders are shut out there by the first of these, so read inside it.
   void transact(const Database& database, const Work& work) const;
   // Asserts it in the transaction of another Lock of the same home, for a change of several keys.
   void assert_in(Transaction& transaction) const;
@@ -84,7 +87,8 @@ class Locks {
   ~Locks();  // closes
 
   // Waits its turn among the threads of this process, then among processes, together for `wait`
-  // (0 to 24 h). Another process that has the key is recalled, also where wait is 0.
+  // (0 to 24 h). Another process that has the key is recalled, also where wait is 0. A home
+  // that is silent takes Options::timeout on top.
   //   Contended        the home's last word was that somebody else has it, or "not now"
   //   UnknownOutcome   no home said who has it: answers were lost, or named another home
   //   ConnectionError  its home was not reached; no other takes that one's place
@@ -100,7 +104,8 @@ class Locks {
 
   // Admits nobody any more and gives back what is not locked. A Lock that is out stays good until
   // its time is over, and gives its key back when it is unlocked. When close() returns no thread of
-  // the library runs for this handle; inside a callback or a transaction it does not wait for that.
+  // the library runs for this handle; inside its own callback, a trace or a transaction it does not
+  // wait for that.
   void close();
 
  private:

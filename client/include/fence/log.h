@@ -41,9 +41,6 @@ class Receipt {
 struct Latch {
   Error why;  // what every call throws; its message names the way out
   std::chrono::system_clock::time_point since;
-  // The buffered entries were sent once and no answer came: they may be stored, from the time when
-  // this handle owned the key. Else they are not.
-  bool in_doubt = false;
 };
 
 // A handle: (namespace, key, epoch, writer), fixed at open. Copies are the same handle. Entries are
@@ -94,8 +91,7 @@ class Log {
   // entry must be able to repeat the effect.
   template <typename Effect>
   decltype(auto) gate(std::string entry, Effect&& effect) const {
-    const Receipt receipt = append(std::move(entry));
-    require_open();
+    const Receipt receipt = append_for_effect(std::move(entry));
     return std::forward<Effect>(effect)(receipt);
   }
 
@@ -106,7 +102,7 @@ class Log {
 
   // Database::transact with the key asserted: for rows of protected tables. Buffered entries are no
   // part of it. Before the first one, transactions of frozen earlier owners are ended, since they
-  // may hold rows (fence_evict: up to fence.evict_after).
+  // may hold rows (fence_evict: up to fence.evict_after). Those of one handle come one at a time.
   void transact(const Work& work) const;
 
   // Small named values of the key, and the trim of entries up to an idx (returns how many went).
@@ -125,6 +121,7 @@ class Log {
  private:
   friend struct Access;
   explicit Log(std::shared_ptr<LogState> state) : state_(std::move(state)) {}
+  Receipt append_for_effect(std::string entry) const;
 
   std::shared_ptr<LogState> state_;
 };

@@ -22,7 +22,8 @@ struct Backoff {
 };
 
 // Calls work until it returns, again after each Error that is transient(). Anything else that it
-// throws, and the failure of the last attempt, is passed on.
+// throws, and the failure of the last attempt, is passed on. Keep Log::add() outside of it: entries
+// stay buffered when their commit fails.
 void retry(const std::function<void()>& work, const Backoff& backoff = {});
 
 // The same for work on behalf of a log, which is also repeated after exceptions of your own.

@@ -32,7 +32,8 @@ class Router {
 
   // Calls deliver with the key's route: the transport is yours. Where it throws Refused or a
   // transient Error, or the shard has no owner (Busy), pauses, refreshes and tries again as the
-  // backoff says; then throws the last error.
+  // backoff says; then throws the last error. Not after a refusal that is in_doubt. A request of
+  // several entries may have left its first ones with the owner before.
   void send(const std::string& key, const std::function<void(const Route&)>& deliver) const;
 
  private:
