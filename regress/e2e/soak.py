@@ -34,6 +34,13 @@ def schedule(kinds, random, minutes):
             return
 
 
+def is_unexpected(event):
+    """A mistake, but for too many restarts at one address; or an append that got past the epoch, and was
+    stopped by its idx only."""
+    return event.what == "error" and ("ZF013" in event.words or
+                                      event.words[0] == "programming" and "address" not in " ".join(event.words))
+
+
 def do_harm(world, counts, options):
     """Returns what is wrong, as soon as something is."""
     random, next_check = Random(options.seed), 0
@@ -53,6 +60,7 @@ def do_harm(world, counts, options):
     world.end_actors()
     damage = world.ask("SELECT * FROM fence_verify(NULL, NULL) WHERE severity = 'error'")
     return ([f"violation: {kind}: {evidence}" for kind, evidence in world.violations()]
+            or [f"unexpected: {event}" for event in world.histories.read() if is_unexpected(event)]
             or [f"fence_verify: {row}" for row in damage]
             or [f"no fault of the kind: {kind}" for kind, count in counts.items() if count == 0])
 
@@ -60,7 +68,7 @@ def do_harm(world, counts, options):
 def summarize(world, counts, seconds):
     for kind in FAULTS[world.engine]:
         print(f"  {kind:36}{counts.get(kind, 'left out: needs root'):>5}")
-    events = Counter(event.what for event in world.histories.read())
+    events = Counter(event.what for event in world.histories.read() if event.process != "soak")
     print(f"  {sum(counts.values())} faults in {seconds:.0f} s; writes: {events['ack']} acknowledged, "
           f"{events['refused']} refused, {events['try'] - events['ack'] - events['refused']} unknown")
 

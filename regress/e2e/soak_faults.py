@@ -30,9 +30,13 @@ def freeze(role, where, world, random, fresh=False):
 
     def is_overtaken():
         tried = {event.words[0] for event in since("try") if event.words[1] == log}
-        blocked = world.engine == "sqlite" and any(event.words[0] == "busy" for event in since("error"))
-        return blocked or any(event.words[0] in tried for event in since("ack"))
-    wait_until(is_overtaken)
+        return any(event.words[0] in tried for event in since("ack"))
+
+    def blocks_the_file():
+        return world.engine == "sqlite" and any(event.words[0] == "busy" for event in since("error"))
+    wait_until(lambda: is_overtaken() or blocks_the_file())
+    if is_overtaken():
+        world.forbid_unstored(world.actors[seat].output.name, {log, log.replace("rows/", "oplog/")})
     world.actors[seat].thaw()
 
 

@@ -13,6 +13,7 @@ from program import Program, wait_until
 from shard_database import open_database
 
 ROLES = ["writer"] * 3 + ["holder"] * 3
+LARGEST_BATCH = 3
 SCHEMA = """
     SELECT shard_space_create('soak', 3, 1000, 500);
     SELECT fence_namespace_set('soak', 'required', false, 'soak');
@@ -22,7 +23,7 @@ SCHEMA = """
     CREATE INDEX section_last ON section(key, idx);
     SELECT fence_protect('section', 'locks', '["key"]', NULL, 'delegation')"""
 STORED = """
-    SELECT 'oplog/' || key, idx, CAST(epoch AS text), {payload} FROM oplog_entries
+    SELECT 'oplog/' || key, idx, CAST(epoch AS text), {payload} AS payload FROM oplog_entries
     UNION ALL SELECT 'rows/' || key, idx, epoch, payload FROM journal
     UNION ALL SELECT 'lock/' || key, idx, epoch, payload FROM section"""
 
@@ -67,6 +68,16 @@ class World(contextlib.ExitStack):
 
     def violations(self):
         return self.histories.check(lambda: [Entry(*row) for row in self.ask(STORED.format(payload=self.payload))])
+
+    def forbid_unstored(self, process, logs):
+        """Of a frozen process that has lost these logs: what it has not stored by now must never appear.
+        The order of idx would not show that, where it has drawn its idx before it froze."""
+        own = (event.words for event in reversed(self.histories.read()) if (event.process, event.what) == (process, "try"))
+        tried = {payload for payload, log, _ in itertools.islice(own, LARGEST_BATCH) if log in logs}
+        listed = "', '".join(tried)
+        stored = self.ask(f"SELECT payload FROM ({STORED.format(payload=self.payload)}) AS s WHERE payload IN ('{listed}')")
+        with (self.folder / "soak.history").open("a") as history:
+            history.writelines(f"0 refused {payload}\n" for payload in tried if (payload,) not in stored)
 
     def set_clock(self, offset):
         """Of all actors and the server, in seconds from the true time."""

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 import variant
-from history import FALLING, TWO_HOLDERS
+from history import FALLING, PRESENT, TWO_HOLDERS
 
 
 def soak(*arguments):
@@ -24,7 +24,7 @@ def test_every_fault_and_no_violation(engine):  # L60
 def test_without_the_check_a_violation_within_a_minute(engine, layers, violation):  # L60
     build = variant.pg_build(layers) if engine == "postgresql" else Path(variant.build_unchecked(layers)).parents[1]
     status, said = soak(engine, "--minutes=1", f"--build={build}")
-    assert status == 1 and f"violation: {violation}" in said
+    assert status == 1 and any(f"violation: {kind}" in said for kind in (violation, PRESENT))
 
 
 def test_kind_that_has_not_come_is_a_failure():

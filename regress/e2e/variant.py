@@ -11,7 +11,7 @@ TOP = Path(__file__).resolve().parents[2]
 # meet.
 OWNERSHIP_CHECK = "epoch_check,writer_check,plain_half,row_check,bound_claim"
 # Likewise of record locks.
-LOCK_CHECK = "exclusion,holder_check,token_check,deadline_check"
+LOCK_CHECK = "exclusion,holder_check,token_check,deadline_check,earlier_writers"
 
 
 def extension():
