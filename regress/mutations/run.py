@@ -14,6 +14,7 @@ later than that and the others count as skipped; each day begins with another la
 
 import argparse
 import datetime
+import functools
 import os
 import re
 import subprocess
@@ -160,14 +161,27 @@ def run_suite(engine, suite, build_of_it, seconds):
         return failed_tests(suite, report)
 
 
-def try_without(engine, layer, what, all_suites, limits):
+@functools.cache
+def try_intact(engine, suite):
+    """Red tests say something only where the intact extension, built like the others, has none.
+    Returns for how many seconds the suite may run. Red by chance is a matter of the suites
+    themselves, which run as well: so what was red once is asked again."""
+    folder = build(engine)
+    begin = time.monotonic()
+    if run_suite(engine, suite, folder, None) and (red := run_suite(engine, suite, folder, None)):
+        raise RuntimeError("red without any mutation: " + ", ".join(
+            f"{name} ({reason})" for name, reason in red.items()))
+    return MORE_SECONDS + 2 * (time.monotonic() - begin)
+
+
+def try_without(engine, layer, what, all_suites):
     mutant = Mutant(layer, what)
     start = time.monotonic()
     try:
         folder = build(engine, layer)
         for suite in engine.suites:
             if all_suites or not mutant.red:
-                mutant.red += run_suite(engine, suite, folder, limits[suite])
+                mutant.red += run_suite(engine, suite, folder, try_intact(engine, suite))
     except RuntimeError as error:
         mutant.fault = str(error)
     mutant.seconds = time.monotonic() - start
@@ -208,26 +222,6 @@ def write_markdown(mutants, path):
     Path(path).write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
-def try_intact(engine):
-    """Red tests say something only where the intact extension, built like the others, has none.
-    Returns for how many seconds a suite may run, and what was red. Red by chance is a matter of
-    the suites themselves, which run as well: so what was red once is asked again."""
-    start = time.monotonic()
-    intact = Mutant("nothing", "the intact extension")
-    folder = build(engine)
-    limits = {}
-    for suite in engine.suites:
-        begin = time.monotonic()
-        if run_suite(engine, suite, folder, None) and (
-                red := run_suite(engine, suite, folder, None)):
-            intact.fault = "red without any mutation: " + ", ".join(
-                f"{name} ({reason})" for name, reason in red.items())
-            break
-        limits[suite] = MORE_SECONDS + 2 * (time.monotonic() - begin)
-    intact.seconds = time.monotonic() - start
-    return limits, intact
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--engine", choices=sorted(ENGINES), default="sqlite")
@@ -244,18 +238,13 @@ def main():
     layers = [one for one in all_layers(engine) if not options.layers or one[0] in options.layers]
     if unknown := set(options.layers) - {name for name, _ in layers}:
         parser.error(f"{options.engine} has no layer {', '.join(sorted(unknown))}")
-    limits, intact = try_intact(engine)
-    if intact.fault:
-        if options.junit:
-            write_junit([intact], options.junit)
-        sys.exit(intact.fault)
     first = datetime.date.today().toordinal() * 7 % len(layers) if options.minutes else 0
     mutants = []
     for layer, what in layers[first:] + layers[:first]:
-        if time.monotonic() > deadline:
+        if time.monotonic() > deadline or any(mutant.fault for mutant in mutants):
             mutants.append(Mutant(layer, what, skipped=True))
         else:
-            mutants.append(try_without(engine, layer, what, options.all, limits))
+            mutants.append(try_without(engine, layer, what, options.all))
         print(f"{layer:16} {mutants[-1].seconds:5.1f} s  {describe(mutants[-1])}", flush=True)
     if options.junit:
         write_junit(mutants, options.junit)
