@@ -19,7 +19,7 @@ $(BUILD)/regress/threads: $(call test_objects,threads) $(BUILD)/sqlite/libfence.
 	@mkdir -p $(@D)
 	$(CXX) -o $@ $^ -lsqlite3 -lpthread $(LDFLAGS) $(EXTRA_LDFLAGS)
 # Those of the client library know its headers, and nothing of the extension's.
-CLIENT_TEST_OBJ := $(call test_objects,client) $(call test_objects,e2e)
+CLIENT_TEST_OBJ := $(call test_objects,client) $(call test_objects,e2e) $(BUILD)/obj/test/regress/fuzz/error_fuzz.o
 $(CLIENT_TEST_OBJ): $(BUILD)/obj/test/%.o: %.cc Makefile
 	@mkdir -p $(@D)
 	$(CXX) $(TEST_FLAGS) $(CLIENT_INCLUDES) -c $< -o $@
@@ -184,12 +184,14 @@ check-lint: sqlite pg  ## format, static analysis, symbols, scripts
 	$(STEP) text -- scripts/check-text text
 	$(SUMMARY)
 
-# It takes minutes, and what it says of the rules is said by check-lint.
+# It takes minutes, and what it says of the rules is said by check-lint. The client is read as one
+# file, which leaves out the analysis of paths: through the standard library that takes ten minutes.
 check-tidy: sqlite pg  ## static analysis of sqlite_ext/, pg_ext/ and client/
 	$(BEGIN)
 	$(STEP) sqlite -- scripts/run-tidy $(EXT) -- $(TIDY_FLAGS)
 	$(STEP) pg -- scripts/run-tidy $(wildcard pg_ext/*.cc) -- $(PG_SYNTAX) -isystem $(shell $(PG_CONFIG) --includedir-server)
-	$(STEP) --timeout 2400 client -- scripts/run-tidy $(CLIENT_SOURCES) $(CLI_SOURCES) -- $(TIDY_FLAGS) $(CLIENT_INCLUDES)
+	@printf '#include "%s"  // NOLINT\n' $(CLIENT_SOURCES) $(CLI_SOURCES) > $(BUILD)/client.cc
+	$(STEP) client -- scripts/run-tidy $(BUILD)/client.cc -- $(TIDY_FLAGS) $(CLIENT_INCLUDES)
 	$(SUMMARY)
 
 check-majors-headers:  ## pg_ext/ against the headers of PostgreSQL 17 and 18
@@ -258,7 +260,8 @@ fuzz:  ## ten minutes each
 fuzzers: $(FUZZERS:%=$(BUILD)/%)
 $(FUZZERS:%=$(BUILD)/%): $(BUILD)/%: $(BUILD)/obj/test/%.o $(BUILD)/sqlite/libfence.a
 	@mkdir -p $(@D)
-	$(CXX) -o $@ $^ -lsqlite3 -fsanitize=fuzzer,address,undefined
+	$(CXX) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lsqlite3 -ljansson -fsanitize=fuzzer,address,undefined
+$(BUILD)/regress/fuzz/error_fuzz: $(patsubst %,$(BUILD)/obj/client/client/src/%.o,failure json error)
 
 # For how long each engine's layers are tried; 0: all of them.
 MUTATION_MINUTES := 0

@@ -47,8 +47,9 @@ std::string flags_of(const Command* command) {
 }
 
 std::string roff_item(const std::string& term, const std::string& text) {
+  const std::string item = ".TP\n.B " + term + "\n" + text + "\n";
   std::string escaped;
-  for (const char letter : ".TP\n.B " + term + "\n" + text + "\n") {
+  for (const char letter : item) {
     escaped += letter == '-' ? "\\-" : std::string(1, letter);
   }
   return escaped;

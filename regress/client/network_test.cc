@@ -27,13 +27,13 @@ ON(Network, Engine::postgresql);
 TEST_P(Network, BatchOfManyLogsIsOneSync) {
   const Database database = connect(1);
   std::vector<Log> logs;
-  for (int key = 0; key < 100; ++key) {
+  for (int key = 0; key < 50; ++key) {  // ThreadSanitizer follows 64 locks of a thread
     logs.emplace_back(Log::open(database, "n", std::to_string(key), 1)).add("entry");
   }
   const int before = proxy.order("syncs");
-  EXPECT_EQ(Log::commit_all(logs)[99].value().idx(), 1);
+  EXPECT_EQ(Log::commit_all(logs)[49].value().idx(), 1);
   EXPECT_EQ(proxy.order("syncs"), before + 1);
-  EXPECT_EQ(ask("SELECT count(*) FROM @oplog_entries"), "100");
+  EXPECT_EQ(ask("SELECT count(*) FROM @oplog_entries"), "50");
 }
 
 TEST_P(Network, ErrorBehindTheRowsCounts) {  // M11

@@ -128,7 +128,7 @@ class World(contextlib.ExitStack):
 
         def all_work():
             for actor in self.actors.values():
-                assert actor.process.poll() is None, f"{actor.output.name} has died: {actor.said()}"
+                assert actor.process.poll() is None, f"{actor.output.name} has died ({actor.process.returncode}): {actor.said()}"
             self.keep_alive()
             # A write that is begun from now on: an answer alone may be of before.
             begun = {event.words[0] for event in since("try")}
