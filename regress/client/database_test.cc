@@ -1,6 +1,9 @@
 // Opening, values, kinds of errors, transactions, fork.
 #include <sys/wait.h>
 
+#include <filesystem>
+#include <fstream>
+
 #include "regress/client/scene.h"
 
 namespace fence::test {
@@ -113,17 +116,35 @@ TEST_P(Databases, BusyIsNoRefusalAndTheAppendMayBeRepeated) {  // pain 54
   EXPECT_EQ(stored(), Texts{"a"});
 }
 
+// One that is inside the allocator of a sanitizer would leave it locked in the child.
+bool other_threads_sleep() {
+  int awake = 0;
+  for (const auto& thread : std::filesystem::directory_iterator("/proc/self/task")) {
+    std::string stat;
+    std::getline(std::ifstream(thread.path() / "stat"), stat);
+    awake += stat.find(") S ") == std::string::npos;
+  }
+  return awake == 1;
+}
+
 TEST_P(Databases, ChildOfAForkSharesNothing) {
   ask("SELECT @shard_space_create('s', 1)");
   std::optional database = watched();
   std::optional log = Log::open(*database, "n", "k", 1);
-  std::optional<Locks> locks(*database);
+  LockOptions quiet;
+  quiet.listen = false;
+  quiet.poll = 1h;
+  std::optional<Locks> locks(std::in_place, *database, quiet);
+  std::atomic<bool> polled = false;
+  when(Trace::answered, "delegation_pending", [&] { polled = true; });
   std::optional lock = locks->lock("n", "k");
   ExecutorOptions options;
   options.space = options.address = "s";
+  options.rebalance = false;
   std::optional<Executor> executor(std::in_place, *database, options);
   executor->start();
   const std::string writer = database->writer();
+  AWAIT(polled && other_threads_sleep());
   const pid_t child = fork();
   if (child == 0) {
     alarm(30);

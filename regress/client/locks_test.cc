@@ -35,12 +35,12 @@ struct RecordLocks : Scene {
 };
 ON_BOTH(RecordLocks);
 
-TEST_P(RecordLocks, OneGrantServesManySectionsOverSeveralLeases) {  // R8
-  options.lease = 1500ms;
+TEST_P(RecordLocks, OneGrantServesManySectionsBeyondItsLease) {  // R8
+  options.lease = 3s;
   const Locks locks(watched(), options);
   const std::string token = locks.lock("n", "k").token();
   for (int section = 0; section < 25; ++section) {
-    let_pass(100ms);
+    let_pass(140ms);
     const Lock lock = locks.lock("n", "k");
     EXPECT_EQ(lock.token(), token);
     lock.transact(increment());

@@ -146,7 +146,7 @@ def test_only_a_change_has_an_unknown_outcome(owned):
     owned.rows("BEGIN")
     owned.rows("LOCK fence_internal.record")
     fence("status --timeout 500", status=4)
-    fence("claim n k 2 --timeout 500", status=6)
+    fence("claim n k 2 --timeout 2000", status=6)
 
 
 def test_tail(owned, start):

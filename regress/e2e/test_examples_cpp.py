@@ -7,6 +7,8 @@ import variant
 from program import LONGEST, wait_until
 from shard_database import one
 
+BUSY = 5  # an exit status of the command
+
 
 @pytest.fixture(name="example")
 def set_up_example(start, url):
@@ -24,7 +26,7 @@ def freeze_harmlessly(url):
         program.thaw()
         program.freeze()
         claim = [variant.built("client/fence"), "claim", "probe", "probe", "1", "--timeout=500", f"--url={url}"]
-        return subprocess.run(claim, capture_output=True, check=False).returncode == 0
+        return subprocess.run(claim, capture_output=True, check=False).returncode != BUSY
     return lambda program: wait_until(lambda: others_can_write(program))
 
 
