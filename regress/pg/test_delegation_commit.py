@@ -2,6 +2,7 @@
 on which nobody else flushes the log."""
 import os
 import signal
+from pathlib import Path
 
 import pytest
 from locks import Lock, make_table, outcome
@@ -20,12 +21,22 @@ def quiet_server():
         yield server
 
 
+def stop_if_idle(scene, writer):
+    """Stopped in a flush, it would keep the lock that every commit needs."""
+    os.kill(writer, signal.SIGSTOP)
+    wait_until(lambda: ") T " in Path(f"/proc/{writer}/stat").read_text())
+    idle = scene.ask(f"SELECT wait_event FROM pg_stat_activity WHERE pid = {writer}") == "WalWriterMain"
+    if not idle:
+        os.kill(writer, signal.SIGCONT)
+    return idle
+
+
 @pytest.fixture(name="session")
 def scene_on_it(own):
     """Its writer of the log is stopped."""
     scene = Scene(own)
     writer = scene.ask("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")
-    os.kill(writer, signal.SIGSTOP)
+    wait_until(lambda: stop_if_idle(scene, writer))
     yield scene
     os.kill(writer, signal.SIGCONT)
     scene.close()
