@@ -12,15 +12,17 @@ def soon(scene):
 
 
 @pytest.fixture(name="hung")
-def hung_session(server):
+def hung_session(server, scene):
     wire = Wire(server)
+    wire.observer = scene.observer
     yield wire
     wire.close()
 
 
 @pytest.fixture(name="late")
-def hung_session_at_home(home, server):
+def hung_session_at_home(home, server, scene):
     wire = Wire(server, home.server.name)
+    wire.observer = scene.observer
     yield wire
     wire.close()
 
@@ -28,6 +30,9 @@ def hung_session_at_home(home, server):
 def suspend(wire, sql):
     wire.send(extended(sql, rows=1), FLUSH)
     assert [answer.split()[0] for answer in wire.answers("suspended")] == ["parse", "bind", "row", "suspended"]
+    # The answer can be here before its session waits: one that is at work is not ended.
+    waits = "SELECT 1 FROM pg_stat_activity WHERE query = %s AND state = 'active' AND wait_event = 'ClientRead'"
+    wait_until(lambda: wire.observer.execute(waits, (sql,)).fetchall())
 
 
 def renew_sql(lock, token):
