@@ -78,6 +78,17 @@ enum class Layer {
   fair_queue,          // who waits for a key gets it in his turn
   snapshot_check,      // PostgreSQL: nobody acts on a snapshot older than his delegation
   earlier_writers,     // PostgreSQL: the next holder waits until those before him have gone
+  cache_page,          // PostgreSQL: a row is not looked for on a page that is there no more
+  cache_name,          // PostgreSQL: nor is another key's row at its place taken for it
+  cache_version,       // PostgreSQL: nor a version that was replaced
+  cache_tables,        // PostgreSQL: Fence's tables and indexes are looked up anew when they change
+  cache_partitions,    // PostgreSQL: so are the partitions of the entries
+  cache_rules,         // PostgreSQL: and the rules of namespaces
+  cache_rights,        // PostgreSQL: and who may write to them
+  cache_lineage,       // PostgreSQL: and which claims count
+  cache_protection,    // PostgreSQL: and how a table is protected
+  cache_home,          // PostgreSQL: and the membership
+  cache_scopes,        // PostgreSQL: and which scopes have effects outside
 };
 
 #ifdef FENCE_WITHOUT

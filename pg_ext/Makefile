@@ -31,8 +31,11 @@ PG_CPPFLAGS = -isystem $(shell $(PG_CONFIG) --includedir-server) -I$(FENCE_ROOT)
 # -fno-strict-aliasing, -fwrapv: the inline functions of those headers rely on both,
 #   as the server itself does.
 # No -fvisibility=hidden: before 16 the server's macros do not mark what must be
-#   found; exports.map says what is shown.
+#   found; exports.map says what is shown. The compiler does not read that, and inlines
+#   only where it is told that nobody replaces a function.
+# -fno-plt: the server binds every name when it loads a library.
 PG_CXXFLAGS = -std=c++17 -fno-exceptions -fno-rtti -fno-threadsafe-statics -fno-strict-aliasing -fwrapv \
+  -fno-semantic-interposition -fno-plt \
   -fstack-protector-strong -ffile-prefix-map=$(FENCE_ROOT)=. $(FENCE_WARNINGS) $(EXTRA_CXXFLAGS)
 SHLIB_LINK = -Wl,-z,noexecstack -Wl,--version-script=$(HERE)exports.map $(EXTRA_LDFLAGS)
 

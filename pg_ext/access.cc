@@ -1,12 +1,11 @@
 #include "pg_ext/access.h"
 
-#include <cstring>
-
 #include "core/layer.h"
 #include "core/name.h"
 #include "pg_ext/arguments.h"
 #include "pg_ext/compat.h"
 #include "pg_ext/lineage.h"
+#include "pg_ext/recent_answers.h"
 #include "pg_ext/relations.h"
 
 extern "C" {
@@ -54,40 +53,29 @@ bool is_granted(std::string_view ns, Right right) {
   return found;
 }
 
-// The last answer: most sessions write to one namespace as one role.
 struct Answer {
-  Oid role = InvalidOid;
-  uint64_t generation = 0;
-  Right right = Right::read;
-  bool yes = false;
-  size_t size = 0;
-  char ns[longest_name];
+  Oid role;
+  uint64_t generation;
+  Right right;
+  bool yes;
 };
-Answer last;
+RecentAnswers<Answer, longest_name> answers;
 
 bool may(std::string_view ns, Right right) {
   AcceptInvalidationMessages();  // what was revoked holds in open transactions, too
   const Oid role = GetUserId();
   const Oid table = relations().access.table;
-  if (last.role == role && last.generation == settings_generation() && last.right == right &&
-      std::string_view(last.ns, last.size) == ns) {
-    return last.yes;
+  const Answer* known = answers.find(ns, [&](const Answer& one) {
+    return one.role == role && one.right == right &&
+           is_current(Layer::cache_rights, one.generation);
+  });
+  if (known != nullptr) {
+    return known->yes;
   }
-  last.role = InvalidOid;
   const uint64_t generation = settings_generation();
   const bool yes =
       compat::owns_relation(table, role) || is_granted(ns, right) || !layer(Layer::access_check);
-  if (ns.size() > sizeof last.ns) {
-    return yes;  // of a row that no call of ours can have stored
-  }
-  last.role = role;
-  last.generation = generation;
-  last.right = right;
-  last.yes = yes;
-  last.size = ns.size();
-  if (!ns.empty()) {  // that of no namespace has no bytes to point to
-    std::memcpy(last.ns, ns.data(), ns.size());
-  }
+  answers.keep(ns, {role, generation, right, yes});
   return yes;
 }
 

@@ -1,40 +1,30 @@
 #include "pg_ext/arguments.h"
 
-#include <cstring>
-
 #include "core/argument.h"
 #include "core/mode.h"
 #include "core/name.h"
 #include "core/number.h"
+#include "pg_ext/recent_answers.h"
 
 namespace fence {
 
 namespace {
 
-// SHA-256 at each call would cost a fifth of an append, and a session has few
-// writers: the last one is remembered. Text, since that is what comes in; it stays
-// in the memory of the session that sent it.
-struct HashedWriter {
-  char text[40];  // the longest spelling that parse_writer takes has 41 characters
-  size_t size = 0;
-  WriterHash hash;
-};
-HashedWriter last_writer;
+// SHA-256 at each call would cost a fifth of an append. By their text, since that is what comes
+// in; it stays in the memory of the session that sent it.
+constexpr size_t longest_writer = 41;  // of the spellings that parse_writer takes
+RecentAnswers<WriterHash, longest_writer> writers;
 
 bool hash_writer(std::string_view text, WriterHash* hash) {
-  if (!text.empty() && text.size() == last_writer.size &&
-      std::memcmp(text.data(), last_writer.text, text.size()) == 0) {
-    *hash = last_writer.hash;
+  const WriterHash* known = writers.find(text, [](const WriterHash&) { return true; });
+  if (known != nullptr) {
+    *hash = *known;
     return true;
   }
   if (!parse_writer(text, hash)) {
     return false;
   }
-  if (text.size() <= sizeof last_writer.text) {
-    std::memcpy(last_writer.text, text.data(), text.size());
-    last_writer.size = text.size();
-    last_writer.hash = *hash;
-  }
+  writers.keep(text, *hash);
   return true;
 }
 

@@ -3,10 +3,7 @@
 #include "pg_ext/current_row.h"
 #include "pg_ext/failure.h"
 #include "pg_ext/relations.h"
-
-extern "C" {
-#include "storage/bufmgr.h"
-}
+#include "pg_ext/row_place.h"
 
 namespace fence {
 
@@ -61,54 +58,16 @@ RecordName name_of_row(TupleTableSlot* row) {
           static_cast<uint64_t>(number_at(row, column_hash)), Kind::delegation};
 }
 
-// Where rows stood when this session last saw them. While an old snapshot keeps the dead versions
-// of a key that is locked again and again, its index leads to the oldest of thousands; from here it
-// is a few steps to the newest.
-struct Place {
-  Oid table = InvalidOid;
-  uint64_t hash = 0;
-  ItemPointerData row{};
-};
-constexpr int places_kept = 64;
-Place places[places_kept];
-
-Place* place_of(const RecordName& name) { return &places[name.hash % places_kept]; }
-
-void remember(const RecordName& name, const ItemPointerData& row) {
-  *place_of(name) = {relations().delegation.table, name.hash, row};
-}
-
 bool find_from_place(const RecordName& name, StoredDelegation* stored) {
-  const Place& place = *place_of(name);
-  if (place.hash != name.hash || place.table != relations().delegation.table ||
-      !ItemPointerIsValid(&place.row)) {
-    return false;
-  }
   Relation table = open_table(relations().delegation, AccessShareLock);
-  ItemPointerData row = place.row;
-  bool found = false;
-  if (ItemPointerGetBlockNumber(&row) < RelationGetNumberOfBlocks(table)) {
-    TupleTableSlot* slot = table_slot_create(table, nullptr);
-    TableScanDesc scan = table_beginscan_tid(table, SnapshotSelf);
-    table_tuple_get_latest_tid(scan, &row);
-    table_endscan(scan);
-    found = table_tuple_fetch_row_version(table, &row, SnapshotSelf, slot) &&
-            same_record(name_of_row(slot), name);
-    if (found) {
-      *stored = stored_of(slot);
-    }
-    ExecDropSingleTupleTableSlot(slot);
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  const bool found = fetch_from_place(table, name, recall_place(name), row);
+  if (found) {
+    *stored = stored_of(row);
   }
+  ExecDropSingleTupleTableSlot(row);
   table_close(table, NoLock);
   return found;
-}
-
-// Dead versions go, so that the next one finds room beside them and needs no index entry. Scans do
-// that on their way; who knows the place does not come by.
-void make_room(Relation table, BlockNumber page) {
-  const Buffer buffer = ReadBuffer(table, page);
-  heap_page_prune_opt(table, buffer);
-  ReleaseBuffer(buffer);
 }
 
 }  // namespace
@@ -125,7 +84,7 @@ StoredDelegation read_delegation(const RecordName& name) {
           },
           [&](TupleTableSlot* row) { stored = stored_of(row); }, BackwardScanDirection);
   if (found) {
-    remember(name, stored.row);
+    remember_place(name, stored.row);
   }
   return stored;
 }
@@ -151,13 +110,7 @@ void write_delegation(const RecordName& name, const StoredDelegation& stored) {
   values[column_flush_to] = Int64GetDatum(static_cast<int64_t>(stored.flush_to));
   nulls[column_request] = stored.request.empty();
   values[column_request] = text_datum(stored.request);
-  ItemPointerData row = stored.row;
-  if (ItemPointerIsValid(&row)) {
-    make_room(table, ItemPointerGetBlockNumber(&row));
-  }
-  if (!ItemPointerIsValid(&row) || !replace_row(table, row, values, nulls)) {
-    store_row(table, row, values, nulls);  // which says why it cannot be replaced
-  }
+  store_at_place(table, stored.row, values, nulls);
   table_close(table, NoLock);
 }
 

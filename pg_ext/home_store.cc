@@ -99,7 +99,7 @@ void judge(Home* home) {
 
 const Home& current_home() {
   relations();
-  if (kept.generation != settings_generation()) {
+  if (!is_current(Layer::cache_home, kept.generation)) {
     const uint64_t before = settings_generation();
     kept.generation = 0;
     read_home();

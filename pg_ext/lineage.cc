@@ -129,7 +129,7 @@ Refusal away_refusal(std::string_view ns, const Reason& reason) {
 const Whereabouts& whereabouts() {
   AcceptInvalidationMessages();  // fence_adopt() elsewhere counts from the next call on
   relations();
-  if (known_since == settings_generation()) {
+  if (is_current(Layer::cache_lineage, known_since)) {
     return known;
   }
   // Counted before the look: what changes meanwhile is looked at next time.

@@ -5,6 +5,7 @@
 #include "core/name.h"
 #include "pg_ext/failure.h"
 #include "pg_ext/key_lock.h"
+#include "pg_ext/recent_answers.h"
 #include "pg_ext/relations.h"
 #include "pg_ext/settings.h"
 
@@ -62,30 +63,22 @@ StoredRule read_rule(std::string_view ns) {
   return stored;
 }
 
-// The last answer: most sessions write to one namespace.
 struct Answer {
   uint64_t generation = 0;
-  size_t size = 0;
-  char ns[longest_name];
   StoredRule stored;
 };
-Answer last;
+RecentAnswers<Answer, longest_name> answers;
 
 // Good until the next call.
 const StoredRule& stored_rule(std::string_view ns) {
   relations();
-  if (last.generation == settings_generation() && std::string_view(last.ns, last.size) == ns) {
-    return last.stored;
+  const Answer* known = answers.find(
+      ns, [](const Answer& one) { return is_current(Layer::cache_rules, one.generation); });
+  if (known != nullptr) {
+    return known->stored;
   }
-  last.generation = 0;
   const uint64_t generation = settings_generation();
-  last.stored = read_rule(ns);
-  if (ns.size() <= sizeof last.ns) {
-    last.generation = generation;
-    last.size = ns.size();
-    std::memcpy(last.ns, ns.data(), ns.size());
-  }
-  return last.stored;
+  return answers.keep(ns, {generation, read_rule(ns)}).stored;
 }
 
 }  // namespace

@@ -160,7 +160,7 @@ const ProtectedTable* find_protected(Relation table) {
   if (!existed) {
     entry->generation = 0;
   }
-  if (entry->generation != protection_generation()) {
+  if (!is_current(Layer::cache_protection, entry->generation, protection_generation())) {
     look_up(table, entry);
   }
   return entry;

@@ -14,27 +14,11 @@ namespace fence {
 
 namespace {
 
-// The record as the caller's snapshot has it.
-StoredRecord find_visible(const RecordName& name) {
-  StoredRecord record;
-  IndexScan scan(relations().record);
-  scan.equal(name.ns);
-  scan.equal(name.key);
-  scan.begin(SnapshotAny);
-  while (!record.exists && scan.next()) {
-    if (scan.in_snapshot()) {
-      record = record_of(scan.row());
-    }
-  }
-  scan.end();
-  return record;
-}
-
 // Calls take(row of an entry) for each visible entry of idx from..to, ascending, until
 // it answers false. Returns up to where the log is trimmed.
 template <typename Take>
 int64_t scan_visible(const RecordName& name, int64_t from, int64_t to, Take take) {
-  const StoredRecord record = find_visible(name);
+  const StoredRecord record = read_record_in_snapshot(name);
   if (!record.lives) {
     return -1;
   }
@@ -121,7 +105,7 @@ FENCE_FUNCTION(fence_pg_extent) {
 FENCE_FUNCTION(fence_pg_values) {
   const RecordName name = Arguments(fcinfo).record_name();
   Rows rows(fcinfo);
-  const StoredRecord record = find_visible(name);
+  const StoredRecord record = read_record_in_snapshot(name);
   if (record.lives && may_read(name.ns)) {
     read_values_in_snapshot(
         name, record,

@@ -3,15 +3,16 @@
 #include <cstring>
 
 #include "core/layer.h"
+#include "pg_ext/current_row.h"
 #include "pg_ext/key_lock.h"
 #include "pg_ext/lineage.h"
 #include "pg_ext/namespace_store.h"
 #include "pg_ext/relations.h"
+#include "pg_ext/row_place.h"
 #include "pg_ext/settings.h"
 
 extern "C" {
 #include "access/xlog.h"
-#include "storage/bufmgr.h"
 #include "utils/timestamp.h"
 }
 
@@ -56,6 +57,7 @@ RecordName name_of(TupleTableSlot* row) {
 }
 
 StoredRecord record_of(TupleTableSlot* row) {
+  slot_getallattrs(row);
   StoredRecord record;
   record.exists = true;
   record.lives = is_null_at(row, column_deleted_at);
@@ -80,16 +82,22 @@ StoredRecord record_of(TupleTableSlot* row) {
 
 namespace {
 
-StoredRecord scan_for(const RecordName& name, Snapshot snapshot) {
+StoredRecord find_by_index(const RecordName& name) {
   StoredRecord record;
-  IndexScan scan(relations().record);
-  scan.equal(name.ns);
-  scan.equal(name.key);
-  scan.begin(snapshot);
-  if (scan.next()) {
-    record = record_of(scan.row());
-  }
-  scan.end();
+  find_current_row(
+      relations().record,
+      [&](IndexScan* scan) {
+        scan->equal(name.ns);
+        scan->equal(name.key);
+      },
+      [&](TupleTableSlot* row) { record = record_of(row); });
+  return record;
+}
+
+StoredRecord find_current(const RecordName& name) {
+  RecordReader reader;
+  const StoredRecord record = reader.read(name, recall_place(name));
+  reader.end();
   return record;
 }
 
@@ -97,20 +105,15 @@ StoredRecord scan_for(const RecordName& name, Snapshot snapshot) {
 
 RecordReader::RecordReader()
     : table_(open_table(relations().record, AccessShareLock)),
-      pages_(RelationGetNumberOfBlocks(table_)),
       row_(table_slot_create(table_, nullptr)) {}
 
-// The place may be another key's by now. A version that is the latest committed one is it for
-// every transaction: there is one row a key.
-bool RecordReader::fetch(const RecordName& name, const ItemPointerData& row) {
-  ItemPointerData place = row;
-  return ItemPointerIsValid(&place) && ItemPointerGetBlockNumber(&place) < pages_ &&
-         table_tuple_fetch_row_version(table_, &place, SnapshotSelf, row_) &&
-         same_record(name_of(row_), name);
-}
-
 StoredRecord RecordReader::read(const RecordName& name, const ItemPointerData& row) {
-  return fetch(name, row) ? record_of(row_) : scan_for(name, SnapshotSelf);
+  const StoredRecord record =
+      fetch_from_place(table_, name, row, row_) ? record_of(row_) : find_by_index(name);
+  if (record.exists) {
+    remember_place(name, record.row);
+  }
+  return record;
 }
 
 void RecordReader::end() {
@@ -129,20 +132,31 @@ void flush_with_this_transaction() {
   ForceSyncCommit();
 }
 
-StoredRecord read_record(const RecordName& name, Reading reading) {
-  if (reading == Reading::locked) {
-    return scan_for(name, SnapshotSelf);
+StoredRecord read_record_in_snapshot(const RecordName& name) {
+  StoredRecord record;
+  IndexScan scan(relations().record);
+  scan.equal(name.ns);
+  scan.equal(name.key);
+  scan.begin(SnapshotAny);
+  while (!record.exists && scan.next()) {
+    if (scan.in_snapshot()) {
+      record = record_of(scan.row());
+    }
   }
-  StoredRecord record =
-      scan_for(name, layer(Layer::sees_committed) ? SnapshotSelf : GetActiveSnapshot());
-  if (record.exists || reading == Reading::glance) {
+  scan.end();
+  return record;
+}
+
+StoredRecord read_record(const RecordName& name, Reading reading) {
+  const bool as_committed = layer(Layer::sees_committed) || reading == Reading::locked;
+  StoredRecord record = as_committed ? find_current(name) : read_record_in_snapshot(name);
+  if (record.exists || reading != Reading::unlocked) {
     return record;
   }
-  // A claim may have moved the row from where the scan still had to come to where it
-  // had been. Behind the lock it stands still.
+  // The first claim of the key may be about to commit.
   const LOCKTAG tag = key_tag(name.hash);
   hold_lock_for(tag, ShareLock, settings.commit_wait);
-  record = scan_for(name, SnapshotSelf);
+  record = find_current(name);
   let_go(tag, ShareLock);
   return record;
 }
@@ -181,7 +195,7 @@ void write_record(const RecordName& name, const StoredRecord& record) {
   if (record.published.known) {
     values[column_published] = bytes_datum(record.published.value.bytes);
   }
-  store_row(table, record.row, values, nulls);
+  store_at_place(table, record.row, values, nulls);
   table_close(table, NoLock);
 }
 

@@ -58,8 +58,8 @@ struct Removal {
 void begin_life(int64_t epoch, StoredRecord* record);
 
 enum class Reading : unsigned char {
-  glance,    // "none" may be wrong while a claim is under way; never waits
-  unlocked,  // a claim may be under way: its row is seen as soon as it is committed
+  glance,    // never waits
+  unlocked,  // where there is no record, a claim that is under way is waited for
   locked,    // this transaction holds Share or Exclusive on the key
 };
 
@@ -71,20 +71,19 @@ void flush_with_this_transaction();
 // do not come to depend on it.
 StoredRecord read_record(const RecordName& name, Reading reading);
 
-// The same of many keys, where no claim of any of them is under way, or where "none" may be
-// wrong. The table is opened once.
+// As the caller's snapshot has it; nor do they come to depend on that.
+StoredRecord read_record_in_snapshot(const RecordName& name);
+
+// A glance at many keys: the table is opened once.
 class RecordReader {
  public:
   RecordReader();
-  // row: where it stood when it was read last, or not valid. Still there: it is the latest.
+  // row: where it stood when it was read last, or not valid.
   StoredRecord read(const RecordName& name, const ItemPointerData& row);
   void end();
 
  private:
-  bool fetch(const RecordName& name, const ItemPointerData& row);
-
   Relation table_;
-  BlockNumber pages_;
   TupleTableSlot* row_;
 };
 

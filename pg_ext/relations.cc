@@ -104,7 +104,7 @@ const Relations& relations() {
     CacheRegisterSyscacheCallback(AUTHOID, on_role_change, 0);
     registered = true;
   }
-  if (looked_up == changes) {
+  if (is_current(Layer::cache_tables, looked_up)) {
     return known;
   }
   // The look-ups may fail, and may bring news themselves: then it is done again.
@@ -162,19 +162,6 @@ uint64_t settings_generation() { return changes; }
 Datum text_datum(std::string_view bytes) {
   return PointerGetDatum(cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size())));
 }
-
-int64_t number_at(TupleTableSlot* row, int column) {
-  bool is_null = false;
-  return DatumGetInt64(slot_getattr(row, column + 1, &is_null));
-}
-
-std::string_view bytes_at(TupleTableSlot* row, int column) {
-  bool is_null = false;
-  const auto* packed = DatumGetByteaPP(slot_getattr(row, column + 1, &is_null));
-  return {VARDATA_ANY(packed), static_cast<size_t>(VARSIZE_ANY_EXHDR(packed))};
-}
-
-bool is_null_at(TupleTableSlot* row, int column) { return slot_attisnull(row, column + 1); }
 
 bool flag_at(TupleTableSlot* row, int column) {
   bool is_null = false;

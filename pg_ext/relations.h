@@ -4,6 +4,7 @@
 
 #include <string_view>
 
+#include "core/layer.h"
 #include "pg_ext/record_name.h"
 #include "pg_ext/server.h"
 #include "pg_ext/table_shape.h"
@@ -71,6 +72,11 @@ Relation open_table(const OwnTable& own, LOCKMODE lock);
 // number must be read anew.
 uint64_t settings_generation();
 
+// Whether what a cache has read under that generation (0: nothing yet) is right under the present.
+inline bool is_current(Layer cache, uint64_t generation, uint64_t present = settings_generation()) {
+  return layer(cache) ? generation == present : generation != 0;
+}
+
 // One scan of an index of Fence's tables, and the row that it stands at. Whoever
 // leaves the scope by an error leaves the rest to the transaction's end.
 class IndexScan {
@@ -124,9 +130,16 @@ void check_column_types(Relation table, const Oid* types, int count);
 Datum text_datum(std::string_view bytes);
 
 // What a column of a row of Fence's own tables holds; column: counted from 0.
-int64_t number_at(TupleTableSlot* row, int column);
-std::string_view bytes_at(TupleTableSlot* row, int column);
-bool is_null_at(TupleTableSlot* row, int column);
+inline int64_t number_at(TupleTableSlot* row, int column) {
+  bool is_null = false;
+  return DatumGetInt64(slot_getattr(row, column + 1, &is_null));
+}
+inline std::string_view bytes_at(TupleTableSlot* row, int column) {
+  bool is_null = false;
+  const auto* packed = DatumGetByteaPP(slot_getattr(row, column + 1, &is_null));
+  return {VARDATA_ANY(packed), static_cast<size_t>(VARSIZE_ANY_EXHDR(packed))};
+}
+inline bool is_null_at(TupleTableSlot* row, int column) { return slot_attisnull(row, column + 1); }
 bool flag_at(TupleTableSlot* row, int column);
 // False where the column holds another number of bytes: nobody of ours stored that.
 bool read_16_bytes(TupleTableSlot* row, int column, unsigned char (&bytes)[16]);

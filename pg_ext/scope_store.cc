@@ -21,7 +21,7 @@ bool has_scopes() {
   static uint64_t known_since = 0;
   static bool known = false;
   relations();
-  if (known_since != settings_generation()) {
+  if (!is_current(Layer::cache_scopes, known_since)) {
     const uint64_t before = settings_generation();
     known = find_current_row(
         relations().external_scope, [](IndexScan*) {}, [](TupleTableSlot*) {});

@@ -1,0 +1,85 @@
+#include "pg_ext/row_place.h"
+
+#include "core/layer.h"
+#include "pg_ext/relations.h"
+
+extern "C" {
+#include "storage/bufmgr.h"
+}
+
+namespace fence {
+
+namespace {
+
+struct KnownPlace {
+  ItemPointerData place;
+  uint16 tag;  // more bits of the hash: spares the look at a page of another name
+};
+// 256 kB, of which a session has only the pages that it has used.
+constexpr size_t places_kept = 32768;
+KnownPlace known[places_kept];
+
+uint16 tag_of(const RecordName& name) { return static_cast<uint16>(name.hash >> 48); }
+
+// To ask for the size is a system call. The server keeps the last answer until the file is cut
+// short or exchanged, which the lock of the table has brought word of.
+bool has_page(Relation table, BlockNumber page) {
+  const BlockNumber at_least = RelationGetSmgr(table)->smgr_cached_nblocks[MAIN_FORKNUM];
+  return (at_least != InvalidBlockNumber && page < at_least) ||
+         page < RelationGetNumberOfBlocks(table) || !layer(Layer::cache_page);
+}
+
+bool fetch(Relation table, ItemPointer place, TupleTableSlot* row) {
+  return table_tuple_fetch_row_version(
+      table, place, layer(Layer::cache_version) ? SnapshotSelf : SnapshotAny, row);
+}
+
+// While an old snapshot keeps the dead versions of a row, the index leads to the oldest of
+// thousands; from here it is a few steps to the newest.
+bool fetch_successor(Relation table, ItemPointer place, TupleTableSlot* row) {
+  TableScanDesc scan = table_beginscan_tid(table, SnapshotSelf);
+  table_tuple_get_latest_tid(scan, place);
+  table_endscan(scan);
+  return fetch(table, place, row);
+}
+
+// Dead versions go, so that the next one finds room beside them and needs no index entry. Scans do
+// that on their way; who knows the place does not come by.
+void make_room(Relation table, BlockNumber page) {
+  const Buffer buffer = ReadBuffer(table, page);
+  heap_page_prune_opt(table, buffer);
+  ReleaseBuffer(buffer);
+}
+
+}  // namespace
+
+ItemPointerData recall_place(const RecordName& name) {
+  const KnownPlace& one = known[name.hash % places_kept];
+  return one.tag == tag_of(name) ? one.place : ItemPointerData();
+}
+
+void remember_place(const RecordName& name, const ItemPointerData& place) {
+  known[name.hash % places_kept] = {place, tag_of(name)};
+}
+
+bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData place,
+                      TupleTableSlot* row) {
+  if (!ItemPointerIsValid(&place) || !has_page(table, ItemPointerGetBlockNumber(&place)) ||
+      !(fetch(table, &place, row) || fetch_successor(table, &place, row))) {
+    return false;
+  }
+  slot_getallattrs(row);
+  return (bytes_at(row, 1) == name.key && bytes_at(row, 0) == name.ns) || !layer(Layer::cache_name);
+}
+
+void store_at_place(Relation table, ItemPointerData replaced, Datum* values, bool* nulls) {
+  if (ItemPointerIsValid(&replaced)) {
+    make_room(table, ItemPointerGetBlockNumber(&replaced));
+    if (replace_row(table, replaced, values, nulls)) {
+      return;
+    }
+  }
+  store_row(table, replaced, values, nulls);  // which waits, or says why it cannot be replaced
+}
+
+}  // namespace fence

@@ -1,0 +1,28 @@
+// Where rows stood when this session last saw them, so that it finds them without the index. A
+// place is a guess that is tried each time, and no content is kept: nobody has to tell a session
+// that a row has changed or moved.
+#ifndef FENCE_PG_EXT_ROW_PLACE_H
+#define FENCE_PG_EXT_ROW_PLACE_H
+
+#include "pg_ext/record_name.h"
+#include "pg_ext/server.h"
+
+namespace fence {
+
+// Not valid: none is known.
+ItemPointerData recall_place(const RecordName& name);
+// Another name may lose its place for it.
+void remember_place(const RecordName& name, const ItemPointerData& place);
+
+// Puts into row what is committed now, or this transaction's own, of the row that stood at that
+// place. False where there is none, or it has another name: ask the index. table: one whose first
+// two columns are the name, and unique. Serializable transactions do not come to depend on it.
+bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData place,
+                      TupleTableSlot* row);
+
+// As store_row, for rows that are found by their place and replaced again and again.
+void store_at_place(Relation table, ItemPointerData replaced, Datum* values, bool* nulls);
+
+}  // namespace fence
+
+#endif
