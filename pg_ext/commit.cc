@@ -91,7 +91,7 @@ void lock_out_trims(const Assertions& asserted) {
 }
 
 // Claims of all keys wait for the end of this commit: all that can be done before it is done
-// without the lock. What is stale is refused, trims are looked for, each record as well, so
+// without the lock. What is stale is refused, each record is looked for, so
 // that only its place has to be looked at again, and what was written is flushed.
 void prepare_for_domain_lock(const Assertions& asserted) {
   lock_out_trims(asserted);
@@ -100,7 +100,7 @@ void prepare_for_domain_lock(const Assertions& asserted) {
     CHECK_FOR_INTERRUPTS();
     Assertion& one = asserted[i];
     check_mode_now(one.name, one.mode, one.outside_space);
-    one.row = check.glance(one.name, one.claimant, check_of(one));
+    one.row = check.judge(one.name, one.claimant, check_of(one)).row;
   }
   check.end();
   if (synchronous_commit > SYNCHRONOUS_COMMIT_OFF && XactLastRecEnd != InvalidXLogRecPtr) {
@@ -108,25 +108,15 @@ void prepare_for_domain_lock(const Assertions& asserted) {
   }
 }
 
-void check_assertions(const Assertions& asserted) {
-  CommitCheck check;
-  for (int i = 0; i < asserted.count(); ++i) {
-    const Assertion& one = asserted[i];
-    check_mode_now(one.name, one.mode, one.outside_space);
-    check.check_owner(one.name, one.claimant, check_of(one));
-  }
-  check.end();
-}
-
 // modes_known: nothing about them has changed since they were looked at.
-void check_assertions_again(const Assertions& asserted, bool modes_known) {
+void check_assertions(const Assertions& asserted, bool modes_known) {
   CommitCheck check;
   for (int i = 0; i < asserted.count(); ++i) {
     const Assertion& one = asserted[i];
     if (!modes_known) {
       check_mode_now(one.name, one.mode, one.outside_space);
     }
-    check.check_again(one.name, one.claimant, check_of(one));
+    check.settle(one.name, one.claimant, check_of(one));
   }
   check.end();
 }
@@ -146,11 +136,7 @@ bool lock_and_check(const Assertions& asserted, const Assertions& released) {
   }
   lock_all(asserted, released, many, deadline);
   settle_rules();
-  if (many) {
-    check_assertions_again(asserted, before == settings_generation());
-  } else {
-    check_assertions(asserted);
-  }
+  check_assertions(asserted, many && before == settings_generation());
   return many;
 }
 

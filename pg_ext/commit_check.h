@@ -8,7 +8,6 @@
 #include "core/mode.h"
 #include "core/ownership.h"
 #include "pg_ext/record_store.h"
-#include "pg_ext/trim_store.h"
 
 namespace fence {
 
@@ -29,27 +28,23 @@ struct FinalCheck {
 // Nobody changes the rules of namespaces any more when this counts.
 void check_mode_now(const RecordName& name, Mode mode, bool outside_space = false);
 
-// Of one key after the other; the tables are opened once.
+// Raises (ZF013) where an entry of this transaction, lowest_stored or above, lies below a trim of
+// somebody else.
+void check_not_trimmed(const RecordName& name, const StoredRecord& record, const Claimant& claimant,
+                       const Maybe<int64_t>& lowest_stored);
+
+// Of one key after the other; the table is opened once.
 class CommitCheck {
  public:
-  // Raises a refusal where the claimant is not the owner, or something stored is trimmed.
-  void check_owner(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
-  // The same in two steps, of which the second is quick. First before claims are locked out, but
-  // not trims: no record means nothing. Returns where it stands.
-  ItemPointerData glance(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
-  // check.row: what the first returned.
-  void check_again(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
-  // Raises (ZF013) where an entry of this transaction, lowest_stored or above, lies below a
-  // trim of somebody else.
-  void check_not_trimmed(const RecordName& name, const StoredRecord& record,
-                         const Claimant& claimant, const Maybe<int64_t>& lowest_stored);
+  // Raises a refusal where the claimant is not the owner, or something stored is trimmed. Returns
+  // the record of a key. Without the locks it only spares who is stale the wait for them.
+  StoredRecord judge(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
+  // The same under the locks, and what the transaction has trimmed goes into the record.
+  void settle(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
   void end();
 
  private:
-  StoredRecord read(const RecordName& name, const ItemPointerData& row);
-
   std::optional<RecordReader> records_;
-  std::optional<TrimsOfOthers> trims_;
 };
 
 }  // namespace fence

@@ -15,6 +15,7 @@
 #include "pg_ext/namespace_store.h"
 #include "pg_ext/own_transaction.h"
 #include "pg_ext/record_store.h"
+#include "pg_ext/relations.h"
 #include "pg_ext/scope_store.h"
 #include "pg_ext/settings.h"
 #include "pg_ext/transaction.h"

@@ -11,6 +11,7 @@
 #include "pg_ext/lineage.h"
 #include "pg_ext/own_transaction.h"
 #include "pg_ext/record_store.h"
+#include "pg_ext/relations.h"
 #include "pg_ext/transaction.h"
 
 namespace fence {

@@ -77,7 +77,9 @@ void OwnedWrite::check_owner() {
   }
 }
 
-int64_t OwnedWrite::trimmed() const { return find_trimmed(owner_.name, record_); }
+int64_t OwnedWrite::trimmed() const {
+  return has_trimmed() ? find_trimmed(owner_.name, record_) : record_.trimmed;
+}
 
 LogEnd OwnedWrite::find_end() const { return find_log_end(owner_.name, record_); }
 
@@ -114,6 +116,8 @@ void OwnedWrite::end(FinalCheck check) {
     check_owner_finally(owner_.name, owner_.claimant, check);
   } else if (!owner_.claimant.unfenced()) {
     check_at_commit_too(owner_.name, check);
+  } else if (check.trims) {
+    fold_trim_marks(owner_.name, record_);  // it stands alone on the key already
   }
 }
 

@@ -9,6 +9,7 @@
 #include "pg_ext/protection_rule.h"
 #include "pg_ext/protection_store.h"
 #include "pg_ext/protection_triggers.h"
+#include "pg_ext/relations.h"
 #include "pg_ext/transaction.h"
 
 extern "C" {

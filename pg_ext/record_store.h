@@ -16,7 +16,7 @@ struct StoredRecord {
   int64_t epoch = unfenced_epoch;
   WriterHash writer{};
   int64_t tail_at_claim = -1;  // greatest idx ever stored by others than the owner
-  int64_t trimmed = -1;        // up to here the log was trimmed when the epoch began
+  int64_t trimmed = -1;        // up to here the log is trimmed, but for trims of this transaction
   int64_t lineage = 0;         // generation when the epoch began; 0: it begins when this is stored
   uint32_t timeline = 0;       // of the server then
   int64_t born = -1;           // first epoch of this life of the key

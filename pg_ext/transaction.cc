@@ -31,6 +31,7 @@ struct State {
   bool committing = false;  // its check at commit is done
   bool claimed = false;
   bool doomed = false;
+  bool trims = false;
   bool shuts_out = false;        // holds locks against writes without an epoch
   bool marked_many = false;      // holds many_tag()
   bool covers_all_keys = false;  // holds Share of the domain
@@ -157,7 +158,7 @@ void check_owner_now(const RecordName& name, const Claimant& claimant, const Fin
   settle_rules();
   check_mode_now(name, check.mode);
   CommitCheck last;
-  last.check_owner(name, claimant, check);
+  last.settle(name, claimant, check);
   last.end();
   if (name.kind == Kind::delegation) {
     ForceSyncCommit();  // it is too late for note_unflushed()
@@ -223,6 +224,8 @@ bool is_lock_asserted(std::string_view scope, std::string_view key) {
 bool is_shard_asserted(std::string_view space, int shard) {
   return state.assertions.contains_shard(space, shard);
 }
+
+bool has_trimmed() { return state.trims; }
 
 bool has_claimed() { return state.claimed; }
 
@@ -294,6 +297,7 @@ void check_at_commit_too(const RecordName& name, const FinalCheck& check) {
     assertion->lowest_stored = check.lowest_stored;
   }
   assertion->trims = assertion->trims || check.trims;
+  state.trims = state.trims || check.trims;
   assertion->row = check.row;
   if (state.committing || may_be_unwatched_commit()) {
     check_owner_finally(name, assertion->claimant, check);
@@ -303,9 +307,7 @@ void check_at_commit_too(const RecordName& name, const FinalCheck& check) {
 void check_nothing_trimmed(const RecordName& name, const StoredRecord& record) {
   const Assertion* assertion = state.assertions.find(name);
   if (assertion != nullptr) {
-    CommitCheck check;
-    check.check_not_trimmed(name, record, assertion->claimant, assertion->lowest_stored);
-    check.end();
+    check_not_trimmed(name, record, assertion->claimant, assertion->lowest_stored);
   }
 }
 

@@ -29,6 +29,9 @@ bool is_lock_asserted(std::string_view scope, std::string_view key);
 bool is_shard_asserted(std::string_view space, int shard);
 bool is_asserted_by(const RecordName& name, const Claimant& claimant);
 
+// Whether it may have trims that no record knows of yet.
+bool has_trimmed();
+
 // A claim is a transaction of its own, so there is one at most.
 bool has_claimed();
 void note_claim();

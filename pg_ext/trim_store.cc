@@ -35,25 +35,12 @@ int64_t find_trimmed(const RecordName& name, const StoredRecord& record) {
   return trimmed;
 }
 
-TrimsOfOthers::TrimsOfOthers() : scan_(relations().trim_mark) {}
-
-int64_t TrimsOfOthers::find(const RecordName& name, const StoredRecord& record) {
-  scan_.forget_keys();
-  scan_.equal(name.ns);
-  scan_.equal(name.key);
-  if (begun_) {
-    scan_.rescan();
-  } else {
-    scan_.begin(SnapshotSelf);
-    begun_ = true;
+void fold_trim_marks(const RecordName& name, const StoredRecord& record) {
+  StoredRecord folded = record;
+  folded.trimmed = find_trimmed(name, record);
+  if (folded.trimmed > record.trimmed) {
+    write_record(name, folded);
   }
-  int64_t trimmed = record.trimmed;
-  while (scan_.next()) {
-    if (!is_own_row(scan_.row())) {
-      trimmed = greatest(scan_, record, trimmed);
-    }
-  }
-  return trimmed;
 }
 
 int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& record) {
@@ -67,6 +54,8 @@ int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& rec
 }
 
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
+  // For fold_trim_marks(): it must wait for no table while it holds the key.
+  table_close(open_table(relations().record, RowExclusiveLock), NoLock);
   Relation table = open_table(relations().trim_mark, RowExclusiveLock);
   bool mine_removed = true;
   scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {

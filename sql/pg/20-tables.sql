@@ -2,8 +2,8 @@
 -- (in the files *_store.cc, and access.cc): keep the order. All are logged: none
 -- of them may be forgotten in a crash.
 
--- The ownership record of each key. Written by claims and deletes only, in place as far
--- as the page has room.
+-- The ownership record of each key. Written by claims, deletes and the commits of trims, in place
+-- as far as the page has room.
 CREATE TABLE fence_internal.record(
   namespace text COLLATE "C" NOT NULL,
   key text COLLATE "C" NOT NULL,
@@ -28,7 +28,7 @@ COMMENT ON COLUMN fence_internal.record.epoch IS 'Ownership epoch; of a key with
 COMMENT ON COLUMN fence_internal.record.writer IS 'Hash of the owner, or of who deleted the key; zeros: nobody';
 COMMENT ON COLUMN fence_internal.record.deleted_at IS 'NULL while the key lives';
 COMMENT ON COLUMN fence_internal.record.tail_at_claim IS 'Greatest idx ever stored by others than the owner of the epoch, -1 if none';
-COMMENT ON COLUMN fence_internal.record.trimmed IS 'Up to here the log was trimmed when the epoch began, -1 if not';
+COMMENT ON COLUMN fence_internal.record.trimmed IS 'Up to here the log is trimmed, -1 if not';
 COMMENT ON COLUMN fence_internal.record.born IS 'First epoch of this life of the key';
 COMMENT ON COLUMN fence_internal.record.reset_last IS 'Greatest idx ever stored when fence_reset lowered the epoch, -1 if never: entries up to there may have any epoch';
 COMMENT ON COLUMN fence_internal.record.published IS 'Checksum of where fenced_publish moved the log of a deleted key';
@@ -59,7 +59,7 @@ CREATE TABLE fence_internal.trim_mark(
   trimmed bigint NOT NULL,
   PRIMARY KEY (namespace, key, epoch)
 );
-COMMENT ON TABLE fence_internal.trim_mark IS 'Up to which idx each epoch trimmed; a claim notes the greatest in the record';
+COMMENT ON TABLE fence_internal.trim_mark IS 'Up to which idx each epoch trimmed; the commit of a trim notes it in the record';
 
 -- Small named values; the one of the highest epoch counts, and value is NULL where that
 -- epoch removed it while somebody else's row could not be removed yet.
