@@ -2,7 +2,9 @@
 #include "pg_ext/append.h"
 
 #include "core/failpoint.h"
+#include "pg_ext/entry_writer.h"
 #include "pg_ext/owned_write.h"
+#include "pg_ext/trim_store.h"
 
 namespace fence {
 
@@ -20,18 +22,19 @@ class Append {
   bool all_stored() const;
   void check_owner();
   [[noreturn]] void refuse_entry(const Reason& reason, int64_t number);
-  int64_t trimmed();
   EntryVerdict judge_place(const NewEntry& entry);
   bool store(const NewEntry& entry);
+  int store_run(const NewEntry* entries, int count);
   void begin();
-  void end(int64_t stored);
+  void end();
 
   const AppendCall& append_;
   OwnedWrite write_;
   EntryWriter writer_;
-  StoredRecord found_;      // before this call gave the key life
-  LogEnd end_;              // for expected_last
-  Maybe<int64_t> trimmed_;  // looked up when it is asked for
+  StoredRecord found_;    // before this call gave the key life
+  LogEnd end_;            // for expected_last
+  int64_t trimmed_ = -1;  // when the call began
+  int64_t stored_ = 0;
 };
 
 bool Append::all_stored() const {
@@ -68,25 +71,14 @@ void Append::refuse_entry(const Reason& reason, int64_t number) {
   refuse(refusal);
 }
 
-int64_t Append::trimmed() {
-  if (!trimmed_.known) {
-    trimmed_ = write_.trimmed();
-  }
-  return trimmed_.value;
-}
-
 // Up to the record's tail entries of others may stand, which the unique key does not know
 // as conflicts. Nothing of them can appear later. Who writes without an epoch stands alone
 // on the key, and looks everywhere.
-// A bare call is asked about trims at its end: behind the tail that is soon enough, unless
-// another refusal would come before it.
 EntryVerdict Append::judge_place(const NewEntry& entry) {
   const StoredRecord& record = write_.record();
   LogEnd end;
   end.last = append_.owner.claimant.unfenced() ? entry.idx : record.tail_at_claim;
-  if (!write_.is_bare() || append_.expected_last.known || place_matters(entry.idx, end)) {
-    end.trimmed = trimmed();
-  }
+  end.trimmed = trimmed_;
   Place place;
   if (place_matters(entry.idx, end)) {
     place = find_place(append_.owner.name, entry, record);
@@ -96,24 +88,40 @@ EntryVerdict Append::judge_place(const NewEntry& entry) {
 
 // True when the entry is new.
 bool Append::store(const NewEntry& entry) {
-  const EntryVerdict verdict = judge_place(entry);
-  if (verdict.action == EntryAction::refuse) {
-    refuse_entry(*verdict.refusal, entry.idx);
-  }
-  if (verdict.action == EntryAction::repeat) {
-    return false;
-  }
   const EntryWriter::Result result = writer_.write(entry);
   if (result.waited) {
     check_owner();
   }
-  if (result.outcome != EntryWriter::Outcome::stored && entry.idx <= trimmed()) {
+  if (result.outcome != EntryWriter::Outcome::stored &&
+      entry.idx <= find_trimmed(append_.owner.name, write_.record())) {
     refuse_entry(reasons::below_trim, entry.idx);  // a row that a trim could not remove
   }
   if (result.outcome == EntryWriter::Outcome::other_bytes) {
     refuse_entry(reasons::other_bytes, entry.idx);
   }
   return result.outcome == EntryWriter::Outcome::stored;
+}
+
+// Deals with the first entry, and with as many behind it as can be stored together. Returns how
+// many these are.
+int Append::store_run(const NewEntry* entries, int count) {
+  const EntryVerdict verdict = judge_place(entries[0]);
+  if (verdict.action == EntryAction::refuse) {
+    refuse_entry(*verdict.refusal, entries[0].idx);
+  }
+  if (verdict.action == EntryAction::repeat) {
+    return 1;
+  }
+  const int most = EntryWriter::run_length(entries, count);
+  int length = 1;
+  while (length < most && judge_place(entries[length]).action == EntryAction::store) {
+    ++length;
+  }
+  writer_.stage(entries, length);
+  for (int i = 0; i < length; ++i) {
+    stored_ += store(entries[i]) ? 1 : 0;
+  }
+  return length;
 }
 
 void Append::begin() {
@@ -126,20 +134,21 @@ void Append::begin() {
     write_.exclude_other_sessions();
     end_ = write_.find_end();
   }
+  trimmed_ = append_.expected_last.known ? end_.trimmed : write_.trimmed();
 }
 
-void Append::end(int64_t stored) {
+void Append::end() {
   if (append_.expected_last.known) {
-    const Reason* reason = judge_expected_last(append_.expected_last.value, end_, stored == 0);
+    const Reason* reason = judge_expected_last(append_.expected_last.value, end_, stored_ == 0);
     if (reason != nullptr) {
       refuse_entry(*reason, end_.last_ever());
     }
   }
-  if (stored < append_.count && synchronous_commit > SYNCHRONOUS_COMMIT_OFF) {
+  if (stored_ < append_.count && synchronous_commit > SYNCHRONOUS_COMMIT_OFF) {
     flush_with_this_transaction();
   }
   FinalCheck check;
-  if (stored > 0) {
+  if (stored_ > 0) {
     check.lowest_stored = append_.entries[0].idx;
     if (append_.owner.claimant.unfenced()) {
       write_.note_unfenced_entry(append_.entries[append_.count - 1].idx);
@@ -150,16 +159,20 @@ void Append::end(int64_t stored) {
 
 int64_t Append::run() {
   begin();
-  RowMemory memory;
-  int64_t stored = 0;
-  for (int i = 0; i < append_.count; ++i) {
-    stored += memory.run([&] { return store(append_.entries[i]); }) ? 1 : 0;
+  // Most calls bring one entry, which needs no memory of its own.
+  int done = store_run(append_.entries, append_.count);
+  if (done < append_.count) {
+    RowMemory memory;
+    while (done < append_.count) {
+      CHECK_FOR_INTERRUPTS();
+      done += memory.run([&] { return store_run(append_.entries + done, append_.count - done); });
+    }
+    memory.end();
   }
-  memory.end();
   writer_.end();
   FENCE_FAILPOINT("append.stored");
-  end(stored);
-  return stored;
+  end();
+  return stored_;
 }
 
 }  // namespace

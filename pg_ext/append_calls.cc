@@ -23,7 +23,10 @@ void append_one(FunctionCallInfo call, Arguments arguments, NewEntry* entry) {
   AppendCall append;
   append.owner = arguments.write_call();
   entry->idx = arguments.number(4, reasons::bad_idx);
-  entry->payload = arguments.payload(5, reasons::bad_payload);
+  if (arguments.is_null(5)) {
+    arguments.refuse(reasons::bad_payload);
+  }
+  entry->payload = DatumGetByteaPP(arguments.datum(5));
   append.entries = entry;
   append.count = 1;
   run_append(call, append);
@@ -78,7 +81,7 @@ void read_batch(const Arguments& arguments, AppendCall* append) {
       CurrentMemoryContext, static_cast<Size>(idxs.count + 1) * sizeof(NewEntry)));
   for (int i = 0; i < idxs.count; ++i) {
     entries[i].idx = DatumGetInt64(idxs.values[i]);
-    entries[i].payload = bytes_of(payloads.values[i]);
+    entries[i].payload = DatumGetByteaPP(payloads.values[i]);
   }
   qsort(entries, static_cast<size_t>(idxs.count), sizeof *entries, compare_idx);
   for (int i = 1; i < idxs.count; ++i) {

@@ -121,18 +121,6 @@ inline Path* foreign_scan_path(PlannerInfo* root, RelOptInfo* relation, Cost sta
   return &path->path;
 }
 
-// Inserts the index entries of a new row. A row of equal key is no error: returns
-// whether there is, or may be, one (what ON CONFLICT calls noDupErr).
-inline bool insert_index_entries(ResultRelInfo* relation, TupleTableSlot* row, EState* state) {
-  bool conflict = false;
-#if PG_VERSION_NUM >= 160000
-  List* recheck = ExecInsertIndexTuples(relation, row, state, false, true, &conflict, NIL, false);
-#else
-  List* recheck = ExecInsertIndexTuples(relation, row, state, false, true, &conflict, NIL);
-#endif
-  return conflict || recheck != NIL;
-}
-
 // Which indexes a new version of a row needs entries in.
 #if PG_VERSION_NUM >= 160000
 using IndexUpdate = TU_UpdateIndexes;

@@ -43,14 +43,14 @@ RemovedContent remove_content(const RecordName& name, const StoredRecord& record
 }
 
 bool has_no_content(const RecordName& name) {
-  return is_empty(relations().entry, name) && is_empty(relations().trim_mark, name) &&
+  return is_empty(entry_table(name), name) && is_empty(relations().trim_mark, name) &&
          is_empty(relations().value, name);
 }
 
 Removal remove_leftovers(const RecordName& name, const StoredRecord& record) {
   Removal removal;
   const int64_t trimmed = find_trimmed(name, record);
-  Relation table = open_table(relations().entry, RowExclusiveLock);
+  Relation table = open_table(entry_table(name), RowExclusiveLock);
   scan_entries(name, 0, greatest_number, SnapshotSelf, [&](const IndexScan& scan) {
     const bool used = record.lives && record.counts(epoch_of_entry(scan.row())) &&
                       idx_of_entry(scan.row()) > trimmed;

@@ -25,12 +25,7 @@ void on_table_change(Datum, Oid table) {
 }
 
 void make_known() {
-  HASHCTL layout;
-  std::memset(&layout, 0, sizeof layout);
-  layout.keysize = sizeof(Oid);
-  layout.entrysize = sizeof(ProtectedTable);
-  layout.hcxt = CacheMemoryContext;
-  known = hash_create("fence protected tables", 16, &layout, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+  known = make_table_cache("fence protected tables", sizeof(ProtectedTable));
   CacheRegisterRelcacheCallback(on_table_change, 0);
 }
 

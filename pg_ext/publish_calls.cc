@@ -3,7 +3,7 @@
 #include "core/number.h"
 #include "core/publish.h"
 #include "pg_ext/access.h"
-#include "pg_ext/entry_store.h"
+#include "pg_ext/entry_writer.h"
 #include "pg_ext/key_content.h"
 #include "pg_ext/key_lock.h"
 #include "pg_ext/namespace_store.h"

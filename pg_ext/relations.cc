@@ -1,6 +1,7 @@
 #include "pg_ext/relations.h"
 
 #include "pg_ext/compat.h"
+#include "pg_ext/entry_table.h"
 #include "pg_ext/failure.h"
 
 extern "C" {
@@ -114,6 +115,7 @@ const Relations& relations() {
   Relations found;
   found.record = find(shapes::record, schema);
   found.entry = find(shapes::entry, schema);
+  found.entry_is_partitioned = get_rel_relkind(found.entry.table) == RELKIND_PARTITIONED_TABLE;
   found.trim_mark = find(shapes::trim_mark, schema);
   found.value = find(shapes::value, schema);
   found.ns = find(shapes::ns, schema);
@@ -140,7 +142,8 @@ const Relations& relations() {
 
 const OwnTable* find_own_table(Oid table) {
   relations();
-  return find_known(table);
+  const OwnTable* own = find_known(table);
+  return own != nullptr ? own : find_entry_partition(table);
 }
 
 Relation open_table(const OwnTable& own, LOCKMODE lock) {
@@ -158,6 +161,14 @@ Relation open_table(const OwnTable& own, LOCKMODE lock) {
 }
 
 uint64_t settings_generation() { return changes; }
+
+HTAB* make_table_cache(const char* name, size_t size) {
+  HASHCTL layout{};
+  layout.keysize = sizeof(Oid);
+  layout.entrysize = size;
+  layout.hcxt = CacheMemoryContext;
+  return hash_create(name, 16, &layout, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+}
 
 Datum text_datum(std::string_view bytes) {
   return PointerGetDatum(cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size())));

@@ -34,6 +34,7 @@ struct Relations {
   OwnTable delegation;      // (scope, key); likewise
   OwnTable external_scope;  // (scope)
   OwnTable token_floor;     // (scope, key)
+  bool entry_is_partitioned = false;
   Oid delegation_counter = InvalidOid;
   Oid life_began = InvalidOid;
 };
@@ -76,6 +77,10 @@ uint64_t settings_generation();
 inline bool is_current(Layer cache, uint64_t generation, uint64_t present = settings_generation()) {
   return layer(cache) ? generation == present : generation != 0;
 }
+
+// A hash table that lives as long as the session. Its entries have that size and begin with the
+// oid of a table.
+HTAB* make_table_cache(const char* name, size_t size);
 
 // One scan of an index of Fence's tables, and the row that it stands at. Whoever
 // leaves the scope by an error leaves the rest to the transaction's end.

@@ -54,6 +54,11 @@ void define_settings() {
   DefineCustomBoolVariable(
       "fence.log_refusals", "Writes a line to the server's log for each refusal of ownership.",
       nullptr, &settings.log_refusals, true, PGC_SUSET, 0, nullptr, nullptr, nullptr);
+  static int entry_partitions = 1;  // read by sql/pg/21-entry-partitions.sql alone
+  DefineCustomIntVariable("fence.entry_partitions",
+                          "Over how many tables CREATE EXTENSION spreads the entries of the logs.",
+                          nullptr, &entry_partitions, 1, 1, 256, PGC_SUSET, 0, nullptr, nullptr,
+                          nullptr);
   MarkGUCPrefixReserved("fence");
 }
 

@@ -1,6 +1,6 @@
 #include "pg_ext/table_shape.h"
 
-#include "pg_ext/relations.h"
+#include "pg_ext/entry_table.h"
 
 extern "C" {
 #include "catalog/dependency.h"
@@ -9,6 +9,9 @@ extern "C" {
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
+#include "partitioning/partbounds.h"
+#include "partitioning/partdesc.h"
+#include "utils/partcache.h"
 #include "utils/syscache.h"
 }
 
@@ -201,6 +204,19 @@ Refusal find_index_fault(Relation table, const OwnTable& own) {
                             : not_as_made(psprintf("index %s of", missing), table);
 }
 
+// By the hash of the key alone, and no hash is without a partition. These are looked at like
+// tables when they are used.
+Refusal find_partitioning_fault(Relation table) {
+  const PartitionKeyData* rule = RelationGetPartitionKey(table);
+  const PartitionDescData* parts = RelationGetPartitionDesc(table, false);
+  bool sound = rule->strategy == PARTITION_STRATEGY_HASH && rule->partnatts == 1 &&
+               rule->partattrs[0] == entry_column::key + 1 && parts->nparts > 0;
+  for (int i = 0; sound && i < parts->boundinfo->nindexes; ++i) {
+    sound = parts->boundinfo->indexes[i] >= 0;
+  }
+  return sound ? find_column_fault(table, shapes::entry) : not_as_made("the partitions of", table);
+}
+
 Refusal find_relative_fault(Relation table) {
   const List* children = find_inheritance_children(RelationGetRelid(table), NoLock);
   if (children != NIL) {
@@ -251,6 +267,10 @@ const TableShape token_floor = {
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {
+  if (table->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && own.shape == &shapes::entry &&
+      !own.is_partition) {
+    return find_partitioning_fault(table);
+  }
   if (table->rd_rel->relkind != RELKIND_RELATION || table->rd_rel->relam != HEAP_TABLE_AM_OID) {
     return not_as_made("the kind of", table);
   }
@@ -261,7 +281,7 @@ Refusal find_fault(Relation table, const OwnTable& own) {
   if (!found.refused()) {
     found = find_index_fault(table, own);
   }
-  return found.refused() ? found : find_relative_fault(table);
+  return found.refused() || own.is_partition ? found : find_relative_fault(table);
 }
 
 }  // namespace fence

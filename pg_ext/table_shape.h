@@ -55,11 +55,12 @@ struct OwnTable {
   Oid table = InvalidOid;
   Oid key = InvalidOid;
   Oid second = InvalidOid;
+  bool is_partition = false;   // of the entries
   mutable uint64_t sound = 0;  // it was found without fault as of that many changes
 };
 
 // ZF012: why Fence cannot use an open table of its own, or no reason. Rules, row security and
-// triggers are no fault: Fence's functions pass them by, and that is as it should be.
+// triggers are no fault: Fence's functions pass them by, but see entry_statement.h.
 Refusal find_fault(Relation table, const OwnTable& own);
 
 }  // namespace fence

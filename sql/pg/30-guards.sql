@@ -14,8 +14,8 @@ DECLARE
   one text;
   guard text;
 BEGIN
-  FOREACH one IN ARRAY ARRAY['record', 'entry', 'trim_mark', 'value', 'namespace', 'lineage', 'install', 'protected', 'shard_space', 'shard', 'executor',
-      'home', 'incarnation', 'life', 'delegation', 'external_scope', 'token_floor', 'access'] LOOP
+  FOR one IN SELECT relname FROM pg_catalog.pg_class
+      WHERE relnamespace = 'fence_internal'::regnamespace AND relkind = 'r' ORDER BY oid LOOP
     guard := CASE one WHEN 'access' THEN 'guard_access' ELSE 'guard' END;
     EXECUTE pg_catalog.format('CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE'
       ' ON fence_internal.%I FOR EACH ROW EXECUTE FUNCTION fence_internal.%I()', one, guard);

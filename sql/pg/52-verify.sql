@@ -46,7 +46,7 @@ BEGIN ATOMIC
   SELECT 'own_trigger_foreign', format('trigger %I on fence_internal.%I', t.tgname, c.relname), NULL,
     format('DROP TRIGGER %I ON fence_internal.%I', t.tgname, c.relname)
   FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = c.oid
-  WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
     AND t.tgname NOT IN ('guard_rows', 'guard_truncate') AND NOT t.tgisinternal
   UNION ALL
   SELECT 'own_function', format('function fence_internal.%s()', f.name), NULL, f.repair
@@ -95,12 +95,12 @@ BEGIN ATOMIC
     UNION ALL
     SELECT 'own_fault', format('table fence_internal.%I', c.relname), f.fault, fence_internal.foreign_part_repair(c.oid, f.fault)
     FROM pg_catalog.pg_class AS c, fence_internal.table_fault(c.oid) AS f(fault)
-    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r' AND f.fault IS NOT NULL
+    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p') AND f.fault IS NOT NULL
     UNION ALL
     SELECT 'own_rule', format('rule %I on fence_internal.%I', r.rulename, c.relname), NULL,
       format('DROP RULE %I ON fence_internal.%I', r.rulename, c.relname)
     FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
-    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
+    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
     UNION ALL
     -- What a home knows of its keys is forgotten together, and on purpose (22-homes.sql).
     SELECT CASE c.relpersistence WHEN 'p' THEN 'own_logged' ELSE 'own_unlogged' END, format('table fence_internal.%I', c.relname), NULL,

@@ -3,11 +3,14 @@
 
 -- As 20-tables.sql gives it to pg_extension_config_dump.
 CREATE VIEW fence_internal.dumped(relation, condition) AS
-VALUES ('record', ''), ('entry', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
+VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
   ('shard_space', ''), ('shard', ''), ('executor', ''),
   ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''),
   ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
-  ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)');
+  ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
+UNION ALL
+SELECT c.relname::text COLLATE "default", '' FROM pg_catalog.pg_class AS c
+WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r' AND c.relname ~ '^entry(_[0-9]+)?$';
 COMMENT ON VIEW fence_internal.dumped IS 'Fence''s tables whose rows a dump takes along, and which of them';
 
 CREATE FUNCTION fence_internal.extension_faults()

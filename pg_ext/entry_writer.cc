@@ -1,0 +1,216 @@
+#include "pg_ext/entry_writer.h"
+
+#include "pg_ext/entry_statement.h"
+#include "pg_ext/failure.h"
+#include "pg_ext/key_lock.h"
+
+extern "C" {
+#include "catalog/indexing.h"
+#include "storage/lmgr.h"
+}
+
+namespace fence {
+
+namespace {
+
+const Reason not_stored = {
+    Code::configuration, "a trigger or rule on the table of entries has changed or dropped the row",
+    "fence_doctor() names it: drop it"};
+
+// Of payloads that are copied at a time; the server's COPY gathers as much.
+constexpr size_t most_staged_bytes = 65536;
+
+// By the transaction that had stored it, which may still be open: it never counts.
+bool was_taken_back(TupleTableSlot* row) {
+  bool should_free = false;
+  const HeapTupleHeaderData* header = ExecFetchSlotHeapTuple(row, false, &should_free)->t_data;
+  return (header->t_infomask & (HEAP_XMAX_INVALID | HEAP_XMAX_IS_MULTI)) == 0 &&
+         !HEAP_XMAX_IS_LOCKED_ONLY(header->t_infomask) &&
+         HeapTupleHeaderGetRawXmin(header) == HeapTupleHeaderGetRawXmax(header);
+}
+
+}  // namespace
+
+EntryWriter::EntryWriter(const RecordName& name, int64_t epoch)
+    : name_(name), ns_(text_datum(name.ns)), key_(text_datum(name.key)), epoch_(epoch) {
+  table_ = open_table(relations().entry, RowExclusiveLock);
+  by_statement_ = has_row_security(table_);
+  if (table_->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) {
+    table_close(table_, NoLock);
+    // The lock first: an index that it waits for is news of the partition.
+    LockRelationOid(entry_table(name).table, RowExclusiveLock);
+    table_ = open_table(entry_table(name), NoLock);
+  }
+  indexes_ = CatalogOpenIndexes(table_);
+}
+
+EntryWriter::Row EntryWriter::row_of(const NewEntry& entry) const {
+  Row row{};
+  row.values[entry_column::idx] = Int64GetDatum(entry.idx);
+  row.values[entry_column::epoch] = Int64GetDatum(epoch_);
+  row.values[entry_column::ns] = ns_;
+  row.values[entry_column::key] = key_;
+  row.values[entry_column::payload] = PointerGetDatum(entry.payload);
+  return row;
+}
+
+int EntryWriter::run_length(const NewEntry* entries, int count) {
+  int length = 0;
+  for (size_t bytes = 0; length < count && length < most_staged && bytes < most_staged_bytes;
+       ++length) {
+    bytes += VARSIZE_ANY(entries[length].payload);
+  }
+  return length;
+}
+
+void EntryWriter::stage(const NewEntry* entries, int count) {
+  if (count < 2 || by_statement_) {
+    return;
+  }
+  // A copy is not counted among what the transaction holds: the slots go with their memory.
+  TupleDesc columns = CreateTupleDescCopy(RelationGetDescr(table_));
+  TupleTableSlot* slots[most_staged];
+  for (int i = 0; i < count; ++i) {
+    Row row = row_of(entries[i]);
+    slots[i] = MakeSingleTupleTableSlot(columns, &TTSOpsHeapTuple);
+    ExecStoreHeapTuple(heap_form_tuple(columns, row.values, row.nulls), slots[i], true);
+  }
+  table_multi_insert(table_, slots, count, GetCurrentCommandId(true), 0, nullptr);
+  for (int i = 0; i < count; ++i) {
+    staged_[i] = slots[i]->tts_tid;
+  }
+  next_staged_ = entries;
+  staged_count_ = count;
+  staged_done_ = 0;
+}
+
+// Returns whether there may be another row of the same key, which is no error and is not waited
+// for. open_table has refused indexes that have more than plain columns.
+bool EntryWriter::add_index_entries(const Row& row) {
+  bool conflict = false;
+  for (int i = 0; i < indexes_->ri_NumIndices; ++i) {
+    IndexInfo* info = indexes_->ri_IndexRelationInfo[i];
+    if (!info->ii_ReadyForInserts) {
+      continue;
+    }
+    Datum values[INDEX_MAX_KEYS];
+    bool nulls[INDEX_MAX_KEYS] = {};
+    for (int column = 0; column < info->ii_NumIndexAttrs; ++column) {
+      values[column] = row.values[info->ii_IndexAttrNumbers[column] - 1];
+    }
+    const bool alone =
+        index_insert(indexes_->ri_IndexRelationDescs[i], values, nulls, &mine_, table_,
+                     info->ii_Unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, false, info);
+    conflict = conflict || (info->ii_Unique && !alone);
+  }
+  return conflict;
+}
+
+// The row, unless it is staged, then its index entries. Returns as add_index_entries.
+bool EntryWriter::insert(const NewEntry& entry) {
+  Row row = row_of(entry);
+  if (staged_done_ < staged_count_ && &entry == next_staged_) {
+    mine_ = staged_[staged_done_++];
+    ++next_staged_;
+  } else {
+    HeapTuple tuple = heap_form_tuple(RelationGetDescr(table_), row.values, row.nulls);
+    simple_heap_insert(table_, tuple);
+    mine_ = tuple->t_self;
+    heap_freetuple(tuple);
+  }
+  return add_index_entries(row);
+}
+
+void EntryWriter::take_back() {
+  CommandCounterIncrement();  // no command removes what it has stored itself
+  simple_heap_delete(table_, &mine_);
+}
+
+// The row of the same key that counts: one that stays, else one whose transaction is
+// still open.
+EntryWriter::Other EntryWriter::find_other(const NewEntry& entry) {
+  Other other;
+  SnapshotData dirty;
+  InitDirtySnapshot(dirty);
+  IndexScan scan(entry_table(name_));
+  scan.equal(name_.ns);
+  scan.equal(name_.key);
+  scan.equal(entry.idx);
+  scan.equal(epoch_);
+  scan.begin(&dirty);
+  while (scan.next()) {
+    TupleTableSlot* row = scan.row();
+    if (ItemPointerCompare(&row->tts_tid, &mine_) == 0 || was_taken_back(row)) {
+      continue;
+    }
+    other = {Outcome::open, TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax,
+             row->tts_tid};
+    if (!TransactionIdIsValid(other.transaction)) {
+      other.outcome = has_payload(row, entry) ? Outcome::same_bytes : Outcome::other_bytes;
+      break;
+    }
+  }
+  scan.end();
+  return other;
+}
+
+// A statement that meets another row waits for it, and fails with 40001 where the snapshot is
+// older. So the place is looked at first, and nobody who does the same comes in between.
+EntryWriter::Other EntryWriter::attempt_by_statement(const NewEntry& entry) {
+  const LOCKTAG place = entry_tag(name_.hash, epoch_);
+  hold_lock_in_savepoint(place, ExclusiveLock);
+  Other other = find_other(entry);
+  if (other.outcome == Outcome::stored) {
+    const bool added = insert_by_statement(row_of(entry).values);
+    other = find_other(entry);
+    if (added ? other.outcome != Outcome::same_bytes : other.outcome == Outcome::stored) {
+      raise_error(not_stored);
+    }
+    other = added ? Other() : other;
+  }
+  LockRelease(&place, ExclusiveLock, false);
+  return other;
+}
+
+EntryWriter::Other EntryWriter::attempt(const NewEntry& entry) {
+  if (by_statement_) {
+    return attempt_by_statement(entry);
+  }
+  while (insert(entry)) {
+    Other other = find_other(entry);
+    if (other.outcome == Outcome::stored) {
+      break;
+    }
+    // Not while the own row stands: two that wait so would wait for each other.
+    take_back();
+    if (other.outcome == Outcome::open) {
+      other = find_other(entry);
+    }
+    if (other.outcome != Outcome::stored) {
+      return other;
+    }
+  }
+  return {};
+}
+
+EntryWriter::Result EntryWriter::write(const NewEntry& entry) {
+  Other other = attempt(entry);
+  const bool waits = other.outcome == Outcome::open;
+  while (other.outcome == Outcome::open) {
+    XactLockTableWait(other.transaction, table_, &other.row, XLTW_InsertIndexUnique);
+    other = attempt(entry);
+  }
+  return {other.outcome, waits};
+}
+
+EntryWriter::Outcome EntryWriter::write_at_once(const NewEntry& entry) {
+  return attempt(entry).outcome;
+}
+
+void EntryWriter::end() {
+  CatalogCloseIndexes(indexes_);
+  CommandCounterIncrement();
+  table_close(table_, NoLock);
+}
+
+}  // namespace fence
