@@ -109,6 +109,8 @@ check-conformance: sqlite pg  ## SQL files with one expected output for every en
 	$(BEGIN)
 	$(OWN) sqlite -- $(PYTHON) regress/conformance/run.py --engine sqlite --junit $(HERE)/sqlite.xml
 	$(OWN) postgresql -- scripts/pg run $(PYTHON) regress/conformance/run.py --engine postgresql --junit $(HERE)/postgresql.xml
+	$(OWN) partitioned -- scripts/pg -c fence.entry_partitions=3 run $(PYTHON) regress/conformance/run.py --engine postgresql \
+	  --junit $(HERE)/partitioned.xml
 	$(OWN) runner -- $(PYTEST)runner.xml regress/conformance
 	$(SUMMARY)
 

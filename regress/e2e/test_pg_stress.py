@@ -3,6 +3,8 @@
 PG_STRESS_SECONDS is how long each run takes, 30 by default."""
 
 import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pg_stress
 import pytest
@@ -38,6 +40,25 @@ def test_nor_when_clients_are_paused_and_killed(tmp_path, level):
         outcome = pg_stress.Stress(server, tmp_path, disturbed=True).run(SECONDS)
         check(outcome, SECONDS)
         assert len(outcome.events) == 3
+
+
+def test_nor_on_partitions_while_records_leave_the_places_that_sessions_remember(tmp_path):
+    def rewrite():
+        times = 0
+        with pg_stress.connect(server.dsn()) as session:
+            while not stop.wait(0.05):
+                session.execute("VACUUM FULL fence_internal.record")
+                times += 1
+        return times
+
+    stop, seconds = threading.Event(), SECONDS / 2
+    with Server(conf={"fence.entry_partitions": 3}) as server, ThreadPoolExecutor() as pool:
+        rewrites = pool.submit(rewrite)
+        try:
+            check(pg_stress.Stress(server, tmp_path).run(seconds), seconds / 2)  # all wait for each rewrite
+        finally:
+            stop.set()
+        assert rewrites.result() > seconds
 
 
 @pytest.mark.parametrize("layer", ["commit_check", "bare_check"])

@@ -63,7 +63,7 @@ class Sqlite:
 class Postgresql:
     sources = ["core/*.cc", "pg_ext/*.cc", "sql/pg/*.sql"]
     target = "pg"
-    suites = ["conformance", "sql", "isolation", "copies", "pytest", "stress"]
+    suites = ["caches", "conformance", "sql", "isolation", "copies", "pytest", "stress"]
     copies = ["regress/pg/test_copy.py", "regress/pg/test_lineage.py"]
 
     @staticmethod
@@ -72,6 +72,8 @@ class Postgresql:
         if suite == "conformance":
             runner = TOP / "regress/conformance/run.py"
             return [*server, sys.executable, runner, "--engine", "postgresql", "--junit", report]
+        if suite == "caches":
+            return [sys.executable, *PYTEST, f"--junitxml={report}", "regress/pg/test_caches.py"]
         if suite == "copies":  # before all the others of the kind, which take minutes
             return [sys.executable, *PYTEST, f"--junitxml={report}", *Postgresql.copies]
         if suite == "pytest":

@@ -101,6 +101,26 @@ class Scene:
         for connection in self.connections:
             connection.close()
 
+    # ---- for a database of its own -------------------------------------------------
+
+    def install_anew(self, partitions):
+        self.observer.execute(f"DROP EXTENSION fence CASCADE; SET fence.entry_partitions = {partitions};"
+                              " CREATE EXTENSION fence; RESET fence.entry_partitions")
+
+    def writer_role(self, *namespaces):
+        """(a new role that may write to them, a session of it)"""
+        role = f"writer{next(NUMBERS)}"
+        self.observer.execute(f"CREATE ROLE {role} LOGIN")
+        for namespace in namespaces:
+            self.ask("SELECT fence.fence_grant_writer(%s, %s)", role, namespace)
+        return role, self.connect(user=role)
+
+    def secure_rows(self, role, condition):
+        self.observer.execute(f"""
+            ALTER TABLE fence_internal.entry ENABLE ROW LEVEL SECURITY;
+            CREATE POLICY appends ON fence_internal.entry FOR INSERT TO {role} WITH CHECK ({condition});
+            GRANT USAGE ON SCHEMA fence_internal TO {role}; GRANT INSERT ON fence_internal.entry TO {role}""")
+
     # ---- calls ---------------------------------------------------------------------
 
     def ask(self, sql, *values, by=None):
