@@ -91,8 +91,9 @@ enum class Layer {
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
 };
 
+// static: a test build compiles anew only the files that name a layer which it leaves out.
 #ifdef FENCE_WITHOUT
-constexpr bool layer(Layer wanted) noexcept {
+static constexpr bool layer(Layer wanted) noexcept {
   constexpr Layer removed[] = {FENCE_WITHOUT};
   for (const Layer one : removed) {
     if (one == wanted) {
@@ -102,7 +103,7 @@ constexpr bool layer(Layer wanted) noexcept {
   return true;
 }
 #else
-constexpr bool layer(Layer) noexcept { return true; }
+static constexpr bool layer(Layer) noexcept { return true; }
 #endif
 
 }  // namespace fence

@@ -74,7 +74,8 @@ Relation open_table(const OwnTable& own, LOCKMODE lock);
 uint64_t settings_generation();
 
 // Whether what a cache has read under that generation (0: nothing yet) is right under the present.
-inline bool is_current(Layer cache, uint64_t generation, uint64_t present = settings_generation()) {
+static inline bool is_current(Layer cache, uint64_t generation,
+                              uint64_t present = settings_generation()) {
   return layer(cache) ? generation == present : generation != 0;
 }
 

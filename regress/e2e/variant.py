@@ -1,11 +1,15 @@
 """Builds of the extension that only tests use: each in a folder of its own under build/."""
 
+import contextlib
 import fcntl
 import os
+import re
+import shutil
 import subprocess
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
+LOADABLE = "{}/sqlite/fence.so"
 
 # The ownership check in all its forms that a stale write, or a claim by who lost the shard, would
 # meet.
@@ -24,32 +28,62 @@ def built(path):
     return TOP / os.environ.get("BUILD", "build") / path
 
 
-def make(folder, target, *settings):
-    """Under build/FOLDER, which is returned. Suites that run side by side share these builds."""
+@contextlib.contextmanager
+def locked(folder):
+    """build/FOLDER. Suites that run side by side share these builds."""
     place = TOP / "build" / folder
     place.mkdir(parents=True, exist_ok=True)
-    command = ["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD=build/{folder}",
-               "CXXFLAGS=-O1 -g0"]
     with open(place / "lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        subprocess.run([*command, *settings, target], cwd=TOP, check=True, timeout=600)
-    return place
+        yield place
+
+
+def make(place, *arguments):
+    """{} in an argument is the folder."""
+    folder = place.relative_to(TOP)
+    subprocess.run(["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={folder}",
+                    "CXXFLAGS=-O1 -g0", *(one.format(folder) for one in arguments)],
+                   cwd=TOP, check=True, timeout=600)
+
+
+def borrow_objects(intact, place, layers):
+    """Those into which nothing goes that names one of the layers, and no SQL: all but a few."""
+    named = re.compile(rf"Layer::({layers.replace(',', '|')})\b")
+    sources = [file for room in ("core", "pg_ext", "sqlite_ext") for file in (TOP / room).iterdir()]
+    differing = [str(file.relative_to(TOP)) for file in sources if named.search(file.read_text())]
+    for made in intact.rglob("*.o"):
+        needs = made.with_suffix(".d").read_text()
+        if not any(name in needs for name in (*differing, ".inc")):
+            copy = place / made.relative_to(intact)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(made, copy)
+            copy.with_suffix(".d").write_text(needs.replace(f"/{intact.name}/", f"/{place.name}/"))
+
+
+def without(layers, *targets):
+    """Makes the targets without these layers ("a,b"; "": intact); returns the folder of the build."""
+    with locked("without/nothing") as intact:
+        make(intact, *targets)
+        if not layers:
+            return intact
+        place = intact.with_name(layers.replace(",", "-"))
+        borrow_objects(intact, place, layers)
+        make(place, f"WITHOUT={layers}", *targets)
+        return place
 
 
 def build(folder, *settings):
     """Makes the loadable extension under build/FOLDER with make's SETTINGS; returns its path."""
-    return str(make(folder, f"build/{folder}/sqlite/fence.so", *settings) / "sqlite/fence.so")
+    with locked(folder) as place:
+        make(place, *settings, LOADABLE)
+    return LOADABLE.format(place)
 
 
-def folder_without(layers):
-    return "without/" + layers.replace(",", "-")
-
-
-def build_unchecked(layers=OWNERSHIP_CHECK):
+def build_unchecked(layers=OWNERSHIP_CHECK, *more_targets):
     """A library that asks nobody who owns what, or lacks other layers."""
-    return build(folder_without(layers), f"WITHOUT={layers}")
+    return LOADABLE.format(without(layers, LOADABLE, *more_targets))
 
 
 def pg_build(layers):
     """The same for PostgreSQL; returns the folder of the build."""
-    return make(folder_without(layers), "pg", f"WITHOUT={layers}")
+    return without(layers, "pg")

@@ -25,7 +25,10 @@ import xml.etree.ElementTree as xml
 from dataclasses import dataclass, field
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
+sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e"))
+import variant  # pylint: disable=wrong-import-position
+
+TOP = variant.TOP
 # A mutant may well hang or crash; that is noticed too. It hangs when it takes so much longer
 # than the intact extension did, on this machine and beside whatever else runs there.
 MORE_SECONDS = 480
@@ -50,7 +53,7 @@ class Mutant:
 
 class Sqlite:
     sources = ["core/*.cc", "sqlite_ext/*.cc", "sql/sqlite/*.sql"]
-    target = "sqlite"
+    target = variant.LOADABLE
     suites = ["attack", "sqlite"]
     stop = ["--gtest_fail_fast"]  # the first red test is enough; the table wants their number
 
@@ -108,15 +111,10 @@ def build_folder():
 def build(engine, layer=""):
     """The extension without the layer, or the intact one, in a folder of its own, built for
     speed of building."""
-    folder = f"{build_folder()}/without/{engine.target}/{layer or 'nothing'}"
-    command = ["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={folder}"]
-    flags = ["CXXFLAGS=-O1 -g0", f"WITHOUT={layer}"]
-    done = subprocess.run(
-        [*command, *flags, engine.target], cwd=TOP, capture_output=True, text=True, check=False
-    )
-    if done.returncode != 0:
-        raise RuntimeError(f"does not build: {done.stdout}{done.stderr}")
-    return folder
+    try:
+        return str(variant.without(layer, engine.target).relative_to(TOP))
+    except subprocess.SubprocessError as error:
+        raise RuntimeError(f"does not build: {error}") from error
 
 
 def reason_of(case):

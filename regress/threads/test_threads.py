@@ -71,7 +71,7 @@ def test_race_is_reported(tmp_path):
 
 @pytest.mark.parametrize("layers", [variant.OWNERSHIP_CHECK, "row_check"], ids=["owner", "row"])
 def test_without_the_check_the_file_is_not_as_it_must_be(layers, tmp_path):
-    library = variant.build(variant.folder_without(layers), f"WITHOUT={layers}", "threads")
+    library = variant.build_unchecked(layers, "threads")
 
     few = ("--processes", "2", "--threads", "10", "--seconds", "10")
     status, printed, _ = run(Path(library).parents[1], tmp_path, *few)
