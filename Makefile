@@ -48,7 +48,7 @@ all: sqlite  ## everything that is installed
 	+@[ -z '$(HAVE_CLIENT_LIBS)' ] || $(MAKE) --no-print-directory client-built
 
 help:  ## this list
-	@grep -hE '^[a-z0-9 -]+:.*##' Makefile client/client.mk regress/suites.mk | sed -E 's/:.*## */\t/; s/\$$\$$/$$/g' | expand -t 22
+	@grep -hE '^[a-z0-9 -]+:.*##' Makefile client/client.mk regress/suites.mk bench/bench.mk | sed -E 's/:.*## */\t/; s/\$$\$$/$$/g' | expand -t 22
 
 deps:  ## installs the packages that are missing (root), or says which
 	@scripts/deps check
@@ -170,21 +170,9 @@ demo-pg:  ## the same on a throw-away server, frozen inside an open transaction
 
 include client/client.mk
 include regress/suites.mk
+include bench/bench.mk
 
 # ---- the rest --------------------------------------------------------------
-
-bench: sqlite $(BUILD)/bench/sqlite $(BUILD)/bench/sqlite_protected  ## ratios against plain SQL, side by side
-	@$(BUILD)/bench/sqlite
-	@$(BUILD)/bench/sqlite_protected
-
-bench-pg: pg  ## the same on a throw-away PostgreSQL server: protected tables, leases of shards, record locks
-	@scripts/pg run bench/protected_tables.py
-	@scripts/pg run bench/shard_leases.py
-	@scripts/pg run bench/record_locks.py
-
-$(BUILD)/bench/%: bench/%.cc bench/measure.h Makefile
-	@mkdir -p $(@D)
-	$(CXX) $(COMMON) -Wno-conversion -o $@ $< -lsqlite3
 
 format:  ## formats the C++ files
 	clang-format -i $(sort $(realpath $(CXX_FILES)))
@@ -198,7 +186,7 @@ clean:  ## removes all that was built, the server of pg-start, too
 	rm -rf $(BUILD)
 
 .PHONY: all help deps sqlite install uninstall sqlite-shell demo pg install-pg uninstall-pg pg-start pg-stop \
-  pg-env demo-pg tests client-tests threads soak check check-all lint fuzz fuzzers bench bench-pg format dist clean \
+  pg-env demo-pg tests client-tests threads soak check check-all lint fuzz fuzzers format dist clean \
   $(addprefix check-,$(SUITES) $(SLOW_SUITES) mutations mutations-client valgrind fresh)
 
 -include $(wildcard $(BUILD)/obj/*/*.d $(BUILD)/obj/*/*/*.d $(BUILD)/obj/*/*/*/*.d)

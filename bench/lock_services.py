@@ -1,9 +1,8 @@
-"""The same with Redis and etcd, each with a throw-away server of its own."""
+"""Locks of Redis and etcd, used like those of lock_sessions.py; each has a throw-away server on loopback."""
 import base64
 import contextlib
 import http.client
 import json
-import shutil
 import socket
 import subprocess
 import tempfile
@@ -27,11 +26,11 @@ def running(command, is_up):
                                        stdout=log, stderr=log)
         try:
             deadline = time.monotonic() + 30
-            while not is_up(Path(folder)):
+            while not is_up():
                 if process.poll() is not None or time.monotonic() > deadline:
                     raise RuntimeError(f"{command[0]} does not start")
                 time.sleep(0.01)
-            yield process.pid, Path(folder)
+            yield process.pid
         finally:
             process.kill()
             process.wait()
@@ -39,21 +38,25 @@ def running(command, is_up):
 
 class Redis:
     title = "Redis: SET NX PX, release by a script"
-    package = "redis-server"
-    program = "redis-server"
     polls = True
     release = (b"if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1])"
                b" else return 0 end")
+    port = 0
 
-    @staticmethod
-    def server():
-        return running(["redis-server", "--port", "0", "--unixsocket", "socket", "--save", ""],
-                       lambda folder: (folder / "socket").exists())
+    @classmethod
+    def server(cls):
+        cls.port = free_port()
+        return running(["redis-server", "--bind", "127.0.0.1", "--port", str(cls.port), "--save", ""], cls.is_up)
 
-    def __init__(self, pid, folder):
+    @classmethod
+    def is_up(cls):
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", cls.port)) == 0
+
+    def __init__(self, pid):
         self.pid, self.requests, self.me = pid, 0, uuid.uuid4().bytes.hex().encode()
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.connect(str(folder / "socket"))
+        self.socket = socket.create_connection(("127.0.0.1", self.port))
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.script = self.run(b"SCRIPT", b"LOAD", self.release).split(b"\r\n")[1]
 
     def run(self, *words):
@@ -85,8 +88,6 @@ def coded(text):
 
 class Etcd:
     title = "etcd: transaction under a lease, transaction"
-    package = "etcd-server"
-    program = "etcd"
     polls = True
     port = 0
 
@@ -100,7 +101,7 @@ class Etcd:
              "--initial-cluster", f"default={peers}"], cls.is_up)
 
     @classmethod
-    def is_up(cls, _):
+    def is_up(cls):
         try:
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", cls.port)) as connection:
                 connection.request("GET", "/health")
@@ -108,7 +109,7 @@ class Etcd:
         except OSError:
             return False
 
-    def __init__(self, pid, _):
+    def __init__(self, pid):
         self.pid, self.requests, self.me = pid, 0, str(uuid.uuid4())
         self.connection = http.client.HTTPConnection("127.0.0.1", self.port)
         self.connection.connect()
@@ -140,12 +141,3 @@ class Etcd:
 
     def processes(self):
         return [self.pid]
-
-
-def missing():
-    """Packages of Debian without which a service is left out."""
-    return [service.package for service in (Redis, Etcd) if not shutil.which(service.program)]
-
-
-def present():
-    return [service for service in (Redis, Etcd) if shutil.which(service.program)]

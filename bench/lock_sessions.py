@@ -1,7 +1,6 @@
-"""Ways to lock a name with PostgreSQL, for record_locks.py, by the server's wire protocol alone: what
+"""Ways to lock a name with PostgreSQL, by the server's wire protocol alone: what
 psycopg adds to it would cost more than many a lock. lock() is False where another has the name and the
 server does not let one wait."""
-import time
 import uuid
 
 import psycopg
@@ -11,8 +10,8 @@ class Session:
     statements = {}  # name -> text
     polls = False    # who waits has to ask again and again
 
-    def __init__(self):
-        self.connection = psycopg.connect("", autocommit=True)
+    def __init__(self, dsn):
+        self.connection = psycopg.connect(dsn, autocommit=True)
         self.me = str(uuid.uuid4())
         self.requests = 0
         for name, text in self.statements.items():
@@ -46,17 +45,11 @@ class Delegation(Session):
         "write": "UPDATE protected SET value = value + 1 WHERE key = $1",
         "write plainly": "UPDATE plain SET value = value + 1 WHERE key = $1",
         "commit": "COMMIT"}
-    token, deadline = "", 0.0
+    token = ""
 
     def lock(self, name):
-        asked = time.monotonic()
         self.token = self.run("lock", name, self.me)
-        self.deadline = asked + 300
         return True
-
-    def lock_again(self, _):
-        """As a client does while its delegation goes on: it looks at its clock."""
-        return time.monotonic() < self.deadline
 
     def renew(self, name):
         self.token = self.run("renew", name, self.me, self.token)

@@ -130,7 +130,7 @@ EXAMPLES := $(wildcard regress/e2e/test_examples_*.py)
 CLIENT_PROGRAMS := regress/e2e/test_cli.py regress/e2e/test_client.py
 SOAK := regress/e2e/test_soak.py
 E2E := $(filter-out $(STRESS) $(EXAMPLES) $(CLIENT_PROGRAMS) $(SOAK) $(PROTECTION),$(wildcard regress/e2e/test_*.py))
-check-e2e: sqlite pg  ## real processes: the demo, fleets, record locks, kill -9
+check-e2e: sqlite pg $(BUILD)/bench/load  ## real processes: the demo, fleets, record locks, kill -9
 	$(BEGIN)
 	$(OWN) pytest -- $(PYTEST)pytest.xml -k 'not ($(CAN_FAIL))' $(E2E)
 	$(SUMMARY)

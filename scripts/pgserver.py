@@ -272,13 +272,14 @@ class Server:
         if self.extension:
             self.sql("CREATE EXTENSION fence")
 
-    def start(self, seconds=60):
+    def start(self, seconds=60, under=()):
         """Returns when it accepts connections. A child of this process and not of a
-        pg_ctl: somebody must take note of its end, or the next start finds its pid in use."""
+        pg_ctl: somebody must take note of its end, or the next start finds its pid in use.
+        under: a command that runs it in its own process, as valgrind does."""
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
-                [self.bindir / "postgres", "-D", self.data], stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, cwd=self.folder, env={**self.environment(), **self.own_variables},
+                [*under, self.bindir / "postgres", "-D", self.data], stdin=subprocess.DEVNULL,
+                stdout=log, stderr=log, cwd=self.folder, env={**self.environment(), **self.own_variables},
                 start_new_session=True, **self.identity)
         deadline = time.monotonic() + seconds
         while not self.is_ready():

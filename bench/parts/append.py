@@ -1,0 +1,63 @@
+"""One append a transaction: by clients, on own keys and on a hot record, with and without flush."""
+import plot
+from figure import Figure, highest, lowest
+from rounds import compare
+from stage import Stage
+from variants import ALL, BY_HAND, TITLES, changed
+from work import HOT, OWN
+
+SHARING = {"own": (OWN, "a key for each client"), "hot": (HOT, "one hot record")}
+SYNC = {"on": "", "off": ".async"}
+
+
+def measure(server, scale, keys):
+    """{synchronous_commit: {clients: figures}}"""
+    found = {sync: {} for sync in SYNC}
+    for clients in scale.clients:
+        if (keys, clients) != (HOT, 1):
+            with Stage(server, ALL) as stage:
+                loads = stage.loads(changed(ALL, keys=keys), clients)
+                for sync in SYNC:
+                    found[sync][clients] = compare(stage, loads, scale, sync)
+    return found
+
+
+def rows_of(report, key, clients, found):
+    floor, fence = found["floor"], found["fence"]
+    report.note(f"{key}.cpu_ratio", fence.cpu_us / floor.cpu_us)
+    report.note(f"{key}.throughput_ratio", fence.rate / floor.rate)
+    for name in BY_HAND:
+        report.note(f"{key}.over_{name}", fence.rate / found[name].rate)
+    for name, one in found.items():
+        for what in ("cpu_us", "rate", "flushes"):
+            report.note(f"{key}.{name}.{what}", getattr(one, what))
+        yield (clients if one is floor else "", TITLES[name], one.cpu_us.median, one.cpu_us / floor.cpu_us,
+               one.rate.median, one.rate / floor.rate, one.flushes.median)
+
+
+def sum_up(report, own):
+    cpu = {sync: [one["fence"].cpu_us / one["floor"].cpu_us for one in own[sync].values()] for sync in SYNC}
+    # Without the flush, whose CPU both pay and which would flatter the ratio.
+    report.note("pg.append.cpu_ratio", Figure(value for figure in cpu["off"] for value in figure.values))
+    for sync, end in SYNC.items():
+        report.note(f"pg.append{end}.worst_cpu_ratio", highest(cpu[sync]))
+        for name in BY_HAND:
+            report.note(f"pg.append{end}.worst_over_{name}",
+                        lowest(one["fence"].rate / one[name].rate for one in own[sync].values()))
+
+
+def run(server, scale, report):
+    panels = []
+    for sharing, (keys, words) in SHARING.items():
+        found = measure(server, scale, keys)
+        for sync, end in SYNC.items():
+            title = f"{words}, synchronous_commit {sync}"
+            report.table(f"Append: {title}",
+                         ("clients", "variant", "CPU µs", "over the floor", "a second", "over the floor", "flushes"),
+                         [row for clients, one in found[sync].items()
+                          for row in rows_of(report, f"pg.{sharing}{clients}{end}", clients, one)])
+            panels.append(plot.panel(title, "clients", "rate", found[sync]))
+        if keys == OWN:
+            sum_up(report, found)
+    if scale.thorough:
+        plot.draw(report.folder / "throughput.png", panels, columns=2)

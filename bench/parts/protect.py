@@ -1,0 +1,76 @@
+"""Statements on a protected table beside the same on a plain one.
+
+And on a plain table in a transaction that has asserted keys, beside a session that knows no Fence.
+"""
+import json
+
+from load import cpu_ns
+from rounds import interleave
+from stage import Stage
+from work import NAMESPACE, WRITER
+
+# The end of its figures' names, and how many rows share a key; 0: all.
+SHAPES = {"100 rows a key": ("", 100), "constant key": (".constant_key", 0), "1 row a key": (".key_a_row", 1)}
+TABLES = ("bare", "plain", "fenced")
+STATEMENTS = {
+    "insert": "INSERT INTO {table} SELECT i, i / {share}, 0 FROM generate_series(0, {rows} - 1) AS i",
+    "update": "UPDATE {table} SET balance = balance + 1",
+    "delete": "DELETE FROM {table}"}
+
+
+def make_tables(stage, rows, share):
+    """Returns the keys."""
+    for table in TABLES:
+        stage.sql(f"CREATE TABLE {table}(id bigint PRIMARY KEY, owner bigint NOT NULL, balance bigint)")
+    if share == 0:
+        stage.sql("SELECT fence.fence_protect('fenced', %s, key => 'all')", NAMESPACE)
+        return ["all"]
+    stage.sql("SELECT fence.fence_protect('fenced', %s, '[\"owner\"]')", NAMESPACE)
+    return [str(owner) for owner in range((rows - 1) // share + 1)]
+
+
+def spent(session, statement, values=None):
+    before = cpu_ns(session.info.backend_pid)
+    session.execute(statement, values, prepare=False)
+    return cpu_ns(session.info.backend_pid) - before
+
+
+def measure(stage, rounds, rows, share):
+    keys = make_tables(stage, rows, share)
+    stage.claim(keys)
+    sessions = {table: stage.connect() for table in TABLES}
+
+    def one_round(table):
+        session, found = sessions[table], {}
+        session.execute("BEGIN")
+        if table != "bare":
+            found["assertion"] = spent(session, "SELECT fence.fence_assert_many(%s, %s, 1, %s)",
+                                       (NAMESPACE, json.dumps(keys), WRITER))
+        for name, statement in STATEMENTS.items():
+            found[name] = spent(session, statement.format(table=table, share=max(share, 1), rows=rows)) / rows
+        found["commit"] = spent(session, "COMMIT")
+        stage.sql(f"VACUUM {table}")
+        return found
+
+    interleave(TABLES, 1, one_round)  # only the first round has to make the indexes grow
+    return interleave(TABLES, rounds, one_round)
+
+
+def run(server, scale, report):
+    rows, around = [], []
+    for shape, (end, share) in SHAPES.items():
+        if end and not scale.thorough:
+            continue
+        with Stage(server) as stage:
+            # Most of the time goes to the shape that has targets.
+            rounds = 3 if end else scale.long_rounds * (2 if scale.thorough else 1)
+            found = measure(stage, rounds, scale.rows, share)
+        for name in STATEMENTS:
+            bare, plain, fenced = (getattr(found[table], name) for table in TABLES)
+            rows.append((shape, name.upper(), plain.median, fenced.median,
+                         report.note(f"protect.{name}{end}.cpu_ratio", fenced / plain),
+                         report.note(f"plain.{name}{end}.cpu_ratio", plain / bare)))
+        around.append((shape, found["fenced"].assertion.median / 1e6, found["fenced"].commit.median / 1e6))
+    report.table(f"Protected tables, {scale.rows:,} rows a statement",
+                 ("keys", "statement", "plain, CPU ns a row", "protected", "ratio", "plain, over without Fence"), rows)
+    report.table("… and once a transaction", ("keys", "fence_assert_many, CPU ms", "COMMIT, CPU ms"), around)

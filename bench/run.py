@@ -1,0 +1,84 @@
+#!/usr/bin/python3
+"""Fence beside plain SQL and what people make by hand, by turns in one run, on a server of its own
+(under TMPDIR: that is the disk which is measured). `make bench` builds what it needs."""
+import argparse
+import importlib
+import os
+import signal
+import sys
+import time
+import traceback
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).resolve().parents[1] / "scripts"))
+import targets  # noqa: E402 (the lines before are for these)
+from pgserver import Server  # noqa: E402
+from report import Report  # noqa: E402
+from scale import SCALES  # noqa: E402
+from work import PAYLOAD_BYTES  # noqa: E402
+
+# Each has run(server, scale, report).
+WITH_TARGETS = ("append", "batch", "traces", "instructions", "claims", "refusals", "protect", "locks", "sqlite")
+OTHERS = ("blocks", "services", "leases", "layout", "growth")
+PARTS = {name: importlib.import_module(f"parts.{name}") for name in WITH_TARGETS + OTHERS}
+
+# Neither a checkpoint nor a vacuum is to fall into the round of one variant.
+SETTINGS = {"fsync": "on", "shared_buffers": "1GB", "min_wal_size": "2GB", "max_wal_size": "8GB",
+            "checkpoint_timeout": "1h", "autovacuum": "off", "max_connections": 200, "jit": "off"}
+
+
+def parse_arguments():
+    listed = "\n".join(f"  {name:13} {part.__doc__.splitlines()[0]}" for name, part in PARTS.items())
+    parser = argparse.ArgumentParser(description=__doc__, epilog=f"parts:\n{listed}",
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--scale", choices=SCALES, default="full")
+    parser.add_argument("--out", type=Path, help="the folder for results, by default build/bench")
+    parser.add_argument("parts", nargs="*", help="by default all; at a smaller scale those with targets")
+    arguments = parser.parse_args()
+    for name in set(arguments.parts) - set(PARTS):
+        parser.error(f"there is no part {name}, but:\n{listed}")
+    return arguments
+
+
+def run_part(name, server, scale, report):
+    """False if it failed, which is no reason to go without the others."""
+    begin = time.monotonic()
+    try:
+        PARTS[name].run(server, scale, report)
+        return True
+    except Exception:
+        traceback.print_exc()
+        report.say(f"**The part `{name}` failed.**")
+        return False
+    finally:
+        took = report.note(f"seconds.{name}", time.monotonic() - begin)
+        report.save()
+        print(f"({name}: {took:.0f} s)\n", file=sys.stderr)
+
+
+def exit_by_signal(number, _frame):
+    sys.exit(128 + number)
+
+
+def main():
+    arguments = parse_arguments()
+    scale = SCALES[arguments.scale]
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, exit_by_signal)
+    with Server(conf=SETTINGS) as server:
+        os.sync()  # or the new cluster is written out during the first rounds
+        report = Report(arguments.out or server.build / "bench")
+        report.say(f"PostgreSQL {server.sql('SHOW server_version').split()[0]}, {os.cpu_count()} cores,"
+                   f" payloads of {PAYLOAD_BYTES} bytes, scale {arguments.scale}. CPU is that of the backends.\n"
+                   "Ratios are taken round by round: median (least..greatest). Where there are cores enough,\n"
+                   "each client shares one with its backend.")
+        good = [run_part(name, server, scale, report)
+                for name in arguments.parts or (PARTS if scale.thorough else WITH_TARGETS)]
+    targets.tell(report)
+    report.save()
+    return 0 if all(good) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,63 @@
+"""What Fence is meant to reach, and whether the medians do. A miss is told, and fails nothing."""
+import operator
+
+from figure import Figure
+
+HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
+
+TARGETS = [
+    ("append, instructions over the floor's: by EXECUTE", "pg.append.instructions_ratio", "<= 1.5"),
+    ("… by a driver", "pg.append.driver_instructions_ratio", "<= 1.5"),
+    ("one in a block: by EXECUTE", "pg.block1.instructions_ratio", "<= 1.7"),
+    ("… by a driver", "pg.block1.driver_instructions_ratio", "<= 1.7"),
+    ("five in a block: by EXECUTE", "pg.block5.instructions_ratio", "<= 1.7"),
+    ("… by a driver", "pg.block5.driver_instructions_ratio", "<= 1.7"),
+    ("below the tail: by EXECUTE", "pg.below_tail.instructions_ratio", "<= 2.0"),
+    ("… by a driver", "pg.below_tail.driver_instructions_ratio", "<= 2.0"),
+    ("append, CPU over the floor's: 1..32 clients, no flush", "pg.append.cpu_ratio", "<= 1.15"),
+    ("… at the worst number of clients", "pg.append.async.worst_cpu_ratio", "<= 1.15"),
+    ("… the same with flush", "pg.append.worst_cpu_ratio", "<= 1.15"),
+    ("throughput over FOR UPDATE's: no flush, at worst", "pg.append.async.worst_over_for_update", ">= 2.2"),
+    ("… over PL/pgSQL's", "pg.append.async.worst_over_plpgsql", ">= 1.4"),
+    ("hot record, 32 clients: throughput over the floor's", "pg.hot32.throughput_ratio", ">= 0.95"),
+    ("… over FOR UPDATE's", "pg.hot32.over_for_update", ">= 6"),
+    ("… flushes an append", "pg.hot32.fence.flushes", "<= 0.2"),
+    ("bytes of WAL more than the floor", "pg.append.wal_extra_bytes", "<= 0"),
+    ("dirtied pages of records", "pg.append.dirty_record_pages", "= 0"),
+    ("dead tuples", "pg.append.dead_tuples", "= 0"),
+    ("refusals that arrive as 40001", "pg.refusals.as_40001", "= 0"),
+    ("batch of 100, CPU over a multi-row INSERT's", "pg.batch100.cpu_ratio", "<= 0.75"),
+    ("… over COPY's", "pg.batch100.cpu_over_copy", "< 1"),
+    ("batch of 1000, CPU over a multi-row INSERT's", "pg.batch1000.cpu_ratio", "<= 0.75"),
+    ("… over COPY's", "pg.batch1000.cpu_over_copy", "< 1"),
+    ("claim under 16 hot appenders, p50 ms", "pg.claim.hot16.p50_ms", "<= 10"),
+    ("… never starved: the longest, ms", "pg.claim.hot16.p100_ms", "<= 1000"),
+    ("claim during a commit of 100,000 keys, p50 ms", "pg.claim.commit100000.p50_ms", "<= 200"),
+    ("protected table, CPU: INSERT", "protect.insert.cpu_ratio", "<= 1.35"),
+    ("… UPDATE", "protect.update.cpu_ratio", "<= 1.40"),
+    ("plain table, CPU: 1.00, and 0.03 for noise", "plain.insert.cpu_ratio", "<= 1.03"),
+    ("grant and release over a lock table: 1 client", "delegation.clients1.throughput_ratio", ">= 4"),
+    ("… 8 clients", "delegation.clients8.throughput_ratio", ">= 2.5"),
+    ("… flushes waited for", "delegation.pair.flushes", "= 0"),
+    ("… handed to another, p50 ms", "delegation.handoff.p50_ms", "<= 2"),
+    ("lock under a delegation: messages, so statements", "delegation.steady.messages", "= 0"),
+    ("SQLite, an entry a commit over by hand: FULL", "sqlite.full.b1_ratio", "<= 1.2"),
+    ("… NORMAL", "sqlite.normal.b1_ratio", "<= 1.4"),
+    ("SQLite, batch of 1000 over plain INSERT", "sqlite.normal.b1000_ratio", "<= 2.4"),
+    ("… single calls in one transaction", "sqlite.normal.block_ratio", "<= 2.8")]
+
+
+def judge(figures, key, target):
+    """What was measured, and the verdict."""
+    if key not in figures:
+        return "", "not measured"
+    relation, bound = target.split()
+    measured = Figure(figures.get(key + end, figures[key]) for end in ("", ".min", ".max"))
+    return str(measured), "met" if HOLDS[relation](figures[key], float(bound)) else "**missed**"
+
+
+def tell(report):
+    rows = [(what, target, *judge(report.figures, key, target)) for what, key, target in TARGETS]
+    verdicts = [row[-1].strip("*") for row in rows]
+    report.table("Targets", ("what", "target", "measured", "verdict"), rows,
+                 ", ".join(f"{verdicts.count(one)} {one}" for one in ("met", "missed", "not measured")) + ".")
