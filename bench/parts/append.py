@@ -1,4 +1,6 @@
 """One append a transaction: by clients, on own keys and on a hot record, with and without flush."""
+import dataclasses
+
 import plot
 from figure import Figure, highest, lowest
 from rounds import compare
@@ -10,15 +12,21 @@ SHARING = {"own": (OWN, "a key for each client"), "hot": (HOT, "one hot record")
 SYNC = {"on": "", "off": ".async"}
 
 
+def scale_for(scale, clients, sync):
+    """Many clients that wait for flushes need longer to do more than start and stop."""
+    longer = scale.thorough and clients > 8 and sync == "on"
+    return dataclasses.replace(scale, seconds=3 * scale.seconds) if longer else scale
+
+
 def measure(server, scale, keys):
     """{synchronous_commit: {clients: figures}}"""
-    found = {sync: {} for sync in SYNC}
+    found = {sync: {} for sync in SYNC if scale.thorough or (keys, sync) != (HOT, "off")}
     for clients in scale.clients:
         if (keys, clients) != (HOT, 1):
             with Stage(server, ALL) as stage:
                 loads = stage.loads(changed(ALL, keys=keys), clients)
-                for sync in SYNC:
-                    found[sync][clients] = compare(stage, loads, scale, sync)
+                for sync in found:
+                    found[sync][clients] = compare(stage, loads, scale_for(scale, clients, sync), sync)
     return found
 
 
@@ -50,12 +58,12 @@ def run(server, scale, report):
     panels = []
     for sharing, (keys, words) in SHARING.items():
         found = measure(server, scale, keys)
-        for sync, end in SYNC.items():
+        for sync in found:
             title = f"{words}, synchronous_commit {sync}"
             report.table(f"Append: {title}",
                          ("clients", "variant", "CPU µs", "over the floor", "a second", "over the floor", "flushes"),
                          [row for clients, one in found[sync].items()
-                          for row in rows_of(report, f"pg.{sharing}{clients}{end}", clients, one)])
+                          for row in rows_of(report, f"pg.{sharing}{clients}{SYNC[sync]}", clients, one)])
             panels.append(plot.panel(title, "clients", "rate", found[sync]))
         if keys == OWN:
             sum_up(report, found)

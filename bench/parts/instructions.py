@@ -9,8 +9,8 @@ INHERITED = "gap-"
 CASES = {"append": ("autocommit", PAIR),
          "block1": ("one in a block", in_block(1)),
          "block5": ("five in a block", in_block(5)),
-         "below_tail": ("below the tail", changed(PAIR, prefix=INHERITED)),
-         "batch100": ("batch of 100", batches(100))}
+         "below_tail": ("below the tail", changed(PAIR, prefix=INHERITED))}
+BATCH = {"batch100": ("batch of 100", batches(100))}
 
 
 def inherit_a_log(stage):
@@ -21,9 +21,9 @@ def inherit_a_log(stage):
     stage.claim(keys)
 
 
-def rows_of(report, figure, count, stage, others):
-    floor, fence = (count(stage, {case: works[name] for case, (_, works) in CASES.items()}) for name in PAIR)
-    for case, (title, _) in CASES.items():
+def rows_of(report, figure, count, stage, cases, others):
+    floor, fence = (count(stage, {case: works[name] for case, (_, works) in cases.items()}) for name in PAIR)
+    for case, (title, _) in cases.items():
         yield (f"Fence, {title}", report.note(f"pg.{case}.{figure}", fence[case]),
                report.note(f"pg.{case}.floor_{figure}", floor[case]),
                report.note(f"pg.{case}.{figure}_ratio", fence[case] / floor[case]))
@@ -33,14 +33,14 @@ def rows_of(report, figure, count, stage, others):
 
 def run(_, scale, report):
     header = ("variant", "instructions an entry", "the floor's", "ratio")
-    others = BY_HAND if scale.thorough else {}
+    cases, others = (CASES | BATCH, BY_HAND) if scale.thorough else (CASES, {})
     with Server(conf=callgrind.SETTINGS) as server, Stage(server, PAIR | others) as stage:
         inherit_a_log(stage)
         server.stop()
         report.table("Instructions by PREPARE and EXECUTE, single-user server", header,
-                     rows_of(report, "instructions", callgrind.by_execute, stage, {}),
+                     rows_of(report, "instructions", callgrind.by_execute, stage, cases, {}),
                      "Both sides parse an EXECUTE and its literals each time, and Fence may take another way"
                      " under it than for the bare call that a driver sends.")
         server.start(under=callgrind.command(server))
         report.table("Instructions by a driver: a real backend, extended protocol, binary parameters", header,
-                     rows_of(report, "driver_instructions", callgrind.by_driver, stage, others))
+                     rows_of(report, "driver_instructions", callgrind.by_driver, stage, cases, others))
