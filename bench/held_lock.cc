@@ -7,6 +7,7 @@
 #include <atomic>
 #include <chrono>
 #include <iostream>
+#include <thread>
 
 namespace {
 std::atomic<long> messages{0};
@@ -26,8 +27,8 @@ int main(int count, char** arguments) try {
   const fence::Locks locks(database);
   const auto lock_and_unlock = [&] { const auto held = locks.lock("bench", "held"); };
   lock_and_unlock();
-  // Its threads connect and begin to listen meanwhile.
-  database.query("SELECT pg_sleep(0.2)");
+  // For a second after a grant the library asks for recalls, although it listens for them.
+  std::this_thread::sleep_for(std::chrono::milliseconds(1500));
   const long first = messages.exchange(0);
   const auto begin = std::chrono::steady_clock::now();
   for (int left = std::stoi(arguments[2]); left > 0; --left) {

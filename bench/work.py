@@ -28,7 +28,7 @@ class Work:
     prefix: str = PREFIX
     pipelined: bool = False  # sent at once, with one Sync
     recovery: str = ""       # a query for after an error; without one an error ends the benchmark
-    slow: bool = False       # its rounds are cut short
+    slow: bool = False       # its rounds end by time, so that its table stays emptier
 
     def but(self, **changes):
         return dataclasses.replace(self, **changes)

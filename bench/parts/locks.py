@@ -127,7 +127,8 @@ def one_client(stage, scale, report):
     report.table("Record locks, one client", ("variant", "requests", "flushes", "WAL bytes", "switches", "p50 ms"), [
         (cases[name].title, *(report.note(f"{name}.{what}", figure).median for what, figure in vars(one).items()))
         for name, one in found.items()],
-        "A lock table, Redis and etcd do not stop the write of a holder whose lease has run out.")
+        "A lock table, Redis and etcd do not stop the write of a holder whose lease has run out."
+        " WAL is PostgreSQL's alone.")
 
 
 def while_held(stage, report):
@@ -139,7 +140,8 @@ def while_held(stage, report):
         raise RuntimeError("held_lock does not see what libpq sends")
     report.note("delegation.steady.messages", int(later))
     took = report.note("delegation.steady.lock_us", float(seconds) * 1e6 / HELD_TIMES)
-    report.say(f"{HELD_TIMES:,} locks while the delegation goes on: {later} messages, {took:.2f} µs a lock.")
+    report.say(f"{HELD_TIMES:,} locks while the delegation goes on: {later} messages, {took:.2f} µs a lock.\n"
+               "Not counted, since they go by time and not by locks: polls just after the grant, and renewals.")
 
 
 def many_clients(stage, scale, report):
