@@ -28,6 +28,7 @@ struct LineageRow {
   uint32_t timeline = no_timeline;
   // Claims that counted on this earlier timeline of the server count on.
   uint32_t accepted_from = no_timeline;
+  int entry_partitions = 1;  // in how many tables the entries stood there
 };
 
 // The rows of the greatest generation: those that are in force.

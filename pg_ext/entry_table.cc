@@ -4,6 +4,7 @@
 
 extern "C" {
 #include "catalog/partition.h"
+#include "catalog/pg_inherits.h"
 #include "partitioning/partbounds.h"
 #include "partitioning/partdesc.h"
 #include "storage/lmgr.h"
@@ -81,6 +82,11 @@ const OwnTable& entry_table(const RecordName& name) {
   const Oid part = route(table, name.key);
   table_close(table, NoLock);
   return partition(part);
+}
+
+int count_entry_partitions() {
+  const int count = list_length(find_inheritance_children(relations().entry.table, NoLock));
+  return relations().entry_is_partitioned ? count : 1;
 }
 
 const OwnTable* find_entry_partition(Oid table) {

@@ -17,6 +17,9 @@ static_assert(count == entry_columns, "as many as the table has");
 // transaction.
 const OwnTable& entry_table(const RecordName& name);
 
+// 1: it has none.
+int count_entry_partitions();
+
 // That partition, or nullptr where the table is none of them.
 const OwnTable* find_entry_partition(Oid table);
 

@@ -1,8 +1,6 @@
 #include "pg_ext/entry_writer.h"
 
-#include "pg_ext/entry_statement.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/key_lock.h"
+#include "pg_ext/entry_policy.h"
 
 extern "C" {
 #include "catalog/indexing.h"
@@ -12,10 +10,6 @@ extern "C" {
 namespace fence {
 
 namespace {
-
-const Reason not_stored = {
-    Code::configuration, "a trigger or rule on the table of entries has changed or dropped the row",
-    "fence_doctor() names it: drop it"};
 
 // Of payloads that are copied at a time; the server's COPY gathers as much.
 constexpr size_t most_staged_bytes = 65536;
@@ -34,7 +28,7 @@ bool was_taken_back(TupleTableSlot* row) {
 EntryWriter::EntryWriter(const RecordName& name, int64_t epoch)
     : name_(name), ns_(text_datum(name.ns)), key_(text_datum(name.key)), epoch_(epoch) {
   table_ = open_table(relations().entry, RowExclusiveLock);
-  by_statement_ = has_row_security(table_);
+  secured_ = table_->rd_rel->relrowsecurity;
   if (table_->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) {
     table_close(table_, NoLock);
     // The lock first: an index that it waits for is news of the partition.
@@ -64,7 +58,8 @@ int EntryWriter::run_length(const NewEntry* entries, int count) {
 }
 
 void EntryWriter::stage(const NewEntry* entries, int count) {
-  if (count < 2 || by_statement_) {
+  // A policy may run any code, which must not meet rows that no index knows.
+  if (count < 2 || secured_) {
     return;
   }
   // A copy is not counted among what the transaction holds: the slots go with their memory.
@@ -140,7 +135,7 @@ EntryWriter::Other EntryWriter::find_other(const NewEntry& entry) {
   scan.begin(&dirty);
   while (scan.next()) {
     TupleTableSlot* row = scan.row();
-    if (ItemPointerCompare(&row->tts_tid, &mine_) == 0 || was_taken_back(row)) {
+    if (ItemPointerEquals(&row->tts_tid, &mine_) || was_taken_back(row)) {
       continue;
     }
     other = {Outcome::open, TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax,
@@ -154,27 +149,9 @@ EntryWriter::Other EntryWriter::find_other(const NewEntry& entry) {
   return other;
 }
 
-// A statement that meets another row waits for it, and fails with 40001 where the snapshot is
-// older. So the place is looked at first, and nobody who does the same comes in between.
-EntryWriter::Other EntryWriter::attempt_by_statement(const NewEntry& entry) {
-  const LOCKTAG place = entry_tag(name_.hash, epoch_);
-  hold_lock_in_savepoint(place, ExclusiveLock);
-  Other other = find_other(entry);
-  if (other.outcome == Outcome::stored) {
-    const bool added = insert_by_statement(row_of(entry).values);
-    other = find_other(entry);
-    if (added ? other.outcome != Outcome::same_bytes : other.outcome == Outcome::stored) {
-      raise_error(not_stored);
-    }
-    other = added ? Other() : other;
-  }
-  LockRelease(&place, ExclusiveLock, false);
-  return other;
-}
-
 EntryWriter::Other EntryWriter::attempt(const NewEntry& entry) {
-  if (by_statement_) {
-    return attempt_by_statement(entry);
+  if (secured_) {
+    check_policies(row_of(entry).values);
   }
   while (insert(entry)) {
     Other other = find_other(entry);

@@ -52,13 +52,12 @@ class EntryWriter {
   void take_back();
   Other find_other(const NewEntry& entry);
   Other attempt(const NewEntry& entry);
-  Other attempt_by_statement(const NewEntry& entry);
 
   const RecordName& name_;
   Datum ns_;
   Datum key_;
   int64_t epoch_;
-  bool by_statement_;
+  bool secured_;  // by row security
   Relation table_;
   ResultRelInfo* indexes_;
   ItemPointerData mine_{};  // the row that was inserted last

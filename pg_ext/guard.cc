@@ -1,8 +1,7 @@
 // The ALWAYS triggers on Fence's own tables. Fence's functions do not pass through
-// them, but for an append under row security; whatever else does is somebody else.
+// them, so whatever does is somebody else.
 #include "core/layer.h"
 #include "pg_ext/compat.h"
-#include "pg_ext/entry_statement.h"
 #include "pg_ext/failure.h"
 #include "pg_ext/relations.h"
 
@@ -28,11 +27,6 @@ bool is_by_owner(const TriggerData* trigger) {
 // A restored dump brings rows that are missing, in any order; it never changes one.
 bool is_restore(const TriggerData* trigger) {
   return TRIGGER_FIRED_BY_INSERT(trigger->tg_event) && is_by_owner(trigger);
-}
-
-bool is_append(const TriggerData* trigger) {
-  return TRIGGER_FIRED_BY_INSERT(trigger->tg_event) && TRIGGER_FIRED_FOR_ROW(trigger->tg_event) &&
-         admit_announced_entry(trigger->tg_relation, trigger->tg_trigslot);
 }
 
 // Grants add rows and revokes remove them, in SQL; nothing has to change one, or all at once.
@@ -62,7 +56,7 @@ Datum row_of(const TriggerData* trigger) {
 // BEFORE each row and before TRUNCATE.
 FENCE_FUNCTION(fence_pg_guard) {
   const TriggerData* trigger = own_trigger(fcinfo);
-  if (layer(Layer::guard) && !is_restore(trigger) && !is_append(trigger)) {
+  if (layer(Layer::guard) && !is_restore(trigger)) {
     raise_error(direct_write);
   }
   const Oid table = RelationGetRelid(trigger->tg_relation);

@@ -23,6 +23,7 @@ enum Column {
   column_database,
   column_timeline,
   column_accepted_from,
+  column_entry_partitions,
   column_count
 };
 static_assert(column_count == lineage_columns, "as many as the table has");
@@ -44,6 +45,7 @@ LineageRow row_of(TupleTableSlot* slot) {
     row.accepted_from =
         static_cast<uint32_t>(DatumGetInt32(slot->tts_values[column_accepted_from]));
   }
+  row.entry_partitions = DatumGetInt32(slot->tts_values[column_entry_partitions]);
   return row;
 }
 

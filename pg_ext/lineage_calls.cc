@@ -1,6 +1,9 @@
 // What an administrator says about the state: that it lives in this database from now
 // on (fence_adopt), or that a failover lost nothing (fence_lineage_accept).
+#include "pg_ext/arguments.h"
 #include "pg_ext/compat.h"
+#include "pg_ext/current_row.h"
+#include "pg_ext/entry_table.h"
 #include "pg_ext/lineage.h"
 #include "pg_ext/own_transaction.h"
 #include "pg_ext/protection_store.h"
@@ -26,6 +29,11 @@ namespace fence {
 
 namespace {
 
+const Reason other_partitions = {
+    Code::configuration,
+    "the entries stood in %n partitions, which this database does not have: they were not restored",
+    "restore into a new database, with PGOPTIONS='-c fence.entry_partitions=%n'"};
+
 // EXECUTE is the right to do it, as with the other calls of administrators.
 void begin_call(const char* name) {
   check_not_doomed();
@@ -50,9 +58,10 @@ void add_row(Relation table, const LineageRow& row) {
       Int64GetDatum(static_cast<int64_t>(row.identity.system_identifier)),
       ObjectIdGetDatum(row.identity.database),
       Int32GetDatum(static_cast<int32>(row.timeline)),
-      Int32GetDatum(static_cast<int32>(row.accepted_from))};
+      Int32GetDatum(static_cast<int32>(row.accepted_from)),
+      Int32GetDatum(count_entry_partitions())};
   bool nulls[lineage_columns] = {};
-  nulls[lineage_columns - 1] = row.accepted_from == no_timeline;
+  nulls[lineage_columns - 2] = row.accepted_from == no_timeline;
   HeapTuple tuple = heap_form_tuple(RelationGetDescr(table), values, nulls);
   CatalogTupleInsert(table, tuple);
   heap_freetuple(tuple);
@@ -129,6 +138,22 @@ void mend_triggers() {
   }
 }
 
+// A dump names the partitions, and a restore goes on where it finds others. A table without any has
+// got all entries (pg_dump --load-via-partition-root) or none.
+void check_entries_arrived(const Lineage& lineage) {
+  const int here = count_entry_partitions();
+  const auto has_entries = [] {
+    return find_current_row(
+        relations().entry, [](IndexScan*) {}, [](TupleTableSlot*) {});
+  };
+  for (int i = 0; i < lineage.count; ++i) {
+    const int there = lineage.rows[i].entry_partitions;
+    if (there != 1 && there != here && (here != 1 || !has_entries())) {
+      raise_error(about({}, other_partitions, there));
+    }
+  }
+}
+
 // Where the timeline branched off from its parent; no_timeline where nobody knows.
 uint32_t parent_of(uint32_t timeline) {
   List* history = readTimeLineHistory(timeline);  // newest first
@@ -147,6 +172,7 @@ FENCE_FUNCTION(fence_pg_adopt) {
   Relation table = lock_lineage();
   mend_triggers();
   const Whereabouts& here = whereabouts();
+  check_entries_arrived(here.lineage);
   if (here.installs != 1) {
     raise_error(reasons::install_unknown);
   }

@@ -53,7 +53,8 @@ OwnedWrite::OwnedWrite(FunctionCallInfo call, const OwnerCall& owner) : owner_(o
     commit_before_report();
     return;
   }
-  bare_ = call != nullptr && is_bare_call(call);
+  // A policy may write, and leave triggers to the commit.
+  bare_ = call != nullptr && !relations().entry_is_secured && is_bare_call(call);
   if (!bare_) {
     assert_owner(owner.name, owner.claimant, rule_.mode);
     commit_before_report();
@@ -77,8 +78,10 @@ void OwnedWrite::check_owner() {
   }
 }
 
+// Without claims nothing has folded the marks that a dump of an earlier build brings.
 int64_t OwnedWrite::trimmed() const {
-  return has_trimmed() ? find_trimmed(owner_.name, record_) : record_.trimmed;
+  return has_trimmed() || owner_.claimant.unfenced() ? find_trimmed(owner_.name, record_)
+                                                     : record_.trimmed;
 }
 
 LogEnd OwnedWrite::find_end() const { return find_log_end(owner_.name, record_); }

@@ -10,6 +10,7 @@ extern "C" {
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "utils/inval.h"
+#include "utils/rls.h"
 #include "utils/syscache.h"
 }
 
@@ -116,6 +117,7 @@ const Relations& relations() {
   found.record = find(shapes::record, schema);
   found.entry = find(shapes::entry, schema);
   found.entry_is_partitioned = get_rel_relkind(found.entry.table) == RELKIND_PARTITIONED_TABLE;
+  found.entry_is_secured = check_enable_rls(found.entry.table, InvalidOid, true) != RLS_NONE;
   found.trim_mark = find(shapes::trim_mark, schema);
   found.value = find(shapes::value, schema);
   found.ns = find(shapes::ns, schema);

@@ -35,6 +35,7 @@ struct Relations {
   OwnTable external_scope;  // (scope)
   OwnTable token_floor;     // (scope, key)
   bool entry_is_partitioned = false;
+  bool entry_is_secured = false;  // by row security
   Oid delegation_counter = InvalidOid;
   Oid life_began = InvalidOid;
 };
@@ -45,7 +46,7 @@ constexpr int trim_mark_columns = 4;
 constexpr int value_columns = 5;
 constexpr int namespace_columns = 5;
 constexpr int access_columns = 3;
-constexpr int lineage_columns = 6;
+constexpr int lineage_columns = 7;
 constexpr int install_columns = 1;
 constexpr int protected_columns = 9;
 constexpr int shard_space_columns = 10;

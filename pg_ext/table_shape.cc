@@ -32,8 +32,8 @@ constexpr ColumnShape value_shape[value_columns] = {
 constexpr ColumnShape namespace_shape[namespace_columns] = {
     {TEXTOID}, {TEXTOID}, {BOOLOID}, {TEXTOID, true}, {INT8OID}};
 constexpr ColumnShape access_shape[access_columns] = {{REGROLEOID}, {TEXTOID, true}, {BOOLOID}};
-constexpr ColumnShape lineage_shape[lineage_columns] = {{INT8OID}, {UUIDOID}, {INT8OID},
-                                                        {OIDOID},  {INT4OID}, {INT4OID, true}};
+constexpr ColumnShape lineage_shape[lineage_columns] = {
+    {INT8OID}, {UUIDOID}, {INT8OID}, {OIDOID}, {INT4OID}, {INT4OID, true}, {INT4OID}};
 constexpr ColumnShape install_shape[install_columns] = {{UUIDOID}};
 constexpr ColumnShape protected_shape[protected_columns] = {
     {REGCLASSOID}, {TEXTOID}, {TEXTARRAYOID}, {TEXTOID, true}, {TEXTOID},
@@ -65,6 +65,10 @@ const Reason versions_differ = {
 const Reason foreign_part = {
     Code::configuration, "Fence's tables have the %f, which Fence did not make and would not heed",
     "drop the %f"};
+const Reason taken_over = {
+    Code::configuration,
+    "another extension has taken over %f, whose rows may stand on other servers",
+    "a fence holds where record, entries and locks are on one server: make it a local table again"};
 const Reason other_shape = {
     Code::configuration, "Fence's tables are not as Fence made them: %f",
     "put it back as it stands in a new database with the extension, or restore a backup"};
@@ -108,7 +112,9 @@ Refusal foreign_constraint(Oid constraint) {
   return fault(foreign_part, words);
 }
 
-// The server keeps foreign keys by triggers of its own, on both tables that one is about.
+// The server keeps foreign keys by triggers of its own, on both tables that one is about. Such a
+// trigger without a constraint is an extension's: Citus leaves it on the empty shell of a table
+// that it has distributed.
 Refusal find_constraint_fault(Relation table) {
   const TupleConstr* constraints = RelationGetDescr(table)->constr;
   if (constraints != nullptr && constraints->num_check > 0) {
@@ -118,8 +124,10 @@ Refusal find_constraint_fault(Relation table) {
   const TriggerDesc* triggers = table->trigdesc;
   for (int i = 0; triggers != nullptr && i < triggers->numtriggers; ++i) {
     const Trigger& trigger = triggers->triggers[i];
-    if (trigger.tgisinternal && OidIsValid(trigger.tgconstraint)) {
-      return foreign_constraint(trigger.tgconstraint);
+    if (trigger.tgisinternal) {
+      return OidIsValid(trigger.tgconstraint)
+                 ? foreign_constraint(trigger.tgconstraint)
+                 : fault(taken_over, qualified_name(RelationGetRelid(table)));
     }
   }
   return {};
@@ -214,7 +222,7 @@ Refusal find_partitioning_fault(Relation table) {
   for (int i = 0; sound && i < parts->boundinfo->nindexes; ++i) {
     sound = parts->boundinfo->indexes[i] >= 0;
   }
-  return sound ? find_column_fault(table, shapes::entry) : not_as_made("the partitions of", table);
+  return sound ? find_foreign_index(table, shapes::entry) : not_as_made("the partitions of", table);
 }
 
 Refusal find_relative_fault(Relation table) {
@@ -267,11 +275,10 @@ const TableShape token_floor = {
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {
-  if (table->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && own.shape == &shapes::entry &&
-      !own.is_partition) {
-    return find_partitioning_fault(table);
-  }
-  if (table->rd_rel->relkind != RELKIND_RELATION || table->rd_rel->relam != HEAP_TABLE_AM_OID) {
+  const FormData_pg_class* form = table->rd_rel;
+  const bool partitioned = form->relkind == RELKIND_PARTITIONED_TABLE &&
+                           own.shape == &shapes::entry && !own.is_partition;
+  if (!partitioned && (form->relkind != RELKIND_RELATION || form->relam != HEAP_TABLE_AM_OID)) {
     return not_as_made("the kind of", table);
   }
   Refusal found = find_column_fault(table, *own.shape);
@@ -279,9 +286,9 @@ Refusal find_fault(Relation table, const OwnTable& own) {
     found = find_constraint_fault(table);
   }
   if (!found.refused()) {
-    found = find_index_fault(table, own);
+    found = partitioned ? find_partitioning_fault(table) : find_index_fault(table, own);
   }
-  return found.refused() || own.is_partition ? found : find_relative_fault(table);
+  return found.refused() || partitioned || own.is_partition ? found : find_relative_fault(table);
 }
 
 }  // namespace fence

@@ -60,7 +60,7 @@ struct OwnTable {
 };
 
 // ZF012: why Fence cannot use an open table of its own, or no reason. Rules, row security and
-// triggers are no fault: Fence's functions pass them by, but see entry_statement.h.
+// triggers are no fault: Fence's functions pass them by, but see entry_policy.h.
 Refusal find_fault(Relation table, const OwnTable& own);
 
 }  // namespace fence

@@ -1,5 +1,8 @@
 #include "pg_ext/trim_store.h"
 
+#include "pg_ext/key_lock.h"
+#include "pg_ext/settings.h"
+
 namespace fence {
 
 namespace {
@@ -39,6 +42,7 @@ void fold_trim_marks(const RecordName& name, const StoredRecord& record) {
   StoredRecord folded = record;
   folded.trimmed = find_trimmed(name, record);
   if (folded.trimmed > record.trimmed) {
+    hold_table_for(relations().record.table, RowExclusiveLock, settings.commit_wait);
     write_record(name, folded);
   }
 }
@@ -54,8 +58,6 @@ int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& rec
 }
 
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
-  // For fold_trim_marks(): it must wait for no table while it holds the key.
-  table_close(open_table(relations().record, RowExclusiveLock), NoLock);
   Relation table = open_table(relations().trim_mark, RowExclusiveLock);
   bool mine_removed = true;
   scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {

@@ -68,7 +68,7 @@ def test_sessions_that_send_the_same_batches_store_each_entry_once(home, connect
         session.execute("SET default_transaction_isolation = 'repeatable read'")
         return sum(send(home, session, range(begin, begin + 5)) for begin in range(0, 900, 5))
 
-    assert sum(one.get() for one in [Background(work, connect()) for _ in range(3)]) == 900
+    assert sum(one.get() for one in [Background(work, session) for session in (connect(), connect(), home.connect())]) == 900
     check_log(home, range(900))
 
 

@@ -62,6 +62,8 @@ EXTENSION = [
          [("error", "table fence_internal.access", "does not belong to the extension"),
           ("error", "table fence_internal.access", "is left out of dumps")]),
     fault("not_member", "ALTER EXTENSION fence DROP TABLE fence_internal.install;", "install", "does not belong to the extension", "install"),
+    Case("policies_lost", "GRANT INSERT ON fence_internal.entry TO PUBLIC;",
+         [("warning", "table fence_internal.entry", "leaves its policies behind")]),
     fault("not_dumped", "ALTER EXTENSION fence DROP TABLE fence_internal.entry; ALTER EXTENSION fence ADD TABLE fence_internal.entry;",
           "entry", "is left out of dumps"),
     Case("not_dumped", "UPDATE pg_extension SET extconfig = NULL, extcondition = NULL WHERE extname = 'fence';",

@@ -5,6 +5,7 @@ import subprocess
 import psycopg
 import pytest
 from locks import Database, outcome
+from pgserver import ServerError
 from scene import owner
 
 KEYS = [f"key{number}" for number in range(12)]
@@ -47,17 +48,45 @@ def test_partition_that_is_not_as_made_is_not_taken_for_a_log(home, change):
     assert home.ask("SELECT count(*) FROM fence.fence_verify() WHERE object LIKE 'table fence_internal.entry%%'") == 1
 
 
-@pytest.mark.parametrize("dumped, options, restored", [(3, [], 3), (1, [], 4), (3, ["--load-via-partition-root"], 1)])
-def test_dump_takes_all_partitions_along(server, home, dumped, options, restored):
+@pytest.mark.parametrize("change", ["ALTER TABLE fence_internal.entry ADD CHECK (idx < 2)",
+                                    "CREATE INDEX ON fence_internal.entry((idx + 1))",
+                                    "CREATE TRIGGER more BEFORE UPDATE ON fence_internal.entry FOR EACH ROW"
+                                    " EXECUTE FUNCTION suppress_redundant_updates_trigger()"])
+def test_what_partitions_have_from_their_table_is_repaired_there(home, change):
+    fill(home, 2)
+    before = findings(home)
+    home.observer.execute(change)
+    home.observer.execute(home.ask("SELECT string_agg(repair, ';') FROM fence_internal.own_table_faults()"))
+    assert findings(home) == before
+
+
+@pytest.mark.parametrize("dumped, options, restored, whole", [
+    (3, [], 3, True), (1, [], 4, True), (3, ["--load-via-partition-root"], 1, True), (3, [], 1, False), (4, [], 2, False)])
+def test_restore_is_adopted_only_where_the_entries_have_found_their_tables(server, home, dumped, options, restored, whole):
     fill(home, dumped)
     dump = server.run("pg_dump", *options, home.server.name)
     copy = Database(server)
     copy.sql("DROP EXTENSION fence")
-    subprocess.run(["psql", "-Xq", "-v", "ON_ERROR_STOP=1", copy.name], input=dump, text=True, check=True,
+    subprocess.run(["psql", "-Xq", copy.name], input=dump, text=True, check=True,
                    env={**server.environment(), "PGOPTIONS": f"-c fence.entry_partitions={restored}"})
-    assert copy.sql("SELECT count(*) FROM fence.oplog_entries") == str(len(KEYS))
-    assert copy.sql("SELECT count(DISTINCT tableoid) FROM fence_internal.entry") == str(restored)
+    assert (copy.sql("SELECT count(*) FROM fence.oplog_entries") == str(len(KEYS))) == whole
+    if whole:
+        assert copy.sql("SELECT fence.fence_adopt()") == "2"
+        assert copy.sql("SELECT entry_partitions FROM fence_internal.lineage WHERE generation = 2") == str(restored)
+    else:
+        with pytest.raises(ServerError, match=f"fence.entry_partitions={dumped}"):
+            copy.sql("SELECT fence.fence_adopt()")
     copy.drop()
+
+
+@pytest.mark.parametrize("table", ["entry", "record"])
+def test_shell_of_a_distributed_table_takes_no_write(home, table):
+    """By the mark that Citus, which Debian does not have, leaves on it."""
+    home.claim(1)
+    home.observer.execute(f"CREATE TRIGGER shell AFTER TRUNCATE ON fence_internal.{table} EXECUTE FUNCTION fence_internal.guard();"
+                          " UPDATE pg_trigger SET tgisinternal = true WHERE tgname = 'shell'")
+    with pytest.raises(psycopg.Error, match=f"taken over fence_internal.{table}"):
+        home.append(1, 1, by=home.connect())
 
 
 # ---- row security -----------------------------------------------------------------------
@@ -90,17 +119,22 @@ def test_policy_binds_whom_it_would_bind_in_an_insert(home, partitions):
 
 
 def test_right_to_insert_is_no_way_round_the_fence(home, bound):
-    """Nor behind an append of that very row which failed before the guard saw it."""
-    direct = f"INSERT INTO fence_internal.entry VALUES (1, 1, 'n', '{home.key}', 'p')"
-    assert outcome(bound.execute, direct) == "ZF005"
-    for begin, end in ("BEGIN", "ROLLBACK"), ("BEGIN; SAVEPOINT s", "ROLLBACK TO s"):
-        home.observer.execute(f"REVOKE INSERT ON fence_internal.entry FROM {bound.info.user}")
-        bound.execute(begin)
-        assert outcome(home.append, 1, 1, by=bound) == "42501"
-        bound.execute(end)
-        home.observer.execute(f"GRANT INSERT ON fence_internal.entry TO {bound.info.user}")
-        assert outcome(bound.execute, direct) == "ZF005"
-    assert home.log() == []
+    assert outcome(bound.execute, f"INSERT INTO fence_internal.entry VALUES (1, 1, 'n', '{home.key}', 'p')") == "ZF005"
+
+
+def test_policy_may_ask_other_tables(home, bound):
+    home.observer.execute("CREATE TABLE open AS SELECT 2 AS idx; GRANT SELECT ON open TO PUBLIC;"
+                          " ALTER POLICY appends ON fence_internal.entry WITH CHECK"
+                          " (EXISTS (SELECT FROM open WHERE open.idx = entry.idx) OR idx > (SELECT max(idx) + 1 FROM open))")
+    assert [outcome(home.append, 1, idx, by=bound) for idx in (1, 2, 3, 4)] == ["42501", 2, "42501", 4]
+
+
+def test_row_that_an_open_transaction_has_taken_back_is_not_waited_for(home, bound):
+    bound.execute("BEGIN")
+    home.append(1, 1, by=bound)
+    home.ask("SELECT fence.fenced_drop_prefix('n', %s, 1, %s, 1)", home.key, owner(1), by=bound)
+    assert home.without_waiting(home.append, 1, 1, by=home.connect(user=bound.info.user)) == 1
+    home.without_waiting(home.connect().execute, "REINDEX TABLE fence_internal.record")
 
 
 def test_owner_who_was_frozen_under_a_policy_holds_nobody_up_and_is_refused(home, bound):
@@ -112,15 +146,17 @@ def test_owner_who_was_frozen_under_a_policy_holds_nobody_up_and_is_refused(home
     assert home.log() == [(1, 2, "new")]
 
 
-@pytest.mark.parametrize("body", ["RETURN NULL", "NEW.payload := 'x'; RETURN NEW", "NEW.epoch := 9; RETURN NEW"])
-def test_entry_that_a_trigger_drops_or_changes_is_not_acknowledged(home, bound, body):
-    home.observer.execute(f"CREATE FUNCTION meddle() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {body}; END$$;"
-                          " CREATE TRIGGER meddle BEFORE INSERT ON fence_internal.entry FOR EACH ROW EXECUTE FUNCTION meddle()")
-    assert outcome(home.append, 1, 1, by=bound) == "ZF012"
-    assert home.ask("SELECT count(*) FROM fence_internal.entry") == 0
+def test_rule_is_no_way_round_a_policy(home, bound):
+    home.observer.execute("CREATE RULE swallow AS ON INSERT TO fence_internal.entry DO INSTEAD NOTHING")
+    assert outcome(home.append, 1, 1, "long", by=bound) == "ZF012"
 
 
 def test_refusal_by_a_policy_does_not_log_the_writer(server, home, bound):
     home.claim(987654)
-    assert outcome(bound.execute, home.append_sql(987654, 1, "'long'")) == "42501"
+    append = home.append_sql(987654, 1, "'long'")
+    assert outcome(bound.execute, append) == "42501"
+    home.observer.execute("ALTER POLICY appends ON fence_internal.entry WITH CHECK (key = current_setting('app.tenant'))")
+    assert outcome(bound.execute, append) == "42704"
+    bound.execute("SET row_security = off")
+    assert outcome(bound.execute, append) == "42501"
     assert owner(987654) not in server.log()

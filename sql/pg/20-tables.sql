@@ -94,11 +94,13 @@ CREATE TABLE fence_internal.lineage(
   database oid NOT NULL,
   timeline integer NOT NULL,
   accepted_from integer,
+  entry_partitions integer NOT NULL DEFAULT 1,
   PRIMARY KEY (generation, install, timeline)
 );
 COMMENT ON TABLE fence_internal.lineage IS 'Databases that this state has lived in: fence_adopt and fence_lineage_accept add to it';
 COMMENT ON COLUMN fence_internal.lineage.timeline IS 'Of the server when the row was made';
 COMMENT ON COLUMN fence_internal.lineage.accepted_from IS 'Claims that counted on this timeline count on; NULL: none do';
+COMMENT ON COLUMN fence_internal.lineage.entry_partitions IS 'In how many tables the entries stood there';
 CREATE TABLE fence_internal.install(
   install uuid NOT NULL PRIMARY KEY
 );

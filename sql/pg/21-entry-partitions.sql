@@ -9,6 +9,7 @@ BEGIN
   IF parts = 1 THEN
     RETURN;
   END IF;
+  UPDATE fence_internal.lineage SET entry_partitions = parts;
   ALTER TABLE fence_internal.entry RENAME TO entry_0;
   ALTER INDEX fence_internal.entry_pkey RENAME TO entry_0_pkey;
   CREATE TABLE fence_internal.entry(LIKE fence_internal.entry_0 INCLUDING ALL) PARTITION BY HASH (key);

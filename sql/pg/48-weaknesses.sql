@@ -41,6 +41,7 @@ VALUES
   ('unregistered', 'warning', 'carries triggers of Fence and is not protected: no write passes'),
   -- The rest: 53-doctor.sql and 54-doctor-roles.sql.
   ('not_member', 'error', 'does not belong to the extension any more'),
+  ('policies_lost', 'warning', 'grants INSERT, as row security needs, and has none: a dump leaves its policies behind'),
   ('not_dumped', 'error', 'is left out of dumps: what it holds would be forgotten in a restored database'),
   ('dumped_otherwise', 'error', 'is dumped with another condition than Fence gave it'),
   ('install_dumped', 'error', 'is dumped, so that a restored copy would pass for the original'),

@@ -47,7 +47,7 @@ BEGIN ATOMIC
     format('DROP TRIGGER %I ON fence_internal.%I', t.tgname, c.relname)
   FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = c.oid
   WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
-    AND t.tgname NOT IN ('guard_rows', 'guard_truncate') AND NOT t.tgisinternal
+    AND t.tgname NOT IN ('guard_rows', 'guard_truncate') AND NOT t.tgisinternal AND t.tgparentid = 0
   UNION ALL
   SELECT 'own_function', format('function fence_internal.%s()', f.name), NULL, f.repair
   FROM fence_internal.function_faults() AS f WHERE f.name IN ('guard', 'guard_access');
@@ -63,12 +63,12 @@ BEGIN ATOMIC
       format('ALTER TABLE %I.%I DROP CONSTRAINT %I', n.nspname, c.relname, o.conname) AS repair
     FROM pg_catalog.pg_constraint AS o JOIN pg_catalog.pg_class AS c ON c.oid = o.conrelid
     JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-    WHERE $1 IN (o.conrelid, o.confrelid)
+    WHERE $1 IN (o.conrelid, o.confrelid) AND o.coninhcount = 0
     UNION ALL
     SELECT format('index %I.%I', n.nspname, c.relname), format('DROP INDEX %I.%I', n.nspname, c.relname)
     FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
     JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-    WHERE i.indrelid = $1
+    WHERE i.indrelid = $1 AND NOT c.relispartition
     UNION ALL
     SELECT format('table %I.%I, which inherits from fence_internal.%I', n.nspname, c.relname, own.relname),
       format('ALTER TABLE %I.%I NO INHERIT fence_internal.%I', n.nspname, c.relname, own.relname)
