@@ -41,6 +41,9 @@ class CommitCheck {
   StoredRecord judge(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
   // The same under the locks, and what the transaction has trimmed goes into the record.
   void settle(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
+  // A glance at a record, which stays at hand: to judge it later costs next to nothing.
+  StoredRecord read(const RecordName& name, const ItemPointerData& row);
+  // Lets go of the table and its page; they are opened again where they are needed.
   void end();
 
  private:

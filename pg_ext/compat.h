@@ -121,6 +121,13 @@ inline Path* foreign_scan_path(PlannerInfo* root, RelOptInfo* relation, Cost sta
   return &path->path;
 }
 
+// An index may keep pages from one insert to the next.
+inline void end_inserts([[maybe_unused]] Relation index, [[maybe_unused]] IndexInfo* info) {
+#if PG_VERSION_NUM >= 170000
+  index_insert_cleanup(index, info);
+#endif
+}
+
 // Which indexes a new version of a row needs entries in.
 #if PG_VERSION_NUM >= 160000
 using IndexUpdate = TU_UpdateIndexes;

@@ -3,7 +3,6 @@
 #include "pg_ext/entry_policy.h"
 
 extern "C" {
-#include "catalog/indexing.h"
 #include "storage/lmgr.h"
 }
 
@@ -35,7 +34,7 @@ EntryWriter::EntryWriter(const RecordName& name, int64_t epoch)
     LockRelationOid(entry_table(name).table, RowExclusiveLock);
     table_ = open_table(entry_table(name), NoLock);
   }
-  indexes_ = CatalogOpenIndexes(table_);
+  indexes_.open(table_);
 }
 
 EntryWriter::Row EntryWriter::row_of(const NewEntry& entry) const {
@@ -79,29 +78,7 @@ void EntryWriter::stage(const NewEntry* entries, int count) {
   staged_done_ = 0;
 }
 
-// Returns whether there may be another row of the same key, which is no error and is not waited
-// for. open_table has refused indexes that have more than plain columns.
-bool EntryWriter::add_index_entries(const Row& row) {
-  bool conflict = false;
-  for (int i = 0; i < indexes_->ri_NumIndices; ++i) {
-    IndexInfo* info = indexes_->ri_IndexRelationInfo[i];
-    if (!info->ii_ReadyForInserts) {
-      continue;
-    }
-    Datum values[INDEX_MAX_KEYS];
-    bool nulls[INDEX_MAX_KEYS] = {};
-    for (int column = 0; column < info->ii_NumIndexAttrs; ++column) {
-      values[column] = row.values[info->ii_IndexAttrNumbers[column] - 1];
-    }
-    const bool alone =
-        index_insert(indexes_->ri_IndexRelationDescs[i], values, nulls, &mine_, table_,
-                     info->ii_Unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, false, info);
-    conflict = conflict || (info->ii_Unique && !alone);
-  }
-  return conflict;
-}
-
-// The row, unless it is staged, then its index entries. Returns as add_index_entries.
+// The row, unless it is staged, then its index entries. Returns as OpenIndexes::add.
 bool EntryWriter::insert(const NewEntry& entry) {
   Row row = row_of(entry);
   if (staged_done_ < staged_count_ && &entry == next_staged_) {
@@ -113,7 +90,7 @@ bool EntryWriter::insert(const NewEntry& entry) {
     mine_ = tuple->t_self;
     heap_freetuple(tuple);
   }
-  return add_index_entries(row);
+  return indexes_.add(&mine_, row.values);
 }
 
 void EntryWriter::take_back() {
@@ -185,7 +162,7 @@ EntryWriter::Outcome EntryWriter::write_at_once(const NewEntry& entry) {
 }
 
 void EntryWriter::end() {
-  CatalogCloseIndexes(indexes_);
+  indexes_.end();
   CommandCounterIncrement();
   table_close(table_, NoLock);
 }

@@ -3,6 +3,7 @@
 #define FENCE_PG_EXT_ENTRY_WRITER_H
 
 #include "pg_ext/entry_store.h"
+#include "pg_ext/open_indexes.h"
 
 namespace fence {
 
@@ -47,7 +48,6 @@ class EntryWriter {
   static constexpr int most_staged = 256;
 
   Row row_of(const NewEntry& entry) const;
-  bool add_index_entries(const Row& row);
   bool insert(const NewEntry& entry);
   void take_back();
   Other find_other(const NewEntry& entry);
@@ -59,7 +59,7 @@ class EntryWriter {
   int64_t epoch_;
   bool secured_;  // by row security
   Relation table_;
-  ResultRelInfo* indexes_;
+  OpenIndexes indexes_;
   ItemPointerData mine_{};  // the row that was inserted last
   const NewEntry* next_staged_ = nullptr;
   int staged_count_ = 0;

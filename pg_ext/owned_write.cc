@@ -5,6 +5,7 @@
 #include "pg_ext/key_content.h"
 #include "pg_ext/key_lock.h"
 #include "pg_ext/namespace_store.h"
+#include "pg_ext/row_place.h"
 #include "pg_ext/settings.h"
 #include "pg_ext/trim_store.h"
 
@@ -66,8 +67,13 @@ OwnedWrite::OwnedWrite(FunctionCallInfo call, const OwnerCall& owner) : owner_(o
 }
 
 const Reason* OwnedWrite::judge() {
-  record_ =
-      read_record(owner_.name, owner_.claimant.unfenced() ? Reading::locked : Reading::unlocked);
+  if (bare_) {
+    record_ = last_.read(owner_.name, recall_place(owner_.name));
+  }
+  if (!bare_ || !record_.exists) {
+    record_ =
+        read_record(owner_.name, owner_.claimant.unfenced() ? Reading::locked : Reading::unlocked);
+  }
   return judge_owner(record_.ownership(), owner_.claimant);
 }
 
@@ -116,7 +122,7 @@ void OwnedWrite::end(FinalCheck check) {
   check.mode = rule_.mode;
   check.row = record_.row;
   if (bare_) {
-    check_owner_finally(owner_.name, owner_.claimant, check);
+    check_owner_finally(owner_.name, owner_.claimant, check, last_);
   } else if (!owner_.claimant.unfenced()) {
     check_at_commit_too(owner_.name, check);
   } else if (check.trims) {

@@ -59,6 +59,7 @@ class OwnedWrite {
   NamespaceRule rule_;
   bool bare_ = false;
   StoredRecord record_;
+  CommitCheck last_;  // of a bare call, which end() must end
 };
 
 }  // namespace fence

@@ -29,9 +29,12 @@ bool has_page(Relation table, BlockNumber page) {
          page < RelationGetNumberOfBlocks(table) || !layer(Layer::cache_page);
 }
 
+// A row that is still at hand keeps its page pinned, so it has not moved: its header tells.
 bool fetch(Relation table, ItemPointer place, TupleTableSlot* row) {
-  return table_tuple_fetch_row_version(
-      table, place, layer(Layer::cache_version) ? SnapshotSelf : SnapshotAny, row);
+  Snapshot now = layer(Layer::cache_version) ? SnapshotSelf : SnapshotAny;
+  return !TTS_EMPTY(row) && ItemPointerEquals(&row->tts_tid, place)
+             ? table_tuple_satisfies_snapshot(table, row, now)
+             : table_tuple_fetch_row_version(table, place, now, ExecClearTuple(row));
 }
 
 // While an old snapshot keeps the dead versions of a row, the index leads to the oldest of

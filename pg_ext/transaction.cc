@@ -146,20 +146,20 @@ void check_at_commit() {
 }
 
 // The same for one key alone, after or without the check at commit.
-void check_owner_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check) {
+void check_owner_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check,
+                     CommitCheck* last) {
   if (shuts_out_appends(check.trims)) {
     CommitLocks locks(2);
     locks.add(key_tag(name.hash), ExclusiveLock);
     locks.add(trims_tag(), RowExclusiveLock);
     locks.hold_all(monotonic_ms() + settings.commit_wait);
-  } else if (!state.covers_all_keys) {
+  } else if (!state.covers_all_keys && !try_hold_lock(key_tag(name.hash), ShareLock)) {
+    last->end();  // the claim wants to prune the page
     hold_lock_for(key_tag(name.hash), ShareLock, settings.commit_wait);
   }
   settle_rules();
   check_mode_now(name, check.mode);
-  CommitCheck last;
-  last.settle(name, claimant, check);
-  last.end();
+  last->settle(name, claimant, check);
   if (name.kind == Kind::delegation) {
     ForceSyncCommit();  // it is too late for note_unflushed()
   }
@@ -311,11 +311,12 @@ void check_nothing_trimmed(const RecordName& name, const StoredRecord& record) {
   }
 }
 
-void check_owner_finally(const RecordName& name, const Claimant& claimant,
-                         const FinalCheck& check) {
+void check_owner_finally(const RecordName& name, const Claimant& claimant, const FinalCheck& check,
+                         CommitCheck last) {
   if (layer(Layer::bare_check)) {
-    check_owner_now(name, claimant, check);
+    check_owner_now(name, claimant, check, &last);
   }
+  last.end();
 }
 
 void shut_out_unfenced(const RecordName& name) {

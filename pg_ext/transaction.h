@@ -59,8 +59,9 @@ void check_nothing_trimmed(const RecordName& name, const StoredRecord& record);
 
 // For a transaction that ends with this very call (see bare_call.h): takes the lock under
 // which a commit stands and reads the record a last time. Nothing may be waited for
-// afterwards.
-void check_owner_finally(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
+// afterwards. last: what has read the record before; it is ended.
+void check_owner_finally(const RecordName& name, const Claimant& claimant, const FinalCheck& check,
+                         CommitCheck last = {});
 
 // An owner's write where the mode takes writes without an epoch, too: there is none on its key
 // beside it, to the end of the transaction.

@@ -1,4 +1,6 @@
 """Batches whose rows are stored together before any index knows of them, on each kind of table."""
+import random
+
 import pytest
 from locks import outcome
 from scene import Background, owner, wait_until
@@ -82,3 +84,17 @@ def test_indexes_that_somebody_has_added_are_filled(home):
         home.ask("SELECT bt_index_parent_check(%s, true)", f"fence_internal.{index}")
     home.observer.execute("SET enable_seqscan = off")
     assert home.ask("SELECT idx FROM fence_internal.entry WHERE payload = %s", payload(776)) == 776
+
+
+def test_index_is_in_the_order_that_a_session_without_fence_expects(home):
+    """Fence compares short texts by itself."""
+    keys = [begin + end for begin in ("", "a" * 124, "b" * 250) for end in ("a", "aa", "aaa", "B", " ", "\x01", "\x7f", "é", "😀")]
+    random.Random(1).shuffle(keys)
+    for key in keys:
+        home.key = key
+        home.claim(1)
+        assert [send(home, None, range(1, 40)) for _ in range(2)] == [39, 0]
+    other = home.connect()
+    other.execute("CREATE EXTENSION amcheck; SELECT bt_index_parent_check('fence_internal.entry_pkey', true, true)")
+    found = other.execute("SELECT key FROM fence_internal.entry WHERE idx = 1 ORDER BY namespace, key")
+    assert [key for key, in found] == sorted(keys)

@@ -1,0 +1,90 @@
+#include "pg_ext/open_indexes.h"
+
+#include "pg_ext/compat.h"
+
+extern "C" {
+#include "access/nbtree.h"
+#include "catalog/index.h"
+#include "catalog/pg_am.h"
+}
+
+namespace fence {
+
+namespace {
+
+// Answers as bttextcmp does. That unpacks both texts and looks up what its collation means for
+// each of the thirty comparisons of an insert: a fifth of what an entry of a batch costs.
+Datum compare_texts(FunctionCallInfo call) {
+  const char* left = DatumGetPointer(call->args[0].value);
+  const char* right = DatumGetPointer(call->args[1].value);
+  const auto is_short = [](const char* one) {
+    return VARATT_IS_SHORT(one) && !VARATT_IS_EXTERNAL(one);
+  };
+  if (call->fncollation != C_COLLATION_OID || !is_short(left) || !is_short(right)) {
+    return bttextcmp(call);
+  }
+  const int left_size = static_cast<int>(VARSIZE_SHORT(left) - VARHDRSZ_SHORT);
+  const int right_size = static_cast<int>(VARSIZE_SHORT(right) - VARHDRSZ_SHORT);
+  const int order =
+      std::memcmp(left + VARHDRSZ_SHORT, right + VARHDRSZ_SHORT, Min(left_size, right_size));
+  return Int32GetDatum(order != 0 ? order : left_size - right_size);
+}
+
+// In this session's memory of that index alone. Nothing that is stored depends on it.
+void compare_quickly(Relation btree) {
+  for (AttrNumber column = 1; column <= IndexRelationGetNumberOfKeyAttributes(btree); ++column) {
+    FmgrInfo* order = index_getprocinfo(btree, column, BTORDER_PROC);
+    if (order->fn_oid == F_BTTEXTCMP) {
+      order->fn_addr = compare_texts;
+    }
+  }
+}
+
+}  // namespace
+
+void OpenIndexes::open(Relation table) {
+  const List* oids = RelationGetIndexList(table);
+  table_ = table;
+  count_ = list_length(oids);
+  all_ = static_cast<Index*>(palloc(sizeof *all_ * count_));
+  for (int i = 0; i < count_; ++i) {
+    Relation index = index_open(list_nth_oid(oids, i), RowExclusiveLock);
+    const bool is_btree = index->rd_rel->relam == BTREE_AM_OID;
+    all_[i] = {index, is_btree ? nullptr : BuildIndexInfo(index)};
+    if (is_btree) {
+      compare_quickly(index);
+    }
+  }
+}
+
+bool OpenIndexes::add(ItemPointer place, const Datum* values) const {
+  bool conflict = false;
+  for (int i = 0; i < count_; ++i) {
+    const FormData_pg_index* form = all_[i].relation->rd_index;
+    if (!form->indisready) {
+      continue;
+    }
+    const bool unique = form->indisunique;
+    Datum key[INDEX_MAX_KEYS];
+    bool nulls[INDEX_MAX_KEYS] = {};
+    for (int column = 0; column < form->indnatts; ++column) {
+      key[column] = values[form->indkey.values[column] - 1];
+    }
+    const bool alone =
+        index_insert(all_[i].relation, key, nulls, place, table_,
+                     unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, false, all_[i].info);
+    conflict = conflict || (unique && !alone);
+  }
+  return conflict;
+}
+
+void OpenIndexes::end() const {
+  for (int i = 0; i < count_; ++i) {
+    if (all_[i].info != nullptr) {
+      compat::end_inserts(all_[i].relation, all_[i].info);
+    }
+    index_close(all_[i].relation, NoLock);
+  }
+}
+
+}  // namespace fence
