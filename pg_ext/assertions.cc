@@ -135,6 +135,4 @@ void Assertions::drop_last() {
   pfree(all_[count_]);
 }
 
-void Assertions::forget() { *this = Assertions(); }
-
 }  // namespace fence

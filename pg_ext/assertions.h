@@ -25,7 +25,7 @@ struct Assertion {
   Assertion* next_of_hash;
 };
 
-// Lives in the transaction's memory: forget() at its end drops the pointers only.
+// Lives in the transaction's memory: at its end nothing has to be freed.
 class Assertions {
  public:
   bool empty() const { return count_ == 0; }
@@ -49,7 +49,6 @@ class Assertions {
       drop_last();
     }
   }
-  void forget();
 
  private:
   bool stands_at(int i, const RecordName& name) const;

@@ -67,13 +67,12 @@ void on_transaction_end(XactEvent event, void*) {
       }
       break;
     default:
-      if (event == XACT_EVENT_COMMIT) {
-        wake_for(state.released);
+      if (state.watched) {
+        if (event == XACT_EVENT_COMMIT) {
+          wake_for(state.released);
+        }
+        leave_first_place();
       }
-      leave_first_place();
-      state.assertions.forget();
-      state.unfenced.forget();
-      state.released.forget();
       state = State();
       seen_a_transaction_end = true;
       break;
@@ -127,8 +126,9 @@ Refusal about_asserted(const RecordName& name, const Reason& reason) {
 }
 
 void check_at_commit() {
-  if (state.committing) {
-    return;  // what was asserted since was checked at once
+  if (state.committing || !state.watched) {
+    state.committing = true;
+    return;  // there is nothing, or what was asserted since was checked at once
   }
   raise_if_doomed();
   if (layer(Layer::commit_check)) {
