@@ -175,9 +175,10 @@ bool claim_counts(int64_t generation, uint32_t timeline) {
   if (!layer(Layer::outdated_check) || RecoveryInProgress()) {
     return true;
   }
+  // It is fixed once recovery has ended, and stands in memory that every commit writes to.
+  static const TimeLineID present = GetWALInsertionTimeLine();
   const Whereabouts& here = whereabouts();
-  return here.away == nullptr &&
-         is_in_force(here.lineage, GetWALInsertionTimeLine(), generation, timeline);
+  return here.away == nullptr && is_in_force(here.lineage, present, generation, timeline);
 }
 
 }  // namespace fence
