@@ -11,6 +11,8 @@ $(if $(wildcard $(PGXS)),,$(error $(PG_CONFIG) finds no server headers (Debian: 
 
 SELF := $(lastword $(MAKEFILE_LIST))
 HERE := $(dir $(SELF))
+# The PGXS of a server that was built inside its sources does not set it.
+VPATH = $(HERE)
 SCRIPTS_SQL := $(sort $(wildcard $(FENCE_ROOT)/sql/pg/*.sql))
 SCRIPT := fence--$(FENCE_VERSION).sql
 
