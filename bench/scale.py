@@ -15,6 +15,10 @@ class Scale:
     sqlite_rounds: int
     thorough: bool       # also what no target asks for
 
+    def split(self, parts):
+        """The same time in more rounds."""
+        return dataclasses.replace(self, rounds=self.rounds * parts, seconds=self.seconds / parts)
+
 
 SCALES = {
     "full": Scale(rounds=15, seconds=0.1, long_rounds=6, long_seconds=6, clients=(1, 2, 8, 32), rows=100_000,

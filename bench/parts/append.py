@@ -13,9 +13,12 @@ SYNC = {"on": "", "off": ".async"}
 
 
 def scale_for(scale, clients, sync):
-    """Many clients that wait for flushes need longer to do more than start and stop."""
-    longer = scale.thorough and clients > 8 and sync == "on"
-    return dataclasses.replace(scale, seconds=3 * scale.seconds) if longer else scale
+    """A few percent are to be told apart on a machine whose speed wavers by more: many rounds, as short
+    as they can be. Many clients that wait for flushes need longer to do more than start and stop."""
+    if clients <= 8:
+        return scale.split(4)
+    longer = 2 if sync == "on" else 1
+    return dataclasses.replace(scale, rounds=2 * scale.rounds, seconds=longer * scale.seconds)
 
 
 def measure(server, scale, keys):

@@ -9,7 +9,7 @@ def run(server, scale, report):
     for size in (1, 10, 100, 1000) if scale.thorough else (100, 1000):
         works = batches(size)
         with Stage(server, works) as stage:
-            found = compare(stage, stage.loads(works), scale)
+            found = compare(stage, stage.loads(works), scale.split(3))
         key, floor, fence = f"pg.batch{size}", found["floor"], found["fence"]
         report.note(f"{key}.cpu_ratio", fence.cpu_us / floor.cpu_us)
         report.note(f"{key}.wal_ratio", fence.wal / floor.wal)
