@@ -9,15 +9,20 @@ constexpr uint64_t rotate_left(uint64_t word, int bits) noexcept {
   return (word << bits) | (word >> (64 - bits));
 }
 
-// Reads and writes least significant byte first; compilers make one move of it.
+// Reads and writes least significant byte first. Of a loop over the bytes GCC makes no single move.
+constexpr uint64_t little_endian(uint64_t word) noexcept {
+  return __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ ? word : __builtin_bswap64(word);
+}
+
 uint64_t load_little_endian(const unsigned char* bytes) noexcept {
   uint64_t word = 0;
-  for (int i = 0; i < 8; ++i) word |= uint64_t{bytes[i]} << (8 * i);
-  return word;
+  memcpy(&word, bytes, sizeof word);
+  return little_endian(word);
 }
 
 void store_little_endian(uint64_t word, unsigned char* bytes) noexcept {
-  for (int i = 0; i < 8; ++i) bytes[i] = static_cast<unsigned char>(word >> (8 * i));
+  word = little_endian(word);
+  memcpy(bytes, &word, sizeof word);
 }
 
 // One SipRound (figure 2.1 of the paper). A call costs as much again.
@@ -35,10 +40,17 @@ void store_little_endian(uint64_t word, unsigned char* bytes) noexcept {
 }
 
 // Mixes in 8 bytes of the message: the 2 of SipHash-2-4.
-void absorb(uint64_t (&v)[4], uint64_t word) noexcept {
+[[gnu::always_inline]] inline void absorb(uint64_t (&v)[4], uint64_t word) noexcept {
   v[3] ^= word;
-  for (int i = 0; i < 2; ++i) sip_round(v);
+  sip_round(v);
+  sip_round(v);
   v[0] ^= word;
+}
+
+// What is left over of a word that is put behind so many pending bits. Two shifts, since one by 64
+// is undefined.
+constexpr uint64_t left_over(uint64_t word, unsigned pending) noexcept {
+  return word >> 1 >> (63 - pending);
 }
 
 // Half of the result: the 4 of SipHash-2-4.
@@ -90,26 +102,33 @@ SipHash128::SipHash128(const unsigned char key[16]) noexcept {
 
 void SipHash128::add(const void* data, size_t size) noexcept {
   const auto* next = static_cast<const unsigned char*>(data);
-  unsigned pending = static_cast<unsigned>(size_ % 8);
+  const unsigned pending = static_cast<unsigned>(size_ % 8) * 8;
   size_ += size;
 
-  // First completes the word that an earlier piece began; without one, goes on at once.
-  for (; pending != 0 && size != 0; --size) {
-    word_ |= uint64_t{*next++} << (8 * pending);
-    pending = (pending + 1) % 8;
-    if (pending == 0) {
-      absorb(v_, word_);
-      word_ = 0;
-    }
+  // Copies stay in registers: for all that the compiler knows, data points at the members.
+  uint64_t v[4] = {v_[0], v_[1], v_[2], v_[3]};
+  uint64_t begun = word_;
+  for (; size >= 8; size -= 8, next += 8) {
+    const uint64_t word = load_little_endian(next);
+    absorb(v, begun | word << pending);
+    begun = left_over(word, pending);
   }
-  for (; size >= 8; size -= 8, next += 8) absorb(v_, load_little_endian(next));
-  for (unsigned i = 0; i < size; ++i) word_ |= uint64_t{next[i]} << (8 * i);
+  uint64_t rest = 0;
+  for (unsigned i = 0; i < size; ++i) rest |= uint64_t{next[i]} << (8 * i);
+  begun |= rest << pending;
+  if (pending + 8 * size >= 64) {
+    absorb(v, begun);
+    begun = left_over(rest, pending);
+  }
+  word_ = begun;
+  for (int i = 0; i < 4; ++i) v_[i] = v[i];
 }
 
 void SipHash128::add_u64(uint64_t number) noexcept {
-  unsigned char bytes[8];
-  store_little_endian(number, bytes);
-  add(bytes, sizeof bytes);
+  const unsigned pending = static_cast<unsigned>(size_ % 8) * 8;
+  size_ += 8;
+  absorb(v_, word_ | number << pending);
+  word_ = left_over(number, pending);
 }
 
 void SipHash128::add_text(std::string_view text) noexcept {
