@@ -43,19 +43,22 @@ int bind_field(sqlite3_stmt* statement, int position, const Field& field) noexce
 }
 
 bool same_value(sqlite3_value* value, const Field& field) noexcept {
-  const auto same_bytes = [&](const void* data) {
+  // Asking for the size makes UTF-8 of a text. sqlite3_value_text would copy it for the sake of a
+  // NUL.
+  const auto same_bytes = [&] {
     const auto size = static_cast<size_t>(sqlite3_value_bytes(value));
+    const void* data = sqlite3_value_blob(value);
     return size == field.bytes.size() &&
-           (size == 0 || std::memcmp(data, field.bytes.data(), size) == 0);
+           (size == 0 || (data != nullptr && std::memcmp(data, field.bytes.data(), size) == 0));
   };
   switch (field.type) {
     case Field::Type::integer:
       return sqlite3_value_type(value) == SQLITE_INTEGER &&
              sqlite3_value_int64(value) == field.integer;
     case Field::Type::text:
-      return sqlite3_value_type(value) == SQLITE_TEXT && same_bytes(sqlite3_value_text(value));
+      return sqlite3_value_type(value) == SQLITE_TEXT && same_bytes();
     case Field::Type::blob:
-      return sqlite3_value_type(value) == SQLITE_BLOB && same_bytes(sqlite3_value_blob(value));
+      return sqlite3_value_type(value) == SQLITE_BLOB && same_bytes();
     case Field::Type::null:
       break;
   }

@@ -4,19 +4,23 @@
 
 namespace fence {
 
+// Each sqlite3_column_* takes the connection's mutex anew, which whatever calls Fence holds
+// already.
 bool read_integer(sqlite3_stmt* row, int column, int64_t* value) noexcept {
-  if (sqlite3_column_type(row, column) != SQLITE_INTEGER) {
+  sqlite3_value* stored = sqlite3_column_value(row, column);
+  if (sqlite3_value_type(stored) != SQLITE_INTEGER) {
     return false;
   }
-  *value = sqlite3_column_int64(row, column);
+  *value = sqlite3_value_int64(stored);
   return true;
 }
 
 bool read_16_bytes(sqlite3_stmt* row, int column, unsigned char (&bytes)[16]) noexcept {
-  if (sqlite3_column_type(row, column) != SQLITE_BLOB || sqlite3_column_bytes(row, column) != 16) {
+  sqlite3_value* stored = sqlite3_column_value(row, column);
+  if (sqlite3_value_type(stored) != SQLITE_BLOB || sqlite3_value_bytes(stored) != 16) {
     return false;
   }
-  std::memcpy(bytes, sqlite3_column_blob(row, column), 16);
+  std::memcpy(bytes, sqlite3_value_blob(stored), 16);
   return true;
 }
 
