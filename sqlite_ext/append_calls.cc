@@ -145,9 +145,6 @@ bool read_expected_last(sqlite3_value* value, Maybe<int64_t>* expected, Failure*
 
 bool read_batch(int count, sqlite3_value** values, AppendCall* call, Batch* batch,
                 Failure* failure) noexcept {
-  if (!read_owner_call(values, &call->owner, failure)) {
-    return false;
-  }
   std::string_view idxs;
   if (sqlite3_value_type(values[4]) != SQLITE_TEXT || !read_payload(values[4], &idxs, failure)) {
     failure->refuse(reasons::idxs_no_array);
@@ -169,7 +166,8 @@ bool append_many(Connection* connection, int count, sqlite3_value** values, int6
                  Failure* failure) noexcept {
   AppendCall call;
   Batch batch;
-  if (!read_batch(count, values, &call, &batch, failure)) {
+  if (!read_owner_call(values, &call.owner, failure, &connection->last_writer) ||
+      !read_batch(count, values, &call, &batch, failure)) {
     failure->name_key(call.owner.name.ns, call.owner.name.key);
     return false;
   }

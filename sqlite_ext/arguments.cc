@@ -95,11 +95,11 @@ bool read_number_or_null(sqlite3_value* value, const Reason& fault, int64_t* num
   return sqlite3_value_type(value) == SQLITE_NULL || read_number(value, fault, number, failure);
 }
 
-bool read_writer(sqlite3_value* value, WriterHash* writer, Failure* failure) noexcept {
-  if (sqlite3_value_type(value) != SQLITE_TEXT || !parse_writer(text_of(value), writer)) {
-    return refuse(failure, reasons::bad_writer);
-  }
-  return true;
+bool read_writer(sqlite3_value* value, WriterHash* writer, Failure* failure,
+                 LastWriter* last) noexcept {
+  const std::string_view text = sqlite3_value_type(value) == SQLITE_TEXT ? text_of(value) : "";
+  const bool parsed = last == nullptr ? parse_writer(text, writer) : last->parse(text, writer);
+  return parsed || refuse(failure, reasons::bad_writer);
 }
 
 bool read_bytes(sqlite3_value* value, const Reason& fault, std::string_view* bytes,
@@ -122,22 +122,24 @@ bool read_payload(sqlite3_value* value, std::string_view* payload, Failure* fail
   return read_bytes(value, reasons::bad_payload, payload, failure);
 }
 
-bool read_owner_call(sqlite3_value** values, OwnerCall* call, Failure* failure) noexcept {
+bool read_owner_call(sqlite3_value** values, OwnerCall* call, Failure* failure,
+                     LastWriter* last) noexcept {
   return read_name(values[0], reasons::bad_namespace, &call->name.ns, failure) &&
          read_name(values[1], reasons::bad_key, &call->name.key, failure) &&
-         read_claimant(values + 2, call, failure);
+         read_claimant(values + 2, call, failure, last);
 }
 
-bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure) noexcept {
+bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
+                   LastWriter* last) noexcept {
   if (sqlite3_value_type(values[0]) == SQLITE_NULL) {
     call->claimant = nobody;
     Failure unused;
     WriterHash writer{};
-    call->writer_sound = read_writer(values[1], &writer, &unused);
+    call->writer_sound = read_writer(values[1], &writer, &unused, last);
     return true;
   }
   return read_number(values[0], reasons::bad_epoch, &call->claimant.epoch, failure) &&
-         read_writer(values[1], &call->claimant.writer, failure);
+         read_writer(values[1], &call->claimant.writer, failure, last);
 }
 
 bool check_epoch_given(const OwnerCall& call, Failure* failure) noexcept {

@@ -8,6 +8,7 @@
 #include "sqlite_ext/durability.h"
 #include "sqlite_ext/evidence.h"
 #include "sqlite_ext/guard.h"
+#include "sqlite_ext/last_writer.h"
 #include "sqlite_ext/limits.h"
 #include "sqlite_ext/lock_watch.h"
 #include "sqlite_ext/probe.h"
@@ -35,6 +36,7 @@ struct Connection {
   Ticket ticket;
   ProtectedTables protected_tables;
   Transaction transaction;
+  LastWriter last_writer;
 
   // What the application has seen: a file of a lower generation is an older copy.
   int64_t min_generation = 0;
