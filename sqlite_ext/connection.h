@@ -16,6 +16,7 @@
 #include "sqlite_ext/seal.h"
 #include "sqlite_ext/sqlite.h"
 #include "sqlite_ext/statements.h"
+#include "sqlite_ext/storage.h"
 #include "sqlite_ext/transaction.h"
 
 namespace fence {
@@ -37,6 +38,7 @@ struct Connection {
   ProtectedTables protected_tables;
   Transaction transaction;
   LastWriter last_writer;
+  CheckedStorage storage;
 
   // What the application has seen: a file of a lower generation is an older copy.
   int64_t min_generation = 0;

@@ -94,7 +94,7 @@ bool ProtectedTables::refresh(Connection* connection, Failure* failure) noexcept
     }
     version = sqlite3_column_int64(use.get(), 0);
   }
-  if (version_.known && version_.value == version) {
+  if (version_.known && (version_.value == version || !layer(Layer::schema_moved))) {
     return true;
   }
   forget();

@@ -52,6 +52,24 @@ bool vfs_has_no_locks(sqlite3* db) noexcept {
   return found;
 }
 
+// The WAL of main, or else its rollback journal; nullptr: none is open.
+const sqlite3_file* open_journal(sqlite3* db) noexcept {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(db, nullptr, SQLITE_FCNTL_JOURNAL_POINTER, &file);
+  return file != nullptr && file->pMethods != nullptr ? file : nullptr;
+}
+
+bool read_and_check(Connection* connection, JournalMode* mode, Failure* failure) noexcept {
+  if (!read_journal_mode(connection, mode, failure)) {
+    return false;
+  }
+  const Reason* fault = storage_fault(connection, *mode);
+  if (fault != nullptr) {
+    failure->refuse(*fault);
+  }
+  return fault == nullptr;
+}
+
 }  // namespace
 
 bool read_journal_mode(Connection* connection, JournalMode* mode, Failure* failure) noexcept {
@@ -107,15 +125,28 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
 
 bool check_storage(Connection* connection, Failure* failure) noexcept {
   JournalMode mode;
-  if (!read_journal_mode(connection, &mode, failure)) {
-    return false;
-  }
-  const Reason* fault = storage_fault(connection, mode);
-  if (fault == nullptr) {
+  return read_and_check(connection, &mode, failure);
+}
+
+bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
+  const sqlite3_file* file = open_journal(connection->db);
+  if (wal_ != nullptr &&
+      ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left))) {
     return true;
   }
-  failure->refuse(*fault);
-  return false;
+  JournalMode mode;
+  const bool passed = read_and_check(connection, &mode, failure);
+  wal_ = nullptr;
+  wal_named_ = passed && std::strcmp(mode.name, "wal") == 0;
+  return passed;
+}
+
+void CheckedStorage::locked(sqlite3* db) noexcept {
+  if (wal_named_) {
+    wal_named_ = false;
+    wal_ = open_journal(db);
+    methods_ = wal_ == nullptr ? nullptr : wal_->pMethods;
+  }
 }
 
 bool find_installed(Connection* connection, Installed* installed, Failure* failure) noexcept {

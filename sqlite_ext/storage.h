@@ -39,6 +39,21 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
 // ZF012 with that reason.
 bool check_storage(Connection* connection, Failure* failure) noexcept;
 
+// check_storage for writes. SQLite prepares PRAGMA journal_mode anew each time that it runs, so it
+// is not asked while the WAL through which the last write went is open: no other mode has one.
+class CheckedStorage {
+ public:
+  bool check(Connection* connection, Failure* failure) noexcept;
+  // The write lock was taken since check. Only now is it sure that a WAL has been opened.
+  void locked(sqlite3* db) noexcept;
+
+ private:
+  bool wal_named_ = false;  // by the pragma, and not yet seen
+  // Compared, never followed: they may be gone.
+  const sqlite3_file* wal_ = nullptr;
+  const sqlite3_io_methods* methods_ = nullptr;
+};
+
 // Is main's text stored as UTF-8? Else it is UTF-16.
 bool is_utf8_file(Connection* connection, bool* utf8, Failure* failure) noexcept;
 
