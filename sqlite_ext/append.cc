@@ -47,7 +47,7 @@ bool refuse_owner(Connection* connection, const AppendCall& call, const Reason* 
 // As judge_writer; a stale caller also learns whether its entries are there.
 bool judge_caller(Connection* connection, const AppendCall& call, LogState* log,
                   Failure* failure) noexcept {
-  if (!read_log(connection, call.owner, judge_mode, log, failure)) {
+  if (!recall_log(connection, call.owner, log, failure)) {
     return false;
   }
   const Reason* reason = judge_owner(log->ownership(), call.owner.claimant);
@@ -133,6 +133,9 @@ bool run_append(Connection* connection, const AppendCall& call, int64_t* stored,
     }
     FENCE_FAILPOINT("append.judged");
     const bool done = write_entries(connection, call, *stored, log, progress, refused);
+    if (done) {
+      connection->transaction.logs.keep(connection, call.owner.name, *log);
+    }
     FENCE_FAILPOINT("append.before_commit");
     return done;
   };

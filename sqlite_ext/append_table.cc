@@ -33,6 +33,7 @@ struct AppendTable : VirtualTable {
     if (!scope.entered() || !append_one(connection, values + 2, &entry, &failure)) {
       return failure.raise(table);
     }
+    connection->transaction.logs.count_virtual();
     *rowid = entry.idx;
     return SQLITE_OK;
   }

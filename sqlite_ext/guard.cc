@@ -125,6 +125,7 @@ bool write_row(Connection* connection, Sql sql, const Row& row, Failure* failure
         return false;
       }
     }
+    connection->transaction.logs.count_own(1);
     connection->ticket.arm(&row);
     use.run();
     checked = connection->ticket.disarm();

@@ -181,6 +181,7 @@ bool read_log(Connection* connection, const OwnerCall& call, ModeRule rule, LogS
     return false;
   }
   log->seal_key = around.seal_key;
+  log->generation = around.generation;
   log->rule = around.rule;
   if (around.space.bound()) {
     log->space = around.space;
@@ -191,6 +192,16 @@ bool read_log(Connection* connection, const OwnerCall& call, ModeRule rule, LogS
     return false;
   }
   return check_generation(connection, around.generation, failure);
+}
+
+bool recall_log(Connection* connection, const OwnerCall& call, LogState* log,
+                Failure* failure) noexcept {
+  const LogState* known = connection->transaction.logs.find(connection, call.name);
+  if (known == nullptr || judge_mode_of(call, judge_mode, known->rule.mode) != nullptr) {
+    return read_log(connection, call, judge_mode, log, failure);
+  }
+  *log = *known;
+  return check_generation(connection, log->generation, failure);
 }
 
 bool read_place(Connection* connection, const LogName& name, int64_t idx, std::string_view payload,

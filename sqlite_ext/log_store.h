@@ -17,6 +17,7 @@ struct Connection;
 // Everything that one call needs to know of a key, read in one statement.
 struct LogState {
   SealKey seal_key;
+  int64_t generation = 0;  // of the file
   NamespaceRule rule;
   BoundSpace space;     // of the namespace
   bool stored = false;  // there is a row of the key; else record means nothing
@@ -39,6 +40,10 @@ struct LogState {
 // that is gone, ZF007 for a file that is older than the connection knows.
 bool read_log(Connection* connection, const OwnerCall& call, ModeRule rule, LogState* log,
               Failure* failure) noexcept;
+
+// The same for an append, which reads nothing where its transaction knows the log (known_logs.h).
+bool recall_log(Connection* connection, const OwnerCall& call, LogState* log,
+                Failure* failure) noexcept;
 
 // Reads what stands at idx and compares its bytes with payload.
 bool read_place(Connection* connection, const LogName& name, int64_t idx, std::string_view payload,

@@ -141,6 +141,9 @@ struct TransactionTable : VirtualTable {
     connection->transaction.shards.forget_above(number);
     connection->transaction.locks.forget_above(number);
     connection->protected_tables.forget();  // the schema may be an older one again
+    if (layer(Layer::logs_undone)) {
+      connection->transaction.logs.clear();
+    }
     return SQLITE_OK;
   }
 
@@ -190,6 +193,9 @@ void Transaction::clear() noexcept {
   keys.clear();
   shards.clear();
   locks.clear();
+  if (layer(Layer::logs_end)) {
+    logs.clear();
+  }
 }
 
 bool in_transaction(sqlite3* db) noexcept {

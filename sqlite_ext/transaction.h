@@ -11,6 +11,7 @@
 #include "core/refusal.h"
 #include "sqlite_ext/asserted_keys.h"
 #include "sqlite_ext/failure.h"
+#include "sqlite_ext/known_logs.h"
 
 namespace fence {
 
@@ -40,6 +41,7 @@ struct Transaction {
   AssertedKeys keys;
   AssertedKeys shards;  // by their space and their number as text
   AssertedKeys locks;   // delegations, each with when it ends (see DelegationEnd)
+  KnownLogs logs;
 
   bool enlisted() const noexcept { return carrier != nullptr; }
   void clear() noexcept;

@@ -1,0 +1,86 @@
+#include "sqlite_ext/known_logs.h"
+
+#include "core/layer.h"
+#include "sqlite_ext/connection.h"
+
+namespace fence {
+
+namespace {
+
+// Some 2 MB. Further logs are read for each append.
+constexpr size_t most_logs = 4096;
+
+Maybe<int64_t> schema_version(Connection* connection) noexcept {
+  Maybe<int64_t> version;
+  Use use(connection, Sql::schema_version);
+  if (use.step()) {
+    version = sqlite3_column_int64(use.get(), 0);
+  }
+  return version;
+}
+
+}  // namespace
+
+// Has anything but appends changed something? Counts from here on.
+bool KnownLogs::take_changes(Connection* connection) noexcept {
+  const auto changes = static_cast<uint32_t>(sqlite3_total_changes(connection->db));
+  const Maybe<int64_t> schema = schema_version(connection);
+  bool changed = own_rows_ > 0 || !schema.known || !schema_.known || schema.value != schema_.value;
+  if (changes != changes_) {
+    changed |= changes != changes_ + virtual_rows_;
+    virtual_rows_ = 0;
+  }
+  schema_ = schema;
+  changes_ = changes;
+  own_rows_ = 0;
+  return changed;
+}
+
+const LogState* KnownLogs::find(Connection* connection, const LogName& name) noexcept {
+  // Else Fence would not hear of the transaction's end.
+  if (!connection->transaction.enlisted()) {
+    return nullptr;
+  }
+  if (take_changes(connection) && layer(Layer::logs_changed)) {
+    places_.shrink_to(0);
+  }
+  const int64_t* place = places_.find(name.ns, name.key);
+  return place == nullptr ? nullptr : &logs_[*place];
+}
+
+void KnownLogs::keep(Connection* connection, const LogName& name, const LogState& log) noexcept {
+  if (!connection->transaction.enlisted()) {
+    return;
+  }
+  // Not asked of SQLite: what a foreign trigger has changed meanwhile must stand out.
+  changes_ += static_cast<uint32_t>(own_rows_);
+  own_rows_ = 0;
+  const size_t next = places_.size();
+  if (const int64_t* place = places_.find(name.ns, name.key)) {
+    logs_[*place] = log;
+  } else if ((next < capacity_ || grow()) &&
+             places_.add(name.ns, name.key, static_cast<int64_t>(next), 0)) {
+    logs_[next] = log;
+  }
+}
+
+bool KnownLogs::grow() noexcept {
+  const size_t capacity = capacity_ == 0 ? 2 : 2 * capacity_;
+  void* grown = capacity > most_logs ? nullptr : sqlite3_realloc64(logs_, capacity * sizeof *logs_);
+  if (grown != nullptr) {
+    logs_ = static_cast<LogState*>(grown);
+    capacity_ = capacity;
+  }
+  return grown != nullptr;
+}
+
+void KnownLogs::clear() noexcept {
+  places_.clear();
+  sqlite3_free(logs_);
+  logs_ = nullptr;
+  capacity_ = 0;
+  schema_ = Maybe<int64_t>();
+  virtual_rows_ = 0;
+}
+
+}  // namespace fence

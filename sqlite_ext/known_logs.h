@@ -1,0 +1,49 @@
+// The logs that the current transaction has appended to, as it left them: reading a record and
+// comparing its seals costs as much as storing an entry.
+//
+// Nobody else can change them, since the transaction holds main's write lock. This connection can,
+// in many ways, so none of them is followed: all is forgotten at any rollback, and when a row or
+// the schema was changed by anything but an append. The trigger still looks at the stored record.
+#ifndef FENCE_SQLITE_EXT_KNOWN_LOGS_H
+#define FENCE_SQLITE_EXT_KNOWN_LOGS_H
+
+#include "sqlite_ext/asserted_keys.h"
+#include "sqlite_ext/log_store.h"
+
+namespace fence {
+
+class KnownLogs {
+ public:
+  KnownLogs() = default;
+  ~KnownLogs() { clear(); }
+  KnownLogs(const KnownLogs&) = delete;
+  KnownLogs& operator=(const KnownLogs&) = delete;
+
+  // An append begins. nullptr: its log has to be read.
+  const LogState* find(Connection* connection, const LogName& name) noexcept;
+  // It has succeeded. Without room nothing is kept.
+  void keep(Connection* connection, const LogName& name, const LogState& log) noexcept;
+
+  // Fence is about to write rows of its own, for whatever call.
+  void count_own(int rows) noexcept { own_rows_ += rows; }
+  // A row of INSERT INTO fenced_append, which SQLite counts as a change when the statement ends.
+  void count_virtual() noexcept { ++virtual_rows_; }
+
+  void clear() noexcept;
+
+ private:
+  bool take_changes(Connection* connection) noexcept;
+  bool grow() noexcept;
+
+  AssertedKeys places_;  // of each key in logs_
+  LogState* logs_ = nullptr;
+  size_t capacity_ = 0;
+  Maybe<int64_t> schema_;      // its version
+  uint32_t changes_ = 0;       // sqlite3_total_changes, were there nothing but appends
+  uint64_t own_rows_ = 0;      // since the last find or keep
+  uint32_t virtual_rows_ = 0;  // not yet in changes_
+};
+
+}  // namespace fence
+
+#endif
