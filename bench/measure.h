@@ -55,6 +55,54 @@ inline double greatest(const std::vector<double>& values) {
   return *std::max_element(values.begin(), values.end());
 }
 
+// "median (least..greatest)"
+inline std::string spread(const std::vector<double>& values) {
+  char text[64];
+  std::snprintf(text, sizeof text, "%.2f (%.2f..%.2f)", median(values), least(values),
+                greatest(values));
+  return text;
+}
+
+// One of each a round.
+struct Ratios {
+  std::vector<double> wall;
+  std::vector<double> cpu;
+
+  void add(const Times& spent, const Times& floor) {
+    wall.push_back(spent.wall / floor.wall);
+    cpu.push_back(spent.cpu / floor.cpu);
+  }
+};
+
+// A flat JSON object: each median under its name, with name.min and name.max.
+class Figures {
+ public:
+  void put(const std::string& name, const std::vector<double>& values) {
+    put_number(name, median(values));
+    put_number(name + ".min", least(values));
+    put_number(name + ".max", greatest(values));
+  }
+  void put(const std::string& name, const Ratios& ratios) {
+    put(name + "_ratio", ratios.wall);
+    put(name + "_cpu_ratio", ratios.cpu);
+  }
+  void write(const char* path) const {
+    FILE* file = std::fopen(path, "w");
+    if (file == nullptr || std::fprintf(file, "{%s\n}\n", members_.c_str()) < 0 ||
+        std::fclose(file) != 0) {
+      std::perror(path);
+      std::exit(1);
+    }
+  }
+
+ private:
+  void put_number(const std::string& name, double value) {
+    members_ += (members_.empty() ? "\n  \"" : ",\n  \"") + name + "\": " + std::to_string(value);
+  }
+
+  std::string members_;
+};
+
 [[noreturn]] inline void give_up(sqlite3* db, const char* what) {
   std::fprintf(stderr, "bench: %s: %s\n", what, sqlite3_errmsg(db));
   std::exit(1);
@@ -140,6 +188,31 @@ class Database {
   sqlite3* db_ = nullptr;
   std::vector<sqlite3_stmt*> statements_;
 };
+
+// The table keys(key): prefix0, prefix1, …
+inline std::string with_keys(const std::string& prefix, int count) {
+  return "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT " +
+         std::to_string(count) + "), keys(key) AS (SELECT '" + prefix + "' || i FROM n) ";
+}
+
+inline void claim_keys(Database& file, const std::string& prefix, int count) {
+  file.run(with_keys(prefix, count) +
+           "SELECT oplog_metadata_upsert_many('bench', (SELECT json_group_array("
+           "json_object('key', key, 'epoch', 1)) FROM keys), '" +
+           writer + "')");
+}
+
+// The same for those who check by hand.
+inline void make_records(Database& file, const std::string& prefix, int count) {
+  file.run(
+      "CREATE TABLE record(namespace TEXT, key TEXT, epoch INTEGER, writer TEXT,"
+      " PRIMARY KEY (namespace, key))");
+  file.run(with_keys(prefix, count) + "INSERT INTO record SELECT 'bench', key, 1, '" + writer +
+           "' FROM keys");
+}
+
+constexpr const char* look_at_record =
+    "SELECT epoch, writer FROM record WHERE namespace = 'bench' AND key = ?1";
 
 }  // namespace bench
 

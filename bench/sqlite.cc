@@ -1,9 +1,10 @@
-// What the fence costs on SQLite, as ratios measured side by side in one run:
-// every round runs the fenced and the unfenced variant in turn, and the median
-// of the rounds' ratios is printed. Seconds are noise; nothing here can fail.
+// What the fence costs on SQLite, as ratios measured side by side in one run. Each variant stores
+// the same entries under the same keys with the same commits, in a file of its own, and they take
+// turns several times a round. Checkpoints are SQLite's usual ones and count. Printed is the median
+// of the rounds' ratios. Seconds are noise; nothing here can fail.
 //
-//   build/bench/sqlite [rounds] [result.json]
-#include <functional>
+//   build/bench/sqlite [rounds] [result.json] [part of a name]
+#include <memory>
 
 #include "bench/measure.h"
 
@@ -13,183 +14,154 @@ using namespace bench;
 
 constexpr int keys = 64;
 constexpr int payload_size = 128;
+constexpr int turns = 8;  // of each variant in a round
 
-// One file with one table pair or the fence in it.
-class File : public Database {
+constexpr const char* one_call = "SELECT fenced_append('bench', ?1, 1, ?4, ?2, ?3)";
+constexpr const char* one_row = "INSERT INTO fenced_append VALUES ('bench', ?1, 1, ?4, ?2, ?3)";
+constexpr const char* many = "SELECT fenced_append_many('bench', ?1, 1, ?4, ?2, ?3)";
+
+struct Load {
+  const char* name;
+  const char* synchronous;
+  const char* append;
+  int batch;    // entries of a call; each call is for the next key
+  int calls;    // of a transaction
+  int commits;  // of a turn: at NORMAL enough for a checkpoint in each round
+};
+
+constexpr Load loads[] = {
+    {"sqlite.full.b1", "FULL", one_call, 1, 1, 12},
+    {"sqlite.full.b10", "FULL", many, 10, 1, 3},
+    {"sqlite.full.b100", "FULL", many, 100, 1, 2},
+    {"sqlite.full.b1000", "FULL", many, 1000, 1, 1},
+    {"sqlite.normal.b1", "NORMAL", one_call, 1, 1, 120},
+    {"sqlite.normal.b10", "NORMAL", many, 10, 1, 35},
+    {"sqlite.normal.b100", "NORMAL", many, 100, 1, 12},
+    {"sqlite.normal.b1000", "NORMAL", many, 1000, 1, 3},
+    {"sqlite.normal.block", "NORMAL", one_call, 1, 1000, 1},
+    {"sqlite.normal.block_insert", "NORMAL", one_row, 1, 1000, 1},
+};
+
+class Variant {
  public:
-  File(const Folder& folder, const char* name, const char* synchronous, bool fenced)
-      : Database(folder, name, synchronous, fenced) {
-    if (!fenced) {
-      run("CREATE TABLE record(namespace TEXT, key TEXT, epoch INTEGER, writer TEXT,"
-          " PRIMARY KEY (namespace, key))");
-      run("CREATE TABLE entry(namespace TEXT, key TEXT, idx INTEGER, epoch INTEGER, payload BLOB,"
+  // by_hand: what people write themselves: lock, look at the record, store.
+  enum Kind { plain, by_hand, fenced, kinds };
+
+  Variant(const Folder& folder, const Load& load, Kind kind)
+      : load_(load),
+        kind_(kind),
+        file_(folder, std::to_string(kind), "OFF", kind == fenced),
+        begin_(file_.prepare("BEGIN IMMEDIATE")),
+        commit_(file_.prepare("COMMIT")) {
+    if (kind == fenced) {
+      claim_keys(file_, "key", keys);
+      store_ = file_.prepare(load.append);
+      sqlite3_bind_text(store_, 4, writer, -1, SQLITE_STATIC);
+    } else {
+      make_records(file_, "key", keys);
+      file_.run(
+          "CREATE TABLE entry(namespace TEXT, key TEXT, idx INTEGER, epoch INTEGER, payload BLOB,"
           " PRIMARY KEY (namespace, key, idx))");
+      look_ = file_.prepare(look_at_record);
+      store_ = file_.prepare("INSERT INTO entry VALUES ('bench', ?1, ?2, 1, ?3)");
     }
-    for (int i = 0; i < keys; ++i) {
-      run(fenced ? "SELECT oplog_metadata_upsert('bench', 'key" + std::to_string(i) + "', 1, '" +
-                       writer + "')"
-                 : "INSERT INTO record VALUES ('bench', 'key" + std::to_string(i) + "', 1, '" +
-                       writer + "')");
-    }
+    file_.run(std::string("PRAGMA synchronous = ") + load.synchronous);
   }
-  int64_t next() { return next_++; }
+
+  Times take_turn() {
+    const bool one_statement =
+        load_.calls == 1 && (kind_ == fenced || (kind_ == plain && load_.batch == 1));
+    const Times start = now();
+    for (int commit = 0; commit < load_.commits; ++commit) {
+      if (one_statement) {
+        call();
+        continue;
+      }
+      file_.step(begin_);
+      for (int i = 0; i < load_.calls; ++i) {
+        call();
+      }
+      file_.step(commit_);
+    }
+    return now() - start;
+  }
 
  private:
-  int64_t next_ = 0;
-};
-
-std::string key_of(int64_t i) { return "key" + std::to_string(i % keys); }
-
-// (namespace, key, epoch, writer, idx, payload) of the i-th entry.
-void bind_entry(sqlite3_stmt* statement, int64_t i, const std::string& payload, bool with_writer) {
-  int at = 0;
-  sqlite3_bind_text(statement, ++at, "bench", -1, SQLITE_STATIC);
-  sqlite3_bind_text(statement, ++at, key_of(i).c_str(), -1, SQLITE_TRANSIENT);
-  sqlite3_bind_int64(statement, ++at, 1);
-  if (with_writer) {
-    sqlite3_bind_text(statement, ++at, writer, -1, SQLITE_STATIC);
+  void call() {
+    const int64_t first = calls_ / keys * load_.batch + 1;
+    key_ = "key" + std::to_string(calls_++ % keys);
+    sqlite3_bind_text(store_, 1, key_.c_str(), -1, SQLITE_STATIC);
+    if (kind_ == by_hand) {
+      sqlite3_bind_text(look_, 1, key_.c_str(), -1, SQLITE_STATIC);
+      file_.step(look_);
+    }
+    if (kind_ == fenced && load_.batch > 1) {
+      append_many(first);
+      return;
+    }
+    for (int i = 0; i < load_.batch; ++i) {
+      sqlite3_bind_int64(store_, 2, first + i);
+      sqlite3_bind_blob(store_, 3, payload_.data(), payload_size, SQLITE_STATIC);
+      file_.step(store_);
+    }
   }
-  sqlite3_bind_int64(statement, ++at, i / keys + 1);
-  sqlite3_bind_blob(statement, ++at, payload.data(), static_cast<int>(payload.size()),
-                    SQLITE_STATIC);
-}
 
-using Variant = std::function<void(int64_t count)>;
-
-const std::string payload(payload_size, 'p');
-constexpr const char* plain_insert =
-    "INSERT INTO entry(namespace, key, epoch, idx, payload) VALUES (?1, ?2, ?3, ?4, ?5)";
-
-Variant fenced_commits(File& file) {
-  sqlite3_stmt* append = file.prepare("SELECT fenced_append(?1, ?2, ?3, ?4, ?5, ?6)");
-  return [&file, append](int64_t count) {
-    for (int64_t n = 0; n < count; ++n) {
-      bind_entry(append, file.next(), payload, true);
-      file.step(append);
+  // Packing the arguments is part of the price.
+  void append_many(int64_t first) {
+    idxs_ = "[";
+    frames_.clear();
+    for (int i = 0; i < load_.batch; ++i) {
+      idxs_.append(std::to_string(first + i)).push_back(',');
+      frames_.append({0, 0, 0, static_cast<char>(payload_size)}).append(payload_);
     }
-  };
-}
+    idxs_.back() = ']';
+    sqlite3_bind_text(store_, 2, idxs_.c_str(), -1, SQLITE_STATIC);
+    sqlite3_bind_blob(store_, 3, frames_.data(), static_cast<int>(frames_.size()), SQLITE_STATIC);
+    file_.step(store_);
+  }
 
-// What people write by hand: lock, look, store.
-Variant hand_rolled_commits(File& file) {
-  sqlite3_stmt* begin = file.prepare("BEGIN IMMEDIATE");
-  sqlite3_stmt* look =
-      file.prepare("SELECT epoch, writer FROM record WHERE namespace = ?1 AND key = ?2");
-  sqlite3_stmt* insert = file.prepare(plain_insert);
-  sqlite3_stmt* commit = file.prepare("COMMIT");
-  return [=, &file](int64_t count) {
-    for (int64_t n = 0; n < count; ++n) {
-      const int64_t i = file.next();
-      sqlite3_bind_text(look, 1, "bench", -1, SQLITE_STATIC);
-      sqlite3_bind_text(look, 2, key_of(i).c_str(), -1, SQLITE_TRANSIENT);
-      bind_entry(insert, i, payload, false);
-      for (sqlite3_stmt* statement : {begin, look, insert, commit}) {
-        file.step(statement);
-      }
-    }
-  };
-}
-
-Variant in_one_transaction(File& file, const char* sql, bool with_writer) {
-  sqlite3_stmt* insert = file.prepare(sql);
-  return [=, &file](int64_t count) {
-    file.run("BEGIN IMMEDIATE");
-    for (int64_t n = 0; n < count; ++n) {
-      bind_entry(insert, file.next(), payload, with_writer);
-      file.step(insert);
-    }
-    file.run("COMMIT");
-  };
-}
-
-Variant fenced_batches(File& file) {
-  sqlite3_stmt* append = file.prepare("SELECT fenced_append_many('bench', 'key0', 1, ?1, ?2, ?3)");
-  return [=, &file](int64_t count) {
-    std::string idxs = "[";
-    std::string frames;
-    for (int64_t n = 0; n < count; ++n) {
-      idxs += (n == 0 ? "" : ",") + std::to_string(file.next() + 1);
-      frames += std::string{0, 0, 0, static_cast<char>(payload_size)} + payload;
-    }
-    idxs += "]";
-    sqlite3_bind_text(append, 1, writer, -1, SQLITE_STATIC);
-    sqlite3_bind_text(append, 2, idxs.c_str(), -1, SQLITE_STATIC);
-    sqlite3_bind_blob(append, 3, frames.data(), static_cast<int>(frames.size()), SQLITE_STATIC);
-    file.step(append);
-    sqlite3_clear_bindings(append);
-  };
-}
-
-struct Result {
-  std::string name;
-  std::vector<double> wall;
-  std::vector<double> cpu;
+  const Load& load_;
+  Kind kind_;
+  Database file_;
+  sqlite3_stmt* begin_;
+  sqlite3_stmt* commit_;
+  sqlite3_stmt* look_ = nullptr;
+  sqlite3_stmt* store_ = nullptr;
+  int64_t calls_ = 0;
+  const std::string payload_ = std::string(payload_size, 'p');
+  std::string key_;
+  std::string idxs_;
+  std::string frames_;
 };
 
-Result compare(const char* name, int rounds, int64_t count, const Variant& fenced,
-               const Variant& plain) {
-  Result result{name, {}, {}};
-  fenced(count);
-  plain(count);
+void compare(const Folder& folder, const Load& load, int rounds, Figures* figures) {
+  std::unique_ptr<Variant> variants[Variant::kinds];
+  for (int kind = 0; kind < Variant::kinds; ++kind) {
+    variants[kind] = std::make_unique<Variant>(folder, load, static_cast<Variant::Kind>(kind));
+    variants[kind]->take_turn();
+  }
+  Ratios over_plain;
+  Ratios over_hand;
+  std::vector<double> us;
   for (int round = 0; round < rounds; ++round) {
-    const Times start = now();
-    fenced(count);
-    const Times middle = now();
-    plain(count);
-    const Times end = now();
-    result.wall.push_back((middle.wall - start.wall) / (end.wall - middle.wall));
-    result.cpu.push_back((middle.cpu - start.cpu) / (end.cpu - middle.cpu));
+    Times spent[Variant::kinds];
+    for (int i = 0; i < turns * Variant::kinds; ++i) {
+      const int kind = (i + i / Variant::kinds + round) % Variant::kinds;
+      spent[kind] += variants[kind]->take_turn();
+    }
+    over_plain.add(spent[Variant::fenced], spent[Variant::plain]);
+    over_hand.add(spent[Variant::fenced], spent[Variant::by_hand]);
+    us.push_back(spent[Variant::fenced].wall * 1e6 /
+                 (turns * load.commits * load.calls * load.batch));
   }
-  std::printf("%-24s wall %.2f (%.2f..%.2f)   cpu %.2f\n", name, median(result.wall),
-              least(result.wall), greatest(result.wall), median(result.cpu));
-  return result;
-}
-
-std::vector<Result> measure(const Folder& folder, int rounds) {
-  std::vector<Result> results;
-  {
-    File fenced(folder, "full-fenced", "FULL", true);
-    File plain(folder, "full-plain", "FULL", false);
-    results.push_back(
-        compare("sqlite.full.b1", rounds, 200, fenced_commits(fenced), hand_rolled_commits(plain)));
-  }
-  {
-    File fenced(folder, "normal-fenced", "NORMAL", true);
-    File plain(folder, "normal-plain", "NORMAL", false);
-    results.push_back(compare("sqlite.normal.b1", rounds, 2000, fenced_commits(fenced),
-                              hand_rolled_commits(plain)));
-  }
-  {
-    File fenced(folder, "block-fenced", "NORMAL", true);
-    File plain(folder, "block-plain", "NORMAL", false);
-    results.push_back(
-        compare("sqlite.normal.block", rounds, 1000,
-                in_one_transaction(fenced, "SELECT fenced_append(?1, ?2, ?3, ?4, ?5, ?6)", true),
-                in_one_transaction(plain, plain_insert, false)));
-  }
-  {
-    File fenced(folder, "batch-fenced", "NORMAL", true);
-    File plain(folder, "batch-plain", "NORMAL", false);
-    results.push_back(compare("sqlite.normal.b1000", rounds, 1000, fenced_batches(fenced),
-                              in_one_transaction(plain, plain_insert, false)));
-  }
-  return results;
-}
-
-void write_json(const char* path, const std::vector<Result>& results) {
-  FILE* file = std::fopen(path, "w");
-  if (file == nullptr) {
-    std::perror(path);
-    std::exit(1);
-  }
-  const char* separator = "{\n";
-  for (const Result& result : results) {
-    std::fprintf(file, "%s  \"%s_ratio\": %.3f,\n  \"%s_cpu_ratio\": %.3f", separator,
-                 result.name.c_str(), median(result.wall), result.name.c_str(), median(result.cpu));
-    separator = ",\n";
-  }
-  std::fprintf(file, "\n}\n");
-  std::fclose(file);
+  std::printf("%-27s %-19s %-19s %-19s %-19s %7.1f\n", load.name, spread(over_plain.wall).c_str(),
+              spread(over_plain.cpu).c_str(), spread(over_hand.wall).c_str(),
+              spread(over_hand.cpu).c_str(), median(us));
+  const std::string name = load.name;
+  figures->put(name, load.batch * load.calls == 1 ? over_hand : over_plain);
+  figures->put(name + "_plain", over_plain);
+  figures->put(name + "_hand", over_hand);
+  figures->put(name + "_entry_us", us);
 }
 
 }  // namespace
@@ -197,11 +169,18 @@ void write_json(const char* path, const std::vector<Result>& results) {
 int main(int count, char** arguments) {
   const int rounds = count > 1 ? std::max(1, std::atoi(arguments[1])) : 9;
   const Folder folder;
-  std::printf("fenced over plain, %d rounds, medians (least..greatest); SQLite %s\n", rounds,
+  std::printf("fenced appends, %d rounds, medians (least..greatest); SQLite %s\n", rounds,
               sqlite3_libversion());
-  const std::vector<Result> results = measure(folder, rounds);
+  std::printf("%-27s %-19s %-19s %-19s %-19s %s\n", "", "over INSERT: wall", "cpu",
+              "over by hand: wall", "cpu", "us an entry");
+  Figures figures;
+  for (const Load& load : loads) {
+    if (count <= 3 || std::string(load.name).find(arguments[3]) != std::string::npos) {
+      compare(folder, load, rounds, &figures);
+    }
+  }
   if (count > 2) {
-    write_json(arguments[2], results);
+    figures.write(arguments[2]);
   }
   return 0;
 }

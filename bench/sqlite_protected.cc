@@ -4,7 +4,9 @@
 // takes for having one. Printed are medians of the rounds' ratios, and CPU time of this process a
 // row. Seconds are noise; nothing here can fail.
 //
-//   build/bench/sqlite_protected [rounds] [rows] [part of a name]
+//   build/bench/sqlite_protected [rounds] [result.json] [rows] [part of a name]
+//
+// Without a name: the usual table, and small transactions at NORMAL. "" is part of every name.
 #include <cstring>
 #include <functional>
 #include <memory>
@@ -16,10 +18,13 @@ namespace {
 using namespace bench;
 
 int rounds = 7;
-int rows = 100000;
-const char* wanted = "";
+int rows = 10000;
+const char* wanted = nullptr;
+Figures figures;
 
-bool is_wanted(const std::string& name) { return name.find(wanted) != std::string::npos; }
+bool is_wanted(const std::string& name, bool usually) {
+  return wanted == nullptr ? usually : name.find(wanted) != std::string::npos;
+}
 
 // ---- many rows in one transaction -------------------------------------------
 
@@ -30,6 +35,7 @@ struct Shape {
   const char* protect;  // arguments of fence_protect behind the namespace
   int rows_of_key;      // 0: one key for all
   const char* key;      // what a key begins with, before its number
+  bool usual = false;   // the one whose figures are written
 };
 
 constexpr const char* usual_table =
@@ -37,7 +43,7 @@ constexpr const char* usual_table =
 
 constexpr Shape shapes[] = {
     {"constant key", usual_table, "'[]', 'all'", 0, "all"},
-    {"text column, 100 rows a key", usual_table, "'[\"owner\"]'", 100, "owner"},
+    {"text column, 100 rows a key", usual_table, "'[\"owner\"]'", 100, "owner", true},
     {"INTEGER PRIMARY KEY, 1 row a key", usual_table, "'[\"id\"]'", 1, ""},
     {"text column, second unique index",
      "CREATE TABLE t(id INTEGER PRIMARY KEY, owner TEXT, email TEXT UNIQUE, balance INTEGER)",
@@ -148,6 +154,7 @@ class Subject {
 
 struct Work {
   const char* name;
+  const char* figure;
   std::function<Times(Subject&)> run;
 };
 
@@ -163,40 +170,55 @@ std::vector<Work> statements(const Shape& shape) {
     return [text](Subject& subject) { return subject.timed(text); };
   };
   return {
-      {"INSERT, row by row", [](Subject& subject) { return subject.insert_single(); }},
-      {"UPDATE", sql("UPDATE t SET balance = balance + 1")},
-      {"UPDATE of email", sql("UPDATE t SET email = 'new' || email")},
-      {"DELETE", sql("DELETE FROM t WHERE balance > 0")},
-      {"INSERT ... SELECT", sql(select)},
-      {"DELETE of all", sql("DELETE FROM t")},
+      {"INSERT, row by row", "insert", [](Subject& subject) { return subject.insert_single(); }},
+      {"UPDATE", "update", sql("UPDATE t SET balance = balance + 1")},
+      {"UPDATE of email", "update_text", sql("UPDATE t SET email = 'new' || email")},
+      {"DELETE", "delete", sql("DELETE FROM t WHERE balance > 0")},
+      {"INSERT ... SELECT", "insert_select", sql(select)},
+      {"DELETE of all", "delete_all", sql("DELETE FROM t")},
   };
 }
 
 // Of one statement, over the rounds.
 struct Samples {
-  std::vector<double> us[Subject::kinds];  // of CPU a row
+  std::vector<double> more_us;  // of CPU a row, fenced less plain
   std::vector<double> fenced_over_plain;
   std::vector<double> trigger_over_plain;
   std::vector<double> plain_over_bare;
+  Ratios transaction;  // from BEGIN to COMMIT, with the assertion: fenced over bare
 
-  void add(const Times (&spent)[Subject::kinds]) {
-    for (int kind = 0; kind < Subject::kinds; ++kind) {
-      us[kind].push_back(spent[kind].cpu * 1e6 / rows);
-    }
+  void add(const Times (&spent)[Subject::kinds], const Times (&whole)[Subject::kinds]) {
+    more_us.push_back((spent[Subject::fenced].cpu - spent[Subject::plain].cpu) * 1e6 / rows);
     fenced_over_plain.push_back(spent[Subject::fenced].cpu / spent[Subject::plain].cpu);
     trigger_over_plain.push_back(spent[Subject::trigger].cpu / spent[Subject::plain].cpu);
     plain_over_bare.push_back(spent[Subject::plain].cpu / spent[Subject::bare].cpu);
+    transaction.add(whole[Subject::fenced], whole[Subject::bare]);
   }
   void print(const char* name) const {
-    const double plain = median(us[Subject::plain]);
-    const double fenced = median(us[Subject::fenced]);
     std::printf(
-        "  %-20s %5.2f (%.2f..%.2f)  %6.2f us a row for %5.2f: +%.2f   empty trigger %.2f   "
-        "plain/bare %.2f\n",
-        name, median(fenced_over_plain), least(fenced_over_plain), greatest(fenced_over_plain),
-        fenced, plain, fenced - plain, median(trigger_over_plain), median(plain_over_bare));
+        "  %-20s %-21s %+.2f us a row   empty trigger %.2f   plain/bare %.2f   BEGIN to COMMIT "
+        "%.2f\n",
+        name, spread(fenced_over_plain).c_str(), median(more_us), median(trigger_over_plain),
+        median(plain_over_bare), median(transaction.cpu));
+  }
+  void put(const std::string& name) const {
+    figures.put(name + "_ratio", fenced_over_plain);
+    figures.put(name + "_empty_trigger_ratio", trigger_over_plain);
+    figures.put(name + "_transaction", transaction);
+    figures.put(name + "_row_us", more_us);
   }
 };
+
+void put_figures(const std::vector<Work>& works, const std::vector<Samples>& samples) {
+  const Samples* dearest = samples.data();
+  for (size_t work = 0; work < works.size(); ++work) {
+    samples[work].put(std::string("sqlite.protect.") + works[work].figure);
+    if (median(samples[work].more_us) > median(dearest->more_us)) {
+      dearest = &samples[work];
+    }
+  }
+  figures.put("sqlite.protect.row_us", dearest->more_us);
+}
 
 void compare_shape(const Folder& folder, const Shape& shape) {
   std::unique_ptr<Subject> subjects[Subject::kinds];
@@ -209,17 +231,20 @@ void compare_shape(const Folder& folder, const Shape& shape) {
   for (int round = -1; round < rounds; ++round) {  // the first one warms up
     for (size_t work = 0; work < works.size(); ++work) {
       Times spent[Subject::kinds];
+      Times whole[Subject::kinds];
       for (int turn = 0; turn < Subject::kinds; ++turn) {
         const int kind = (turn + round + 1) % Subject::kinds;
+        const Times start = now();
         const Times assertion = subjects[kind]->begin();
         if (round >= 0 && kind == Subject::fenced) {
           assertions.push_back(assertion.cpu * 1e6 / count_keys(shape));
         }
         spent[kind] = works[work].run(*subjects[kind]);
         subjects[kind]->commit();
+        whole[kind] = now() - start;
       }
       if (round >= 0) {
-        samples[work].add(spent);
+        samples[work].add(spent, whole);
       }
     }
   }
@@ -227,6 +252,9 @@ void compare_shape(const Folder& folder, const Shape& shape) {
               median(assertions));
   for (size_t work = 0; work < works.size(); ++work) {
     samples[work].print(works[work].name);
+  }
+  if (shape.usual) {
+    put_figures(works, samples);
   }
 }
 
@@ -240,15 +268,7 @@ class Small {
   Small(const Folder& folder, const char* synchronous, Kind kind, int tables)
       : file_(folder, std::to_string(kind) + "-" + std::to_string(tables), synchronous,
               kind >= asserted) {
-    file_.run(
-        "CREATE TABLE record(namespace TEXT, key TEXT, epoch INTEGER, writer TEXT,"
-        " PRIMARY KEY (namespace, key))");
-    for (int i = 0; i < keys; ++i) {
-      const std::string key = "'bench', 'owner" + std::to_string(i) + "', 1, '" + writer + "')";
-      file_.run(
-          (kind >= asserted ? "SELECT oplog_metadata_upsert(" : "INSERT INTO record VALUES (") +
-          key);
-    }
+    (kind >= asserted ? claim_keys : make_records)(file_, "owner", keys);
     for (int table = 0; table < tables; ++table) {
       const std::string name = table == 0 ? "t" : "t" + std::to_string(table);
       file_.run("CREATE TABLE " + name +
@@ -273,7 +293,7 @@ class Small {
     }
     const char* check = "";
     if (kind == by_hand) {
-      check = "SELECT epoch, writer FROM record WHERE namespace = 'bench' AND key = ?1";
+      check = look_at_record;
     } else if (kind >= asserted) {
       check = "SELECT fence_assert('bench', ?1, 1, ?2)";
     }
@@ -363,23 +383,26 @@ void compare_small(const Folder& folder, const char* synchronous, int count) {
 
 int main(int count, char** arguments) {
   rounds = count > 1 ? std::max(1, std::atoi(arguments[1])) : rounds;
-  rows = count > 2 ? std::max(1, std::atoi(arguments[2])) : rows;
-  wanted = count > 3 ? arguments[3] : wanted;
+  rows = count > 3 ? std::max(1, std::atoi(arguments[3])) : rows;
+  wanted = count > 4 ? arguments[4] : wanted;
   const Folder folder;
   std::printf(
       "protected tables: CPU of fenced over plain, %d rows in one transaction, %d rounds,"
       " medians (least..greatest); SQLite %s\n",
       rows, rounds, sqlite3_libversion());
   for (const Shape& shape : shapes) {
-    if (is_wanted(shape.name)) {
+    if (is_wanted(shape.name, shape.usual)) {
       compare_shape(folder, shape);
     }
   }
-  if (is_wanted("small NORMAL")) {
-    compare_small(folder, "NORMAL", 1000);
+  if (is_wanted("small NORMAL", true)) {
+    compare_small(folder, "NORMAL", 200);
   }
-  if (is_wanted("small FULL")) {
+  if (is_wanted("small FULL", false)) {
     compare_small(folder, "FULL", 200);
+  }
+  if (count > 2) {
+    figures.write(arguments[2]);
   }
   return 0;
 }
