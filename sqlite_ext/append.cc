@@ -14,6 +14,8 @@ namespace {
 constexpr int64_t tail_distance = 64;
 // A batch of this size carries the note along at little cost.
 constexpr int64_t large_batch = 8;
+// SQLite copies the rows of a group once more, which pays for small ones only.
+constexpr size_t most_group_bytes = 8192;
 
 // Are all entries of a stale caller there, as it wrote them?
 bool all_stored(Connection* connection, const AppendCall& call, bool* stored,
@@ -91,6 +93,18 @@ bool judge_entries(Connection* connection, const AppendCall& call, const LogStat
   return true;
 }
 
+// Above the newest entry every place is free, so all from there on are to be stored.
+bool begins_group(const AppendCall& call, int64_t first, const LogState& log) noexcept {
+  if (call.count - first < entry_group || call.entries[first].idx <= log.end.last) {
+    return false;
+  }
+  size_t bytes = 0;
+  for (int i = 0; i < entry_group; ++i) {
+    bytes += call.entries[first + i].payload.size();
+  }
+  return bytes <= most_group_bytes;
+}
+
 bool write_entries(Connection* connection, const AppendCall& call, int64_t fresh, LogState* log,
                    WriteProgress* progress, Failure* failure) noexcept {
   if (fresh > 0 && !bring_to_life(connection, call.owner, log, progress, failure)) {
@@ -104,8 +118,13 @@ bool write_entries(Connection* connection, const AppendCall& call, int64_t fresh
     }
     // Before the attempt: one that was cancelled may have stored its row all the same.
     progress->partial = true;
-    if (!insert_entry(connection, call.owner.name, call.owner.claimant, entry.idx, entry.payload,
-                      log, failure)) {
+    if (begins_group(call, i, *log)) {
+      if (!insert_entries(connection, call.owner, &entry, log, failure)) {
+        return false;
+      }
+      i += entry_group - 1;
+    } else if (!insert_entry(connection, call.owner.name, call.owner.claimant, entry.idx,
+                             entry.payload, log, failure)) {
       return false;
     }
     FENCE_FAILPOINT("append.entry_stored");

@@ -4,17 +4,11 @@
 
 #include "core/append.h"
 #include "sqlite_ext/arguments.h"
+#include "sqlite_ext/log_store.h"
 
 namespace fence {
 
 struct Connection;
-
-// An entry of a call. action is filled in while the batch is judged.
-struct NewEntry {
-  int64_t idx = 0;
-  std::string_view payload;
-  EntryAction action = EntryAction::refuse;
-};
 
 struct AppendCall {
   OwnerCall owner;

@@ -23,14 +23,13 @@ const Reason write_refused = {
 }  // namespace reasons
 
 bool Ticket::disarm() noexcept {
-  const bool used = row_ == nullptr;
-  row_ = nullptr;
+  const bool used = left_ == 0;
+  arm(nullptr, 0);
   return used;
 }
 
 bool Ticket::admit(int count, sqlite3_value** values) noexcept {
-  if (row_ == nullptr || count != row_->count + 1 ||
-      !same_value(values[0], text_field(row_->kind))) {
+  if (left_ == 0 || count != row_->count + 1 || !same_value(values[0], text_field(row_->kind))) {
     return false;
   }
   for (int i = 0; i < row_->count; ++i) {
@@ -38,7 +37,8 @@ bool Ticket::admit(int count, sqlite3_value** values) noexcept {
       return false;
     }
   }
-  row_ = nullptr;
+  ++row_;
+  --left_;
   return true;
 }
 
@@ -83,6 +83,23 @@ bool is_environment(int rc) noexcept {
   }
 }
 
+int bind_rows(sqlite3_stmt* statement, const Row* rows, int count, unsigned varying) noexcept {
+  int position = 0;
+  int rc = SQLITE_OK;
+  const auto bind = [&](const Row& row, unsigned fields) {
+    for (int i = 0; i < row.count && rc == SQLITE_OK; ++i) {
+      if ((fields >> i & 1U) != 0) {
+        rc = bind_field(statement, ++position, row.fields[i]);
+      }
+    }
+  };
+  bind(rows[0], ~varying);
+  for (int i = 0; i < count && varying != 0; ++i) {
+    bind(rows[i], varying);
+  }
+  return rc;
+}
+
 }  // namespace
 
 int register_guard(Connection* connection) noexcept {
@@ -115,18 +132,21 @@ bool guard_reached(Connection* connection) noexcept {
 }
 
 bool write_row(Connection* connection, Sql sql, const Row& row, Failure* failure) noexcept {
+  return write_rows(connection, sql, &row, 1, 0, failure);
+}
+
+bool write_rows(Connection* connection, Sql sql, const Row* rows, int count, unsigned varying,
+                Failure* failure) noexcept {
   Use use(connection, sql);
   bool checked = false;
   if (use.ready()) {
-    for (int i = 0; i < row.count; ++i) {
-      const int rc = bind_field(use.get(), i + 1, row.fields[i]);
-      if (rc != SQLITE_OK) {
-        failure->pass_on(connection->db, rc);
-        return false;
-      }
+    const int rc = bind_rows(use.get(), rows, count, varying);
+    if (rc != SQLITE_OK) {
+      failure->pass_on(connection->db, rc);
+      return false;
     }
-    connection->transaction.logs.count_own(1);
-    connection->ticket.arm(&row);
+    connection->transaction.logs.count_own(count);
+    connection->ticket.arm(rows, count);
     use.run();
     checked = connection->ticket.disarm();
   }
@@ -138,7 +158,7 @@ bool write_row(Connection* connection, Sql sql, const Row& row, Failure* failure
     failure->refuse(reasons::write_refused);
     return false;
   }
-  const bool arrived = sqlite3_changes(connection->db) == 1;
+  const bool arrived = sqlite3_changes(connection->db) == count;
   if (layer(Layer::self_check) && !(arrived && (checked || !layer(Layer::guard)))) {
     failure->refuse(reasons::write_suppressed);
     return false;

@@ -8,17 +8,21 @@
 
 namespace fence {
 
-// The permission for one row.
+// The permission for the rows of one statement: each once, in their order.
 class Ticket {
  public:
-  void arm(const Row* row) noexcept { row_ = row; }
-  // Returns whether the guard has used it.
+  void arm(const Row* rows, int count) noexcept {
+    row_ = rows;
+    left_ = count;
+  }
+  // Returns whether the guard has used it up.
   bool disarm() noexcept;
-  // Uses the ticket up if the arguments of the guard are its row.
+  // Goes on to the next row if the arguments of the guard are this one.
   bool admit(int count, sqlite3_value** values) noexcept;
 
  private:
   const Row* row_ = nullptr;
+  int left_ = 0;
 };
 
 // fence_guard_v1(kind, column, …), in the arities that the triggers use. The
@@ -33,6 +37,11 @@ bool guard_reached(Connection* connection) noexcept;
 // fields, and checks that it arrived: exactly one row changed and the guard was
 // asked (else ZF020; the caller undoes the write).
 bool write_row(Connection* connection, Sql sql, const Row& row, Failure* failure) noexcept;
+
+// The same for several rows by one statement. Its parameters are the fields that vary (bit i stands
+// for field i) row by row, behind the others, which all rows share.
+bool write_rows(Connection* connection, Sql sql, const Row* rows, int count, unsigned varying,
+                Failure* failure) noexcept;
 
 namespace reasons {
 extern const Reason direct_write;

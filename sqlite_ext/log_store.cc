@@ -163,6 +163,30 @@ const Reason* take_log(sqlite3_stmt* row, const OwnerCall& call, ModeRule rule,
   return fault == nullptr ? compare_marks(call.name, *log, seal, last_epoch) : fault;
 }
 
+// seal: comes as that of the entry before, and becomes this one's. The row borrows it.
+void make_entry(const SealKey& seal_key, const LogName& name, const Claimant& owner,
+                const NewEntry& given, bool late, Seal* seal, Row* row) noexcept {
+  Entry entry;
+  entry.idx = given.idx;
+  entry.epoch = owner.epoch;
+  entry.writer = owner.writer;
+  entry.payload = given.payload;
+  entry.late = late;
+  *seal = seal_entry(seal_key, *seal, name.ns, name.key, entry);
+  row->kind = "entry";
+  row->add(text_field(name.ns));
+  row->add(text_field(name.key));
+  row->add(integer_field(entry.idx));
+  row->add(integer_field(entry.epoch));
+  row->add(blob_field(owner.writer.bytes, sizeof owner.writer.bytes));
+  row->add(blob_field(entry.payload.data(), entry.payload.size()));
+  row->add(integer_field(late ? 1 : 0));
+  row->add(blob_field(seal->bytes, sizeof seal->bytes));
+}
+
+// Among the fields of that row.
+constexpr unsigned idx_payload_seal = 1U << 2 | 1U << 5 | 1U << 7;
+
 }  // namespace
 
 bool read_log(Connection* connection, const OwnerCall& call, ModeRule rule, LogState* log,
@@ -233,33 +257,35 @@ bool read_place(Connection* connection, const LogName& name, int64_t idx, std::s
 
 bool insert_entry(Connection* connection, const LogName& name, const Claimant& owner, int64_t idx,
                   std::string_view payload, LogState* log, Failure* failure) noexcept {
-  Entry entry;
-  entry.idx = idx;
-  entry.epoch = owner.epoch;
-  entry.writer = owner.writer;
-  entry.payload = payload;
-  entry.late = idx < log->end.last;
-  const Seal seal =
-      seal_entry(log->seal_key, entry.late ? Seal{} : log->last_seal, name.ns, name.key, entry);
+  const bool late = idx < log->end.last;
+  Seal seal = late ? Seal{} : log->last_seal;
   Row row;
-  row.kind = "entry";
-  row.add(text_field(name.ns));
-  row.add(text_field(name.key));
-  row.add(integer_field(entry.idx));
-  row.add(integer_field(entry.epoch));
-  row.add(blob_field(entry.writer.bytes, sizeof entry.writer.bytes));
-  row.add(blob_field(payload.data(), payload.size()));
-  row.add(integer_field(entry.late ? 1 : 0));
-  row.add(blob_field(seal.bytes, sizeof seal.bytes));
+  make_entry(log->seal_key, name, owner, {idx, payload}, late, &seal, &row);
   if (!write_row(connection, Sql::insert_entry, row, failure)) {
     return false;
   }
-  if (entry.late) {
+  if (late) {
     log->record.late_sum = add_seals(log->record.late_sum, seal);
   } else {
     log->end.last = idx;
     log->last_seal = seal;
   }
+  return true;
+}
+
+bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntry* entries,
+                    LogState* log, Failure* failure) noexcept {
+  Seal seals[entry_group];
+  Row rows[entry_group];
+  for (int i = 0; i < entry_group; ++i) {
+    seals[i] = i == 0 ? log->last_seal : seals[i - 1];
+    make_entry(log->seal_key, call.name, call.claimant, entries[i], false, &seals[i], &rows[i]);
+  }
+  if (!write_rows(connection, Sql::insert_entries, rows, entry_group, idx_payload_seal, failure)) {
+    return false;
+  }
+  log->end.last = entries[entry_group - 1].idx;
+  log->last_seal = seals[entry_group - 1];
   return true;
 }
 

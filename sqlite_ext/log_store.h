@@ -14,6 +14,13 @@ namespace fence {
 
 struct Connection;
 
+// An entry of a call. action is filled in while the batch is judged.
+struct NewEntry {
+  int64_t idx = 0;
+  std::string_view payload;
+  EntryAction action = EntryAction::refuse;
+};
+
 // Everything that one call needs to know of a key, read in one statement.
 struct LogState {
   SealKey seal_key;
@@ -53,6 +60,12 @@ bool read_place(Connection* connection, const LogName& name, int64_t idx, std::s
 // log->record, which must then be stored as well.
 bool insert_entry(Connection* connection, const LogName& name, const Claimant& owner, int64_t idx,
                   std::string_view payload, LogState* log, Failure* failure) noexcept;
+
+// The same for entry_group entries that ascend from above the newest, by one statement: a third of
+// what SQLite takes for a row with a trigger is for the statement around it.
+constexpr int entry_group = 16;
+bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntry* entries,
+                    LogState* log, Failure* failure) noexcept;
 
 // Stores log->record, sealed.
 bool store_record(Connection* connection, const LogName& name, LogState* log,

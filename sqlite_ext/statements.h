@@ -34,6 +34,7 @@ enum class Sql : unsigned char {
   value_names,    // the names of its values
   purgeable,      // the keys of a namespace deleted before a time, so many at most
   insert_entry,
+  insert_entries,  // entry_group of them
   delete_entry,
   insert_record,
   update_record,
