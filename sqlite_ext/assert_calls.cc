@@ -32,6 +32,10 @@ bool check_in_block(Connection* connection, Failure* failure) noexcept {
 // With PRAGMA read_uncommitted a connection that shares its cache sees claims that may yet be
 // undone; under the lock there are none.
 bool lock_dirty_reads(Connection* connection, Failure* failure) noexcept {
+  if (sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE) {
+    connection->storage.opened(connection->db);
+    return true;
+  }
   bool dirty = false;
   {
     Use use(connection, Sql::read_uncommitted);

@@ -59,17 +59,6 @@ const sqlite3_file* open_journal(sqlite3* db) noexcept {
   return file != nullptr && file->pMethods != nullptr ? file : nullptr;
 }
 
-bool read_and_check(Connection* connection, JournalMode* mode, Failure* failure) noexcept {
-  if (!read_journal_mode(connection, mode, failure)) {
-    return false;
-  }
-  const Reason* fault = storage_fault(connection, *mode);
-  if (fault != nullptr) {
-    failure->refuse(*fault);
-  }
-  return fault == nullptr;
-}
-
 }  // namespace
 
 bool read_journal_mode(Connection* connection, JournalMode* mode, Failure* failure) noexcept {
@@ -124,8 +113,7 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
 }
 
 bool check_storage(Connection* connection, Failure* failure) noexcept {
-  JournalMode mode;
-  return read_and_check(connection, &mode, failure);
+  return connection->storage.check(connection, failure);
 }
 
 bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
@@ -134,14 +122,20 @@ bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
       ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left))) {
     return true;
   }
+  *this = CheckedStorage();
   JournalMode mode;
-  const bool passed = read_and_check(connection, &mode, failure);
-  wal_ = nullptr;
-  wal_named_ = passed && std::strcmp(mode.name, "wal") == 0;
-  return passed;
+  if (!read_journal_mode(connection, &mode, failure)) {
+    return false;
+  }
+  if (const Reason* fault = storage_fault(connection, mode)) {
+    failure->refuse(*fault);
+    return false;
+  }
+  wal_named_ = std::strcmp(mode.name, "wal") == 0;
+  return true;
 }
 
-void CheckedStorage::locked(sqlite3* db) noexcept {
+void CheckedStorage::opened(sqlite3* db) noexcept {
   if (wal_named_) {
     wal_named_ = false;
     wal_ = open_journal(db);

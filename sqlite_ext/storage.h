@@ -39,13 +39,14 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
 // ZF012 with that reason.
 bool check_storage(Connection* connection, Failure* failure) noexcept;
 
-// check_storage for writes. SQLite prepares PRAGMA journal_mode anew each time that it runs, so it
-// is not asked while the WAL through which the last write went is open: no other mode has one.
+// What check_storage remembers. SQLite prepares PRAGMA journal_mode anew each time that it runs, so
+// it is not asked while the WAL that was seen last is open: no other mode has one.
 class CheckedStorage {
  public:
   bool check(Connection* connection, Failure* failure) noexcept;
-  // The write lock was taken since check. Only now is it sure that a WAL has been opened.
-  void locked(sqlite3* db) noexcept;
+  // main was read or locked since check. Only now is it sure that its WAL has been opened.
+  void opened(sqlite3* db) noexcept;
+  bool in_wal() const noexcept { return wal_ != nullptr; }
 
  private:
   bool wal_named_ = false;  // by the pragma, and not yet seen

@@ -53,7 +53,7 @@ bool check_alone(Connection* connection, Failure* failure,
 template <typename Judge, typename Write>
 bool run_write(Connection* connection, Judge judge, Write write, Failure* failure) noexcept {
   Transaction& transaction = connection->transaction;
-  if (!transaction.journal_settled && !connection->storage.check(connection, failure)) {
+  if (!transaction.journal_settled && !check_storage(connection, failure)) {
     return false;
   }
   WriteProgress progress;
@@ -66,7 +66,7 @@ bool run_write(Connection* connection, Judge judge, Write write, Failure* failur
   };
   if (!in_transaction(connection->db)) {
     if (begin_own(connection, failure)) {
-      connection->storage.locked(connection->db);
+      connection->storage.opened(connection->db);
       return end_own(connection, write(&progress, failure), failure);
     }
     return failure->is_busy() && refuse_stale();
@@ -81,7 +81,7 @@ bool run_write(Connection* connection, Judge judge, Write write, Failure* failur
     return lock_main(connection, failure) && write(&progress, failure);
   }();
   if (done) {
-    connection->storage.locked(connection->db);
+    connection->storage.opened(connection->db);
     transaction.journal_settled |= transaction.enlisted() && progress.partial;
   } else {
     settle_joined(connection, progress, *failure);
