@@ -42,8 +42,9 @@ enum class Layer {
   generation,          // a file that is older than min_generation is refused
   floor_check,         // a purged key is claimed above the floor of its namespace only
   logs_end,            // SQLite: what a transaction knows of its logs ends with it
-  logs_undone,         // SQLite: and with a rollback to a savepoint, or of a statement
+  logs_undone,         // SQLite: and with ROLLBACK TO, a failed statement or a failed append
   logs_changed,        // SQLite: and with any other change that the connection makes
+  logs_overtaken,      // SQLite: between appends in autocommit, with any other commit
   wal_left,            // SQLite: the journal mode is asked again once the WAL is closed
   schema_moved,        // SQLite: protected tables are compared again when the schema has changed
   commit_check,        // PostgreSQL: ownership is judged again when the transaction commits

@@ -161,6 +161,9 @@ bool run_append(Connection* connection, const AppendCall& call, int64_t* stored,
   FENCE_FAILPOINT("append.entered");
   const bool done = run_owner_write(connection, call.owner, judge, write, failure);
   FENCE_FAILPOINT("append.after_commit");
+  if (!done && layer(Layer::logs_undone)) {
+    connection->transaction.logs.clear();
+  }
   return done;
 }
 

@@ -37,6 +37,7 @@ struct Connection {
   Ticket ticket;
   ProtectedTables protected_tables;
   Transaction transaction;
+  bool own_transaction = false;  // between begin_own and end_own
   LastWriter last_writer;
   CheckedStorage storage;
 

@@ -19,7 +19,24 @@ Maybe<int64_t> schema_version(Connection* connection) noexcept {
   return version;
 }
 
+// Fence hears how a transaction ends where it is enlisted, or has begun it. The data version of a
+// database that was deserialized begins anew, but such a one has no WAL.
+bool can_follow(Connection* connection) noexcept {
+  return connection->transaction.enlisted() ||
+         (connection->own_transaction && connection->storage.in_wal());
+}
+
 }  // namespace
+
+// The data version rises by one with a commit of this connection, and further with those of others.
+bool KnownLogs::follows_own_commit(sqlite3* db) noexcept {
+  unsigned version = 0;
+  const bool follows =
+      sqlite3_file_control(db, nullptr, SQLITE_FCNTL_DATA_VERSION, &version) == SQLITE_OK &&
+      version == commits_;
+  commits_ = version + 1;
+  return follows;
+}
 
 // Has anything but appends changed something? Counts from here on.
 bool KnownLogs::take_changes(Connection* connection) noexcept {
@@ -37,11 +54,13 @@ bool KnownLogs::take_changes(Connection* connection) noexcept {
 }
 
 const LogState* KnownLogs::find(Connection* connection, const LogName& name) noexcept {
-  // Else Fence would not hear of the transaction's end.
-  if (!connection->transaction.enlisted()) {
+  if (!can_follow(connection)) {
+    clear();
     return nullptr;
   }
-  if (take_changes(connection) && layer(Layer::logs_changed)) {
+  const bool overtaken = !connection->transaction.enlisted() && !follows_own_commit(connection->db);
+  const bool changed = take_changes(connection);
+  if ((overtaken && layer(Layer::logs_overtaken)) || (changed && layer(Layer::logs_changed))) {
     places_.shrink_to(0);
   }
   const int64_t* place = places_.find(name.ns, name.key);
@@ -49,7 +68,7 @@ const LogState* KnownLogs::find(Connection* connection, const LogName& name) noe
 }
 
 void KnownLogs::keep(Connection* connection, const LogName& name, const LogState& log) noexcept {
-  if (!connection->transaction.enlisted()) {
+  if (!can_follow(connection)) {
     return;
   }
   // Not asked of SQLite: what a foreign trigger has changed meanwhile must stand out.

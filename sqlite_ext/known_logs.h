@@ -4,6 +4,9 @@
 // Nobody else can change them, since the transaction holds main's write lock. This connection can,
 // in many ways, so none of them is followed: all is forgotten at any rollback, and when a row or
 // the schema was changed by anything but an append. The trigger still looks at the stored record.
+//
+// Appends that are transactions of their own hand their logs on from one to the next, in WAL mode,
+// as long as nothing else at all is committed to the file.
 #ifndef FENCE_SQLITE_EXT_KNOWN_LOGS_H
 #define FENCE_SQLITE_EXT_KNOWN_LOGS_H
 
@@ -19,7 +22,7 @@ class KnownLogs {
   KnownLogs(const KnownLogs&) = delete;
   KnownLogs& operator=(const KnownLogs&) = delete;
 
-  // An append begins. nullptr: its log has to be read.
+  // An append begins; one that fails must call clear. nullptr: its log has to be read.
   const LogState* find(Connection* connection, const LogName& name) noexcept;
   // It has succeeded. Without room nothing is kept.
   void keep(Connection* connection, const LogName& name, const LogState& log) noexcept;
@@ -33,12 +36,14 @@ class KnownLogs {
 
  private:
   bool take_changes(Connection* connection) noexcept;
+  bool follows_own_commit(sqlite3* db) noexcept;
   bool grow() noexcept;
 
   AssertedKeys places_;  // of each key in logs_
   LogState* logs_ = nullptr;
   size_t capacity_ = 0;
   Maybe<int64_t> schema_;      // its version
+  uint32_t commits_ = 0;       // the data version of main, once the last append is committed
   uint32_t changes_ = 0;       // sqlite3_total_changes, were there nothing but appends
   uint64_t own_rows_ = 0;      // since the last find or keep
   uint32_t virtual_rows_ = 0;  // not yet in changes_

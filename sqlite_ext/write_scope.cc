@@ -23,6 +23,7 @@ bool begin_own(Connection* connection, Failure* failure) noexcept {
   }
   Use use(connection, Sql::begin);
   if (use.run()) {
+    connection->own_transaction = true;
     return true;
   }
   failure->pass_on(connection->db, use.rc());
@@ -32,6 +33,7 @@ bool begin_own(Connection* connection, Failure* failure) noexcept {
 }
 
 bool end_own(Connection* connection, bool done, Failure* failure) noexcept {
+  connection->own_transaction = false;
   if (done) {
     Use use(connection, Sql::commit);
     if (use.run()) {
