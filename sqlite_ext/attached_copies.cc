@@ -82,6 +82,11 @@ bool AttachedCopies::find_written(Connection* connection, const SealKey& seal_ke
   return use.rc() == SQLITE_OK;
 }
 
+bool AttachedCopies::none_attached(sqlite3* db) noexcept {
+  return sqlite3_libversion_number() >= names_schemas &&
+         sqlite3_db_name(db, first_attached) == nullptr;
+}
+
 void AttachedCopies::forget() noexcept {
   judged_ = nullptr;
   arena_.clear();

@@ -17,6 +17,8 @@ class AttachedCopies {
   // Asked of each row: files are attached inside a transaction, too. False: failed.
   bool find_written(Connection* connection, const SealKey& seal_key, bool* found,
                     Failure* failure) noexcept;
+  // False also where this SQLite cannot tell without a statement.
+  static bool none_attached(sqlite3* db) noexcept;
   // Another transaction begins.
   void forget() noexcept;
 

@@ -62,6 +62,13 @@ class ProtectedTables {
   bool check_table(Connection* connection, std::string_view relation, std::string_view file,
                    Authority* authority, Failure* failure) noexcept;
 
+  // Is it the table that was asked for last, sound and opened by epochs, of this file?
+  bool is_last_and_plain(const char* relation, const char* file) const noexcept {
+    return version_.known && last_ != nullptr && last_->fault == nullptr &&
+           last_->authority == Authority::epoch && last_->relation == relation &&
+           std::strcmp(file, file_.text) == 0;
+  }
+
   // What a row's key belongs to. Without a rule where nothing is known of the table: check_table
   // says what is wrong then.
   bool find_rule(Connection* connection, std::string_view relation, TableRule* rule,

@@ -191,10 +191,26 @@ bool check_authority(Connection* connection, CheckedRow* row, Failure* failure) 
           check_asserted(connection, row, failure));
 }
 
+// Most rows are of the same table as the one before and have their key asserted. False says
+// nothing.
+bool is_plainly_open(const Connection& connection, sqlite3_value** values) noexcept {
+  const Transaction& transaction = connection.transaction;
+  const auto* table = reinterpret_cast<const char*>(sqlite3_value_text(values[arg_table]));
+  const auto* file = reinterpret_cast<const char*>(sqlite3_value_text(values[arg_file]));
+  return transaction.tables_compared && !transaction.doomed && table != nullptr &&
+         file != nullptr && connection.protected_tables.is_last_and_plain(table, file) &&
+         AttachedCopies::none_attached(connection.db) &&
+         RowKey(values[arg_key]).is_asserted(transaction.keys, text_of(values[arg_namespace]));
+}
+
 void check_row(sqlite3_context* context, int count, sqlite3_value** values) noexcept {
   auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
   if (connection->probe.active) {
     ++connection->probe.functions;
+    return;
+  }
+  if (count == arg_rowid && is_plainly_open(*connection, values)) {
+    sqlite3_result_int(context, 1);
     return;
   }
   CheckedRow row;
