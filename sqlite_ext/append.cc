@@ -15,7 +15,7 @@ constexpr int64_t tail_distance = 64;
 // A batch of this size carries the note along at little cost.
 constexpr int64_t large_batch = 8;
 // SQLite copies the rows of a group once more, which pays for small ones only.
-constexpr size_t most_group_bytes = 8192;
+constexpr size_t most_group_bytes = 32768;
 
 // Are all entries of a stale caller there, as it wrote them?
 bool all_stored(Connection* connection, const AppendCall& call, bool* stored,

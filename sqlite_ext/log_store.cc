@@ -276,7 +276,12 @@ bool insert_entry(Connection* connection, const LogName& name, const Claimant& o
 bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntry* entries,
                     LogState* log, Failure* failure) noexcept {
   Seal seals[entry_group];
-  Row rows[entry_group];
+  Arena arena;
+  Row* rows = arena.make<Row>(entry_group);
+  if (rows == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
   for (int i = 0; i < entry_group; ++i) {
     seals[i] = i == 0 ? log->last_seal : seals[i - 1];
     make_entry(log->seal_key, call.name, call.claimant, entries[i], false, &seals[i], &rows[i]);

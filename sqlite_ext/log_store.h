@@ -62,8 +62,9 @@ bool insert_entry(Connection* connection, const LogName& name, const Claimant& o
                   std::string_view payload, LogState* log, Failure* failure) noexcept;
 
 // The same for entry_group entries that ascend from above the newest, by one statement: a third of
-// what SQLite takes for a row with a trigger is for the statement around it.
-constexpr int entry_group = 16;
+// what SQLite takes for a row with a trigger is for the statement around it. Fewer gain nothing:
+// the rows go through a temporary table, whose memory malloc may fetch from the system each time.
+constexpr int entry_group = 64;
 bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntry* entries,
                     LogState* log, Failure* failure) noexcept;
 

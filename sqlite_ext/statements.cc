@@ -18,7 +18,7 @@ namespace {
   "recalled_ms, released, recovery, request, seal FROM main.fence_delegation_v1"
 
 #define FOUR(row) row "," row "," row "," row
-static_assert(entry_group == 4 * 4, "the rows of Sql::insert_entries");
+static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 
 constexpr const char* texts[] = {
     "BEGIN IMMEDIATE",
@@ -77,7 +77,7 @@ constexpr const char* texts[] = {
     "INSERT INTO main.fence_oplog_v1(namespace, key, idx, epoch, writer, payload, late, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
     "INSERT INTO main.fence_oplog_v1(namespace, key, epoch, writer, late, idx, payload, seal)"
-    " VALUES " FOUR(FOUR("(?1,?2,?3,?4,?5,?,?,?)")),
+    " VALUES " FOUR(FOUR(FOUR("(?1,?2,?3,?4,?5,?,?,?)"))),
     "DELETE FROM main.fence_oplog_v1 WHERE namespace = ?1 AND key = ?2 AND idx = ?3",
     "INSERT INTO main.fence_meta_v1(namespace, key, epoch, writer, deleted_at, tail, tail_seal,"
     " trimmed, trim_seal, late_sum, reset_last, published, seal)"
