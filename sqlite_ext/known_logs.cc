@@ -71,6 +71,11 @@ void KnownLogs::keep(Connection* connection, const LogName& name, const LogState
   if (!can_follow(connection)) {
     return;
   }
+  // Whether a commit of nothing moves the data version is not promised.
+  if (own_rows_ == 0 && !connection->transaction.enlisted()) {
+    clear();
+    return;
+  }
   // Not asked of SQLite: what a foreign trigger has changed meanwhile must stand out.
   changes_ += static_cast<uint32_t>(own_rows_);
   own_rows_ = 0;
