@@ -120,6 +120,8 @@ bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
   const sqlite3_file* file = open_journal(connection->db);
   if (wal_ != nullptr &&
       ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left))) {
+    // Resets it: left unfinished by the application, it would stand in the way of every COMMIT.
+    const Use unasked(connection, Sql::journal_mode);
     return true;
   }
   *this = CheckedStorage();
