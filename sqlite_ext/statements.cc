@@ -20,6 +20,8 @@ namespace {
 #define FOUR(row) row "," row "," row "," row
 static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 
+// "= +?1": newer versions of SQLite plan by the value of a bare parameter, and so prepare the
+// statement anew whenever its bindings are cleared.
 constexpr const char* texts[] = {
     "BEGIN IMMEDIATE",
     "COMMIT",
@@ -47,61 +49,60 @@ constexpr const char* texts[] = {
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal"
     " FROM main.fence_control_v1 c"
-    " LEFT JOIN main.fence_namespace_v1 n ON n.namespace = ?1",
+    " LEFT JOIN main.fence_namespace_v1 n ON n.namespace = +?1",
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal,"
     " m.epoch, m.writer, m.deleted_at, m.tail, m.tail_seal, m.trimmed, m.trim_seal, m.late_sum,"
     " m.reset_last, m.published, m.seal, o.idx, o.epoch, o.seal"
     " FROM main.fence_control_v1 c"
-    " LEFT JOIN main.fence_namespace_v1 n ON n.namespace = ?1"
-    " LEFT JOIN main.fence_meta_v1 m ON m.namespace = ?1 AND m.key = ?2"
+    " LEFT JOIN main.fence_namespace_v1 n ON n.namespace = +?1"
+    " LEFT JOIN main.fence_meta_v1 m ON m.namespace = +?1 AND m.key = +?2"
     " LEFT JOIN main.fence_oplog_v1 o ON o.rowid = (SELECT rowid FROM main.fence_oplog_v1"
-    " WHERE namespace = ?1 AND key = ?2 ORDER BY idx DESC LIMIT 1)",
-    "SELECT epoch, payload, writer FROM main.fence_oplog_v1 WHERE namespace = ?1 AND key = ?2 AND "
-    "idx "
-    "= ?3",
+    " WHERE namespace = +?1 AND key = +?2 ORDER BY idx DESC LIMIT 1)",
+    "SELECT epoch, payload, writer FROM main.fence_oplog_v1"
+    " WHERE namespace = +?1 AND key = +?2 AND idx = +?3",
     "SELECT epoch, writer, value, seal FROM main.fence_value_v1"
-    " WHERE namespace = ?1 AND key = ?2 AND name = ?3",
+    " WHERE namespace = +?1 AND key = +?2 AND name = +?3",
     "SELECT min(idx), max(idx), count(*) FROM main.fence_oplog_v1"
-    " WHERE namespace = ?1 AND key = ?2",
+    " WHERE namespace = +?1 AND key = +?2",
     "SELECT idx, epoch, writer, payload, late, seal FROM main.fence_oplog_v1"
-    " WHERE namespace = ?1 AND key = ?2 ORDER BY idx",
+    " WHERE namespace = +?1 AND key = +?2 ORDER BY idx",
     "SELECT late, seal FROM main.fence_oplog_v1"
-    " WHERE namespace = ?1 AND key = ?2 AND idx <= ?3 ORDER BY idx",
-    "SELECT idx FROM main.fence_oplog_v1 WHERE namespace = ?1 AND key = ?2 AND idx <= ?3"
+    " WHERE namespace = +?1 AND key = +?2 AND idx <= ?3 ORDER BY idx",
+    "SELECT idx FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2 AND idx <= ?3"
     " ORDER BY idx",
-    "SELECT name FROM main.fence_value_v1 WHERE namespace = ?1 AND key = ?2 ORDER BY name",
-    "SELECT key FROM main.fence_meta_v1 WHERE namespace = ?1 AND deleted_at <= ?2 ORDER BY "
+    "SELECT name FROM main.fence_value_v1 WHERE namespace = +?1 AND key = +?2 ORDER BY name",
+    "SELECT key FROM main.fence_meta_v1 WHERE namespace = +?1 AND deleted_at <= ?2 ORDER BY "
     "deleted_at, key"
     " LIMIT ?3",
     "INSERT INTO main.fence_oplog_v1(namespace, key, idx, epoch, writer, payload, late, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
     "INSERT INTO main.fence_oplog_v1(namespace, key, epoch, writer, late, idx, payload, seal)"
     " VALUES " FOUR(FOUR(FOUR("(?1,?2,?3,?4,?5,?,?,?)"))),
-    "DELETE FROM main.fence_oplog_v1 WHERE namespace = ?1 AND key = ?2 AND idx = ?3",
+    "DELETE FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2 AND idx = +?3",
     "INSERT INTO main.fence_meta_v1(namespace, key, epoch, writer, deleted_at, tail, tail_seal,"
     " trimmed, trim_seal, late_sum, reset_last, published, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)",
     "UPDATE main.fence_meta_v1 SET epoch = ?3, writer = ?4, deleted_at = ?5, tail = ?6,"
     " tail_seal = ?7, trimmed = ?8, trim_seal = ?9, late_sum = ?10, reset_last = ?11,"
-    " published = ?12, seal = ?13 WHERE namespace = ?1 AND key = ?2",
-    "DELETE FROM main.fence_meta_v1 WHERE namespace = ?1 AND key = ?2",
+    " published = ?12, seal = ?13 WHERE namespace = +?1 AND key = +?2",
+    "DELETE FROM main.fence_meta_v1 WHERE namespace = +?1 AND key = +?2",
     "INSERT INTO main.fence_value_v1(namespace, key, name, epoch, writer, value, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     "UPDATE main.fence_value_v1 SET epoch = ?4, writer = ?5, value = ?6, seal = ?7"
-    " WHERE namespace = ?1 AND key = ?2 AND name = ?3",
-    "DELETE FROM main.fence_value_v1 WHERE namespace = ?1 AND key = ?2 AND name = ?3",
+    " WHERE namespace = +?1 AND key = +?2 AND name = +?3",
+    "DELETE FROM main.fence_value_v1 WHERE namespace = +?1 AND key = +?2 AND name = +?3",
     "INSERT INTO main.fence_namespace_v1(namespace, mode, identical_repeat, shard_space, floor, "
     "seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
     "UPDATE main.fence_namespace_v1 SET mode = ?2, identical_repeat = ?3, shard_space = ?4,"
-    " floor = ?5, seal = ?6 WHERE namespace = ?1",
+    " floor = ?5, seal = ?6 WHERE namespace = +?1",
     "INSERT INTO main.fence_control_v1(id, format, seal_key, generation) VALUES (?1, ?2, ?3, ?4)",
     "SELECT id, format, seal_key, generation FROM main.fence_control_v1",
-    "UPDATE main.fence_control_v1 SET format = ?2, seal_key = ?3, generation = ?4 WHERE id = ?1",
-    "SELECT value FROM main.fence_setting_v1 WHERE name = ?1",
+    "UPDATE main.fence_control_v1 SET format = ?2, seal_key = ?3, generation = ?4 WHERE id = +?1",
+    "SELECT value FROM main.fence_setting_v1 WHERE name = +?1",
     "INSERT INTO main.fence_setting_v1(name, value) VALUES (?1, ?2)",
-    "UPDATE main.fence_setting_v1 SET value = ?2 WHERE name = ?1",
+    "UPDATE main.fence_setting_v1 SET value = ?2 WHERE name = +?1",
     "SELECT type = 'object' AND json_type(value, '$.key') = 'text'"
     " AND json_type(value, '$.epoch') IN ('integer', 'real', 'text'),"
     " json_extract(value, '$.key'), json_extract(value, '$.epoch'), value" FROM_ELEMENTS,
@@ -111,40 +112,40 @@ constexpr const char* texts[] = {
     "INSERT INTO main.fence_protected_v1(relation, namespace, key_columns, key, authority,"
     " subscriber, seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     "UPDATE main.fence_protected_v1 SET namespace = ?2, key_columns = ?3, key = ?4,"
-    " authority = ?5, subscriber = ?6, seal = ?7 WHERE relation = ?1",
-    "DELETE FROM main.fence_protected_v1 WHERE relation = ?1",
+    " authority = ?5, subscriber = ?6, seal = ?7 WHERE relation = +?1",
+    "DELETE FROM main.fence_protected_v1 WHERE relation = +?1",
     "SELECT space, shards, lease_ms, revoke_ms, incarnation, revision, due_ms, boot, seal"
-    " FROM main.fence_shard_space_v1 WHERE space = ?1",
+    " FROM main.fence_shard_space_v1 WHERE space = +?1",
     "INSERT INTO main.fence_shard_space_v1(space, shards, lease_ms, revoke_ms, incarnation,"
     " revision, due_ms, boot, seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
     "UPDATE main.fence_shard_space_v1 SET shards = ?2, lease_ms = ?3, revoke_ms = ?4,"
-    " incarnation = ?5, revision = ?6, due_ms = ?7, boot = ?8, seal = ?9 WHERE space = ?1",
+    " incarnation = ?5, revision = ?6, due_ms = ?7, boot = ?8, seal = ?9 WHERE space = +?1",
     "SELECT shard, epoch, seen, owner, writer, next, since_ms, seal FROM main.fence_shard_v1"
-    " WHERE space = ?1 AND shard = ?2",
+    " WHERE space = +?1 AND shard = +?2",
     "SELECT shard, epoch, seen, owner, writer, next, since_ms, seal FROM main.fence_shard_v1"
-    " WHERE space = ?1 ORDER BY shard",
+    " WHERE space = +?1 ORDER BY shard",
     "SELECT shard, epoch, seen, owner, writer, next, since_ms, seal FROM main.fence_shard_v1"
-    " WHERE space = ?1 AND owner = ?2 ORDER BY shard",
+    " WHERE space = +?1 AND owner = +?2 ORDER BY shard",
     "INSERT INTO main.fence_shard_v1(space, shard, epoch, seen, owner, writer, next, since_ms, "
     "seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
     "UPDATE main.fence_shard_v1 SET epoch = ?3, seen = ?4, owner = ?5, writer = ?6, next = ?7,"
-    " since_ms = ?8, seal = ?9 WHERE space = ?1 AND shard = ?2",
+    " since_ms = ?8, seal = ?9 WHERE space = +?1 AND shard = +?2",
     "SELECT executor, writer, address, tenure, deadline_ms, replacements, replaced_ms, seal"
-    " FROM main.fence_executor_v1 WHERE space = ?1 AND executor = ?2",
+    " FROM main.fence_executor_v1 WHERE space = +?1 AND executor = +?2",
     "SELECT executor, writer, address, tenure, deadline_ms, replacements, replaced_ms, seal"
-    " FROM main.fence_executor_v1 WHERE space = ?1 ORDER BY rowid",
+    " FROM main.fence_executor_v1 WHERE space = +?1 ORDER BY rowid",
     "INSERT INTO main.fence_executor_v1(space, executor, writer, address, tenure, deadline_ms,"
     " replacements, replaced_ms, seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
     "UPDATE main.fence_executor_v1 SET writer = ?3, address = ?4, tenure = ?5, deadline_ms = ?6,"
-    " replacements = ?7, replaced_ms = ?8, seal = ?9 WHERE space = ?1 AND executor = ?2",
-    "DELETE FROM main.fence_executor_v1 WHERE space = ?1 AND executor = ?2",
+    " replacements = ?7, replaced_ms = ?8, seal = ?9 WHERE space = +?1 AND executor = +?2",
+    "DELETE FROM main.fence_executor_v1 WHERE space = +?1 AND executor = +?2",
     "SELECT type = 'object', json_type(value, '$.shard') IN ('integer', 'real', 'text')"
     " AND json_type(value, '$.epoch') IN ('integer', 'real', 'text', 'null'),"
     " json_extract(value, '$.shard'), json_extract(value, '$.epoch'),"
     " json_type(value, '$.other_writer'), value" FROM_ELEMENTS,
     "SELECT type IN ('integer', 'real', 'text'), value" FROM_ELEMENTS,
-    "SELECT key, epoch FROM main.fence_meta_v1 WHERE namespace = ?1",
+    "SELECT key, epoch FROM main.fence_meta_v1 WHERE namespace = +?1",
     "SELECT c.format, c.seal_key, c.generation, h.name, h.epoch, h.active, h.homes, h.participants,"
     " h.ring, h.protocol, h.seal, l.incarnation, l.counter, l.clean, l.began_ms, l.boot, l.file,"
     " l.seal FROM main.fence_control_v1 c LEFT JOIN main.fence_home_v1 h"
@@ -152,11 +153,11 @@ constexpr const char* texts[] = {
     "INSERT INTO main.fence_home_v1(id, name, epoch, active, homes, participants, ring, protocol,"
     " seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
     "UPDATE main.fence_home_v1 SET name = ?2, epoch = ?3, active = ?4, homes = ?5,"
-    " participants = ?6, ring = ?7, protocol = ?8, seal = ?9 WHERE id = ?1",
+    " participants = ?6, ring = ?7, protocol = ?8, seal = ?9 WHERE id = +?1",
     "INSERT INTO main.fence_life_v1(id, incarnation, counter, clean, began_ms, boot, file, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
     "UPDATE main.fence_life_v1 SET incarnation = ?2, counter = ?3, clean = ?4, began_ms = ?5,"
-    " boot = ?6, file = ?7, seal = ?8 WHERE id = ?1",
+    " boot = ?6, file = ?7, seal = ?8 WHERE id = +?1",
     "SELECT effects, longest_ms, before_ms, incarnation, seal FROM main.fence_scope_v1 WHERE scope "
     "= ?1",
     "SELECT effects, longest_ms, before_ms, incarnation, seal, scope FROM main.fence_scope_v1 "
@@ -164,17 +165,18 @@ constexpr const char* texts[] = {
     "INSERT INTO main.fence_scope_v1(scope, effects, longest_ms, before_ms, incarnation, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
     "UPDATE main.fence_scope_v1 SET effects = ?2, longest_ms = ?3, before_ms = ?4,"
-    " incarnation = ?5, seal = ?6 WHERE scope = ?1",
-    DELEGATION_ROWS " WHERE scope = ?1 AND key = ?2",
+    " incarnation = ?5, seal = ?6 WHERE scope = +?1",
+    DELEGATION_ROWS " WHERE scope = +?1 AND key = +?2",
     "SELECT count(*) FROM main.fence_delegation_v1",
     "SELECT count(*) FROM main.fence_delegation_v1"
-    " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0",
+    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0",
     "SELECT count(*) FROM main.fence_delegation_v1"
-    " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0 AND holder = ?3",
+    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0 AND holder = +?3",
     "SELECT max(deadline_ms) FROM main.fence_delegation_v1"
-    " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0 AND scope = ?3",
-    DELEGATION_ROWS " WHERE holder = ?1 AND released = 0 ORDER BY scope, key",
-    DELEGATION_ROWS " WHERE incarnation = ?1 AND deadline_ms > ?2 AND released = 0 ORDER BY holder",
+    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0 AND scope = +?3",
+    DELEGATION_ROWS " WHERE holder = +?1 AND released = 0 ORDER BY scope, key",
+    DELEGATION_ROWS
+    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0 ORDER BY holder",
     DELEGATION_ROWS
     " WHERE (incarnation, deadline_ms) < (?1, ?2)"
     " ORDER BY incarnation, deadline_ms LIMIT ?3",
@@ -183,23 +185,23 @@ constexpr const char* texts[] = {
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)",
     "UPDATE main.fence_delegation_v1 SET holder = ?3, epoch = ?4, incarnation = ?5, first = ?6,"
     " counter = ?7, deadline_ms = ?8, recalled_ms = ?9, released = ?10, recovery = ?11,"
-    " request = ?12, seal = ?13 WHERE scope = ?1 AND key = ?2",
-    "DELETE FROM main.fence_delegation_v1 WHERE scope = ?1 AND key = ?2",
+    " request = ?12, seal = ?13 WHERE scope = +?1 AND key = +?2",
+    "DELETE FROM main.fence_delegation_v1 WHERE scope = +?1 AND key = +?2",
     "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
-    " WHERE scope = ?1 AND key = ?2 ORDER BY seq",
+    " WHERE scope = +?1 AND key = +?2 ORDER BY seq",
     "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
     " WHERE ?1 IS NULL OR scope = ?1 ORDER BY seq",
     "INSERT INTO main.fence_waiter_v1(seq, scope, key, holder, since_ms, seen_ms, until_ms, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
     "UPDATE main.fence_waiter_v1 SET scope = ?2, key = ?3, holder = ?4, since_ms = ?5,"
-    " seen_ms = ?6, until_ms = ?7, seal = ?8 WHERE seq = ?1",
-    "DELETE FROM main.fence_waiter_v1 WHERE seq = ?1",
+    " seen_ms = ?6, until_ms = ?7, seal = ?8 WHERE seq = +?1",
+    "DELETE FROM main.fence_waiter_v1 WHERE seq = +?1",
     "SELECT epoch, incarnation, counter, holder, seal FROM main.fence_token_floor_v1"
-    " WHERE scope = ?1 AND key = ?2",
+    " WHERE scope = +?1 AND key = +?2",
     "INSERT INTO main.fence_token_floor_v1(scope, key, epoch, incarnation, counter, holder, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     "UPDATE main.fence_token_floor_v1 SET epoch = ?3, incarnation = ?4, counter = ?5, holder = ?6,"
-    " seal = ?7 WHERE scope = ?1 AND key = ?2",
+    " seal = ?7 WHERE scope = +?1 AND key = +?2",
     "PRAGMA main.data_version",
     "PRAGMA main.wal_autocheckpoint",
     "PRAGMA main.schema_version",
