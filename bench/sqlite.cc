@@ -30,7 +30,7 @@ struct Load {
 };
 
 constexpr Load loads[] = {
-    {"sqlite.full.b1", "FULL", one_call, 1, 1, 12},
+    {"sqlite.full.b1", "FULL", one_call, 1, 1, 25},
     {"sqlite.full.b10", "FULL", many, 10, 1, 3},
     {"sqlite.full.b100", "FULL", many, 100, 1, 2},
     {"sqlite.full.b1000", "FULL", many, 1000, 1, 1},

@@ -396,7 +396,7 @@ int main(int count, char** arguments) {
     }
   }
   if (is_wanted("small NORMAL", true)) {
-    compare_small(folder, "NORMAL", 200);
+    compare_small(folder, "NORMAL", 100);
   }
   if (is_wanted("small FULL", false)) {
     compare_small(folder, "FULL", 200);
