@@ -42,7 +42,7 @@ constexpr const char* usual_table =
     "CREATE TABLE t(id INTEGER PRIMARY KEY, owner TEXT, email TEXT, balance INTEGER)";
 
 constexpr Shape shapes[] = {
-    {"constant key", usual_table, "'[]', 'all'", 0, "all"},
+    {"constant key", usual_table, "'[]', 'all0'", 0, "all"},
     {"text column, 100 rows a key", usual_table, "'[\"owner\"]'", 100, "owner", true},
     {"INTEGER PRIMARY KEY, 1 row a key", usual_table, "'[\"id\"]'", 1, ""},
     {"text column, second unique index",
@@ -61,10 +61,6 @@ constexpr Shape shapes[] = {
      " region TEXT DEFAULT 'north')",
      "'[\"region\", \"owner\"]'", 100, "north/owner"},
 };
-
-std::string key_of(const Shape& shape, int number) {
-  return shape.rows_of_key == 0 ? shape.key : shape.key + std::to_string(number);
-}
 
 int count_keys(const Shape& shape) {
   return shape.rows_of_key == 0 ? 1 : (rows + shape.rows_of_key - 1) / shape.rows_of_key;
@@ -87,14 +83,11 @@ class Subject {
                   " ON t BEGIN SELECT 1; END");
       }
     }
-    std::string claims;
     for (int key = 0; key < count_keys(shape); ++key) {
-      const std::string text = key_of(shape, key);
-      keys_ += (key == 0 ? "[\"" : ",\"") + text + "\"";
-      claims += (key == 0 ? "[{\"key\":\"" : ",{\"key\":\"") + text + "\",\"epoch\":1}";
+      keys_ += (key == 0 ? "[\"" : ",\"") + (shape.key + std::to_string(key)) + "\"";
     }
     keys_ += "]";
-    run("SELECT oplog_metadata_upsert_many('bench', ?1, ?2)", claims + "]");
+    claim_keys(file_, shape.key, count_keys(shape));
     if (kind == fenced) {
       file_.run(std::string("SELECT fence_protect('t', 'bench', ") + shape.protect + ")");
     }
@@ -291,14 +284,10 @@ class Small {
     if (kind == fenced) {
       file_.run("COMMIT");
     }
-    const char* check = "";
-    if (kind == by_hand) {
-      check = look_at_record;
-    } else if (kind >= asserted) {
-      check = "SELECT fence_assert('bench', ?1, 1, ?2)";
-    }
+    const char* check =
+        kind == by_hand ? look_at_record : "SELECT fence_assert('bench', ?1, 1, ?2)";
     begin_ = file_.prepare("BEGIN IMMEDIATE");
-    check_ = *check == '\0' ? nullptr : file_.prepare(check);
+    check_ = kind == unchecked ? nullptr : file_.prepare(check);
     if (kind >= asserted) {
       sqlite3_bind_text(check_, 2, writer, -1, SQLITE_STATIC);
     }
