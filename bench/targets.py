@@ -44,7 +44,10 @@ TARGETS = [
     ("SQLite, an entry a commit over by hand: FULL", "sqlite.full.b1_ratio", "<= 1.2"),
     ("… NORMAL", "sqlite.normal.b1_ratio", "<= 1.4"),
     ("SQLite, batch of 1000 over plain INSERT", "sqlite.normal.b1000_ratio", "<= 2.4"),
-    ("… single calls in one transaction", "sqlite.normal.block_ratio", "<= 2.8")]
+    ("… single calls in one transaction", "sqlite.normal.block_ratio", "<= 2.8"),
+    ("SQLite, protected table: INSERT", "sqlite.protect.insert_ratio", "<= 2.0"),
+    ("… UPDATE", "sqlite.protect.update_ratio", "<= 3.5"),
+    ("… µs more a row", "sqlite.protect.row_us", "<= 1.6")]
 
 
 def judge(figures, key, target):
