@@ -2,10 +2,10 @@
 
 #include "core/layer.h"
 #include "core/name.h"
+#include "core/recent_answers.h"
 #include "pg_ext/arguments.h"
 #include "pg_ext/compat.h"
 #include "pg_ext/lineage.h"
-#include "pg_ext/recent_answers.h"
 #include "pg_ext/relations.h"
 
 extern "C" {

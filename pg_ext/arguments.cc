@@ -4,29 +4,13 @@
 #include "core/mode.h"
 #include "core/name.h"
 #include "core/number.h"
-#include "pg_ext/recent_answers.h"
+#include "core/recent_writers.h"
 
 namespace fence {
 
 namespace {
 
-// SHA-256 at each call would cost a fifth of an append. By their text, since that is what comes
-// in; it stays in the memory of the session that sent it.
-constexpr size_t longest_writer = 41;  // of the spellings that parse_writer takes
-RecentAnswers<WriterHash, longest_writer> writers;
-
-bool hash_writer(std::string_view text, WriterHash* hash) {
-  const WriterHash* known = writers.find(text, [](const WriterHash&) { return true; });
-  if (known != nullptr) {
-    *hash = *known;
-    return true;
-  }
-  if (!parse_writer(text, hash)) {
-    return false;
-  }
-  writers.keep(text, *hash);
-  return true;
-}
+RecentWriters writers;
 
 }  // namespace
 
@@ -109,7 +93,7 @@ WriterHash Arguments::writer(int argument) const { return writer(argument, reaso
 
 WriterHash Arguments::writer(int argument, const Reason& fault) const {
   WriterHash hash{};
-  if (is_null(argument) || !hash_writer(bytes_of(datum(argument)), &hash)) {
+  if (is_null(argument) || !writers.parse(bytes_of(datum(argument)), &hash)) {
     refuse(fault);
   }
   return hash;
@@ -124,7 +108,7 @@ OwnerCall Arguments::write_call() {
     call.claimant.writer = writer(3);
   } else {
     WriterHash unused;
-    call.writer_sound = !is_null(3) && hash_writer(bytes_of(datum(3)), &unused);
+    call.writer_sound = !is_null(3) && writers.parse(bytes_of(datum(3)), &unused);
   }
   return call;
 }

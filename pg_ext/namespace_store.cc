@@ -3,9 +3,9 @@
 #include <cstring>
 
 #include "core/name.h"
+#include "core/recent_answers.h"
 #include "pg_ext/failure.h"
 #include "pg_ext/key_lock.h"
-#include "pg_ext/recent_answers.h"
 #include "pg_ext/relations.h"
 #include "pg_ext/settings.h"
 

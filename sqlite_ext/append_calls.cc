@@ -166,7 +166,7 @@ bool append_many(Connection* connection, int count, sqlite3_value** values, int6
                  Failure* failure) noexcept {
   AppendCall call;
   Batch batch;
-  if (!read_owner_call(values, &call.owner, failure, &connection->last_writer) ||
+  if (!read_owner_call(values, &call.owner, failure, &connection->writers) ||
       !read_batch(count, values, &call, &batch, failure)) {
     failure->name_key(call.owner.name.ns, call.owner.name.key);
     return false;

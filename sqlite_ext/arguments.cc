@@ -96,9 +96,9 @@ bool read_number_or_null(sqlite3_value* value, const Reason& fault, int64_t* num
 }
 
 bool read_writer(sqlite3_value* value, WriterHash* writer, Failure* failure,
-                 LastWriter* last) noexcept {
+                 RecentWriters* recent) noexcept {
   const std::string_view text = sqlite3_value_type(value) == SQLITE_TEXT ? text_of(value) : "";
-  const bool parsed = last == nullptr ? parse_writer(text, writer) : last->parse(text, writer);
+  const bool parsed = recent == nullptr ? parse_writer(text, writer) : recent->parse(text, writer);
   return parsed || refuse(failure, reasons::bad_writer);
 }
 
@@ -123,23 +123,23 @@ bool read_payload(sqlite3_value* value, std::string_view* payload, Failure* fail
 }
 
 bool read_owner_call(sqlite3_value** values, OwnerCall* call, Failure* failure,
-                     LastWriter* last) noexcept {
+                     RecentWriters* recent) noexcept {
   return read_name(values[0], reasons::bad_namespace, &call->name.ns, failure) &&
          read_name(values[1], reasons::bad_key, &call->name.key, failure) &&
-         read_claimant(values + 2, call, failure, last);
+         read_claimant(values + 2, call, failure, recent);
 }
 
 bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
-                   LastWriter* last) noexcept {
+                   RecentWriters* recent) noexcept {
   if (sqlite3_value_type(values[0]) == SQLITE_NULL) {
     call->claimant = nobody;
     Failure unused;
     WriterHash writer{};
-    call->writer_sound = read_writer(values[1], &writer, &unused, last);
+    call->writer_sound = read_writer(values[1], &writer, &unused, recent);
     return true;
   }
   return read_number(values[0], reasons::bad_epoch, &call->claimant.epoch, failure) &&
-         read_writer(values[1], &call->claimant.writer, failure, last);
+         read_writer(values[1], &call->claimant.writer, failure, recent);
 }
 
 bool check_epoch_given(const OwnerCall& call, Failure* failure) noexcept {

@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_ARGUMENTS_H
 #define FENCE_SQLITE_EXT_ARGUMENTS_H
 
+#include "core/recent_writers.h"
 #include "sqlite_ext/failure.h"
-#include "sqlite_ext/last_writer.h"
 #include "sqlite_ext/owner_call.h"
 
 namespace fence {
@@ -27,7 +27,7 @@ bool read_number_or_null(sqlite3_value* value, const Reason& fault, int64_t* num
                          Failure* failure) noexcept;
 
 bool read_writer(sqlite3_value* value, WriterHash* writer, Failure* failure,
-                 LastWriter* last = nullptr) noexcept;
+                 RecentWriters* recent = nullptr) noexcept;
 
 // A BLOB, or TEXT as its UTF-8 bytes; may be empty.
 bool read_bytes(sqlite3_value* value, const Reason& fault, std::string_view* bytes,
@@ -37,11 +37,11 @@ bool read_payload(sqlite3_value* value, std::string_view* payload, Failure* fail
 // Four values. A NULL epoch is accepted here, with any writer: whether the
 // namespace's mode allows it is asked when the namespace is read (judge_mode_of).
 bool read_owner_call(sqlite3_value** values, OwnerCall* call, Failure* failure,
-                     LastWriter* last = nullptr) noexcept;
+                     RecentWriters* recent = nullptr) noexcept;
 
 // The last two of them.
 bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
-                   LastWriter* last = nullptr) noexcept;
+                   RecentWriters* recent = nullptr) noexcept;
 
 // For calls that need an epoch in every mode: ZF012 where it is NULL.
 bool check_epoch_given(const OwnerCall& call, Failure* failure) noexcept;

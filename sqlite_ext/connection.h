@@ -4,11 +4,11 @@
 #define FENCE_SQLITE_EXT_CONNECTION_H
 
 #include "core/name.h"
+#include "core/recent_writers.h"
 #include "sqlite_ext/delegation_seal.h"
 #include "sqlite_ext/durability.h"
 #include "sqlite_ext/evidence.h"
 #include "sqlite_ext/guard.h"
-#include "sqlite_ext/last_writer.h"
 #include "sqlite_ext/limits.h"
 #include "sqlite_ext/lock_watch.h"
 #include "sqlite_ext/probe.h"
@@ -38,7 +38,7 @@ struct Connection {
   ProtectedTables protected_tables;
   Transaction transaction;
   bool own_transaction = false;  // between begin_own and end_own
-  LastWriter last_writer;
+  RecentWriters writers;
   CheckedStorage storage;
 
   // What the application has seen: a file of a lower generation is an older copy.

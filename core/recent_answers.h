@@ -1,7 +1,7 @@
-// What a session has found out about the few texts that it meets again and again: its namespaces,
-// its writers. Behind a pooler they take turns, so the last one alone would not do.
-#ifndef FENCE_PG_EXT_RECENT_ANSWERS_H
-#define FENCE_PG_EXT_RECENT_ANSWERS_H
+// What a connection has found out about the few texts that it meets again and again: its
+// namespaces, its writers. Behind a pooler they take turns, so the last one alone would not do.
+#ifndef FENCE_CORE_RECENT_ANSWERS_H
+#define FENCE_CORE_RECENT_ANSWERS_H
 
 #include <cstring>
 #include <string_view>
