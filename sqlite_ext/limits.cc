@@ -10,6 +10,8 @@ constexpr struct {
   int least;
 } needs[] = {
     {SQLITE_LIMIT_VARIABLE_NUMBER, 200},  // 197: a group of entries
+    {SQLITE_LIMIT_SQL_LENGTH, 4000},      // below 2000: likewise
+    {SQLITE_LIMIT_VDBE_OP, 4000},         // below 1000: likewise
     {SQLITE_LIMIT_EXPR_DEPTH, 50},        // 25: the conditions of the triggers
     {SQLITE_LIMIT_COLUMN, 32},            // 22: a record with its namespace and newest entry
     {SQLITE_LIMIT_FUNCTION_ARG, 16},      // 14: the guard of a record

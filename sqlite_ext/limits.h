@@ -17,7 +17,7 @@ class LimitScope {
   LimitScope& operator=(const LimitScope&) = delete;
 
  private:
-  static constexpr int count = 4;
+  static constexpr int count = 6;
   sqlite3* db_;
   int before_[count];  // -1: was high enough
 };

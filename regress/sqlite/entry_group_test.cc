@@ -56,6 +56,8 @@ TEST_F(EntryGroup, of_which_a_trigger_swallows_or_adds_one_is_refused) {
 TEST_F(EntryGroup, is_stored_under_low_limits) {
   sqlite3_limit(db.get(), SQLITE_LIMIT_VARIABLE_NUMBER, 2);
   sqlite3_limit(db.get(), SQLITE_LIMIT_COMPOUND_SELECT, 1);
+  sqlite3_limit(db.get(), SQLITE_LIMIT_SQL_LENGTH, 1000);
+  sqlite3_limit(db.get(), SQLITE_LIMIT_VDBE_OP, 400);
   sqlite3_limit(db.get(), SQLITE_LIMIT_EXPR_DEPTH, 10);
   EXPECT_TRUE(succeeded(batch(db, 3, 66)));
 }
