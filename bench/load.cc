@@ -109,10 +109,14 @@ class Client {
     insist(take(PQprepare(connection_, name.c_str(), text.c_str(), 0, nullptr)));
   }
 
-  Outcome run(Clock::time_point begin, int64_t times, Seconds limit, Seconds pace) {
+  // left: what all clients together have still to do. Who is ahead takes over from the others, or a
+  // round would end with idle cores; but each does a few of its own, after which its plans are
+  // settled.
+  Outcome run(Clock::time_point begin, int64_t own, std::atomic<int64_t>& left, Seconds limit,
+              Seconds pace) {
     Outcome outcome;
     recover();
-    for (int64_t i = 0; i < times && (i == 0 || Clock::now() < begin + limit); ++i) {
+    for (int64_t i = 0; (i < own || left-- > 0) && (i == 0 || Clock::now() < begin + limit); ++i) {
       std::this_thread::sleep_until(begin + i * pace);
       number_ = work_.keys == 0 ? id_ : random_() % work_.keys;
       const auto asked = Clock::now();
@@ -300,12 +304,15 @@ void share_core(size_t client, size_t clients, int backend) {
 void run(std::vector<Client>& clients, int64_t times, Seconds limit, Seconds pace) {
   std::vector<Outcome> outcomes(clients.size());
   std::vector<std::thread> threads;
+  const int64_t own = std::min<int64_t>(times, 8);
+  std::atomic<int64_t> left((times - own) * clients.size());
   // By then all threads are there.
-  const auto begin = Clock::now() + std::chrono::microseconds(100) * clients.size();
+  const auto begin =
+      Clock::now() + std::chrono::microseconds(100) * clients.size() + std::chrono::milliseconds(1);
   for (size_t i = 0; i < clients.size(); ++i) {
     threads.emplace_back([&, i] {
       share_core(i, clients.size(), clients[i].pid());
-      outcomes[i] = clients[i].run(begin, times, limit, pace);
+      outcomes[i] = clients[i].run(begin, own, left, limit, pace);
     });
   }
   for (std::thread& thread : threads) {
