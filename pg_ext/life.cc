@@ -11,6 +11,7 @@
 #include "pg_ext/key_lock.h"
 #include "pg_ext/record_store.h"
 #include "pg_ext/relations.h"
+#include "pg_ext/row_place.h"
 #include "pg_ext/sequences.h"
 
 extern "C" {
@@ -112,17 +113,27 @@ bool is_of_this_server(TupleTableSlot* row) {
          bytes_at(row, column_control) == control_file().text;
 }
 
+// The table has one row, and a grant asks for it after each lock.
 StoredLife read_life() {
+  static ItemPointerData place;
   StoredLife stored;
-  find_current_row(
-      relations().life, [](IndexScan*) {},
-      [&](TupleTableSlot* row) {
-        slot_getallattrs(row);
-        stored.life = {number_at(row, column_incarnation), number_at(row, column_began_ms),
-                       flag_at(row, column_clean), number_at(row, column_forgotten)};
-        stored.goes_on = is_of_this_server(row) && is_noted(stored.life);
-        stored.row = row->tts_tid;
-      });
+  const auto take = [&](TupleTableSlot* row) {
+    slot_getallattrs(row);
+    stored.life = {number_at(row, column_incarnation), number_at(row, column_began_ms),
+                   flag_at(row, column_clean), number_at(row, column_forgotten)};
+    stored.goes_on = is_of_this_server(row) && is_noted(stored.life);
+    stored.row = place = row->tts_tid;
+  };
+  Relation table = open_table(relations().life, AccessShareLock);
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  if (fetch_from_place(table, place, row)) {
+    take(row);
+  } else {
+    find_current_row(
+        relations().life, [](IndexScan*) {}, take);
+  }
+  ExecDropSingleTupleTableSlot(row);
+  table_close(table, NoLock);
   return stored;
 }
 
@@ -138,7 +149,7 @@ void write_life(const StoredLife& stored) {
                                 bytes_datum(current_boot().bytes),
                                 text_datum(control_file().text)};
   bool nulls[column_count] = {};
-  store_row(table, stored.row, values, nulls);
+  store_at_place(table, stored.row, values, nulls);
   table_close(table, NoLock);
 }
 

@@ -65,10 +65,14 @@ void remember_place(const RecordName& name, const ItemPointerData& place) {
   known[name.hash % places_kept] = {place, tag_of(name)};
 }
 
+bool fetch_from_place(Relation table, ItemPointerData place, TupleTableSlot* row) {
+  return ItemPointerIsValid(&place) && has_page(table, ItemPointerGetBlockNumber(&place)) &&
+         (fetch(table, &place, row) || fetch_successor(table, &place, row));
+}
+
 bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData place,
                       TupleTableSlot* row) {
-  if (!ItemPointerIsValid(&place) || !has_page(table, ItemPointerGetBlockNumber(&place)) ||
-      !(fetch(table, &place, row) || fetch_successor(table, &place, row))) {
+  if (!fetch_from_place(table, place, row)) {
     return false;
   }
   slot_getallattrs(row);

@@ -14,9 +14,12 @@ ItemPointerData recall_place(const RecordName& name);
 // Another name may lose its place for it.
 void remember_place(const RecordName& name, const ItemPointerData& place);
 
-// Puts into row what is committed now, or this transaction's own, of the row that stood at that
-// place. False where there is none, or it has another name: ask the index. table: one whose first
-// two columns are the name, and unique. Serializable transactions do not come to depend on it.
+// Puts into row what is committed now, or this transaction's own, of the row that stands or stood
+// at that place. False where there is none: ask the index. Serializable transactions do not come to
+// depend on it.
+bool fetch_from_place(Relation table, ItemPointerData place, TupleTableSlot* row);
+// False also where it has another name. table: one whose first two columns are the name, and
+// unique.
 bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData place,
                       TupleTableSlot* row);
 

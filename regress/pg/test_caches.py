@@ -78,6 +78,15 @@ def test_delegation_of_another_key_at_its_place_opens_nothing(home):
     assert lock.value() == "second"
 
 
+def test_life_that_has_ended_is_not_taken_for_the_present(home):
+    """cache_version"""
+    holder, lock = home.connect(), Lock(home.observer, "a")
+    token = lock.grant(1, by=holder).token
+    rewrite(home, "life")
+    home.observer.execute(past_guards("life", "DELETE FROM fence_internal.life"))
+    assert outcome(lock.write, 1, token, "late", by=holder) == "ZF008"
+
+
 def test_trim_of_another_session_is_heeded(home):
     """cache_version: it stands in the record."""
     writer = home.connect()
