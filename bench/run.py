@@ -6,6 +6,7 @@ import importlib
 import os
 import signal
 import sys
+import tempfile
 import time
 import traceback
 from pathlib import Path
@@ -13,6 +14,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 sys.path.append(str(Path(__file__).resolve().parents[1] / "scripts"))
 import targets  # noqa: E402 (the lines before are for these)
+from figure import Figure  # noqa: E402
 from pgserver import Server  # noqa: E402
 from report import Report  # noqa: E402
 from scale import SCALES  # noqa: E402
@@ -57,6 +59,18 @@ def run_part(name, server, scale, report):
         print(f"({name}: {took:.0f} s)\n", file=sys.stderr)
 
 
+def flush_ms(server):
+    """Of one page beside the server's data. What is compared with a flush depends on it."""
+    taken = []
+    with tempfile.TemporaryFile(dir=server.folder) as file:
+        for _ in range(200):
+            begin = time.perf_counter()
+            os.pwrite(file.fileno(), b"x" * 8192, 0)
+            os.fdatasync(file.fileno())
+            taken.append(1000 * (time.perf_counter() - begin))
+    return Figure(taken)
+
+
 def exit_by_signal(number, _frame):
     sys.exit(128 + number)
 
@@ -72,7 +86,7 @@ def main():
         report.say(f"PostgreSQL {server.sql('SHOW server_version').split()[0]}, {os.cpu_count()} cores,"
                    f" payloads of {PAYLOAD_BYTES} bytes, scale {arguments.scale}. CPU is that of the backends.\n"
                    "Ratios are taken round by round: median (least..greatest). Where there are cores enough,\n"
-                   "each client shares one with its backend.")
+                   f"each client shares one with its backend. A flush takes {report.note('disk.flush_ms', flush_ms(server))} ms.")
         good = [run_part(name, server, scale, report)
                 for name in arguments.parts or (PARTS if scale.thorough else WITH_TARGETS)]
     targets.tell(report)

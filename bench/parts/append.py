@@ -12,13 +12,14 @@ SHARING = {"own": (OWN, "a key for each client"), "hot": (HOT, "one hot record")
 SYNC = {"on": "", "off": ".async"}
 
 
-def scale_for(scale, clients, sync):
+def scale_for(scale, clients, keys, sync):
     """A few percent are to be told apart on a machine whose speed wavers by more: many rounds, as short
     as they can be. Many clients that wait for flushes need longer to do more than start and stop."""
     if clients <= 8:
         return scale.split(4)
     longer = 2 if sync == "on" else 1
-    return dataclasses.replace(scale, rounds=2 * scale.rounds, seconds=longer * scale.seconds)
+    more = 4 if (keys, sync) == (HOT, "on") else 2
+    return dataclasses.replace(scale, rounds=more * scale.rounds, seconds=longer * scale.seconds)
 
 
 def measure(server, scale, keys):
@@ -29,7 +30,7 @@ def measure(server, scale, keys):
             with Stage(server, ALL) as stage:
                 loads = stage.loads(changed(ALL, keys=keys), clients)
                 for sync in found:
-                    found[sync][clients] = compare(stage, loads, scale_for(scale, clients, sync), sync)
+                    found[sync][clients] = compare(stage, loads, scale_for(scale, clients, keys, sync), sync)
     return found
 
 

@@ -3,6 +3,7 @@
 And on a plain table in a transaction that has asserted keys, beside a session that knows no Fence.
 """
 import json
+import os
 
 from load import cpu_ns
 from rounds import interleave
@@ -39,6 +40,8 @@ def measure(stage, rounds, rows, share):
     keys = make_tables(stage, rows, share)
     stage.claim(keys)
     sessions = {table: stage.connect() for table in TABLES}
+    for session in sessions.values():  # cores of a shared machine are not equally fast
+        os.sched_setaffinity(session.info.backend_pid, [max(os.sched_getaffinity(0))])
 
     def one_round(table):
         session, found = sessions[table], {}
