@@ -41,11 +41,11 @@ class RecentAnswers {
   static constexpr size_t capacity = 16;
   struct Kept {
     size_t size;
-    char text[longest];
     Answer answer;
+    char text[longest];
   };
-  Kept kept_[capacity] = {};
   size_t count_ = 0;  // ever kept
+  Kept kept_[capacity] = {};
 };
 
 }  // namespace fence

@@ -3,6 +3,7 @@
 #include "pg_ext/compat.h"
 #include "pg_ext/entry_table.h"
 #include "pg_ext/failure.h"
+#include "pg_ext/text_order.h"
 
 extern "C" {
 #include "access/sysattr.h"
@@ -346,6 +347,7 @@ void IndexScan::at_most_time(TimestampTz time) {
 
 void IndexScan::begin(Snapshot snapshot) {
   row_ = table_slot_create(table_, nullptr);
+  compare_quickly(index_);
   scan_ = compat::begin_index_scan(table_, index_, snapshot, count_);
   rescan();
 }
