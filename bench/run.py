@@ -39,7 +39,7 @@ def parse_arguments():
     parser.add_argument("parts", nargs="*", help="by default all; at a smaller scale those with targets")
     arguments = parser.parse_args()
     for name in set(arguments.parts) - set(PARTS):
-        parser.error(f"there is no part {name}, but:\n{listed}")
+        parser.error(f"unknown part {name!r}; the parts are:\n{listed}")
     return arguments
 
 
@@ -91,6 +91,7 @@ def main():
                 for name in arguments.parts or (PARTS if scale.thorough else WITH_TARGETS)]
     targets.tell(report)
     report.save()
+    print(f"(saved in {report.folder}: latest.md, latest.json)", file=sys.stderr)
     return 0 if all(good) else 1
 
 

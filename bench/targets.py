@@ -62,5 +62,5 @@ def judge(figures, key, target):
 def tell(report):
     rows = [(what, target, *judge(report.figures, key, target)) for what, key, target in TARGETS]
     verdicts = [row[-1].strip("*") for row in rows]
-    report.table("Targets", ("what", "target", "measured", "verdict"), rows,
+    report.table("Targets", ("what", "target", "measured", "verdict"), [row for row in rows if row[2]],
                  ", ".join(f"{verdicts.count(one)} {one}" for one in ("met", "missed", "not measured")) + ".")

@@ -31,7 +31,7 @@ namespace {
 
 const Reason other_partitions = {
     Code::configuration,
-    "the entries stood in %n partitions, which this database does not have: they were not restored",
+    "the entries stood in %n partitions, which this database does not have: they may be missing",
     "restore into a new database, with PGOPTIONS='-c fence.entry_partitions=%n'"};
 
 // EXECUTE is the right to do it, as with the other calls of administrators.

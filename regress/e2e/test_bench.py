@@ -40,7 +40,7 @@ def test_what_was_not_measured_is_not_met():
     assert judge({}, "k", "= 0") == ("", "not measured")
 
 
-def test_a_run_leaves_figures_and_all_targets(tmp_path):
+def test_a_run_leaves_figures_and_their_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "append", "batch", "traces"],
                           capture_output=True, text=True, check=False, timeout=300)
     assert done.returncode == 0, done.stderr
@@ -52,4 +52,4 @@ def test_a_run_leaves_figures_and_all_targets(tmp_path):
         assert figures[f"pg.append.{trace}"] <= 0 < figures[f"pg.for_update.{trace}"]
     assert figures["pg.append.dead_tuples"] == 0
     assert (tmp_path / "latest.md").read_text().strip() == done.stdout.strip()
-    assert done.stdout.partition("### Targets")[2].count("\n|") == 2 + len(TARGETS)
+    assert done.stdout.partition("### Targets")[2].count("\n|") == 2 + sum(key in figures for _, key, _ in TARGETS)
