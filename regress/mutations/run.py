@@ -53,7 +53,7 @@ class Mutant:
 
 class Sqlite:
     sources = ["core/*.cc", "sqlite_ext/*.cc", "sql/sqlite/*.sql"]
-    target = variant.LOADABLE
+    target = "sqlite"
     suites = ["attack", "sqlite"]
     stop = ["--gtest_fail_fast"]  # the first red test is enough; the table wants their number
 
