@@ -193,7 +193,10 @@ TEST_P(RecordLocks, WhatIsKeptIsBounded) {
   options.keep = 0ms;
   const Locks brief(watched(), options);
   brief.lock("n", "k").unlock();
-  AWAIT(sent.count("delegation_release(") == 18);
+  AWAIT(held() == "0");
+  // close() gives the last three back one by one where it finds the keeper at work.
+  const auto releases = sent.count("delegation_release(");
+  EXPECT_TRUE(releases == 18 || releases == 21) << releases;
 }
 
 TEST_P(RecordLocks, SectionOutlastsCloseAndUnlockInsideItsTransaction) {
