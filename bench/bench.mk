@@ -15,7 +15,7 @@ bench bench-quick:
 bench-plots:  ## copies the plots of the last `make bench` to docs/
 	cp $(BENCH)/*.png docs/
 
-$(BENCH)/load: bench/load.cc Makefile
+$(BENCH)/load: bench/load.cc bench/load_client.h Makefile
 	@mkdir -p $(@D)
 	$(CXX) $(COMMON) -Wno-conversion $(CLIENT_INCLUDES) -o $@ $< -lpq -pthread
 

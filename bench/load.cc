@@ -1,5 +1,6 @@
-// Load for PostgreSQL over connections that stay, so that a round may be short: a thread a client,
-// prepared statements, binary parameters. load.py drives it, and says what the words mean.
+// Load for PostgreSQL over connections that stay, so that a round may be short: prepared
+// statements, binary parameters, and like pgbench a thread a core. load.py drives it, and says what
+// the words mean.
 //
 // usage: load DSN CLIENTS FIRST_IDX. Prints the pids of the backends, then answers each line with
 // one of JSON. Tabs part the words:
@@ -7,265 +8,15 @@
 //   statement TEXT PARAMETER...                               adds to it
 //   run TIMES SECONDS PACE                                    each client does it
 //   sql TEXT                                                  each client sends this, once
-#include <libpq-fe.h>
+#include <poll.h>
 #include <sched.h>
 
 #include <algorithm>
-#include <atomic>
-#include <chrono>
-#include <iostream>
-#include <map>
-#include <random>
 #include <sstream>
-#include <string>
-#include <thread>
-#include <vector>
+
+#include "bench/load_client.h"
 
 namespace {
-
-using Clock = std::chrono::steady_clock;
-using Seconds = std::chrono::duration<double>;
-using Words = std::vector<std::string>;
-
-constexpr Oid bytea_type = 17;
-constexpr Oid bigint_type = 20;
-
-std::atomic<int64_t> next_idx{0};
-
-[[noreturn]] void fail(const std::string& why) {
-  std::cerr << "load: " << why << std::endl;
-  std::_Exit(1);
-}
-
-std::string binary(uint64_t number, int bytes) {
-  std::string made(bytes, '\0');
-  for (int i = bytes - 1; i >= 0; --i, number >>= 8) {
-    made[i] = static_cast<char>(number);
-  }
-  return made;
-}
-
-void add_field(std::string& to, const std::string& value) {
-  to.append(binary(value.size(), 4)).append(value);
-}
-
-std::string seven_digits(int64_t number) { return std::to_string(10000000 + number).substr(1); }
-
-enum class Kind { constant, key, number, uuid, idx, payload, idxs, payloads, answer };
-
-struct Parameter {
-  Kind kind;
-  std::string bytes;
-};
-
-// =TEXT and #BIGINT are constants.
-Parameter parameter_of(const std::string& word) {
-  static const std::map<std::string, Kind> kinds = {
-      {"key", Kind::key},           {"number", Kind::number},   {"uuid", Kind::uuid},
-      {"idx", Kind::idx},           {"payload", Kind::payload}, {"idxs", Kind::idxs},
-      {"payloads", Kind::payloads}, {"answer", Kind::answer},   {"token", Kind::answer}};
-  if (word[0] == '=') {
-    return {Kind::constant, word.substr(1)};
-  }
-  if (word[0] == '#') {
-    return {Kind::constant, binary(std::stoll(word.substr(1)), 8)};
-  }
-  return {kinds.at(word), ""};
-}
-
-struct Statement {
-  std::string name;
-  bool is_copy;  // its parameters are the columns of each row
-  std::vector<Parameter> parameters;
-};
-
-struct Work {
-  int64_t keys = 0;
-  std::string prefix;
-  int batch = 1;
-  std::string payload;
-  bool pipelined = false;
-  std::string recovery;
-  std::vector<Statement> statements;
-};
-
-struct Outcome {
-  std::vector<double> latencies;
-  std::map<std::string, int> errors;
-};
-
-class Client {
- public:
-  Client(const char* dsn, int id, const Work& work)
-      : connection_(PQconnectdb(dsn)), id_(id), work_(work), random_(id) {
-    insist(PQstatus(connection_) == CONNECTION_OK);
-  }
-
-  int pid() const { return PQbackendPID(connection_); }
-  void close() { PQfinish(connection_); }
-  void sql(const std::string& text) { insist(take(PQexec(connection_, text.c_str()))); }
-
-  void prepare(const std::string& name, const std::string& text) {
-    insist(take(PQprepare(connection_, name.c_str(), text.c_str(), 0, nullptr)));
-  }
-
-  // left: what all clients together have still to do. Who is ahead takes over from the others, or a
-  // round would end with idle cores; but each does a few of its own, after which its plans are
-  // settled.
-  Outcome run(Clock::time_point begin, int64_t own, std::atomic<int64_t>& left, Seconds limit,
-              Seconds pace) {
-    Outcome outcome;
-    recover();
-    for (int64_t i = 0; (i < own || left-- > 0) && (i == 0 || Clock::now() < begin + limit); ++i) {
-      std::this_thread::sleep_until(begin + i * pace);
-      number_ = work_.keys == 0 ? id_ : random_() % work_.keys;
-      const auto asked = Clock::now();
-      if (work_.pipelined ? all_at_once() : one_by_one()) {
-        outcome.latencies.push_back(Seconds(Clock::now() - asked).count());
-      } else {
-        insist(!work_.recovery.empty());
-        ++outcome.errors[sqlstate_];
-        recover();
-      }
-    }
-    return outcome;
-  }
-
- private:
-  void insist(bool good) const {
-    if (!good) {
-      fail(PQerrorMessage(connection_));
-    }
-  }
-
-  bool take(PGresult* result) {
-    const bool good = PQresultStatus(result) != PGRES_FATAL_ERROR;
-    if (const char* state = PQresultErrorField(result, PG_DIAG_SQLSTATE)) {
-      sqlstate_ = state;
-    }
-    if (PQntuples(result) > 0 && wants_answer_) {
-      answer_.assign(PQgetvalue(result, 0, 0), PQgetlength(result, 0, 0));
-    }
-    PQclear(result);
-    return good;
-  }
-
-  void recover() {
-    wants_answer_ = true;
-    if (work_.recovery.empty()) {
-      return;
-    }
-    if (PQtransactionStatus(connection_) != PQTRANS_IDLE) {
-      sql("ROLLBACK");
-    }
-    insist(take(PQexecParams(connection_, work_.recovery.c_str(), 0, nullptr, nullptr, nullptr,
-                             nullptr, 1)));
-    wants_answer_ = false;
-  }
-
-  std::string array(Oid type, Kind kind) const {
-    // One dimension, no NULL, counted from 1.
-    std::string made =
-        binary(1, 4) + binary(0, 4) + binary(type, 4) + binary(work_.batch, 4) + binary(1, 4);
-    for (int i = 0; i < work_.batch; ++i) {
-      add_field(made, value({kind, ""}));
-    }
-    return made;
-  }
-
-  std::string value(const Parameter& parameter) const {
-    switch (parameter.kind) {
-      case Kind::key:
-        return work_.prefix + seven_digits(number_);
-      case Kind::number:
-        return binary(number_, 8);
-      case Kind::uuid:
-        return "00000000-0000-4000-8000-00000" + seven_digits(number_);
-      case Kind::idx:
-        return binary(next_idx++, 8);
-      case Kind::payload:
-        return work_.payload;
-      case Kind::idxs:
-        return array(bigint_type, Kind::idx);
-      case Kind::payloads:
-        return array(bytea_type, Kind::payload);
-      case Kind::answer:
-        return answer_;
-      case Kind::constant:
-        break;
-    }
-    return parameter.bytes;
-  }
-
-  void send(const Statement& statement) {
-    const size_t count = statement.parameters.size();
-    Words values(count);
-    std::vector<const char*> starts(count);
-    std::vector<int> sizes(count);
-    const std::vector<int> formats(count, 1);
-    for (size_t i = 0; i < count; ++i) {
-      values[i] = value(statement.parameters[i]);
-      starts[i] = values[i].data();
-      sizes[i] = values[i].size();
-    }
-    insist(PQsendQueryPrepared(connection_, statement.name.c_str(), count, starts.data(),
-                               sizes.data(), formats.data(), 1) == 1);
-  }
-
-  void copy(const Statement& statement) {
-    std::string rows = "PGCOPY\n\377\r\n" + std::string(9, '\0');
-    for (int i = 0; i < work_.batch; ++i) {
-      rows += binary(statement.parameters.size(), 2);
-      for (const Parameter& column : statement.parameters) {
-        add_field(rows, value(column));
-      }
-    }
-    rows += binary(-1, 2);
-    insist(
-        take(PQexecPrepared(connection_, statement.name.c_str(), 0, nullptr, nullptr, nullptr, 1)));
-    insist(PQputCopyData(connection_, rows.data(), rows.size()) == 1 &&
-           PQputCopyEnd(connection_, nullptr) == 1);
-  }
-
-  bool receive() {
-    bool good = true;
-    while (PGresult* result = PQgetResult(connection_)) {
-      good = take(result) && good;
-    }
-    return good;
-  }
-
-  bool one_by_one() {
-    for (const Statement& statement : work_.statements) {
-      statement.is_copy ? copy(statement) : send(statement);
-      if (!receive()) {
-        return false;
-      }
-    }
-    return true;
-  }
-
-  bool all_at_once() {
-    insist(PQenterPipelineMode(connection_) == 1);
-    for (const Statement& statement : work_.statements) {
-      send(statement);
-    }
-    insist(PQpipelineSync(connection_) == 1);
-    for (size_t i = 0; i < work_.statements.size(); ++i) {
-      insist(receive());
-    }
-    return take(PQgetResult(connection_)) && PQexitPipelineMode(connection_) == 1;
-  }
-
-  PGconn* connection_;
-  int id_;
-  const Work& work_;
-  std::mt19937 random_;  // the same keys in the same order for all that are compared
-  int64_t number_ = 0;
-  bool wants_answer_ = true;
-  std::string answer_;
-  std::string sqlstate_;
-};
 
 void print(Outcome& all, Seconds took) {
   const size_t done = all.latencies.size();
@@ -284,11 +35,16 @@ void print(Outcome& all, Seconds took) {
   std::cout << "}";
 }
 
+cpu_set_t allowed_cores() {
+  cpu_set_t cores;
+  sched_getaffinity(0, sizeof cores, &cores);
+  return cores;
+}
+
 // Where each client can have a core, it shares that with its backend. Left alone, some pairs do and
 // others do not, for many rounds, which makes more of a difference than what they run.
 void share_core(size_t client, size_t clients, int backend) {
-  cpu_set_t cores;
-  sched_getaffinity(0, sizeof cores, &cores);
+  cpu_set_t cores = allowed_cores();
   if (clients > static_cast<size_t>(CPU_COUNT(&cores))) {
     return;
   }
@@ -301,18 +57,50 @@ void share_core(size_t client, size_t clients, int backend) {
   sched_setaffinity(backend, sizeof cores, &cores);
 }
 
+// One thread's part of a round: every step-th client.
+Outcome drive(std::vector<Client>& clients, size_t first, size_t step, Round& round) {
+  std::vector<Client*> busy;
+  std::vector<pollfd> sockets;
+  for (size_t i = first; i < clients.size(); i += step) {
+    clients[i].join_round();
+    if (clients[i].begin(round)) {
+      busy.push_back(&clients[i]);
+      sockets.push_back({clients[i].socket(), POLLIN, 0});
+    }
+  }
+  Outcome outcome;
+  while (!busy.empty()) {
+    const bool alone = busy.size() == 1;
+    if (!alone && poll(sockets.data(), sockets.size(), -1) < 0) {
+      fail("poll has failed");
+    }
+    for (size_t i = busy.size(); i-- > 0;) {
+      const bool answered = alone || (sockets[i].revents != 0 && busy[i]->has_answer());
+      if (answered && !busy[i]->go_on(outcome) && !busy[i]->begin(round)) {
+        busy.erase(busy.begin() + i);
+        sockets.erase(sockets.begin() + i);
+      }
+    }
+  }
+  return outcome;
+}
+
 void run(std::vector<Client>& clients, int64_t times, Seconds limit, Seconds pace) {
-  std::vector<Outcome> outcomes(clients.size());
+  const cpu_set_t cores = allowed_cores();
+  // Who keeps a pace sleeps, and would hold up the others of its thread.
+  const size_t count =
+      pace.count() > 0 ? clients.size() : std::min<size_t>(clients.size(), CPU_COUNT(&cores));
+  std::vector<Outcome> outcomes(count);
   std::vector<std::thread> threads;
   const int64_t own = std::min<int64_t>(times, 8);
-  std::atomic<int64_t> left((times - own) * clients.size());
   // By then all threads are there.
   const auto begin =
-      Clock::now() + std::chrono::microseconds(100) * clients.size() + std::chrono::milliseconds(1);
-  for (size_t i = 0; i < clients.size(); ++i) {
+      Clock::now() + std::chrono::microseconds(100) * count + std::chrono::milliseconds(1);
+  Round round{begin, own, (times - own) * static_cast<int64_t>(clients.size()), limit, pace};
+  for (size_t i = 0; i < count; ++i) {
     threads.emplace_back([&, i] {
       share_core(i, clients.size(), clients[i].pid());
-      outcomes[i] = clients[i].run(begin, own, left, limit, pace);
+      outcomes[i] = drive(clients, i, count, round);
     });
   }
   for (std::thread& thread : threads) {
@@ -322,8 +110,8 @@ void run(std::vector<Client>& clients, int64_t times, Seconds limit, Seconds pac
   Outcome all;
   for (const Outcome& one : outcomes) {
     all.latencies.insert(all.latencies.end(), one.latencies.begin(), one.latencies.end());
-    for (const auto& [state, count] : one.errors) {
-      all.errors[state] += count;
+    for (const auto& [state, often] : one.errors) {
+      all.errors[state] += often;
     }
   }
   print(all, took);
