@@ -1,5 +1,6 @@
 #include "core/name.h"
 
+#include <algorithm>
 #include <cstring>
 
 namespace fence {
@@ -55,6 +56,8 @@ bool is_utf8(std::string_view text) noexcept {
 NameFault check_name(std::string_view name) noexcept {
   if (name.empty()) return NameFault::empty;
   if (name.size() > longest_name) return NameFault::too_long;
+  const auto is_ascii = [](char byte) { return in_range(byte, 0x01, 0x7f); };
+  if (std::all_of(name.begin(), name.end(), is_ascii)) return NameFault::none;  // as most are
   if (memchr(name.data(), '\0', name.size()) != nullptr) return NameFault::nul;
   if (!is_utf8(name)) return NameFault::not_utf8;
   return NameFault::none;

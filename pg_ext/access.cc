@@ -117,7 +117,9 @@ void check_can_write() {
                     errmsg("cannot execute a fenced write in a read-only transaction"),
                     errhidestmt(true), errhidecontext(true)));  // the writer stands in both
   }
-  PreventCommandIfParallelMode("a fenced write");
+  if (IsInParallelMode()) {
+    PreventCommandIfParallelMode("a fenced write");
+  }
 }
 
 void check_may_read(std::string_view ns) {
