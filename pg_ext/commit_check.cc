@@ -62,20 +62,13 @@ void check_not_trimmed(const RecordName& name, const StoredRecord& record, const
   }
 }
 
-StoredRecord CommitCheck::read(const RecordName& name, const ItemPointerData& row) {
-  if (!records_) {
-    records_.emplace();
-  }
-  return records_->read(name, row);
-}
-
 StoredRecord CommitCheck::judge(const RecordName& name, const Claimant& claimant,
                                 const FinalCheck& check) {
   if (name.kind != Kind::key) {
     judge_other_now(name, claimant, check);
     return {};
   }
-  const StoredRecord record = read(name, check.row);
+  const StoredRecord record = records_.read(name, check.row);
   judge_key(name, record, claimant);
   check_not_trimmed(name, record, claimant, check.lowest_stored);
   return record;
@@ -87,13 +80,6 @@ void CommitCheck::settle(const RecordName& name, const Claimant& claimant,
   if (check.trims) {
     end();  // a page is not pruned while it is being read
     fold_trim_marks(name, record);
-  }
-}
-
-void CommitCheck::end() {
-  if (records_) {
-    records_->end();
-    records_.reset();
   }
 }
 

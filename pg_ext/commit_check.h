@@ -3,8 +3,6 @@
 #ifndef FENCE_PG_EXT_COMMIT_CHECK_H
 #define FENCE_PG_EXT_COMMIT_CHECK_H
 
-#include <optional>
-
 #include "core/mode.h"
 #include "core/ownership.h"
 #include "pg_ext/record_store.h"
@@ -42,12 +40,11 @@ class CommitCheck {
   // The same under the locks, and what the transaction has trimmed goes into the record.
   void settle(const RecordName& name, const Claimant& claimant, const FinalCheck& check);
   // A glance at a record, which stays at hand: to judge it later costs next to nothing.
-  StoredRecord read(const RecordName& name, const ItemPointerData& row);
-  // Lets go of the table and its page; they are opened again where they are needed.
-  void end();
+  StoredRecord read(const RecordName& name) { return records_.read(name); }
+  void end() { records_.end(); }
 
  private:
-  std::optional<RecordReader> records_;
+  RecordReader records_;
 };
 
 }  // namespace fence

@@ -29,6 +29,14 @@ extern "C" {
 
 namespace fence::compat {
 
+#if PG_VERSION_NUM >= 160000
+using TableFile = RelFileLocator;
+inline TableFile file_of(Relation table) { return table->rd_locator; }
+#else
+using TableFile = RelFileNode;
+inline TableFile file_of(Relation table) { return table->rd_node; }
+#endif
+
 inline bool has_input() {
 #if PG_VERSION_NUM >= 170000
   return pq_buffer_remaining_data() > 0;

@@ -5,7 +5,6 @@
 #include "pg_ext/key_content.h"
 #include "pg_ext/key_lock.h"
 #include "pg_ext/namespace_store.h"
-#include "pg_ext/row_place.h"
 #include "pg_ext/settings.h"
 #include "pg_ext/trim_store.h"
 
@@ -68,7 +67,7 @@ OwnedWrite::OwnedWrite(FunctionCallInfo call, const OwnerCall& owner) : owner_(o
 
 const Reason* OwnedWrite::judge() {
   if (bare_) {
-    record_ = last_.read(owner_.name, recall_place(owner_.name));
+    record_ = last_.read(owner_.name);
   }
   if (!bare_ || !record_.exists) {
     record_ =

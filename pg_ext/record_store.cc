@@ -8,6 +8,7 @@
 #include "pg_ext/lineage.h"
 #include "pg_ext/namespace_store.h"
 #include "pg_ext/relations.h"
+#include "pg_ext/row_image.h"
 #include "pg_ext/row_place.h"
 #include "pg_ext/settings.h"
 
@@ -82,6 +83,12 @@ StoredRecord record_of(TupleTableSlot* row) {
 
 namespace {
 
+// Most calls are about the key of the call before, and each write reads its record twice.
+struct {
+  StoredRecord record;
+  RowImage image;
+} last_read;
+
 StoredRecord find_by_index(const RecordName& name) {
   StoredRecord record;
   find_current_row(
@@ -96,20 +103,30 @@ StoredRecord find_by_index(const RecordName& name) {
 
 StoredRecord find_current(const RecordName& name) {
   RecordReader reader;
-  const StoredRecord record = reader.read(name, recall_place(name));
+  const StoredRecord record = reader.read(name);
   reader.end();
   return record;
 }
 
 }  // namespace
 
-RecordReader::RecordReader()
-    : table_(open_table(relations().record, AccessShareLock)),
-      row_(table_slot_create(table_, nullptr)) {}
-
 StoredRecord RecordReader::read(const RecordName& name, const ItemPointerData& row) {
-  const StoredRecord record =
-      fetch_from_place(table_, name, row, row_) ? record_of(row_) : find_by_index(name);
+  return last_read.image.is_present(name)
+             ? last_read.record
+             : fetch(name, ItemPointerIsValid(&row) ? row : recall_place(name));
+}
+
+StoredRecord RecordReader::fetch(const RecordName& name, const ItemPointerData& place) {
+  if (table_ == nullptr) {
+    table_ = open_table(relations().record, AccessShareLock);
+    row_ = table_slot_create(table_, nullptr);
+  }
+  const bool at_place = fetch_from_place(table_, name, place, row_);
+  const StoredRecord record = at_place ? record_of(row_) : find_by_index(name);
+  if (at_place) {
+    last_read.image.take(table_, row_, name_of(row_));
+    last_read.record = record;
+  }
   if (record.exists) {
     remember_place(name, record.row);
   }
@@ -117,8 +134,11 @@ StoredRecord RecordReader::read(const RecordName& name, const ItemPointerData& r
 }
 
 void RecordReader::end() {
-  ExecDropSingleTupleTableSlot(row_);
-  table_close(table_, NoLock);
+  if (table_ != nullptr) {
+    ExecDropSingleTupleTableSlot(row_);
+    table_close(table_, NoLock);
+    table_ = nullptr;
+  }
 }
 
 Record StoredRecord::ownership() const {

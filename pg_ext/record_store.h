@@ -77,14 +77,16 @@ StoredRecord read_record_in_snapshot(const RecordName& name);
 // A glance at many keys: the table is opened once.
 class RecordReader {
  public:
-  RecordReader();
   // row: where it stood when it was read last, or not valid.
-  StoredRecord read(const RecordName& name, const ItemPointerData& row);
+  StoredRecord read(const RecordName& name, const ItemPointerData& row = {});
+  // Lets go of the table and its page; they are opened again where they are needed.
   void end();
 
  private:
-  Relation table_;
-  TupleTableSlot* row_;
+  StoredRecord fetch(const RecordName& name, const ItemPointerData& place);
+
+  Relation table_ = nullptr;
+  TupleTableSlot* row_ = nullptr;
 };
 
 // A row of the table, as a scan of any kind found it. The name's bytes stand in the row.

@@ -1,6 +1,6 @@
 // Where rows stood when this session last saw them, so that it finds them without the index. A
-// place is a guess that is tried each time, and no content is kept: nobody has to tell a session
-// that a row has changed or moved.
+// place is a guess that is tried each time, and no content is kept here: nobody has to tell a
+// session that a row has changed or moved.
 #ifndef FENCE_PG_EXT_ROW_PLACE_H
 #define FENCE_PG_EXT_ROW_PLACE_H
 

@@ -97,6 +97,58 @@ def test_trim_of_another_session_is_heeded(home):
     assert outcome(home.append, 1, 4, by=writer) == "ZF013"
 
 
+# ---- the record that was read last ------------------------------------------------------
+
+def appender(scene):
+    """A session that has appended often enough to keep a copy of the record."""
+    writer = scene.connect()
+    scene.claim(1)
+    for idx in 1, 2:
+        scene.append(1, idx, by=writer)
+    return writer
+
+
+@pytest.mark.parametrize("in_block", [False, True])
+def test_copy_of_the_record_ends_with_the_next_claim(home, in_block):
+    """cache_image"""
+    writer = appender(home)
+    rewrite(home, "record")
+    home.append(1, 3, by=writer)
+    if in_block:
+        writer.execute("BEGIN")
+        home.append(1, 4, by=writer)
+    home.claim(2)
+    assert outcome(writer.execute, "COMMIT" if in_block else home.append_sql(1, 4)) == "ZF001"
+
+
+def test_record_is_not_copied_while_it_is_being_replaced(home):
+    """cache_settled: a commit writes nothing to the row."""
+    writer, other = appender(home), home.connect()
+    rewrite(home, "record")
+    other.execute("ALTER TABLE fence_internal.record DISABLE TRIGGER guard_rows")
+    with other.transaction():
+        other.execute("UPDATE fence_internal.record SET epoch = 2")
+        home.append(1, 3, by=writer)
+    assert outcome(home.append, 1, 4, by=writer) == "ZF001"
+
+
+def test_copy_of_the_record_ends_with_the_file_of_its_table(home):
+    """cache_file. The buffers of the old file stay until the rewrite has committed and told others,
+    which a transaction that rewrites it sees for as long as it likes."""
+    writer = appender(home)
+    rewrite(home, "record")
+    home.append(1, 3, by=writer)
+    writer.execute("BEGIN; CLUSTER fence_internal.record USING record_pkey")
+    writer.execute("ALTER TABLE fence_internal.record DISABLE TRIGGER guard_rows; UPDATE fence_internal.record SET epoch = 2")
+    assert outcome(home.append, 1, 4, by=writer) == "ZF001"
+
+
+def test_copy_of_the_record_is_of_one_name_only(home):
+    writer = appender(home)
+    assert outcome(home.append, 1, 3, key="other", by=writer) == "ZF003"
+    assert outcome(writer.execute, home.append_sql(1, 3).replace("'n'", "'m'")) == "ZF003"
+
+
 # ---- what is read anew when the server tells of a change --------------------------------
 
 @pytest.mark.parametrize("partitions", [1, 2])
