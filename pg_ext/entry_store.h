@@ -3,7 +3,7 @@
 #define FENCE_PG_EXT_ENTRY_STORE_H
 
 #include "core/append.h"
-#include "pg_ext/entry_table.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/record_store.h"
 #include "pg_ext/row_memory.h"
 #include "pg_ext/server.h"

@@ -3,7 +3,7 @@
 #include "pg_ext/arguments.h"
 #include "pg_ext/compat.h"
 #include "pg_ext/current_row.h"
-#include "pg_ext/entry_table.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/lineage.h"
 #include "pg_ext/own_transaction.h"
 #include "pg_ext/protection_store.h"

@@ -1,8 +1,8 @@
 #include "pg_ext/relations.h"
 
 #include "pg_ext/compat.h"
-#include "pg_ext/entry_table.h"
 #include "pg_ext/failure.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/text_order.h"
 
 extern "C" {

@@ -1,6 +1,6 @@
 #include "pg_ext/table_shape.h"
 
-#include "pg_ext/entry_table.h"
+#include "pg_ext/key_table.h"
 
 extern "C" {
 #include "catalog/dependency.h"

@@ -1,5 +1,5 @@
 -- Where fence.entry_partitions asks for it, the entries stand in so many tables, by the hash of
--- their key. The library goes by what the table is, not by the setting (entry_table.cc).
+-- their key. The library goes by what the table is, not by the setting (key_table.cc).
 LOAD 'MODULE_PATHNAME';
 DO $$
 DECLARE

@@ -1,7 +1,7 @@
 // The table that the entries of a key stand in: fence_internal.entry, or one of its partitions. A
 // log is never spread over several, so all that holds of the table holds of the partition.
-#ifndef FENCE_PG_EXT_ENTRY_TABLE_H
-#define FENCE_PG_EXT_ENTRY_TABLE_H
+#ifndef FENCE_PG_EXT_KEY_TABLE_H
+#define FENCE_PG_EXT_KEY_TABLE_H
 
 #include "pg_ext/relations.h"
 

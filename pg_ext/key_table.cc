@@ -1,4 +1,4 @@
-#include "pg_ext/entry_table.h"
+#include "pg_ext/key_table.h"
 
 #include "pg_ext/failure.h"
 
