@@ -3,7 +3,7 @@ import dataclasses
 
 import plot
 from figure import Figure, highest, lowest
-from rounds import compare
+from rounds import compare, join
 from stage import Stage
 from variants import ALL, BY_HAND, TITLES, changed
 from work import HOT, OWN
@@ -12,14 +12,23 @@ SHARING = {"own": (OWN, "a key for each client"), "hot": (HOT, "one hot record")
 SYNC = {"on": "", "off": ".async"}
 
 
-def scale_for(scale, clients, keys, sync):
+def scale_for(scale, clients, sync):
     """A few percent are to be told apart on a machine whose speed wavers by more: many rounds, as short
     as they can be. Many clients that wait for flushes need longer to do more than start and stop."""
     if clients <= 8:
         return scale.split(4)
     longer = 2 if sync == "on" else 1
-    more = 4 if (keys, sync) == (HOT, "on") else 2
-    return dataclasses.replace(scale, rounds=more * scale.rounds, seconds=longer * scale.seconds)
+    return dataclasses.replace(scale, rounds=2 * scale.rounds, seconds=longer * scale.seconds)
+
+
+def measure_hot_again(server, scale, found):
+    """A set of sessions is a few percent faster or slower than the next for as long as it lives, which
+    is all the room that the targets of the hot record leave."""
+    clients = max(found)
+    for _ in range(scale.more_sessions):
+        with Stage(server, ALL) as stage:
+            loads = stage.loads(changed(ALL, keys=HOT), clients)
+            found[clients] = join(found[clients], compare(stage, loads, scale_for(scale, clients, "on"), "on"))
 
 
 def measure(server, scale, keys):
@@ -30,7 +39,9 @@ def measure(server, scale, keys):
             with Stage(server, ALL) as stage:
                 loads = stage.loads(changed(ALL, keys=keys), clients)
                 for sync in found:
-                    found[sync][clients] = compare(stage, loads, scale_for(scale, clients, keys, sync), sync)
+                    found[sync][clients] = compare(stage, loads, scale_for(scale, clients, sync), sync)
+    if keys == HOT:
+        measure_hot_again(server, scale, found["on"])
     return found
 
 
