@@ -98,6 +98,7 @@ enum class Layer {
   cache_protection,    // PostgreSQL: and how a table is protected
   cache_home,          // PostgreSQL: and the membership
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
+  cache_room,  // PostgreSQL: delegations are counted anew when the room of then may be used up
 };
 
 // static: a test build compiles anew only the files that name a layer which it leaves out.

@@ -76,7 +76,7 @@ constexpr int rows_of_page = 25;
 
 void check_room(const RecordName& name, const WriterHash& holder, int64_t counter,
                 const Moment& moment) {
-  if (!is_known(holder) || counter >= room.full_at) {
+  if (!is_known(holder) || (counter >= room.full_at && layer(Layer::cache_room))) {
     count_room(name, holder, counter, moment);
   }
 }

@@ -97,6 +97,15 @@ def test_trim_of_another_session_is_heeded(home):
     assert outcome(home.append, 1, 4, by=writer) == "ZF013"
 
 
+def test_room_that_another_session_has_used_is_gone(home):
+    """cache_room"""
+    holder = home.connect(options="-c fence.max_delegations=2")
+    Lock(holder, "a").grant(1)
+    Lock(home.observer, "b").grant(2)
+    rewrite(home, "delegation")
+    assert outcome(Lock(holder, "c").grant, 1) == "ZF011"
+
+
 # ---- the record that was read last ------------------------------------------------------
 
 def appender(scene):
