@@ -2,6 +2,7 @@
 #include "core/argument.h"
 #include "pg_ext/arguments.h"
 #include "pg_ext/own_transaction.h"
+#include "pg_ext/placement.h"
 #include "pg_ext/relations.h"
 #include "pg_ext/transaction.h"
 
@@ -51,6 +52,7 @@ FENCE_FUNCTION(fence_pg_begin_access) {
     check_snapshot_is_new(table);
   }
   table_close(table, NoLock);
+  warn_of_other_nodes();
   PG_RETURN_OID(get_role_oid(NameStr(*DatumGetName(arguments.datum(0))), false));
 }
 

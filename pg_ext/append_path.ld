@@ -21,7 +21,7 @@ SECTIONS {
     *(.text._Z*9ownershipE* .text._Z*judge_owner* .text._Z*judge_entry* .text._Z*check_not_trimmed*)
     *(.text._Z*is_present* .text._Z*stands_in_buffer* .text._ZN5fenceeq* .text._ZN5fencene*)
     /* the entry */
-    *(.text._Z*EntryWriter* .text._Z*OpenIndexes* .text._Z*compare_texts* .text._Z*compare_quickly*)
+    *(.text._Z*8table_of* .text._Z*EntryWriter* .text._Z*OpenIndexes* .text._Z*compare_texts* .text._Z*compare_quickly*)
     *(.text._Z*9relationsE* .text._Z*open_table* .text._Z*settings_generation* .text._Z*text_datum*)
     /* the transaction and its locks */
     *(.text._Z*is_bare_call* .text._Z*check_not_doomed* .text._Z*has_assertions* .text._Z*has_trimmed*)

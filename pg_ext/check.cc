@@ -36,7 +36,7 @@ FENCE_FUNCTION(fence_pg_record_hash) {
 FENCE_FUNCTION(fence_pg_table_fault) {
   const Oid oid = PG_GETARG_OID(0);
   const OwnTable* own = find_own_table(oid);
-  if (own == nullptr) {
+  if (own == nullptr || own->spread == Spread::nodes) {
     PG_RETURN_NULL();
   }
   Relation table = table_open(oid, AccessShareLock);

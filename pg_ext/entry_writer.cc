@@ -26,14 +26,14 @@ bool was_taken_back(TupleTableSlot* row) {
 
 EntryWriter::EntryWriter(const RecordName& name, int64_t epoch)
     : name_(name), ns_(text_datum(name.ns)), key_(text_datum(name.key)), epoch_(epoch) {
-  table_ = open_table(relations().entry, RowExclusiveLock);
-  secured_ = table_->rd_rel->relrowsecurity;
-  if (table_->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) {
-    table_close(table_, NoLock);
-    // The lock first: an index that it waits for is news of the partition.
-    LockRelationOid(entry_table(name).table, RowExclusiveLock);
-    table_ = open_table(entry_table(name), NoLock);
+  const OwnTable& whole = relations().entry;
+  if (whole.spread != Spread::none) {
+    // The locks first: an index that they wait for is news of the part.
+    LockRelationOid(whole.table, RowExclusiveLock);
+    LockRelationOid(table_of(whole, name).table, RowExclusiveLock);
   }
+  table_ = open_table(table_of(whole, name), RowExclusiveLock);
+  secured_ = relations().entry_is_secured;
   indexes_.open(table_);
 }
 

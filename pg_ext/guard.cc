@@ -7,6 +7,7 @@
 
 extern "C" {
 #include "commands/trigger.h"
+#include "replication/logicalworker.h"
 #include "utils/inval.h"
 }
 
@@ -27,6 +28,12 @@ bool is_by_owner(const TriggerData* trigger) {
 // A restored dump brings rows that are missing, in any order; it never changes one.
 bool is_restore(const TriggerData* trigger) {
   return TRIGGER_FIRED_BY_INSERT(trigger->tg_event) && is_by_owner(trigger);
+}
+
+// Citus moves a shard by logical replication, to a table that no call uses until that has ended.
+bool is_move(const TriggerData* trigger) {
+  return IsLogicalWorker() && relations().record.spread == Spread::nodes &&
+         find_own_table(RelationGetRelid(trigger->tg_relation)) == nullptr;
 }
 
 // Grants add rows and revokes remove them, in SQL; nothing has to change one, or all at once.
@@ -56,7 +63,7 @@ Datum row_of(const TriggerData* trigger) {
 // BEFORE each row and before TRUNCATE.
 FENCE_FUNCTION(fence_pg_guard) {
   const TriggerData* trigger = own_trigger(fcinfo);
-  if (layer(Layer::guard) && !is_restore(trigger)) {
+  if (layer(Layer::guard) && !is_restore(trigger) && !is_move(trigger)) {
     raise_error(direct_write);
   }
   const Oid table = RelationGetRelid(trigger->tg_relation);

@@ -9,8 +9,8 @@ namespace fence {
 
 namespace {
 
-bool is_empty(const OwnTable& own, const RecordName& name) {
-  IndexScan scan(own);
+bool is_empty(const OwnTable& whole, const RecordName& name) {
+  IndexScan scan(table_of(whole, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(SnapshotSelf);
@@ -43,7 +43,7 @@ RemovedContent remove_content(const RecordName& name, const StoredRecord& record
 }
 
 bool has_no_content(const RecordName& name) {
-  return is_empty(entry_table(name), name) && is_empty(relations().trim_mark, name) &&
+  return is_empty(relations().entry, name) && is_empty(relations().trim_mark, name) &&
          is_empty(relations().value, name);
 }
 

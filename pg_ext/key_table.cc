@@ -1,6 +1,7 @@
 #include "pg_ext/key_table.h"
 
 #include "pg_ext/failure.h"
+#include "pg_ext/placement.h"
 
 extern "C" {
 #include "catalog/partition.h"
@@ -16,7 +17,11 @@ namespace fence {
 
 namespace {
 
-struct Partition {
+const Reason shard_missing = {Code::configuration,
+                              "the table of Citus's shard %n is missing on this node",
+                              "restore a backup"};
+
+struct Part {
   Oid table;
   uint64_t generation;  // own is right as of that many changes
   OwnTable own;
@@ -31,26 +36,54 @@ void on_table_change(Datum, Oid table) {
   }
 }
 
-const OwnTable& partition(Oid table) {
+// set_indexes(own): called when something about the table has changed.
+template <typename SetIndexes>
+OwnTable& part(const TableShape& shape, Oid table, SetIndexes set_indexes) {
   if (known == nullptr) {
-    known = make_table_cache("fence partitions", sizeof(Partition));
+    known = make_table_cache("fence partitions", sizeof(Part));
     CacheRegisterRelcacheCallback(on_table_change, 0);
   }
   LockRelationOid(table, AccessShareLock);  // brings the news of it
   bool existed = false;
-  auto* one = static_cast<Partition*>(hash_search(known, &table, HASH_ENTER, &existed));
+  auto* one = static_cast<Part*>(hash_search(known, &table, HASH_ENTER, &existed));
   if (!existed || !is_current(Layer::cache_partitions, one->generation, changes)) {
     const uint64_t before = changes;
     one->generation = 0;  // an error leaves it so
     one->own = OwnTable();
-    one->own.shape = &shapes::entry;
+    one->own.shape = &shape;
     one->own.table = table;
-    one->own.key =
-        get_relname_relid(psprintf("%s_pkey", get_rel_name(table)), get_rel_namespace(table));
-    one->own.is_partition = true;
+    set_indexes(&one->own);
     one->generation = before;
   }
   return one->own;
+}
+
+const OwnTable& partition(Oid table) {
+  return part(shapes::entry, table, [&](OwnTable* own) {
+    own->key =
+        get_relname_relid(psprintf("%s_pkey", get_rel_name(table)), get_rel_namespace(table));
+    own->is_partition = true;
+  });
+}
+
+const OwnTable& local_shard(const OwnTable& whole, const RecordName& name) {
+  const Placement placement = find_placement(whole, name);
+  const auto find = [&](const char* stem) {
+    char full[NAMEDATALEN];
+    snprintf(full, sizeof full, "%s_" INT64_FORMAT, stem, placement.shard);
+    return get_relname_relid(full, get_rel_namespace(whole.table));
+  };
+  const TableShape& shape = *whole.shape;
+  const Oid table = find(shape.name);
+  if (!OidIsValid(table)) {
+    raise_error(shard_missing, placement.shard);
+  }
+  OwnTable& found = part(shape, table, [&](OwnTable* own) {
+    own->key = find(shape.key.name);
+    own->second = shape.second.name == nullptr ? InvalidOid : find(shape.second.name);
+  });
+  found.placement = uint64_t{table} << 32 | uint64_t{static_cast<uint16>(placement.group)} << 16;
+  return found;
 }
 
 // As the server routes a row.
@@ -63,30 +96,32 @@ Oid route(Relation table, std::string_view key) {
   pfree(DatumGetPointer(value));
   const PartitionDescData* parts = RelationGetPartitionDesc(table, false);
   const PartitionBoundInfoData* bounds = parts->boundinfo;
-  const int part =
+  const int number =
       parts->nparts == 0 ? -1 : bounds->indexes[hash % static_cast<uint64>(bounds->nindexes)];
-  if (part < 0) {
+  if (number < 0) {
     raise_error(find_fault(table, relations().entry));
   }
-  return parts->oids[part];
+  return parts->oids[number];
 }
 
 }  // namespace
 
-const OwnTable& entry_table(const RecordName& name) {
-  const Relations& all = relations();
-  if (!all.entry_is_partitioned) {
-    return all.entry;
+const OwnTable& table_of(const OwnTable& whole, const RecordName& name) {
+  if (whole.spread == Spread::none) {
+    return whole;
   }
-  Relation table = open_table(all.entry, AccessShareLock);
-  const Oid part = route(table, name.key);
+  if (whole.spread == Spread::nodes) {
+    return local_shard(whole, name);
+  }
+  Relation table = open_table(whole, AccessShareLock);
+  const Oid found = route(table, name.key);
   table_close(table, NoLock);
-  return partition(part);
+  return partition(found);
 }
 
 int count_entry_partitions() {
   const int count = list_length(find_inheritance_children(relations().entry.table, NoLock));
-  return relations().entry_is_partitioned ? count : 1;
+  return relations().entry.spread == Spread::partitions ? count : 1;
 }
 
 const OwnTable* find_entry_partition(Oid table) {

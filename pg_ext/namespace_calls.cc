@@ -6,6 +6,7 @@
 #include "pg_ext/namespace_store.h"
 #include "pg_ext/own_transaction.h"
 #include "pg_ext/owned_write.h"
+#include "pg_ext/placement.h"
 #include "pg_ext/protection_store.h"
 #include "pg_ext/settings.h"
 #include "pg_ext/shard_binding.h"
@@ -69,6 +70,7 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
   if (wanted.rule.in_space && !read_space(wanted.space, &space)) {
     arguments.refuse(reasons::no_shard_space);
   }
+  warn_of_other_nodes();
   begin_own_transaction();
   if (wanted.rule.in_space) {
     lock_shared_key_for_claim(space_hash(wanted.space));

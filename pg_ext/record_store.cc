@@ -5,6 +5,7 @@
 #include "core/layer.h"
 #include "pg_ext/current_row.h"
 #include "pg_ext/key_lock.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/lineage.h"
 #include "pg_ext/namespace_store.h"
 #include "pg_ext/relations.h"
@@ -83,16 +84,21 @@ StoredRecord record_of(TupleTableSlot* row) {
 
 namespace {
 
+// What a stored generation carries in its upper bits, so that it is none in another placement. Each
+// node has its own generations and timelines: a claim that a failover has outdated on one would
+// count again on the next.
+int64_t mark_of(const OwnTable& own) { return static_cast<int64_t>(own.placement); }
+
 // Most calls are about the key of the call before, and each write reads its record twice.
 struct {
   StoredRecord record;
   RowImage image;
 } last_read;
 
-StoredRecord find_by_index(const RecordName& name) {
+StoredRecord find_by_index(const OwnTable& own, const RecordName& name) {
   StoredRecord record;
   find_current_row(
-      relations().record,
+      own,
       [&](IndexScan* scan) {
         scan->equal(name.ns);
         scan->equal(name.key);
@@ -117,17 +123,20 @@ StoredRecord RecordReader::read(const RecordName& name, const ItemPointerData& r
 }
 
 StoredRecord RecordReader::fetch(const RecordName& name, const ItemPointerData& place) {
-  if (table_ == nullptr) {
-    table_ = open_table(relations().record, AccessShareLock);
+  const OwnTable& own = table_of(relations().record, name);
+  if (table_ == nullptr || RelationGetRelid(table_) != own.table) {
+    end();
+    table_ = open_table(own, AccessShareLock);
     row_ = table_slot_create(table_, nullptr);
   }
   const bool at_place = fetch_from_place(table_, name, place, row_);
-  const StoredRecord record = at_place ? record_of(row_) : find_by_index(name);
-  if (at_place) {
+  StoredRecord record = at_place ? record_of(row_) : find_by_index(own, name);
+  if (at_place && own.placement == 0) {
     last_read.image.take(table_, row_, name_of(row_));
     last_read.record = record;
   }
   if (record.exists) {
+    record.lineage ^= mark_of(own);
     remember_place(name, record.row);
   }
   return record;
@@ -154,7 +163,7 @@ void flush_with_this_transaction() {
 
 StoredRecord read_record_in_snapshot(const RecordName& name) {
   StoredRecord record;
-  IndexScan scan(relations().record);
+  IndexScan scan(table_of(relations().record, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(SnapshotAny);
@@ -191,7 +200,8 @@ Refusal refusal_by(const StoredRecord& record, const RecordName& name, const Cla
 }
 
 void write_record(const RecordName& name, const StoredRecord& record) {
-  Relation table = open_table(relations().record, RowExclusiveLock);
+  const OwnTable& own = table_of(relations().record, name);
+  Relation table = open_table(own, RowExclusiveLock);
   Datum values[column_count] = {};
   bool nulls[column_count] = {};
   values[column_namespace] = text_datum(name.ns);
@@ -209,7 +219,7 @@ void write_record(const RecordName& name, const StoredRecord& record) {
   values[column_timeline] =
       Int32GetDatum(static_cast<int32>(begins ? GetWALInsertionTimeLine() : record.timeline));
   values[column_lineage] =
-      Int64GetDatum(begins ? whereabouts().lineage.generation : record.lineage);
+      Int64GetDatum((begins ? whereabouts().lineage.generation : record.lineage) ^ mark_of(own));
   values[column_reset_last] = Int64GetDatum(record.reset_last);
   nulls[column_published] = !record.published.known;
   if (record.published.known) {

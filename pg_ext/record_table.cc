@@ -8,6 +8,7 @@
 #include "pg_ext/arguments.h"
 #include "pg_ext/compat.h"
 #include "pg_ext/key_lock.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/record_store.h"
 #include "pg_ext/relations.h"
 
@@ -129,19 +130,26 @@ bool open_scan(ForeignScanState* node) {
   ScanState* state = state_of(node);
   ExprContext* context = node->ss.ps.ps_ExprContext;
   MemoryContext outer = MemoryContextSwitchTo(node->ss.ps.state->es_query_cxt);
-  auto* scan = new (palloc(sizeof(IndexScan))) IndexScan(relations().record);
-  bool possible = true;
-  const ListCell* cell = nullptr;
-  foreach (cell, state->names) {
-    bool is_null = false;
-    const Datum name = ExecEvalExpr(static_cast<ExprState*>(lfirst(cell)), context, &is_null);
-    possible = possible && !is_null;
-    scan->equal(is_null ? std::string_view() : bytes_of(name));
+  const int count = list_length(state->names);
+  std::string_view names[most_names];
+  bool is_null = false;
+  for (int i = 0; i < count && !is_null; ++i) {
+    const Datum name =
+        ExecEvalExpr(static_cast<ExprState*>(list_nth(state->names, i)), context, &is_null);
+    names[i] = is_null ? std::string_view() : bytes_of(name);
   }
-  scan->begin(SnapshotAny);
-  state->scan = scan;
+  if (!is_null) {
+    const OwnTable& whole = relations().record;
+    auto* scan = new (palloc(sizeof(IndexScan)))
+        IndexScan(count == most_names ? table_of(whole, {names[0], names[1]}) : whole);
+    for (int i = 0; i < count; ++i) {
+      scan->equal(names[i]);
+    }
+    scan->begin(SnapshotAny);
+    state->scan = scan;
+  }
   MemoryContextSwitchTo(outer);
-  return possible;
+  return !is_null;
 }
 
 void close_scan(ForeignScanState* node) {

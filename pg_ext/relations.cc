@@ -3,6 +3,7 @@
 #include "pg_ext/compat.h"
 #include "pg_ext/failure.h"
 #include "pg_ext/key_table.h"
+#include "pg_ext/placement.h"
 #include "pg_ext/text_order.h"
 
 extern "C" {
@@ -117,10 +118,15 @@ const Relations& relations() {
   Relations found;
   found.record = find(shapes::record, schema);
   found.entry = find(shapes::entry, schema);
-  found.entry_is_partitioned = get_rel_relkind(found.entry.table) == RELKIND_PARTITIONED_TABLE;
   found.entry_is_secured = check_enable_rls(found.entry.table, InvalidOid, true) != RLS_NONE;
   found.trim_mark = find(shapes::trim_mark, schema);
   found.value = find(shapes::value, schema);
+  if (get_rel_relkind(found.entry.table) == RELKIND_PARTITIONED_TABLE) {
+    found.entry.spread = Spread::partitions;
+  }
+  for (OwnTable* own : {&found.record, &found.entry, &found.trim_mark, &found.value}) {
+    own->spread = is_distributed(own->table) ? Spread::nodes : own->spread;
+  }
   found.ns = find(shapes::ns, schema);
   found.access = find(shapes::access, schema);
   found.lineage = find(shapes::lineage, schema);

@@ -30,11 +30,10 @@ struct Relations {
   OwnTable executor;     // (space, executor)
   OwnTable home;
   OwnTable incarnation;
-  OwnTable life;            // as a standby does not have it
-  OwnTable delegation;      // (scope, key); likewise
-  OwnTable external_scope;  // (scope)
-  OwnTable token_floor;     // (scope, key)
-  bool entry_is_partitioned = false;
+  OwnTable life;                  // as a standby does not have it
+  OwnTable delegation;            // (scope, key); likewise
+  OwnTable external_scope;        // (scope)
+  OwnTable token_floor;           // (scope, key)
   bool entry_is_secured = false;  // by row security
   Oid delegation_counter = InvalidOid;
   Oid life_began = InvalidOid;

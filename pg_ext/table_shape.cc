@@ -69,6 +69,9 @@ const Reason taken_over = {
     Code::configuration,
     "another extension has taken over %f, whose rows may stand on other servers",
     "a fence holds where record, entries and locks are on one server: make it a local table again"};
+const Reason on_many_nodes = {
+    Code::configuration, "the keys are distributed, and this would read those of all nodes",
+    "name a namespace and a key; an administrator can query fence_internal.record"};
 const Reason other_shape = {
     Code::configuration, "Fence's tables are not as Fence made them: %f",
     "put it back as it stands in a new database with the extension, or restore a backup"};
@@ -275,6 +278,9 @@ const TableShape token_floor = {
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {
+  if (own.spread == Spread::nodes) {
+    return fault(on_many_nodes, "");
+  }
   const FormData_pg_class* form = table->rd_rel;
   const bool partitioned = form->relkind == RELKIND_PARTITIONED_TABLE &&
                            own.shape == &shapes::entry && !own.is_partition;

@@ -49,12 +49,17 @@ extern const TableShape external_scope;
 extern const TableShape token_floor;
 }  // namespace shapes
 
+// Where the rows of a table are, if not in it.
+enum class Spread : unsigned char { none, partitions, nodes };
+
 // One of them, by number.
 struct OwnTable {
   const TableShape* shape = nullptr;
   Oid table = InvalidOid;
   Oid key = InvalidOid;
   Oid second = InvalidOid;
+  Spread spread = Spread::none;
+  uint64_t placement = 0;      // of a shard of Citus, in the upper 48 bits: another after each move
   bool is_partition = false;   // of the entries
   mutable uint64_t sound = 0;  // it was found without fault as of that many changes
 };

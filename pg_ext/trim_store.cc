@@ -1,6 +1,7 @@
 #include "pg_ext/trim_store.h"
 
 #include "pg_ext/key_lock.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/settings.h"
 
 namespace fence {
@@ -14,7 +15,7 @@ static_assert(column_count == trim_mark_columns, "as many as the table has");
 // Calls take(row) for each mark of the key.
 template <typename Take>
 void scan_marks(const RecordName& name, Snapshot snapshot, Take take) {
-  IndexScan scan(relations().trim_mark);
+  IndexScan scan(table_of(relations().trim_mark, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(snapshot);
@@ -42,7 +43,8 @@ void fold_trim_marks(const RecordName& name, const StoredRecord& record) {
   StoredRecord folded = record;
   folded.trimmed = find_trimmed(name, record);
   if (folded.trimmed > record.trimmed) {
-    hold_table_for(relations().record.table, RowExclusiveLock, settings.commit_wait);
+    hold_table_for(table_of(relations().record, name).table, RowExclusiveLock,
+                   settings.commit_wait);
     write_record(name, folded);
   }
 }
@@ -58,7 +60,7 @@ int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& rec
 }
 
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
-  Relation table = open_table(relations().trim_mark, RowExclusiveLock);
+  Relation table = open_table(table_of(relations().trim_mark, name), RowExclusiveLock);
   bool mine_removed = true;
   scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {
     const bool mine = number_at(scan.row(), column_epoch) == epoch;
@@ -76,7 +78,7 @@ bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
 
 Removal remove_trim_marks(const RecordName& name, const StoredRecord& record) {
   Removal removal;
-  Relation table = open_table(relations().trim_mark, RowExclusiveLock);
+  Relation table = open_table(table_of(relations().trim_mark, name), RowExclusiveLock);
   scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {
     removal.note(remove_row(table, scan.row()->tts_tid),
                  record.may_stay(number_at(scan.row(), column_epoch)));

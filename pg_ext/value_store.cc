@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "core/name.h"
+#include "pg_ext/key_table.h"
 #include "pg_ext/relations.h"
 
 namespace fence {
@@ -17,7 +18,7 @@ static_assert(column_count == value_columns, "as many as the table has");
 // that another transaction is at.
 template <typename Goes, typename MayStay>
 Removal remove_rows(IndexScan* scan, Goes goes, MayStay may_stay) {
-  Relation table = open_table(relations().value, RowExclusiveLock);
+  Relation table = table_open(RelationGetRelid(scan->table()), RowExclusiveLock);
   Removal removal;
   while (scan->next()) {
     const int64_t epoch = number_at(scan->row(), column_epoch);
@@ -35,7 +36,7 @@ bool always(int64_t) { return true; }
 // row: of the same name and epoch, to be replaced; nullptr: there is none.
 ValueChange store_value(const RecordName& name, int64_t epoch, std::string_view value_name,
                         const std::string_view* value, const ItemPointerData* row) {
-  Relation table = open_table(relations().value, RowExclusiveLock);
+  Relation table = open_table(table_of(relations().value, name), RowExclusiveLock);
   Datum values[column_count] = {text_datum(name.ns), text_datum(name.key), text_datum(value_name),
                                 Int64GetDatum(epoch)};
   bool nulls[column_count] = {};
@@ -58,7 +59,7 @@ ValueChange store_value(const RecordName& name, int64_t epoch, std::string_view 
 StoredValue find_value(const RecordName& name, const StoredRecord& record,
                        std::string_view value_name) {
   StoredValue found;
-  IndexScan scan(relations().value);
+  IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.equal(value_name);
@@ -90,7 +91,7 @@ ValueChange write_value(const RecordName& name, int64_t epoch, std::string_view 
   if (value != nullptr && stored.epoch == epoch && ItemPointerIsValid(&stored.row)) {
     return store_value(name, epoch, value_name, value, &stored.row);
   }
-  IndexScan scan(relations().value);
+  IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.equal(value_name);
@@ -110,7 +111,7 @@ namespace {
 
 template <typename Goes>
 Removal remove_values_that(const RecordName& name, const StoredRecord& record, Goes goes) {
-  IndexScan scan(relations().value);
+  IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(SnapshotSelf);
@@ -136,7 +137,7 @@ void read_values_in_snapshot(const RecordName& name, const StoredRecord& record,
                              void* context) {
   char decided[longest_name];  // the name whose newest row was met
   size_t decided_size = 0;
-  IndexScan scan(relations().value);
+  IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(SnapshotAny);

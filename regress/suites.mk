@@ -49,7 +49,7 @@ export PYTHONDONTWRITEBYTECODE = 1
 # In the order in which they begin, the longest first: two run side by side.
 SUITES := sqlite pg client e2e lint differential isolation unit conformance
 SLOW_SUITES := sanitize mutations-postgresql mutations-sqlite stress majors-sqlite tidy examples soak \
-  protection lineage threads fuzz majors-headers
+  protection lineage threads fuzz majors-headers citus
 check:  ## all of the following, then one line that counts; starts servers of its own
 	@scripts/run-checks $(RESULTS) $(SUITES)
 
@@ -98,6 +98,11 @@ LINEAGE := regress/pg/test_restore.py regress/pg/test_copy.py regress/pg/test_li
 check-lineage: pg  ## dumps, restores, copies, failovers, upgrades of whole servers
 	$(BEGIN)
 	$(OWN) --timeout 2400 pytest -- $(PYTEST)pytest.xml -n $(WORKERS) --dist loadfile $(LINEAGE)
+	$(SUMMARY)
+
+check-citus: pg  ## keys on the nodes of Citus, where the server of PG_CONFIG has it: Debian's has not
+	$(BEGIN)
+	$(OWN) pytest -- $(PYTEST)pytest.xml regress/citus
 	$(SUMMARY)
 
 check-isolation: pg  ## sessions interleaved in a given order

@@ -80,13 +80,19 @@ def test_restore_is_adopted_only_where_the_entries_have_found_their_tables(serve
 
 
 @pytest.mark.parametrize("table", ["entry", "record"])
-def test_shell_of_a_distributed_table_takes_no_write(home, table):
-    """By the mark that Citus, which Debian does not have, leaves on it."""
+def test_table_that_another_extension_has_taken_over_takes_no_write(home, table):
+    """Known by an internal trigger. Citus itself is served: regress/citus."""
     home.claim(1)
     home.observer.execute(f"CREATE TRIGGER shell AFTER TRUNCATE ON fence_internal.{table} EXECUTE FUNCTION fence_internal.guard();"
                           " UPDATE pg_trigger SET tgisinternal = true WHERE tgname = 'shell'")
     with pytest.raises(psycopg.Error, match=f"taken over fence_internal.{table}"):
         home.append(1, 1, by=home.connect())
+
+
+def test_keys_are_not_distributed_without_citus(home):
+    with pytest.raises(psycopg.Error, match="Citus is not installed") as refused:
+        home.ask("SELECT fence.fence_distribute()")
+    assert refused.value.sqlstate == "ZF012"
 
 
 # ---- row security -----------------------------------------------------------------------

@@ -21,6 +21,11 @@ FROM fence_internal.live_record AS r JOIN fence_internal.entry AS e ON e.namespa
 WHERE e.idx > r.trimmed AND (e.epoch = -1 OR e.epoch >= r.born);
 COMMENT ON VIEW fence_internal.live_entry IS 'Entries that a reader sees';
 
+-- Citus numbers its shards from 102008 on; partitions have four digits at most.
+CREATE FUNCTION fence_internal.shard_suffix(own name) RETURNS text IMMUTABLE LANGUAGE sql
+RETURN coalesce(substring(own::text, '_[0-9]{5,}$'), '');
+COMMENT ON FUNCTION fence_internal.shard_suffix(name) IS 'What the names of a shard of Citus and of its triggers end with; empty for other tables';
+
 -- What a trigger is for stands in its tgtype: 31 is before INSERT, UPDATE and DELETE of each
 -- row, 34 before TRUNCATE. repair: the SQL that mends it; NULL: there is none.
 CREATE FUNCTION fence_internal.own_guard_faults()
@@ -35,7 +40,8 @@ BEGIN ATOMIC
     SELECT c.relname AS table_name, wanted.*, own.function,
       CASE WHEN t.oid IS NULL THEN 'own_trigger_missing' WHEN t.tgenabled <> 'A' THEN 'own_trigger_weak' ELSE 'own_trigger_hollow' END AS kind
     FROM pg_catalog.pg_class AS c
-    CROSS JOIN (VALUES ('guard_rows', 31, 'INSERT OR UPDATE OR DELETE', 'ROW'), ('guard_truncate', 34, 'TRUNCATE', 'STATEMENT')) AS wanted(name, type, events, each)
+    CROSS JOIN LATERAL (VALUES ('guard_rows' || fence_internal.shard_suffix(c.relname), 31, 'INSERT OR UPDATE OR DELETE', 'ROW'),
+      ('guard_truncate' || fence_internal.shard_suffix(c.relname), 34, 'TRUNCATE', 'STATEMENT')) AS wanted(name, type, events, each)
     CROSS JOIN LATERAL (SELECT CASE c.relname WHEN 'access' THEN 'fence_internal.guard_access' ELSE 'fence_internal.guard' END) AS own(function)
     LEFT JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = c.oid AND t.tgname = wanted.name
     WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
@@ -47,7 +53,7 @@ BEGIN ATOMIC
     format('DROP TRIGGER %I ON fence_internal.%I', t.tgname, c.relname)
   FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = c.oid
   WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
-    AND t.tgname NOT IN ('guard_rows', 'guard_truncate') AND NOT t.tgisinternal AND t.tgparentid = 0
+    AND t.tgname !~ format('^guard_(rows|truncate)%s$', fence_internal.shard_suffix(c.relname)) AND NOT t.tgisinternal AND t.tgparentid = 0
   UNION ALL
   SELECT 'own_function', format('function fence_internal.%s()', f.name), NULL, f.repair
   FROM fence_internal.function_faults() AS f WHERE f.name IN ('guard', 'guard_access');
@@ -118,30 +124,34 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.own_table_faults() IS 'What is wrong with Fence''s own tables, for fence_verify and fence_doctor';
 
-CREATE FUNCTION fence_internal.verify_records(namespace text, key text)
-RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE LANGUAGE sql
-BEGIN ATOMIC
+-- Planned for the names at hand, so that one key is not looked for in all of the tables; and not in
+-- SQL, whose parameters Citus does not plan.
+CREATE FUNCTION fence_internal.verify_records(of_namespace text, of_key text)
+RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_custom_plan AS $$
+BEGIN
+  RETURN QUERY
   SELECT 'error', 'record', p.problem, r.namespace, r.key, NULL::bigint
-  FROM fence_internal.record AS r, LATERAL (
-    SELECT 'its epoch cannot be' WHERE r.epoch < -1 OR (r.epoch = -1 AND r.writer <> '\x00000000000000000000000000000000')
-    UNION ALL SELECT 'its writer cannot be' WHERE octet_length(r.writer) <> 16
-    UNION ALL SELECT 'a mark of its log cannot be' WHERE least(r.tail_at_claim, r.trimmed, r.reset_last) < -1
-    UNION ALL SELECT 'its hash is not that of its name' WHERE r.hash <> fence_internal.record_hash(r.namespace, r.key)
-  ) AS p(problem)
-  WHERE ($1 IS NULL OR r.namespace = $1) AND ($2 IS NULL OR r.key = $2)
-  UNION ALL
+  FROM fence_internal.record AS r, LATERAL (VALUES
+    ('its epoch cannot be', r.epoch < -1 OR (r.epoch = -1 AND r.writer <> '\x00000000000000000000000000000000')),
+    ('its writer cannot be', octet_length(r.writer) <> 16),
+    ('a mark of its log cannot be', least(r.tail_at_claim, r.trimmed, r.reset_last) < -1),
+    ('its hash is not that of its name', r.hash <> fence_internal.record_hash(r.namespace, r.key))
+  ) AS p(problem, holds)
+  WHERE p.holds AND ($1 IS NULL OR r.namespace = $1) AND ($2 IS NULL OR r.key = $2);
+  RETURN QUERY
   SELECT 'error', 'record', 'the log ends before the idx that the record says it reached', r.namespace, r.key, r.tail_at_claim
   FROM fence_internal.live_record AS r
   WHERE ($1 IS NULL OR r.namespace = $1) AND ($2 IS NULL OR r.key = $2)
     AND r.tail_at_claim > r.trimmed AND NOT EXISTS (
       SELECT FROM fence_internal.entry AS e
-      WHERE e.namespace = r.namespace AND e.key = r.key AND e.idx >= r.tail_at_claim AND (e.epoch = -1 OR e.epoch >= r.born))
-  UNION ALL
-  SELECT 'error', 'namespace', CASE WHEN n.floor < -1 THEN 'its floor cannot be' ELSE 'its mode cannot be' END, n.namespace, NULL, NULL
+      WHERE e.namespace = r.namespace AND e.key = r.key AND e.idx >= r.tail_at_claim AND (e.epoch = -1 OR e.epoch >= r.born));
+  RETURN QUERY
+  SELECT 'error', 'namespace', CASE WHEN n.floor < -1 THEN 'its floor cannot be' ELSE 'its mode cannot be' END, n.namespace, NULL::text, NULL::bigint
   FROM fence_internal.namespace AS n
   WHERE ($1 IS NULL OR n.namespace = $1) AND $2 IS NULL
-    AND (n.floor < -1 OR n.mode NOT IN ('required', 'unfenced', 'optional'))
-  UNION ALL
+    AND (n.floor < -1 OR n.mode NOT IN ('required', 'unfenced', 'optional'));
+  RETURN QUERY
   SELECT 'error', o.object, 'has no record', o.namespace, o.key, o.idx
   FROM (
     SELECT 'entry' AS object, e.namespace, e.key, min(e.idx) AS idx FROM fence_internal.entry AS e
@@ -152,13 +162,16 @@ BEGIN ATOMIC
     WHERE ($1 IS NULL OR m.namespace = $1) AND ($2 IS NULL OR m.key = $2)
   ) AS o
   WHERE NOT EXISTS (SELECT FROM fence_internal.record AS r WHERE r.namespace = o.namespace AND r.key = o.key);
-END;
+END
+$$;
 COMMENT ON FUNCTION fence_internal.verify_records(text, text) IS 'What fence_verify says of records, and of what has none';
 
 -- Of each kind the first one of a key, so that a log that counts in steps says it once.
-CREATE FUNCTION fence_internal.verify_entries(namespace text, key text)
-RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE LANGUAGE sql
-BEGIN ATOMIC
+CREATE FUNCTION fence_internal.verify_entries(of_namespace text, of_key text)
+RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_custom_plan AS $$
+BEGIN
+  RETURN QUERY
   SELECT p.severity, 'entry', p.problem, e.namespace, e.key, min(p.idx)
   FROM (
     SELECT l.namespace, l.key, l.idx, l.epoch, l.record_epoch, l.reset_last,
@@ -167,34 +180,22 @@ BEGIN ATOMIC
     FROM fence_internal.live_entry AS l
     WHERE ($1 IS NULL OR l.namespace = $1) AND ($2 IS NULL OR l.key = $2)
     WINDOW earlier AS (PARTITION BY l.namespace, l.key ORDER BY l.idx, l.epoch)
-  ) AS e, LATERAL (
-    SELECT 'error', 'its epoch is above that of the record', e.idx WHERE e.epoch > e.record_epoch AND e.idx > e.reset_last
-    UNION ALL SELECT 'error', 'its idx is stored twice', e.idx WHERE e.idx = e.previous_idx
-    UNION ALL SELECT 'info', 'nothing stands at this idx, and no trim made the gap', e.previous_idx + 1 WHERE e.idx - 1 > e.previous_idx
-    UNION ALL SELECT 'info', 'its epoch is below that of an earlier idx: a later owner stored there', e.idx
-    WHERE e.epoch <> -1 AND e.epoch < e.highest_epoch AND e.idx > e.reset_last
+  ) AS e, LATERAL (VALUES
+    ('error', 'its epoch is above that of the record', CASE WHEN e.epoch > e.record_epoch AND e.idx > e.reset_last THEN e.idx END),
+    ('error', 'its idx is stored twice', CASE WHEN e.idx = e.previous_idx THEN e.idx END),
+    ('info', 'nothing stands at this idx, and no trim made the gap', CASE WHEN e.idx - 1 > e.previous_idx THEN e.previous_idx + 1 END),
+    ('info', 'its epoch is below that of an earlier idx: a later owner stored there',
+      CASE WHEN e.epoch <> -1 AND e.epoch < e.highest_epoch AND e.idx > e.reset_last THEN e.idx END)
   ) AS p(severity, problem, idx)
-  GROUP BY p.severity, p.problem, e.namespace, e.key
-  UNION ALL
+  WHERE p.idx IS NOT NULL GROUP BY p.severity, p.problem, e.namespace, e.key;
+  RETURN QUERY
   SELECT 'error', 'entry', 'its idx or epoch cannot be', e.namespace, e.key, min(e.idx)
   FROM fence_internal.entry AS e
   WHERE ($1 IS NULL OR e.namespace = $1) AND ($2 IS NULL OR e.key = $2) AND (e.idx < 0 OR e.epoch < -1)
   GROUP BY e.namespace, e.key;
-END;
-COMMENT ON FUNCTION fence_internal.verify_entries(text, text) IS 'What fence_verify says of entries';
-
--- Planned for the names at hand, so that one key is not looked for in all of the tables.
-CREATE FUNCTION fence_internal.verify(of_namespace text, of_key text)
-RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  RETURN QUERY
-  SELECT t.severity, t.object, t.problem, NULL::text, NULL::text, NULL::bigint FROM fence_internal.own_table_faults() AS t
-  UNION ALL SELECT * FROM fence_internal.verify_records(of_namespace, of_key)
-  UNION ALL SELECT * FROM fence_internal.verify_entries(of_namespace, of_key);
 END
 $$;
-COMMENT ON FUNCTION fence_internal.verify(text, text) IS 'What fence_verify says, for who may read the tables';
+COMMENT ON FUNCTION fence_internal.verify_entries(text, text) IS 'What fence_verify says of entries';
 
 -- With the rights of the owner, who alone may read the tables: EXECUTE on it is the right to
 -- call it, as with the calls in C. It takes two texts and writes nothing.
@@ -202,7 +203,9 @@ CREATE FUNCTION fence.fence_verify(namespace text DEFAULT NULL, key text DEFAULT
 RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 BEGIN ATOMIC
-  SELECT * FROM fence_internal.verify($1, $2);
+  SELECT t.severity, t.object, t.problem, NULL::text, NULL::text, NULL::bigint FROM fence_internal.own_table_faults() AS t
+  UNION ALL SELECT * FROM fence_internal.verify_records($1, $2)
+  UNION ALL SELECT * FROM fence_internal.verify_entries($1, $2);
 END;
 COMMENT ON FUNCTION fence.fence_verify(text, text) IS
 'What stands in Fence''s tables and cannot be (severity error), or should be looked at (info); NULL: of all namespaces, of all keys. Of each problem the first idx of a key. Reads the caller''s snapshot, takes no lock, changes nothing; for administrators. No row: nothing found';

@@ -10,7 +10,8 @@ VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('li
   ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
 UNION ALL
 SELECT c.relname::text COLLATE "default", '' FROM pg_catalog.pg_class AS c
-WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r' AND c.relname ~ '^entry(_[0-9]+)?$';
+WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r' AND c.relname ~ '^entry(_[0-9]+)?$'
+  AND fence_internal.shard_suffix(c.relname) = '';
 COMMENT ON VIEW fence_internal.dumped IS 'Fence''s tables whose rows a dump takes along, and which of them';
 
 CREATE FUNCTION fence_internal.extension_faults()

@@ -1,4 +1,5 @@
--- Who may use it. Nothing is PUBLIC's.
+-- Who may use it. Nothing is PUBLIC's. Under Citus the rights are those of each node, and so are the
+-- GRANTs that go with them.
 
 CREATE FUNCTION fence_internal.begin_access(role name, namespace text)
 RETURNS regrole LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_begin_access';
@@ -6,7 +7,7 @@ COMMENT ON FUNCTION fence_internal.begin_access(name, text) IS
 'The role, if the arguments can be. Grants and revokes come one after the other from here on, to the end of the transaction';
 
 CREATE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET citus.enable_ddl_propagation = off AS $$
 DECLARE
   grantee regrole := fence_internal.begin_access(role, namespace);
   reads text := 'fence.oplog_read(text, text, bigint, bigint, bigint), fence.fence_check(text, text, bigint, text),'
@@ -60,7 +61,7 @@ COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS
 -- With its last right a role loses what the server gave it for Fence, so that it can be
 -- dropped.
 CREATE FUNCTION fence_internal.revoke_access(role name, namespace text, may_write boolean) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET citus.enable_ddl_propagation = off AS $$
 DECLARE
   grantee regrole := fence_internal.begin_access(role, namespace);
 BEGIN

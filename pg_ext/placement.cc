@@ -1,0 +1,183 @@
+#include "pg_ext/placement.h"
+
+#include <algorithm>
+
+#include "pg_ext/arguments.h"
+#include "pg_ext/owner_rights.h"
+
+extern "C" {
+#include "catalog/pg_namespace.h"
+#include "executor/spi.h"
+#include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "utils/array.h"
+#include "utils/guc.h"
+#include "utils/inval.h"
+}
+
+namespace fence {
+
+namespace {
+
+const Reason elsewhere = {Code::configuration, "the key is stored on another node: %f",
+                          "send the call as a statement of its own outside a transaction block, "
+                          "which Citus passes on, or connect to that node"};
+const Reason not_together = {Code::configuration,
+                             "Fence's tables are not distributed as fence_distribute() does it",
+                             "record, entry, value and trim_mark must be co-located by key, with "
+                             "one placement a shard, without partitions and row security"};
+
+const Reason not_distributed = {
+    Code::configuration, "the keys cannot be distributed: %f",
+    "call it on the coordinator of Citus, right after CREATE EXTENSION fence"};
+
+// The columns of fence_internal.placements(), in its order (sql/pg/56-distribution.sql).
+enum Column {
+  column_table,
+  column_last_hash,
+  column_shard,
+  column_group,
+  column_node,
+  column_count
+};
+
+// The keys of a table whose hashes lie above those of the range before, up to last_hash.
+struct Range {
+  Oid table;
+  int32 last_hash;
+  Placement placement;
+  const char* node;              // nullptr: this one
+  LocalTransactionId locked_in;  // the transaction that has last locked the shard
+};
+
+// Citus tells of a change of its catalog as of a change of the table.
+struct {
+  uint64_t generation = 0;
+  MemoryContext memory = nullptr;
+  Range* ranges = nullptr;  // by table and hash
+  size_t count = 0;
+} known;
+
+Range range_of(HeapTuple row, TupleDesc columns) {
+  Datum values[column_count];
+  bool nulls[column_count];
+  heap_deform_tuple(row, columns, values, nulls);
+  return {DatumGetObjectId(values[column_table]),
+          DatumGetInt32(values[column_last_hash]),
+          {DatumGetInt64(values[column_shard]), DatumGetInt32(values[column_group])},
+          nulls[column_node] ? nullptr : TextDatumGetCString(values[column_node]),
+          InvalidLocalTransactionId};
+}
+
+void keep(const SPITupleTable& rows) {
+  if (known.memory == nullptr) {
+    known.memory =
+        AllocSetContextCreate(TopMemoryContext, "fence placements", ALLOCSET_SMALL_SIZES);
+  }
+  MemoryContextReset(known.memory);
+  MemoryContext outer = MemoryContextSwitchTo(known.memory);
+  known.ranges = static_cast<Range*>(palloc(sizeof(Range) * rows.numvals));
+  for (known.count = 0; known.count < rows.numvals; ++known.count) {
+    known.ranges[known.count] = range_of(rows.vals[known.count], rows.tupdesc);
+  }
+  MemoryContextSwitchTo(outer);
+}
+
+// Never in the caller's snapshot: what a move leaves behind stays there for a while.
+void read_ranges() {
+  const uint64_t before = settings_generation();
+  PushActiveSnapshot(GetLatestSnapshot());
+  SPI_connect();
+  as_owner_of_fence([] { SPI_execute("SELECT * FROM fence_internal.placements()", true, 0); });
+  keep(*SPI_tuptable);
+  SPI_finish();
+  PopActiveSnapshot();
+  known.generation = before;
+}
+
+Range* find_range(Oid table, std::string_view key) {
+  if (known.generation != settings_generation()) {
+    read_ranges();
+  }
+  const Datum text = text_datum(key);
+  const int32 hash = DatumGetInt32(DirectFunctionCall1Coll(hashtext, C_COLLATION_OID, text));
+  pfree(DatumGetPointer(text));
+  Range* end = known.ranges + known.count;
+  Range* found = std::partition_point(known.ranges, end, [&](const Range& one) {
+    return one.table < table || (one.table == table && one.last_hash < hash);
+  });
+  if (found == end || found->table != table) {
+    raise_error(not_together);
+  }
+  return found;
+}
+
+// The lock that Citus's own writes take, and its moves wait for. Whatever becomes of savepoints.
+void lock_shard(int64_t shard) {
+  const Oid function = DatumGetObjectId(
+      DirectFunctionCall1(regprocin, CStringGetDatum("pg_catalog.lock_shard_metadata")));
+  Datum number = Int64GetDatum(shard);
+  const ArrayType* shards =
+      construct_array(&number, 1, INT8OID, 8, FLOAT8PASSBYVAL, TYPALIGN_DOUBLE);
+  ResourceOwner outer = CurrentResourceOwner;
+  CurrentResourceOwner = TopTransactionResourceOwner;
+  as_owner_of_fence(
+      [&] { OidFunctionCall2(function, Int32GetDatum(ShareLock), PointerGetDatum(shards)); });
+  CurrentResourceOwner = outer;
+}
+
+}  // namespace
+
+bool is_distributed(Oid table) {
+  const Oid oid = get_relname_relid("pg_dist_partition", PG_CATALOG_NAMESPACE);
+  if (!OidIsValid(oid)) {
+    return false;
+  }
+  Relation catalog = table_open(oid, AccessShareLock);
+  ScanKeyData key;
+  ScanKeyInit(&key, get_attnum(oid, "logicalrelid"), BTEqualStrategyNumber, F_OIDEQ,
+              ObjectIdGetDatum(table));
+  SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, nullptr, 1, &key);
+  const bool found = HeapTupleIsValid(systable_getnext(scan));
+  systable_endscan(scan);
+  table_close(catalog, AccessShareLock);
+  return found;
+}
+
+Placement find_placement(const OwnTable& whole, const RecordName& name) {
+  VirtualTransactionId transaction;
+  GET_VXID_FROM_PGPROC(transaction, *MyProc);
+  Range* range = nullptr;
+  do {
+    range = find_range(whole.table, name.key);
+    // Also of a shard that is elsewhere: it may be on its way here.
+    if (range->locked_in != transaction.localTransactionId) {
+      lock_shard(range->placement.shard);
+      range->locked_in = transaction.localTransactionId;
+      AcceptInvalidationMessages();
+    }
+  } while (known.generation != settings_generation());
+  if (range->node != nullptr) {
+    Refusal refusal = about(name, elsewhere);
+    refusal.fault = range->node;
+    raise_error(refusal);
+  }
+  return range->placement;
+}
+
+void warn_of_other_nodes() {
+  const bool on_all = std::string_view(application_name).rfind("citus_run_command", 0) == 0;
+  if (relations().record.spread == Spread::nodes && !on_all) {
+    ereport(WARNING, (errmsg("the keys are distributed, and this counts on this node only"),
+                      errhint("Make the call by run_command_on_all_nodes().")));
+  }
+}
+
+// (why), for fence_distribute.
+FENCE_FUNCTION(fence_pg_refuse_distribution) {
+  Refusal refusal = about({}, not_distributed);
+  refusal.fault = TextDatumGetCString(PG_GETARG_DATUM(0));
+  raise_error(refusal);
+}
+
+}  // namespace fence

@@ -1,0 +1,31 @@
+// Where Citus has put the rows of a key. Record, entries, values and trim marks are distributed
+// together, and a call is served on the node that has them, from its own tables and under its own
+// locks: a check on one server says nothing of when a row commits on another.
+#ifndef FENCE_PG_EXT_PLACEMENT_H
+#define FENCE_PG_EXT_PLACEMENT_H
+
+#include "pg_ext/record_name.h"
+#include "pg_ext/table_shape.h"
+
+namespace fence {
+
+// One of Citus's shards (which are not those of a shard space), on this node.
+struct Placement {
+  int64_t shard;  // the names of its table and indexes end with it
+  int32 group;    // of the node and its standbys
+};
+
+// By Citus, in whatever way. Reads its catalog as that is committed now.
+bool is_distributed(Oid table);
+
+// whole: one of the four, and distributed. Waits while the shard is moved or split, and keeps that
+// from happening to the end of the transaction. ZF012 where the key is on another node, which is
+// named, or the four are not distributed as by fence_distribute().
+Placement find_placement(const OwnTable& whole, const RecordName& name);
+
+// A WARNING where the keys are distributed and a setting is made on one node alone.
+void warn_of_other_nodes();
+
+}  // namespace fence
+
+#endif

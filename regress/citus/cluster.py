@@ -1,0 +1,37 @@
+"""A Scene on the coordinator of a new database that three servers share."""
+import psycopg
+from pgserver import DATABASE, PORT
+from scene import Scene
+
+SHARD = "get_shard_id_for_distribution_column('fence_internal.record', %s::text)"
+
+
+class Cluster(Scene):
+    def __init__(self, servers):
+        coordinator, *self.workers = servers
+        for server in servers:
+            server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", "postgres")
+            server.sql(f"CREATE DATABASE {DATABASE}", "postgres")
+            server.sql("CREATE EXTENSION citus")
+        coordinator.sql(f"SELECT citus_set_coordinator_host('{coordinator.folder}', {PORT})")
+        for worker in self.workers:
+            coordinator.sql(f"SELECT citus_add_node('{worker.folder}', {PORT})")
+        coordinator.sql("CREATE EXTENSION fence")
+        super().__init__(coordinator)
+
+    def nodes(self, key=None):
+        """(the worker that Citus says has the key, the other one)"""
+        name = self.ask(f"SELECT nodename FROM pg_dist_shard_placement WHERE shardid = {SHARD}", key or self.key)
+        return sorted(self.workers, key=lambda worker: str(worker.folder) != name)
+
+    def connect_to(self, server, **options):
+        self.connections.append(psycopg.connect(server.dsn(**options), autocommit=True))
+        return self.connections[-1]
+
+    def at_key(self):
+        return self.connect_to(self.nodes()[0])
+
+    def move(self, mode="block_writes", by=None):
+        source, target = self.nodes()
+        self.ask(f"SELECT citus_move_shard_placement({SHARD}, '{source.folder}', {PORT}, '{target.folder}', {PORT}, '{mode}')",
+                 self.key, by=by)

@@ -1,0 +1,40 @@
+"""A coordinator and two workers, where the server has Citus."""
+import contextlib
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from pgserver import Server
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "pg"))
+from cluster import Cluster  # pylint: disable=wrong-import-position
+
+# What a move leaves behind stays, for who reads it by mistake.
+SETTINGS = {"shared_preload_libraries": "citus", "wal_level": "logical", "citus.shard_count": 4,
+            "citus.defer_shard_delete_interval": -1, "max_prepared_transactions": 50}
+
+
+@pytest.fixture(name="servers", scope="session")
+def three_servers():
+    share = subprocess.check_output([os.environ.get("PG_CONFIG", "pg_config"), "--sharedir"], text=True).strip()
+    if not Path(share, "extension/citus.control").exists():
+        pytest.skip("the server of PG_CONFIG has no Citus")
+    with contextlib.ExitStack() as stack:
+        servers = [stack.enter_context(Server(conf=SETTINGS)) for _ in range(3)]
+        for server in servers:
+            server.conf(citus__local_hostname=server.folder)
+        yield servers
+
+
+@pytest.fixture(name="fresh")
+def cluster_with_local_tables(servers):
+    with contextlib.closing(Cluster(servers)) as cluster:
+        yield cluster
+
+
+@pytest.fixture(name="cluster")
+def cluster_with_distributed_keys(fresh):
+    fresh.ask("SELECT fence.fence_distribute()")
+    return fresh

@@ -1,0 +1,136 @@
+"""Calls where the keys are distributed: passed on to the node of the key, served there, or refused."""
+import psycopg
+import pytest
+from locks import outcome
+from scene import owner
+
+KEYS = [f"schlüssel{number}" for number in range(24)]
+
+
+def call(cluster, function, *more, epoch=1, by=None):
+    marks = ", %s" * len(more)
+    return cluster.ask(f"SELECT fence.{function}('n', %s, %s, %s{marks})", cluster.key, epoch, owner(epoch), *more, by=by)
+
+
+def test_rows_stand_where_citus_looks_for_them(cluster):
+    for key in KEYS:
+        assert [cluster.claim(1, key), cluster.append(1, 1, key, key), cluster.claim(2, key)] == [None, 1, 1]
+        assert outcome(cluster.append, 1, 2, key=key) == "ZF001"
+        assert cluster.log(key) == [(1, 1, key)]
+        assert cluster.ask("SELECT payload FROM fence_internal.entry JOIN fence_internal.record USING (namespace, key)"
+                           " WHERE key = %s", key) == key.encode()
+    assert {cluster.nodes(key)[0] for key in KEYS} == set(cluster.workers)
+
+
+def test_life_of_a_key_through_the_coordinator(cluster):
+    cluster.claim(1)
+    assert call(cluster, "fenced_append_many", [1, 2, 3], [b"a", b"b", b"c"]) == 3
+    assert [cluster.append(1, 3, "c"), outcome(cluster.append, 1, 3, "other")] == [3, "ZF013"]
+    assert call(cluster, "fenced_drop_prefix", 2) == 2
+    assert cluster.log() == [(3, 1, "c")]
+    call(cluster, "fenced_put", "name", b"value")
+    assert cluster.ask("SELECT value FROM fence.fenced_values WHERE namespace = 'n' AND key = %s", cluster.key,
+                       by=cluster.at_key()) == b"value"
+    assert call(cluster, "fenced_delete") == 1
+    for table in "entry", "value", "trim_mark":
+        assert cluster.ask(f"SELECT count(*) FROM fence_internal.{table}") == 0
+    assert outcome(cluster.claim, 1) == "ZF001"
+
+
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_frozen_owner_holds_nobody_up_and_is_refused(cluster, level):
+    """Among keys of several shards."""
+    zombie = cluster.at_key()
+    keys = [key for key in KEYS if cluster.nodes(key) == cluster.nodes()] + [cluster.key]
+    for key in keys:
+        cluster.claim(1, key)
+    zombie.execute(f"BEGIN ISOLATION LEVEL {level}")
+    for key in keys:
+        cluster.append(1, 1, "old", key, by=zombie)
+    cluster.claim(2)
+    cluster.append(2, 1, "new")
+    assert outcome(zombie.execute, "COMMIT") == "ZF001"
+    assert cluster.observer.execute("SELECT payload FROM fence_internal.entry").fetchall() == [(b"new",)]
+
+
+def test_call_that_citus_does_not_pass_on_is_told_the_node(cluster):
+    cluster.claim(1)
+    there, other = cluster.nodes()
+    for server in cluster.server, other:
+        for statement in f"BEGIN; {cluster.append_sql(1, 1)}", f"{cluster.claim_sql(2)}, 1":
+            with pytest.raises(psycopg.Error, match=f"another node: {there.folder}"):
+                cluster.connect_to(server).execute(statement)
+    assert cluster.append(1, 1, by=cluster.connect_to(other)) == 1
+
+
+def test_what_needs_all_keys_is_refused_rather_than_answered_in_part(cluster):
+    cluster.claim(1)
+    cluster.at_key().execute("SELECT fence.shard_space_create('space', 4)")
+    for statement in ("TABLE fence.oplog_metadata", "SELECT fence.oplog_keys('n')", "SELECT fence.fence_purge('n', 0)",
+                      "SELECT fence.fence_namespace_set('n', 'required', shard_space => 'space')"):
+        with pytest.raises(psycopg.Error, match="would read those of all nodes"):
+            cluster.at_key().execute(statement)
+
+
+def test_guards_stand_on_the_shards(cluster):
+    cluster.claim(1)
+    for _ in range(2):
+        for write in "UPDATE fence_internal.record SET epoch = 0", "DELETE FROM fence_internal.record", "TRUNCATE fence_internal.record":
+            assert outcome(cluster.observer.execute, write) == "ZF005"
+        cluster.move()
+
+
+def test_rights_are_given_on_all_nodes(cluster):
+    cluster.observer.execute("CREATE ROLE app LOGIN")
+    assert cluster.observer.execute("SELECT result FROM run_command_on_all_nodes($$SELECT fence.fence_grant_writer('app', 'n')$$)"
+                                    " WHERE NOT success").fetchall() == []
+    app = cluster.connect(user="app")
+    assert [cluster.claim(1, by=app), cluster.append(1, 1, by=app)] == [None, 1]
+    assert outcome(app.execute, cluster.claim_sql(1).replace("'n'", "'other'")) == "42501"
+    assert cluster.ask("SELECT bool_and(success) FROM run_command_on_all_nodes($$SELECT fence.fence_revoke_writer('app')$$)")
+    assert outcome(cluster.append, 1, 2, by=app) == "42501"
+
+
+@pytest.mark.parametrize("setting", ["fence_namespace_set('n', 'optional')", "fence_grant_reader('postgres')"])
+def test_setting_on_one_node_alone_is_warned_of(cluster, setting):
+    warnings = []
+    cluster.observer.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+    assert cluster.ask(f"SELECT bool_and(success) FROM run_command_on_all_nodes($$SELECT fence.{setting}$$)")
+    cluster.ask(f"SELECT fence.{setting}")
+    assert warnings == ["the keys are distributed, and this counts on this node only"]
+
+
+def test_doctor_and_verify_find_nothing_but_what_is_there(fresh):
+    def findings():
+        return [server.sql(f"SELECT object, problem FROM fence.fence_{function}()")
+                for server in (fresh.server, *fresh.workers) for function in ("doctor", "verify")]
+
+    before = findings()
+    fresh.ask("SELECT fence.fence_distribute()")
+    fresh.claim(1)
+    fresh.append(1, 1)
+    assert findings() == before
+    fresh.append(1, 3)
+    for names in (None, None), ("n", fresh.key):
+        assert fresh.observer.execute("SELECT key, idx FROM fence.fence_verify(%s, %s)", names).fetchall() == [(fresh.key, 2)]
+
+
+def test_keys_of_a_worker_are_not_hidden_by_distributing(fresh):
+    worker = fresh.connect_to(fresh.workers[0])
+    fresh.claim(1, by=worker)
+    assert outcome(fresh.ask, "SELECT fence.fence_distribute()") == "ZF012"
+    assert fresh.append(1, 1, by=worker) == 1
+
+
+@pytest.mark.parametrize("change", ["SET citus.shard_replication_factor = 2", "ALTER TABLE fence_internal.entry ENABLE ROW LEVEL SECURITY"])
+def test_what_cannot_be_served_is_not_distributed(fresh, change):
+    fresh.observer.execute(change)
+    assert outcome(fresh.ask, "SELECT fence.fence_distribute()") == "ZF012"
+    assert [fresh.claim(1), fresh.append(1, 1)] == [None, 1]
+
+
+def test_entries_that_are_distributed_without_their_records_take_nothing(fresh):
+    fresh.claim(1)
+    fresh.observer.execute("SET citus.enable_unsafe_triggers = on; SELECT create_distributed_table('fence_internal.entry', 'key')")
+    with pytest.raises(psycopg.Error, match="not distributed as"):
+        fresh.append(1, 1)
