@@ -20,33 +20,41 @@ namespace fence {
 namespace {
 
 const Reason elsewhere = {Code::configuration, "the key is stored on another node: %f",
-                          "send the call as a statement of its own outside a transaction block, "
-                          "which Citus passes on, or connect to that node"};
-const Reason not_together = {Code::configuration,
-                             "Fence's tables are not distributed as fence_distribute() does it",
-                             "record, entry, value and trim_mark must be co-located by key, with "
-                             "one placement a shard, without partitions and row security"};
-
-const Reason not_distributed = {
-    Code::configuration, "the keys cannot be distributed: %f",
-    "call it on the coordinator of Citus, right after CREATE EXTENSION fence"};
+                          "connect to that node, and use its keys only; a single call that Citus "
+                          "passes on can be sent again if the key has just moved"};
+const Reason just_moved = {Code::configuration,
+                           "the key has come to this node after the snapshot was taken",
+                           "try again in a new transaction"};
+const Reason passed_in_block = {Code::configuration,
+                                "Citus has passed this call on inside a transaction, and would not "
+                                "report a refusal of its commit",
+                                "send it alone, or connect to the node of the key"};
+const Reason not_together = {
+    Code::configuration,
+    "on this node Fence's tables are not distributed as fence_distribute() does it",
+    "it needs the metadata of Citus, and no row security; in a restored dump of all keys, DROP "
+    "VIEW fence_internal.distributed"};
 
 // The columns of fence_internal.placements(), in its order (sql/pg/56-distribution.sql).
 enum Column {
   column_table,
+  column_first_hash,
   column_last_hash,
   column_shard,
   column_group,
   column_node,
+  column_placed_by,
   column_count
 };
 
-// The keys of a table whose hashes lie above those of the range before, up to last_hash.
+// The keys of a table that have these hashes.
 struct Range {
   Oid table;
+  int32 first_hash;
   int32 last_hash;
   Placement placement;
-  const char* node;              // nullptr: this one
+  const char* node;  // nullptr: this one
+  TransactionId placed_by;
   LocalTransactionId locked_in;  // the transaction that has last locked the shard
 };
 
@@ -63,9 +71,11 @@ Range range_of(HeapTuple row, TupleDesc columns) {
   bool nulls[column_count];
   heap_deform_tuple(row, columns, values, nulls);
   return {DatumGetObjectId(values[column_table]),
+          DatumGetInt32(values[column_first_hash]),
           DatumGetInt32(values[column_last_hash]),
           {DatumGetInt64(values[column_shard]), DatumGetInt32(values[column_group])},
           nulls[column_node] ? nullptr : TextDatumGetCString(values[column_node]),
+          DatumGetTransactionId(values[column_placed_by]),
           InvalidLocalTransactionId};
 }
 
@@ -106,7 +116,7 @@ Range* find_range(Oid table, std::string_view key) {
   Range* found = std::partition_point(known.ranges, end, [&](const Range& one) {
     return one.table < table || (one.table == table && one.last_hash < hash);
   });
-  if (found == end || found->table != table) {
+  if (found == end || found->table != table || hash < found->first_hash) {
     raise_error(not_together);
   }
   return found;
@@ -124,6 +134,17 @@ void lock_shard(int64_t shard) {
   as_owner_of_fence(
       [&] { OidFunctionCall2(function, Int32GetDatum(ShareLock), PointerGetDatum(shards)); });
   CurrentResourceOwner = outer;
+}
+
+// Citus knows its own sessions in the same way.
+bool is_session_of(std::string_view application) {
+  return std::string_view(application_name).rfind(application, 0) == 0;
+}
+
+// It would see none of the rows. The number of a transaction of long ago may seem to lie ahead.
+bool is_newer_than_snapshot(const Range& range) {
+  return ActiveSnapshotSet() && XidInMVCCSnapshot(range.placed_by, GetActiveSnapshot()) &&
+         TransactionIdPrecedes(range.placed_by, ReadNextTransactionId());
 }
 
 }  // namespace
@@ -145,6 +166,9 @@ bool is_distributed(Oid table) {
 }
 
 Placement find_placement(const OwnTable& whole, const RecordName& name) {
+  if (IsTransactionBlock() && is_session_of("citus_internal")) {
+    raise_error(about(name, passed_in_block));
+  }
   VirtualTransactionId transaction;
   GET_VXID_FROM_PGPROC(transaction, *MyProc);
   Range* range = nullptr;
@@ -162,22 +186,18 @@ Placement find_placement(const OwnTable& whole, const RecordName& name) {
     refusal.fault = range->node;
     raise_error(refusal);
   }
+  if (is_newer_than_snapshot(*range)) {
+    raise_error(about(name, just_moved));
+  }
+  ForceSyncCommit();  // a move by logical replication takes along what is written out, and no more
   return range->placement;
 }
 
 void warn_of_other_nodes() {
-  const bool on_all = std::string_view(application_name).rfind("citus_run_command", 0) == 0;
-  if (relations().record.spread == Spread::nodes && !on_all) {
+  if (relations().record.spread == Spread::nodes && !is_session_of("citus_run_command")) {
     ereport(WARNING, (errmsg("the keys are distributed, and this counts on this node only"),
                       errhint("Make the call by run_command_on_all_nodes().")));
   }
-}
-
-// (why), for fence_distribute.
-FENCE_FUNCTION(fence_pg_refuse_distribution) {
-  Refusal refusal = about({}, not_distributed);
-  refusal.fault = TextDatumGetCString(PG_GETARG_DATUM(0));
-  raise_error(refusal);
 }
 
 }  // namespace fence

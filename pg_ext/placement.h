@@ -20,7 +20,7 @@ bool is_distributed(Oid table);
 
 // whole: one of the four, and distributed. Waits while the shard is moved or split, and keeps that
 // from happening to the end of the transaction. ZF012 where the key is on another node, which is
-// named, or the four are not distributed as by fence_distribute().
+// named, or the four are not distributed as by fence_distribute(). The commit is flushed.
 Placement find_placement(const OwnTable& whole, const RecordName& name);
 
 // A WARNING where the keys are distributed and a setting is made on one node alone.

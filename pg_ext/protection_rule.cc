@@ -1,6 +1,7 @@
 #include "pg_ext/protection_rule.h"
 
 #include "pg_ext/failure.h"
+#include "pg_ext/placement.h"
 #include "pg_ext/protected_table.h"
 #include "pg_ext/protection_triggers.h"
 #include "pg_ext/relations.h"
@@ -64,6 +65,9 @@ void check_relatives(Relation table) {
 void check_owner_of_rows(Relation table) {
   if (IsSystemRelation(table) || find_own_table(RelationGetRelid(table)) != nullptr) {
     refuse("it belongs to the server, or to Fence");
+  }
+  if (is_distributed(RelationGetRelid(table))) {
+    refuse("Citus keeps its rows in other tables");
   }
 }
 

@@ -47,7 +47,8 @@ const OwnTable* find_known(Oid relation) {
 
 // Counts and nothing else: it may come in the middle of a call that uses the numbers.
 void on_relation_change(Datum, Oid relation) {
-  if (looking_up || relation == InvalidOid || find_known(relation) != nullptr) {
+  if (looking_up || relation == InvalidOid || relation == known.distributed ||
+      find_known(relation) != nullptr) {
     ++changes;
   }
 }
@@ -67,6 +68,18 @@ OwnTable find(const TableShape& shape, Oid schema) {
     own.second = get_relname_relid(shape.second.name, schema);
   }
   return own;
+}
+
+void find_spread(Relations* found, Oid schema) {
+  if (get_rel_relkind(found->entry.table) == RELKIND_PARTITIONED_TABLE) {
+    found->entry.spread = Spread::partitions;
+  }
+  found->distributed = get_relname_relid("distributed", schema);
+  for (OwnTable* own : {&found->record, &found->entry, &found->trim_mark, &found->value}) {
+    if (OidIsValid(found->distributed) || is_distributed(own->table)) {
+      own->spread = Spread::nodes;
+    }
+  }
 }
 
 // Of a new version of a row that did not find room on the page of the old one. Its key stood there
@@ -121,12 +134,7 @@ const Relations& relations() {
   found.entry_is_secured = check_enable_rls(found.entry.table, InvalidOid, true) != RLS_NONE;
   found.trim_mark = find(shapes::trim_mark, schema);
   found.value = find(shapes::value, schema);
-  if (get_rel_relkind(found.entry.table) == RELKIND_PARTITIONED_TABLE) {
-    found.entry.spread = Spread::partitions;
-  }
-  for (OwnTable* own : {&found.record, &found.entry, &found.trim_mark, &found.value}) {
-    own->spread = is_distributed(own->table) ? Spread::nodes : own->spread;
-  }
+  find_spread(&found, schema);
   found.ns = find(shapes::ns, schema);
   found.access = find(shapes::access, schema);
   found.lineage = find(shapes::lineage, schema);

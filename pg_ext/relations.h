@@ -35,6 +35,7 @@ struct Relations {
   OwnTable external_scope;        // (scope)
   OwnTable token_floor;           // (scope, key)
   bool entry_is_secured = false;  // by row security
+  Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
   Oid life_began = InvalidOid;
 };

@@ -71,7 +71,7 @@ const Reason taken_over = {
     "a fence holds where record, entries and locks are on one server: make it a local table again"};
 const Reason on_many_nodes = {
     Code::configuration, "the keys are distributed, and this would read those of all nodes",
-    "name a namespace and a key; an administrator can query fence_internal.record"};
+    "only calls about one key work, and views with namespace = ... AND key = ..."};
 const Reason other_shape = {
     Code::configuration, "Fence's tables are not as Fence made them: %f",
     "put it back as it stands in a new database with the extension, or restore a backup"};

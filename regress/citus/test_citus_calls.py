@@ -115,22 +115,20 @@ def test_doctor_and_verify_find_nothing_but_what_is_there(fresh):
         assert fresh.observer.execute("SELECT key, idx FROM fence.fence_verify(%s, %s)", names).fetchall() == [(fresh.key, 2)]
 
 
-def test_keys_of_a_worker_are_not_hidden_by_distributing(fresh):
-    worker = fresh.connect_to(fresh.workers[0])
-    fresh.claim(1, by=worker)
-    assert outcome(fresh.ask, "SELECT fence.fence_distribute()") == "ZF012"
-    assert fresh.append(1, 1, by=worker) == 1
+def test_key_that_is_null_is_refused_by_every_call(cluster):
+    functions = cluster.observer.execute("SELECT oid::regproc::text, pronargs FROM pg_proc JOIN pg_dist_object ON objid = oid"
+                                         " WHERE distribution_argument_index IS NOT NULL").fetchall()
+    assert len(functions) > 10
+    for session in cluster.observer, cluster.at_key():
+        for name, count in functions:
+            for select in "SELECT", "SELECT * FROM":
+                assert outcome(session.execute, f"{select} {name}('n', %s{', NULL' * (count - 2)})", [None]) == "ZF010"
 
 
-@pytest.mark.parametrize("change", ["SET citus.shard_replication_factor = 2", "ALTER TABLE fence_internal.entry ENABLE ROW LEVEL SECURITY"])
-def test_what_cannot_be_served_is_not_distributed(fresh, change):
-    fresh.observer.execute(change)
-    assert outcome(fresh.ask, "SELECT fence.fence_distribute()") == "ZF012"
-    assert [fresh.claim(1), fresh.append(1, 1)] == [None, 1]
-
-
-def test_entries_that_are_distributed_without_their_records_take_nothing(fresh):
-    fresh.claim(1)
-    fresh.observer.execute("SET citus.enable_unsafe_triggers = on; SELECT create_distributed_table('fence_internal.entry', 'key')")
-    with pytest.raises(psycopg.Error, match="not distributed as"):
-        fresh.append(1, 1)
+def test_call_is_not_passed_on_into_a_block(cluster):
+    """A plan that is kept would be, and Citus makes a warning of a COMMIT that fails there."""
+    cluster.claim(1)
+    cluster.observer.execute(cluster.append_sql(1, 1), prepare=True)
+    cluster.observer.execute("BEGIN")
+    with pytest.raises(psycopg.Error, match="inside a transaction"):
+        cluster.observer.execute(cluster.append_sql(1, 1), prepare=True)

@@ -32,6 +32,34 @@ def test_session_does_not_write_to_the_copy_that_stays_behind(cluster, begin):
     assert outcome(cluster.append, 1, 3, by=zombie) == "ZF012"
 
 
+def test_old_snapshot_does_not_read_an_empty_log(cluster):
+    reader = cluster.connect_to(cluster.nodes()[1])
+    cluster.claim(1)
+    cluster.append(1, 1)
+    reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    cluster.move()
+    assert outcome(cluster.ask, "SELECT count(*) FROM fence.oplog_read('n', %s)", cluster.key, by=reader) == "ZF012"
+
+
+def test_entry_is_flushed_before_a_move_can_pass_it(cluster):
+    writer = cluster.connect_to(cluster.nodes()[0], options="-csynchronous_commit=off")
+    cluster.claim(1)
+    for idx in range(20):
+        with writer.transaction():
+            cluster.append(1, idx, by=writer)
+            written = cluster.ask("SELECT pg_current_wal_insert_lsn()", by=writer)
+        assert cluster.ask("SELECT pg_current_wal_flush_lsn() > %s", written, by=writer)
+
+
+def test_move_with_a_timeout_gives_way_to_the_successor_of_a_frozen_owner(cluster):
+    zombie, mover = cluster.at_key(), cluster.connect()
+    cluster.claim(1)
+    zombie.execute(f"BEGIN; {cluster.append_sql(1, 1)}")
+    mover.execute("BEGIN; SET LOCAL citus.propagate_set_commands = local; SET LOCAL lock_timeout = '200ms'")
+    assert Background(cluster.move, "block_writes", mover).get() == "55P03"
+    assert Background(cluster.claim, 2).get() is None
+
+
 def test_move_waits_for_who_has_written(cluster):
     writer, watcher = cluster.at_key(), cluster.at_key()
     cluster.claim(1)

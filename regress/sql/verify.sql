@@ -70,7 +70,7 @@ SELECT * FROM fence_verify('w', 'nobody') ORDER BY object;
 SAVEPOINT s;
 SELECT * FROM fence_internal.value;
 ROLLBACK TO s;
-SELECT * FROM fence_internal.verify_entries('v', NULL);
+SELECT * FROM fence_internal.verify('v', NULL);
 ROLLBACK TO s;
 SELECT fence_purge('v', 0);
 ROLLBACK;

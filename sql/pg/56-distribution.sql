@@ -6,9 +6,12 @@ RETURN ARRAY['fence_internal.record', 'fence_internal.entry', 'fence_internal.va
 COMMENT ON FUNCTION fence_internal.key_tables() IS 'The tables whose rows belong to keys, that of the records first';
 
 CREATE FUNCTION fence_internal.placements()
-RETURNS TABLE(whole oid, last_hash integer, shard bigint, node_group integer, node text)
+RETURNS TABLE(whole oid, first_hash integer, last_hash integer, shard bigint, node_group integer, node text, placed_by xid)
 STABLE LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  IF to_regclass('pg_catalog.pg_dist_partition') IS NULL THEN
+    RETURN;
+  END IF;
   -- 'h': by hash. 's': replicated by the server alone, so each shard has one placement.
   PERFORM FROM pg_dist_partition AS d JOIN pg_class AS c ON c.oid = d.logicalrelid
   WHERE d.logicalrelid = ANY (fence_internal.key_tables()) AND c.relkind = 'r' AND NOT c.relrowsecurity
@@ -16,8 +19,8 @@ BEGIN
   GROUP BY d.colocationid HAVING count(*) = cardinality(fence_internal.key_tables());
   IF FOUND THEN
     RETURN QUERY
-    SELECT s.logicalrelid::oid, s.shardmaxvalue::integer, s.shardid, p.groupid,
-      CASE WHEN p.groupid <> here.groupid THEN format('%s:%s', n.nodename, n.nodeport) END
+    SELECT s.logicalrelid::oid, s.shardminvalue::integer, s.shardmaxvalue::integer, s.shardid, p.groupid,
+      CASE WHEN p.groupid <> here.groupid THEN format('%s:%s', n.nodename, n.nodeport) END, p.xmin
     FROM pg_dist_local_group AS here, pg_dist_shard AS s
     JOIN pg_dist_placement AS p ON p.shardid = s.shardid AND p.shardstate = 1
     LEFT JOIN pg_dist_node AS n ON n.groupid = p.groupid AND n.noderole = 'primary'
@@ -32,10 +35,40 @@ CREATE FUNCTION fence_internal.refuse_distribution(why text)
 RETURNS void STRICT LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_refuse_distribution';
 COMMENT ON FUNCTION fence_internal.refuse_distribution(text) IS 'Raises ZF012';
 
+-- Floors, shard spaces and protected tables would stay behind, and a worker's own records be hidden.
+CREATE FUNCTION fence_internal.check_unused() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM fence_internal.refuse_distribution(CASE WHEN success THEN
+    'a node has had keys, has a namespace in a shard space, or a table that keys protect' ELSE result END)
+  FROM run_command_on_all_nodes($query$SELECT EXISTS (SELECT FROM fence_internal.record
+    UNION ALL SELECT FROM fence_internal.namespace WHERE floor >= 0 OR shard_space IS NOT NULL
+    UNION ALL SELECT FROM fence_internal.protected WHERE authority <> 'delegation')$query$) WHERE result <> 'f';
+END
+$$;
+COMMENT ON FUNCTION fence_internal.check_unused() IS 'ZF012 where a node has committed something that keeps the keys from being distributed';
+
+-- An assertion counts where it is made, and fence_verify reads all nodes.
+CREATE FUNCTION fence_internal.key_functions() RETURNS SETOF regprocedure STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT p.oid::regprocedure FROM pg_catalog.pg_proc AS p
+  WHERE p.pronamespace = 'fence'::regnamespace AND p.proargnames[1:2] = '{namespace,key}'
+    AND p.proname NOT IN ('fence_assert', 'fence_verify');
+END;
+COMMENT ON FUNCTION fence_internal.key_functions() IS 'The functions that Citus passes on to the node of their key';
+
+CREATE FUNCTION fence_internal.plan_key_call(internal)
+RETURNS internal STRICT LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_plan_key_call';
+COMMENT ON FUNCTION fence_internal.plan_key_call(internal) IS 'Planner support of these: keeps a key that is NULL from Citus';
+DO $$
+BEGIN
+  EXECUTE (SELECT pg_catalog.string_agg(pg_catalog.format('ALTER FUNCTION %s SUPPORT fence_internal.plan_key_call', one), ';')
+    FROM fence_internal.key_functions() AS one);
+END
+$$;
+
 CREATE FUNCTION fence.fence_distribute() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  one regclass;
 BEGIN
   IF to_regclass('pg_dist_partition') IS NULL THEN
     PERFORM fence_internal.refuse_distribution('Citus is not installed in this database');
@@ -44,26 +77,25 @@ BEGIN
     RAISE NOTICE 'the keys are distributed already';
     RETURN;
   END IF;
-  -- Floors and shard spaces would stay behind, and a worker's own records be hidden.
-  IF EXISTS (SELECT FROM run_command_on_all_nodes('SELECT EXISTS (SELECT FROM fence_internal.record UNION ALL'
-      ' SELECT FROM fence_internal.namespace WHERE floor >= 0 OR shard_space IS NOT NULL)') WHERE result <> 'f') THEN
-    PERFORM fence_internal.refuse_distribution('a node has had keys, has a namespace in a shard space, or does not answer');
-  END IF;
+  PERFORM fence_internal.check_unused();
   SET LOCAL citus.enable_unsafe_triggers = on;  -- the guards
   SET LOCAL citus.multi_shard_modify_mode = sequential;  -- as functions need it
-  FOREACH one IN ARRAY fence_internal.key_tables() LOOP
-    PERFORM create_distributed_table(one, 'key',
-      colocate_with => CASE one WHEN 'fence_internal.record'::regclass THEN 'none' ELSE 'fence_internal.record' END);
-  END LOOP;
+  PERFORM create_distributed_table('fence_internal.record', 'key', colocate_with => 'none');
+  -- Else Citus would put the user's tables into that group, and fail for their collation.
+  PERFORM update_distributed_table_colocation('fence_internal.record', 'none');
+  PERFORM create_distributed_table(one, 'key', colocate_with => 'fence_internal.record')
+  FROM unnest((fence_internal.key_tables())[2:]) AS one;
   PERFORM FROM fence_internal.placements();
   IF NOT FOUND THEN
     PERFORM fence_internal.refuse_distribution('the entries have partitions or row security, or citus.shard_replication_factor is not 1');
   END IF;
-  -- An assertion counts where it is made, and fence_verify reads all nodes.
-  PERFORM create_distributed_function(p.oid::regprocedure, 'key', colocate_with => 'fence_internal.record')
-  FROM pg_proc AS p
-  WHERE p.pronamespace = 'fence'::regnamespace AND p.proargnames[1:2] = '{namespace,key}'
-    AND p.proname NOT IN ('fence_assert', 'fence_verify');
+  LOCK fence_internal.record IN EXCLUSIVE MODE;  -- on all nodes, now
+  PERFORM fence_internal.check_unused();
+  -- Citus makes it on every node, also on later ones, and leaves it on one that loses its metadata:
+  -- which must not take its empty tables for the truth (relations.cc).
+  CREATE VIEW fence_internal.distributed AS SELECT true AS distributed;
+  PERFORM create_distributed_function(one, 'key', colocate_with => 'fence_internal.record')
+  FROM fence_internal.key_functions() AS one;
 END
 $$;
 COMMENT ON FUNCTION fence.fence_distribute() IS
