@@ -120,7 +120,7 @@ class Client {
 
   // Begins its work once more, unless the round is over: then false.
   bool begin(Round& round) {
-    if ((times_ >= round.own && round.left-- <= 0) ||
+    if (work_.statements.empty() || (times_ >= round.own && round.left-- <= 0) ||
         (times_ > 0 && Clock::now() >= round.begin + round.limit)) {
       return false;
     }

@@ -10,7 +10,9 @@ BENCH = Path(__file__).resolve().parents[2] / "bench"
 sys.path.append(str(BENCH))
 from figure import Figure  # noqa: E402 (the line before is for these)
 from rounds import interleave  # noqa: E402
+from stage import Stage  # noqa: E402
 from targets import TARGETS, judge  # noqa: E402
+from work import Work  # noqa: E402
 
 
 def test_ratios_are_taken_round_by_round():
@@ -53,3 +55,9 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
     assert figures["pg.append.dead_tuples"] == 0
     assert (tmp_path / "latest.md").read_text().strip() == done.stdout.strip()
     assert done.stdout.partition("### Targets")[2].count("\n|") == 2 + sum(key in figures for _, key, _ in TARGETS)
+
+
+def test_a_session_without_work_does_none(server):
+    """Those that count instructions begin so."""
+    with Stage(server) as stage:
+        assert stage.load(Work([])).run(times=3).done == 0
