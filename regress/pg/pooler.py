@@ -5,6 +5,7 @@
 """
 import os
 import shutil
+import socket
 import subprocess
 import tempfile
 import time
@@ -45,7 +46,7 @@ logfile = {self.folder}/log
                                         stdin=subprocess.DEVNULL, cwd=self.folder,
                                         start_new_session=True, **who)
         deadline = time.monotonic() + 30
-        while not (self.folder / f".s.PGSQL.{PORT}").exists():
+        while not self.listens():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 log = self.folder / "log"
                 said = log.read_text() if log.exists() else "nothing"
@@ -58,6 +59,11 @@ logfile = {self.folder}/log
         self.process.kill()
         self.process.wait()
         shutil.rmtree(self.folder)
+
+    def listens(self):
+        """The file of the socket is there a moment before."""
+        with socket.socket(socket.AF_UNIX) as probe:
+            return probe.connect_ex(f"{self.folder}/.s.PGSQL.{PORT}") == 0
 
     def write(self, name, text):
         (self.folder / name).write_text(text)
