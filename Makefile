@@ -15,6 +15,8 @@ FAILPOINTS :=
 PYTHON := /usr/bin/python3
 JOBS := $(shell nproc)
 comma := ,
+# $(call under,FOLDERS,PATTERN): the files of that name at any depth.
+under = $(sort $(shell find $(1) -name '$(2)'))
 
 # ---- compiling -------------------------------------------------------------
 
@@ -34,9 +36,9 @@ LIBRARY = $(COMMON) -ffunction-sections -fno-plt -fno-exceptions -fno-rtti -fno-
 # registered by then would point nowhere.
 LINK_SHARED = $(CC) -shared -Wl,-z,relro,-z,now -Wl,-z,noexecstack,-z,nodelete -Wl,--no-undefined
 
-CORE := $(wildcard core/*.cc)
-EXT := $(wildcard sqlite_ext/*.cc)
-SQL := $(patsubst sql/sqlite/%.sql,$(BUILD)/obj/sql/%.inc,$(wildcard sql/sqlite/*.sql))
+CORE := $(call under,core,*.cc)
+EXT := $(call under,sqlite_ext,*.cc)
+SQL := $(patsubst %.sql,$(BUILD)/obj/%.inc,$(call under,sql/sqlite,*.sql))
 CORE_OBJ := $(CORE:%.cc=$(BUILD)/obj/library/%.o)
 EXT_OBJ := $(EXT:%.cc=$(BUILD)/obj/library/%.o)
 STATIC_OBJ := $(EXT:%.cc=$(BUILD)/obj/static/%.o)
@@ -74,7 +76,7 @@ $(BUILD)/obj/test/%.o: %.cc $(PRECOMPILED).gch
 	@mkdir -p $(@D)
 	$(CXX) $(TEST_FLAGS) -include $(PRECOMPILED) -c $< -o $@
 
-$(SQL): $(BUILD)/obj/sql/%.inc: sql/sqlite/%.sql scripts/embed-sql.awk
+$(SQL): $(BUILD)/obj/%.inc: %.sql scripts/embed-sql.awk
 	@mkdir -p $(@D)
 	awk -v without='$(WITHOUT)' -f scripts/embed-sql.awk $< > $@
 
@@ -190,4 +192,4 @@ clean:  ## removes all that was built, the server of pg-start, too
   pg-env demo-pg tests client-tests threads soak check check-all lint fuzz fuzzers format dist clean \
   $(addprefix check-,$(SUITES) $(SLOW_SUITES) mutations mutations-client valgrind fresh)
 
--include $(wildcard $(BUILD)/obj/*/*.d $(BUILD)/obj/*/*/*.d $(BUILD)/obj/*/*/*/*.d)
+-include $(if $(wildcard $(BUILD)/obj),$(call under,$(BUILD)/obj,*.d))

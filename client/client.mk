@@ -1,7 +1,7 @@
 # The client library and the command `fence`, included by the Makefile.
 
 CLIENT := $(BUILD)/client
-CLIENT_SOURCES := $(wildcard client/src/*.cc)
+CLIENT_SOURCES := $(call under,client/src,*.cc)
 CLI_SOURCES := $(wildcard client/cli/*.cc)
 CLIENT_HEADERS := $(wildcard client/include/fence/*.h)
 CLIENT_PACKAGES := libpq sqlite3 jansson

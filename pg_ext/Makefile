@@ -13,7 +13,8 @@ SELF := $(lastword $(MAKEFILE_LIST))
 HERE := $(dir $(SELF))
 # The PGXS of a server that was built inside its sources does not set it.
 VPATH = $(HERE)
-SCRIPTS_SQL := $(sort $(wildcard $(FENCE_ROOT)/sql/pg/*.sql))
+# In the order of their numbers, whichever folder they are in.
+SCRIPTS_SQL := $(shell find $(FENCE_ROOT)/sql/pg -name '*.sql' -printf '%f %p\n' | LC_ALL=C sort | cut -d ' ' -f 2)
 SCRIPT := fence--$(FENCE_VERSION).sql
 
 $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.control),,\
@@ -22,7 +23,8 @@ $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.contro
 MODULE_big = fence
 EXTENSION = fence
 DATA_built = $(SCRIPT)
-OBJS = $(patsubst $(HERE)%.cc,%.o,$(wildcard $(HERE)*.cc)) $(FENCE_CORE)
+OWN_OBJS := $(patsubst $(HERE)%.cc,%.o,$(sort $(shell find $(HERE) -name '*.cc')))
+OBJS = $(OWN_OBJS) $(FENCE_CORE)
 
 # No bitcode: its rule knows nothing of our flags.
 override with_llvm = no
@@ -47,6 +49,7 @@ include $(PGXS)
 
 # The build folder is no place to compile against: only what stands in the sources.
 %.o: %.cc $(SELF)
+	@mkdir -p $(@D)
 	$(COMPILE.cc) $(OUTPUT_OPTION) $<
 
 $(shlib): $(HERE)exports.map $(HERE)append_path.ld
@@ -55,7 +58,7 @@ $(shlib): $(HERE)exports.map $(HERE)append_path.ld
 # Without the lines of the layers that a test build leaves out (core/layer.h).
 comma := ,
 WITHOUT_LINES = -- layer: ($(subst $(comma),|,$(or $(FENCE_WITHOUT),none)))$$
-$(SCRIPT): $(SCRIPTS_SQL) $(FENCE_ROOT)/sql/pg $(SELF)
+$(SCRIPT): $(SCRIPTS_SQL) $(sort $(dir $(SCRIPTS_SQL))) $(SELF)
 	{ printf '%s\n' '\echo Use "CREATE EXTENSION fence" to load this file. \quit'; cat $(SCRIPTS_SQL); } | \
 	  grep -vE -e '$(WITHOUT_LINES)' >$@
 
@@ -64,4 +67,4 @@ all: $(CURDIR)/fence.control
 $(CURDIR)/fence.control: $(HERE)fence.control
 	cp $< $@
 
--include $(wildcard *.d)
+-include $(OWN_OBJS:.o=.d)

@@ -3,7 +3,7 @@
 # One program of GoogleTest a folder, linked with the rules themselves; the
 # extension is loaded at run time, as an application does it.
 TESTS := $(addprefix $(BUILD)/regress/,unit sqlite attack)
-test_objects = $(patsubst %.cc,$(BUILD)/obj/test/%.o,$(wildcard regress/$(1)/*.cc))
+test_objects = $(patsubst %.cc,$(BUILD)/obj/test/%.o,$(filter-out %/forbidden.cc,$(call under,regress/$(1),*.cc)))
 
 tests: $(TESTS)  ## the C++ test programs
 $(BUILD)/regress/unit: $(call test_objects,unit)
@@ -175,7 +175,7 @@ soak:  ## random faults and the history checker, MINUTES=10 for each of ENGINES;
 	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg $(BUILD)/regress/actor
 	@$(PYTHON) regress/e2e/soak.py --minutes $(MINUTES) $(SEED:%=--seed %) $(ENGINES)
 
-CXX_FILES := $(wildcard $(foreach d,core sqlite_ext pg_ext client/* client/include/fence examples/cpp bench regress/*,$(d)/*.cc $(d)/*.h))
+CXX_FILES := $(foreach ending,cc h,$(call under,core sqlite_ext pg_ext client examples bench regress,*.$(ending)))
 TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj
 # What a compiler must know to read pg_ext/; which server's headers is added to it.
 PG_SYNTAX = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I.
@@ -196,7 +196,7 @@ check-lint: sqlite pg  ## format, static analysis, symbols, scripts
 check-tidy: sqlite pg  ## static analysis of sqlite_ext/, pg_ext/ and client/
 	$(BEGIN)
 	$(STEP) sqlite -- scripts/run-tidy $(EXT) -- $(TIDY_FLAGS)
-	$(STEP) pg -- scripts/run-tidy $(wildcard pg_ext/*.cc) -- $(PG_SYNTAX) -isystem $(shell $(PG_CONFIG) --includedir-server)
+	$(STEP) pg -- scripts/run-tidy $(call under,pg_ext,*.cc) -- $(PG_SYNTAX) -isystem $(shell $(PG_CONFIG) --includedir-server)
 	@printf '#include "%s"  // NOLINT\n' $(CLIENT_SOURCES) $(CLI_SOURCES) > $(BUILD)/client.cc
 	$(STEP) client -- scripts/run-tidy $(BUILD)/client.cc -- $(TIDY_FLAGS) $(CLIENT_INCLUDES)
 	$(SUMMARY)

@@ -12,22 +12,22 @@ namespace fence {
 
 namespace scripts {
 const char* const tables =
-#include "sql/tables.inc"
+#include "sql/sqlite/tables.inc"
     ;
 const char* const triggers =
-#include "sql/triggers.inc"
+#include "sql/sqlite/triggers.inc"
     ;
 const char* const views =
-#include "sql/views.inc"
+#include "sql/sqlite/views.inc"
     ;
 const char* const protected_tables =
-#include "sql/protected.inc"
+#include "sql/sqlite/protected.inc"
     ;
 const char* const shards =
-#include "sql/shards.inc"
+#include "sql/sqlite/shards.inc"
     ;
 const char* const delegations =
-#include "sql/delegations.inc"
+#include "sql/sqlite/delegations.inc"
     ;
 }  // namespace scripts
 

@@ -49,7 +49,7 @@ def make(place, *arguments):
 def borrow_objects(intact, place, layers):
     """Those into which nothing goes that names one of the layers, and no SQL: all but a few."""
     named = re.compile(rf"Layer::({layers.replace(',', '|')})\b")
-    sources = [file for room in ("core", "pg_ext", "sqlite_ext") for file in (TOP / room).iterdir()]
+    sources = [file for room in ("core", "pg_ext", "sqlite_ext") for file in (TOP / room).rglob("*.*")]
     differing = [str(file.relative_to(TOP)) for file in sources if named.search(file.read_text())]
     for made in intact.rglob("*.o"):
         needs = made.with_suffix(".d").read_text()

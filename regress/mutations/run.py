@@ -52,7 +52,7 @@ class Mutant:
 
 
 class Sqlite:
-    sources = ["core/*.cc", "sqlite_ext/*.cc", "sql/sqlite/*.sql"]
+    sources = ["core/**/*.cc", "sqlite_ext/**/*.cc", "sql/sqlite/**/*.sql"]
     target = "sqlite"
     suites = ["attack", "sqlite"]
     stop = ["--gtest_fail_fast"]  # the first red test is enough; the table wants their number
@@ -64,7 +64,7 @@ class Sqlite:
 
 
 class Postgresql:
-    sources = ["core/*.cc", "pg_ext/*.cc", "sql/pg/*.sql"]
+    sources = ["core/**/*.cc", "pg_ext/**/*.cc", "sql/pg/**/*.sql"]
     target = "pg"
     suites = ["caches", "conformance", "sql", "isolation", "copies", "pytest", "stress"]
     copies = ["regress/pg/test_copy.py", "regress/pg/test_lineage.py"]

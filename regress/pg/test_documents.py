@@ -7,7 +7,7 @@ import pytest
 from pgserver import Server
 
 DOCUMENTS = [path for path in (psql_session.TOP / "README.md",
-                               *sorted((psql_session.TOP / "docs").glob("*.md")))
+                               *sorted((psql_session.TOP / "docs").rglob("*.md")))
              if psql_session.sessions(path)]
 REFERENCE = (psql_session.TOP / "docs/reference.md").read_text(encoding="utf-8")
 
@@ -77,7 +77,7 @@ def test_the_codes_that_are_raised_are_the_errors_listed():
     rules = dict(re.findall(r'{Code::(\w+), "ZF(\d+)"', source("core/refusal.cc")))
     used = set()
     for folder in ("core", "pg_ext"):
-        for path in (psql_session.TOP / folder).glob("*.cc"):
+        for path in (psql_session.TOP / folder).rglob("*.cc"):
             if path.name != "refusal.cc":
                 used |= {int(rules[name]) for name in re.findall(r"Code::(\w+)", source(path))}
     listed = set()

@@ -10,7 +10,7 @@ import pytest
 
 from pgserver import TOP, Server
 
-SCRIPTS = sorted((TOP / "sql/pg").glob("*.sql"))
+SCRIPTS = sorted((TOP / "sql/pg").rglob("*.sql"), key=lambda path: path.name)
 
 
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.name)

@@ -5,7 +5,7 @@ import shutil
 import pytest
 import transcript
 
-DOCUMENTS = sorted((transcript.TOP / "docs").glob("*.md"))
+DOCUMENTS = sorted((transcript.TOP / "docs").rglob("*.md"))
 MODULES = [transcript.extension().parents[1] / "node/node_modules",
            transcript.TOP / "build/node/node_modules"]
 

@@ -33,7 +33,7 @@ def test_make_sqlite_shell_opens_a_shell_with_fence_loaded():
 
 
 def test_every_link_leads_somewhere():
-    documents = [README, *sorted((transcript.TOP / "docs").glob("*.md")),
+    documents = [README, *sorted((transcript.TOP / "docs").rglob("*.md")),
                  transcript.TOP / "CHANGELOG.md"]
     dead = []
     for document in documents:
