@@ -3,7 +3,7 @@
 # All that is built lies under $(BUILD). A variant is the same build in another
 # folder, never the same folder with other switches:
 #   make BUILD=build/x EXTRA_CXXFLAGS=-fsanitize=address EXTRA_LDFLAGS=-fsanitize=address sqlite
-#   make BUILD=build/x WITHOUT=guard,doom sqlite   without these protective layers (core/layer.h)
+#   make BUILD=build/x WITHOUT=guard,doom sqlite   without these protective layers (core/base/layer.h)
 #   make BUILD=build/x FAILPOINTS=1 sqlite         can be killed at named points
 
 VERSION := 0.1.0
@@ -127,7 +127,7 @@ sqlite-shell: sqlite  ## the sqlite3 shell with Fence loaded, on FILE=build/fenc
 demo:  ## two processes, one log: the frozen one is refused (needs no server)
 	@scripts/deps demo
 	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite
-	@$(PYTHON) demo/paused_writer.py
+	@$(PYTHON) examples/demo/paused_writer.py
 
 # ---- PostgreSQL ------------------------------------------------------------
 
@@ -169,7 +169,7 @@ pg-env:  ## for eval "$$(make -s pg-env)" && psql
 demo-pg:  ## the same on a throw-away server, frozen inside an open transaction
 	@scripts/deps demo-pg
 	@$(MAKE) --no-print-directory -s -j$(JOBS) pg
-	@scripts/pg run $(PYTHON) demo/paused_transaction.py
+	@scripts/pg run $(PYTHON) examples/demo/paused_transaction.py
 
 include client/client.mk
 include regress/suites.mk

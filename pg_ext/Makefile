@@ -55,7 +55,7 @@ include $(PGXS)
 $(shlib): $(HERE)exports.map $(HERE)append_path.ld
 
 # The numbered pieces in their order. The folder counts, too: a piece may have gone.
-# Without the lines of the layers that a test build leaves out (core/layer.h).
+# Without the lines of the layers that a test build leaves out (core/base/layer.h).
 comma := ,
 WITHOUT_LINES = -- layer: ($(subst $(comma),|,$(or $(FENCE_WITHOUT),none)))$$
 $(SCRIPT): $(SCRIPTS_SQL) $(sort $(dir $(SCRIPTS_SQL))) $(SELF)

@@ -1,7 +1,7 @@
 // The library's entry: what happens when a backend loads it.
-#include "pg_ext/server.h"
-#include "pg_ext/settings.h"
-#include "pg_ext/transaction.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 PG_MODULE_MAGIC;

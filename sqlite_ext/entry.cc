@@ -2,12 +2,12 @@
 #include <cstring>
 #include <new>
 
-#include "core/layer.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/host.h"
-#include "sqlite_ext/row_check.h"
-#include "sqlite_ext/virtual_table.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/host.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/protect/row_check.h"
 
 namespace fence {
 

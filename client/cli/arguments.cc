@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "core/number.h"
+#include "core/base/number.h"
 
 namespace fence::cli {
 

@@ -2,7 +2,7 @@
 // read.
 #include "client/cli/progress.h"
 #include "client/cli/views.h"
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 namespace fence::cli {
 

@@ -2,7 +2,7 @@
 #ifndef FENCE_CLIENT_ACCESS_H
 #define FENCE_CLIENT_ACCESS_H
 
-#include "client/src/log_state.h"
+#include "client/src/oplog/log_state.h"
 #include "client/src/pool.h"
 #include "fence/log.h"
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "client/src/json.h"
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 namespace fence {
 inline namespace client {

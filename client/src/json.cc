@@ -1,6 +1,6 @@
 #include "client/src/json.h"
 
-#include "core/number.h"
+#include "core/base/number.h"
 
 namespace fence {
 inline namespace client {

@@ -1,6 +1,6 @@
 #include "client/src/open_logs.h"
 
-#include "client/src/log_state.h"
+#include "client/src/oplog/log_state.h"
 
 namespace fence {
 inline namespace client {

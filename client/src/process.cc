@@ -2,7 +2,7 @@
 
 #include <system_error>
 
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 namespace fence {
 inline namespace client {

@@ -1,6 +1,6 @@
 #include "client/src/ring.h"
 
-#include "core/membership.h"
+#include "core/delegation/membership.h"
 
 namespace fence {
 inline namespace client {

@@ -1,4 +1,4 @@
-#include "core/argument.h"
+#include "core/base/argument.h"
 
 namespace fence {
 namespace reasons {

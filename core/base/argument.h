@@ -2,7 +2,7 @@
 #ifndef FENCE_CORE_ARGUMENT_H
 #define FENCE_CORE_ARGUMENT_H
 
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 namespace fence {
 namespace reasons {

@@ -1,4 +1,4 @@
-#include "core/name.h"
+#include "core/base/name.h"
 
 #include <algorithm>
 #include <cstring>

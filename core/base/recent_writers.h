@@ -3,8 +3,8 @@
 #ifndef FENCE_CORE_RECENT_WRITERS_H
 #define FENCE_CORE_RECENT_WRITERS_H
 
-#include "core/recent_answers.h"
-#include "core/writer.h"
+#include "core/base/recent_answers.h"
+#include "core/base/writer.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 #include <cstring>
 

@@ -7,10 +7,10 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/code.h"
-#include "core/text_sink.h"
-#include "core/token.h"
-#include "core/writer.h"
+#include "core/base/code.h"
+#include "core/base/text_sink.h"
+#include "core/base/token.h"
+#include "core/base/writer.h"
 
 namespace fence {
 

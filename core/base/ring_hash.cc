@@ -1,4 +1,4 @@
-#include "core/ring_hash.h"
+#include "core/base/ring_hash.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "core/text_sink.h"
+#include "core/base/text_sink.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "core/token.h"
+#include "core/base/token.h"
 
 namespace fence {
 

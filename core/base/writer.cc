@@ -1,9 +1,9 @@
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 #include <cstddef>
 #include <cstring>
 
-#include "core/sha256.h"
+#include "core/base/sha256.h"
 
 namespace fence {
 namespace {

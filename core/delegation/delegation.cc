@@ -1,6 +1,6 @@
-#include "core/delegation.h"
+#include "core/delegation/delegation.h"
 
-#include "core/layer.h"
+#include "core/base/layer.h"
 
 namespace fence {
 

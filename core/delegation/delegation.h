@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/refusal.h"
-#include "core/token.h"
+#include "core/base/refusal.h"
+#include "core/base/token.h"
 
 namespace fence {
 

@@ -1,5 +1,5 @@
 // What is said about refused delegations.
-#include "core/delegation.h"
+#include "core/delegation/delegation.h"
 
 namespace fence {
 namespace reasons {

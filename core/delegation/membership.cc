@@ -1,7 +1,7 @@
-#include "core/membership.h"
+#include "core/delegation/membership.h"
 
-#include "core/layer.h"
-#include "core/ring_hash.h"
+#include "core/base/layer.h"
+#include "core/base/ring_hash.h"
 
 namespace fence {
 

@@ -6,9 +6,9 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/name_list.h"
-#include "core/refusal.h"
-#include "core/siphash.h"
+#include "core/base/name_list.h"
+#include "core/base/refusal.h"
+#include "core/base/siphash.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
-#include "core/batch.h"
+#include "core/oplog/batch.h"
 
 #include <cstddef>
 
-#include "core/number.h"
+#include "core/base/number.h"
 
 namespace fence {
 namespace {

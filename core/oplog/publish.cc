@@ -1,4 +1,4 @@
-#include "core/publish.h"
+#include "core/oplog/publish.h"
 
 namespace fence {
 

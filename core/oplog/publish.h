@@ -6,10 +6,10 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/append.h"
-#include "core/mode.h"
-#include "core/ownership.h"
-#include "core/siphash.h"
+#include "core/base/siphash.h"
+#include "core/oplog/append.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 

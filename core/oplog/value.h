@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "core/ownership.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 

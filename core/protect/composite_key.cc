@@ -1,6 +1,6 @@
-#include "core/composite_key.h"
+#include "core/protect/composite_key.h"
 
-#include "core/text_sink.h"
+#include "core/base/text_sink.h"
 
 namespace fence {
 

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/name.h"
+#include "core/base/name.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "core/protection.h"
+#include "core/protect/protection.h"
 
 namespace fence {
 

@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
-#include "core/shard.h"
+#include "core/shard/shard.h"
 
-#include "core/layer.h"
+#include "core/base/layer.h"
 
 namespace fence {
 

@@ -4,8 +4,8 @@
 
 #include <cstdint>
 
-#include "core/ownership.h"
-#include "core/refusal.h"
+#include "core/base/refusal.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 

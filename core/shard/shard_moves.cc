@@ -1,4 +1,4 @@
-#include "core/shard_moves.h"
+#include "core/shard/shard_moves.h"
 
 namespace fence {
 

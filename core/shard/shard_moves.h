@@ -2,7 +2,7 @@
 #ifndef FENCE_CORE_SHARD_MOVES_H
 #define FENCE_CORE_SHARD_MOVES_H
 
-#include "core/shard_space.h"
+#include "core/shard/shard_space.h"
 
 namespace fence {
 

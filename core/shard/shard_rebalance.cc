@@ -1,5 +1,5 @@
 // shard_rebalance: an even spread by as few moves as there can be.
-#include "core/shard_moves.h"
+#include "core/shard/shard_moves.h"
 
 namespace fence {
 

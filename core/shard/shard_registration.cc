@@ -1,6 +1,6 @@
 // executor_register: who gets a lease, whom it replaces, and what it is given first.
-#include "core/layer.h"
-#include "core/shard_moves.h"
+#include "core/base/layer.h"
+#include "core/shard/shard_moves.h"
 
 namespace fence {
 

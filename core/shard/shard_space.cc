@@ -1,7 +1,7 @@
-#include "core/shard_space.h"
+#include "core/shard/shard_space.h"
 
-#include "core/layer.h"
-#include "core/shard_moves.h"
+#include "core/base/layer.h"
+#include "core/shard/shard_moves.h"
 
 namespace fence {
 

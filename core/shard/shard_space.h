@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/shard.h"
-#include "core/writer.h"
+#include "core/base/writer.h"
+#include "core/shard/shard.h"
 
 namespace fence {
 

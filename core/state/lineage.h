@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 namespace fence {
 

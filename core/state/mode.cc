@@ -1,7 +1,7 @@
-#include "core/mode.h"
+#include "core/state/mode.h"
 
-#include "core/argument.h"
-#include "core/layer.h"
+#include "core/base/argument.h"
+#include "core/base/layer.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
-#include "core/ownership.h"
+#include "core/state/ownership.h"
 
-#include "core/layer.h"
+#include "core/base/layer.h"
 
 namespace fence {
 

@@ -4,8 +4,8 @@
 
 #include <cstdint>
 
-#include "core/refusal.h"
-#include "core/writer.h"
+#include "core/base/refusal.h"
+#include "core/base/writer.h"
 
 namespace fence {
 

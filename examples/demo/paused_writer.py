@@ -17,7 +17,7 @@ from actor import uninterrupted
 from play import EPOCH_OF_A, EPOCH_OF_B, Play, parser, perform
 from process import KEY, NAMESPACE
 
-TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 BY_A = {1: "drafted", 2: "reviewed", 3: "sent to be signed"}
 BY_B = {4: "signed", 5: "countersigned", 6: "filed"}

@@ -1,10 +1,10 @@
-// What grants and revokes begin with; the rest of them is SQL (sql/pg/60-access.sql).
-#include "core/argument.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/placement.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/transaction.h"
+// What grants and revokes begin with; the rest of them is SQL (sql/pg/admin/60-access.sql).
+#include "core/base/argument.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/placement.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "utils/acl.h"

@@ -1,6 +1,6 @@
-// What sql/pg/56-distribution.sql cannot say in SQL.
-#include "pg_ext/arguments.h"
-#include "pg_ext/relations.h"
+// What sql/pg/admin/56-distribution.sql cannot say in SQL.
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "nodes/makefuncs.h"

@@ -1,7 +1,7 @@
 // What this is and how it stands: fence_version, fence_capabilities.
-#include "pg_ext/arguments.h"
-#include "pg_ext/json_text.h"
-#include "pg_ext/lineage.h"
+#include "pg_ext/base/json_text.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/state/lineage.h"
 
 extern "C" {
 #include "utils/guc.h"

@@ -1,16 +1,16 @@
 // What an administrator says about the state: that it lives in this database from now
 // on (fence_adopt), or that a failover lost nothing (fence_lineage_accept).
-#include "pg_ext/arguments.h"
-#include "pg_ext/compat.h"
-#include "pg_ext/current_row.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/protection_store.h"
-#include "pg_ext/protection_triggers.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/transaction.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/protect/protection_triggers.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/protection_store.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "access/timeline.h"

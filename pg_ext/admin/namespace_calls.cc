@@ -1,16 +1,16 @@
 // fence_namespace_set: how the writes to a namespace are fenced.
-#include "core/argument.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/placement.h"
-#include "pg_ext/protection_store.h"
-#include "pg_ext/settings.h"
-#include "pg_ext/shard_binding.h"
-#include "pg_ext/shard_store.h"
+#include "core/base/argument.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/placement.h"
+#include "pg_ext/shard/shard_binding.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/protection_store.h"
+#include "pg_ext/state/shard_store.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

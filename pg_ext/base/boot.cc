@@ -1,6 +1,6 @@
-#include "pg_ext/boot.h"
+#include "pg_ext/base/boot.h"
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 extern "C" {
 #include "storage/fd.h"

@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_COMPAT_H
 #define FENCE_PG_EXT_COMPAT_H
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 extern "C" {
 #include "catalog/pg_class.h"

@@ -1,4 +1,4 @@
-#include "pg_ext/json_array.h"
+#include "pg_ext/base/json_array.h"
 
 extern "C" {
 #include "utils/numeric.h"

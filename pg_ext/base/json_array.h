@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 extern "C" {
 #include "utils/jsonb.h"

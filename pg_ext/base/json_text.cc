@@ -1,6 +1,6 @@
-#include "pg_ext/json_text.h"
+#include "pg_ext/base/json_text.h"
 
-#include "core/name.h"
+#include "core/base/name.h"
 
 extern "C" {
 #include "utils/jsonb.h"

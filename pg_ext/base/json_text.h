@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_JSON_TEXT_H
 #define FENCE_PG_EXT_JSON_TEXT_H
 
-#include "core/refusal.h"
-#include "pg_ext/server.h"
+#include "core/base/refusal.h"
+#include "pg_ext/base/server.h"
 
 extern "C" {
 #include "lib/stringinfo.h"

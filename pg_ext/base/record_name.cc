@@ -1,4 +1,4 @@
-#include "pg_ext/record_name.h"
+#include "pg_ext/base/record_name.h"
 
 namespace fence {
 

@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/name.h"
-#include "core/siphash.h"
+#include "core/base/name.h"
+#include "core/base/siphash.h"
 
 namespace fence {
 

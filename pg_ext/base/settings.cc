@@ -1,7 +1,7 @@
-#include "pg_ext/settings.h"
+#include "pg_ext/base/settings.h"
 
-#include "core/setting.h"
-#include "pg_ext/server.h"
+#include "core/base/setting.h"
+#include "pg_ext/base/server.h"
 
 extern "C" {
 #include "utils/guc.h"
@@ -54,7 +54,7 @@ void define_settings() {
   DefineCustomBoolVariable(
       "fence.log_refusals", "Writes a line to the server's log for each refusal of ownership.",
       nullptr, &settings.log_refusals, true, PGC_SUSET, 0, nullptr, nullptr, nullptr);
-  static int entry_partitions = 1;  // read by sql/pg/21-entry-partitions.sql alone
+  static int entry_partitions = 1;  // read by sql/pg/state/21-entry-partitions.sql alone
   DefineCustomIntVariable("fence.entry_partitions",
                           "Over how many tables CREATE EXTENSION spreads the entries of the logs.",
                           nullptr, &entry_partitions, 1, 1, 256, PGC_SUSET, 0, nullptr, nullptr,

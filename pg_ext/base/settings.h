@@ -17,7 +17,7 @@ struct Settings {
 
 extern Settings settings;
 
-// All of core/setting.h, and fence.log_refusals: superusers set them.
+// All of core/base/setting.h, and fence.log_refusals: superusers set them.
 void define_settings();
 
 }  // namespace fence

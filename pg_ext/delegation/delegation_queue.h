@@ -3,9 +3,9 @@
 #ifndef FENCE_PG_EXT_DELEGATION_QUEUE_H
 #define FENCE_PG_EXT_DELEGATION_QUEUE_H
 
-#include "core/delegation.h"
-#include "core/membership.h"
-#include "pg_ext/delegation_store.h"
+#include "core/delegation/delegation.h"
+#include "core/delegation/membership.h"
+#include "pg_ext/state/delegation_store.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
-#include "pg_ext/delegation_room.h"
+#include "pg_ext/delegation/delegation_room.h"
 
-#include "pg_ext/delegation_call.h"
-#include "pg_ext/delegation_queue.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/settings.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/record_store.h"
 
 extern "C" {
 #include "access/xlog.h"

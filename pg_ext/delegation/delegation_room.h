@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_DELEGATION_ROOM_H
 #define FENCE_PG_EXT_DELEGATION_ROOM_H
 
-#include "core/delegation.h"
-#include "pg_ext/delegation_store.h"
+#include "core/delegation/delegation.h"
+#include "pg_ext/state/delegation_store.h"
 
 namespace fence {
 

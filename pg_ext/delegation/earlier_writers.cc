@@ -1,7 +1,7 @@
-#include "pg_ext/earlier_writers.h"
+#include "pg_ext/delegation/earlier_writers.h"
 
-#include "pg_ext/clock.h"
-#include "pg_ext/key_lock.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/engine/key_lock.h"
 
 namespace fence {
 

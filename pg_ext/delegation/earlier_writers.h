@@ -3,9 +3,9 @@
 #ifndef FENCE_PG_EXT_EARLIER_WRITERS_H
 #define FENCE_PG_EXT_EARLIER_WRITERS_H
 
-#include "pg_ext/lock_holder.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/state/lock_holder.h"
 
 namespace fence {
 

@@ -1,18 +1,18 @@
 // membership_install, _stage, _activate, _current, home_set_name, home_of: who arbitrates record
 // locks.
-#include "core/argument.h"
-#include "core/name.h"
-#include "core/number.h"
-#include "pg_ext/access.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/home_store.h"
-#include "pg_ext/json_array.h"
-#include "pg_ext/json_text.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/transaction.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
+#include "pg_ext/base/json_array.h"
+#include "pg_ext/base/json_text.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/transaction.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
 // What the views fence_refusals and fence_stat stand on. They work on a standby, and show
 // what is there now, whatever the snapshot.
-#include "pg_ext/access.h"
-#include "pg_ext/evidence.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/evidence.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/txn/access.h"
 
 extern "C" {
 #include "funcapi.h"

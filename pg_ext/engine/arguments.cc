@@ -1,10 +1,10 @@
-#include "pg_ext/arguments.h"
+#include "pg_ext/engine/arguments.h"
 
-#include "core/argument.h"
-#include "core/mode.h"
-#include "core/name.h"
-#include "core/number.h"
-#include "core/recent_writers.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
+#include "core/base/recent_writers.h"
+#include "core/state/mode.h"
 
 namespace fence {
 

@@ -5,9 +5,9 @@
 
 #include <string_view>
 
-#include "core/ownership.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/record_name.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/engine/failure.h"
 
 namespace fence {
 

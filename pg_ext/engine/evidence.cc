@@ -1,8 +1,8 @@
-#include "pg_ext/evidence.h"
+#include "pg_ext/engine/evidence.h"
 
 #include <cstring>
 
-#include "core/siphash.h"
+#include "core/base/siphash.h"
 
 extern "C" {
 #include "mb/pg_wchar.h"

@@ -4,8 +4,8 @@
 #ifndef FENCE_PG_EXT_EVIDENCE_H
 #define FENCE_PG_EXT_EVIDENCE_H
 
-#include "core/refusal.h"
-#include "pg_ext/evidence_file.h"
+#include "core/base/refusal.h"
+#include "pg_ext/engine/evidence_file.h"
 
 namespace fence {
 

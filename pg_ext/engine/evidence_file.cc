@@ -1,4 +1,4 @@
-#include "pg_ext/evidence_file.h"
+#include "pg_ext/engine/evidence_file.h"
 
 extern "C" {
 #include <dirent.h>

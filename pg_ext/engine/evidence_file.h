@@ -4,7 +4,7 @@
 #ifndef FENCE_PG_EXT_EVIDENCE_FILE_H
 #define FENCE_PG_EXT_EVIDENCE_FILE_H
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 extern "C" {
 #include "port/atomics.h"

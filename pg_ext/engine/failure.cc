@@ -1,7 +1,7 @@
-#include "pg_ext/failure.h"
+#include "pg_ext/engine/failure.h"
 
-#include "pg_ext/evidence.h"
-#include "pg_ext/settings.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/evidence.h"
 
 extern "C" {
 #include "mb/pg_wchar.h"

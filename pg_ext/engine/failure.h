@@ -3,8 +3,8 @@
 #ifndef FENCE_PG_EXT_FAILURE_H
 #define FENCE_PG_EXT_FAILURE_H
 
-#include "core/refusal.h"
-#include "pg_ext/server.h"
+#include "core/base/refusal.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

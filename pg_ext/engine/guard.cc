@@ -1,9 +1,9 @@
 // The ALWAYS triggers on Fence's own tables. Fence's functions do not pass through
 // them, so whatever does is somebody else.
-#include "core/layer.h"
-#include "pg_ext/compat.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/relations.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "commands/trigger.h"

@@ -1,12 +1,12 @@
-#include "pg_ext/key_lock.h"
+#include "pg_ext/engine/key_lock.h"
 
 #include <signal.h>
 
-#include "core/layer.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/compat.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/settings.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/failure.h"
 
 extern "C" {
 #include "pgstat.h"

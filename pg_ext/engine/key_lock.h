@@ -3,8 +3,8 @@
 #ifndef FENCE_PG_EXT_KEY_LOCK_H
 #define FENCE_PG_EXT_KEY_LOCK_H
 
-#include "pg_ext/lock_tags.h"
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/engine/lock_tags.h"
 
 extern "C" {
 #include "utils/timestamp.h"

@@ -4,11 +4,11 @@
 #ifndef FENCE_PG_EXT_KEY_TABLE_H
 #define FENCE_PG_EXT_KEY_TABLE_H
 
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 
-// In the order of the table (sql/pg/20-tables.sql).
+// In the order of the table (sql/pg/state/20-tables.sql).
 namespace entry_column {
 enum : int { idx, epoch, ns, key, payload, count };
 static_assert(count == entry_columns, "as many as the table has");

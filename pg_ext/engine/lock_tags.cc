@@ -1,6 +1,6 @@
-#include "pg_ext/lock_tags.h"
+#include "pg_ext/engine/lock_tags.h"
 
-#include "core/siphash.h"
+#include "core/base/siphash.h"
 
 namespace fence {
 

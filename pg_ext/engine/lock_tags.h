@@ -3,9 +3,9 @@
 #ifndef FENCE_PG_EXT_LOCK_TAGS_H
 #define FENCE_PG_EXT_LOCK_TAGS_H
 
-#include "core/ownership.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

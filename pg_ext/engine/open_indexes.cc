@@ -1,7 +1,7 @@
-#include "pg_ext/open_indexes.h"
+#include "pg_ext/engine/open_indexes.h"
 
-#include "pg_ext/compat.h"
-#include "pg_ext/text_order.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/text_order.h"
 
 extern "C" {
 #include "catalog/index.h"

@@ -3,7 +3,7 @@
 #ifndef FENCE_PG_EXT_OPEN_INDEXES_H
 #define FENCE_PG_EXT_OPEN_INDEXES_H
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_OWNER_RIGHTS_H
 #define FENCE_PG_EXT_OWNER_RIGHTS_H
 
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 

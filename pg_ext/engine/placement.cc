@@ -1,9 +1,9 @@
-#include "pg_ext/placement.h"
+#include "pg_ext/engine/placement.h"
 
 #include <algorithm>
 
-#include "pg_ext/arguments.h"
-#include "pg_ext/owner_rights.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/owner_rights.h"
 
 extern "C" {
 #include "catalog/pg_namespace.h"
@@ -35,7 +35,7 @@ const Reason not_together = {
     "it needs the metadata of Citus, and no row security; in a restored dump of all keys, DROP "
     "VIEW fence_internal.distributed"};
 
-// The columns of fence_internal.placements(), in its order (sql/pg/56-distribution.sql).
+// The columns of fence_internal.placements(), in its order (sql/pg/admin/56-distribution.sql).
 enum Column {
   column_table,
   column_first_hash,

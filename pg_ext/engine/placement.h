@@ -4,8 +4,8 @@
 #ifndef FENCE_PG_EXT_PLACEMENT_H
 #define FENCE_PG_EXT_PLACEMENT_H
 
-#include "pg_ext/record_name.h"
-#include "pg_ext/table_shape.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/engine/table_shape.h"
 
 namespace fence {
 

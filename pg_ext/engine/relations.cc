@@ -1,10 +1,10 @@
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/relations.h"
 
-#include "pg_ext/compat.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/placement.h"
-#include "pg_ext/text_order.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/placement.h"
+#include "pg_ext/engine/text_order.h"
 
 extern "C" {
 #include "access/sysattr.h"

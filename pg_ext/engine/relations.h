@@ -4,10 +4,10 @@
 
 #include <string_view>
 
-#include "core/layer.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
-#include "pg_ext/table_shape.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/engine/table_shape.h"
 
 extern "C" {
 #include "utils/timestamp.h"

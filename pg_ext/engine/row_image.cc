@@ -1,6 +1,6 @@
-#include "pg_ext/row_image.h"
+#include "pg_ext/engine/row_image.h"
 
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "storage/bufmgr.h"

@@ -4,8 +4,8 @@
 #ifndef FENCE_PG_EXT_ROW_IMAGE_H
 #define FENCE_PG_EXT_ROW_IMAGE_H
 
-#include "pg_ext/compat.h"
-#include "pg_ext/record_name.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/base/record_name.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
-#include "pg_ext/row_place.h"
+#include "pg_ext/engine/row_place.h"
 
-#include "core/layer.h"
-#include "pg_ext/relations.h"
+#include "core/base/layer.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "storage/bufmgr.h"

@@ -4,8 +4,8 @@
 #ifndef FENCE_PG_EXT_ROW_PLACE_H
 #define FENCE_PG_EXT_ROW_PLACE_H
 
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

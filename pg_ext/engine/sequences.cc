@@ -1,6 +1,6 @@
-#include "pg_ext/sequences.h"
+#include "pg_ext/engine/sequences.h"
 
-#include "pg_ext/owner_rights.h"
+#include "pg_ext/engine/owner_rights.h"
 
 extern "C" {
 #include "commands/sequence.h"

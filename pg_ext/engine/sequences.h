@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

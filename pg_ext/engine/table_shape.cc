@@ -1,6 +1,6 @@
-#include "pg_ext/table_shape.h"
+#include "pg_ext/engine/table_shape.h"
 
-#include "pg_ext/key_table.h"
+#include "pg_ext/engine/key_table.h"
 
 extern "C" {
 #include "catalog/dependency.h"
@@ -19,7 +19,7 @@ namespace fence {
 
 namespace {
 
-// As sql/pg/20-tables.sql makes them.
+// As sql/pg/state/20-tables.sql makes them.
 constexpr ColumnShape record_shape[record_columns] = {
     {TEXTOID}, {TEXTOID}, {INT8OID}, {INT8OID}, {BYTEAOID}, {TIMESTAMPTZOID, true}, {INT8OID},
     {INT8OID}, {INT8OID}, {INT4OID}, {INT8OID}, {INT8OID},  {BYTEAOID, true}};

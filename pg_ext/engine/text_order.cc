@@ -1,4 +1,4 @@
-#include "pg_ext/text_order.h"
+#include "pg_ext/engine/text_order.h"
 
 extern "C" {
 #include "access/nbtree.h"

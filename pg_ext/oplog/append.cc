@@ -1,10 +1,10 @@
 // The work of an append: judge each place, write, compare the end of the log.
-#include "pg_ext/append.h"
+#include "pg_ext/oplog/append.h"
 
-#include "core/failpoint.h"
-#include "pg_ext/entry_writer.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/trim_store.h"
+#include "core/base/failpoint.h"
+#include "pg_ext/state/entry_writer.h"
+#include "pg_ext/state/trim_store.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_APPEND_H
 #define FENCE_PG_EXT_APPEND_H
 
-#include "pg_ext/arguments.h"
-#include "pg_ext/entry_store.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/state/entry_store.h"
 
 namespace fence {
 

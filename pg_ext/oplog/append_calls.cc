@@ -2,12 +2,12 @@
 // fenced_append (append_table.cc).
 #include <cstdlib>
 
-#include "core/argument.h"
-#include "pg_ext/access.h"
-#include "pg_ext/append_table.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/transaction.h"
+#include "core/base/argument.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/oplog/append_table.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "catalog/pg_type.h"

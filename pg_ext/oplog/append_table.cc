@@ -2,10 +2,10 @@
 // shows none. No view with a trigger, which session_replication_role could switch off, and
 // whose rows would then be lost in silence; an ALWAYS trigger of a view is nothing that
 // pg_upgrade can make.
-#include "pg_ext/append_table.h"
+#include "pg_ext/oplog/append_table.h"
 
-#include "pg_ext/compat.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "foreign/fdwapi.h"

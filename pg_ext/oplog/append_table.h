@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_APPEND_TABLE_H
 #define FENCE_PG_EXT_APPEND_TABLE_H
 
-#include "pg_ext/append.h"
+#include "pg_ext/oplog/append.h"
 
 namespace fence {
 

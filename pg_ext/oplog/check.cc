@@ -1,8 +1,8 @@
 // Questions that change nothing: fence_check, fence_fingerprint, and what fence_verify asks.
-#include "pg_ext/access.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/owned_write.h"
 
 extern "C" {
 #include "tcop/utility.h"

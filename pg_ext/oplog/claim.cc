@@ -1,22 +1,22 @@
 // A claim: a look without a lock (a stale one must not queue before the owner), the
 // key locked, the record read and judged again, written, and the end of the log read.
-#include "pg_ext/claim.h"
+#include "pg_ext/oplog/claim.h"
 
 #include <cstdlib>
 
-#include "core/failpoint.h"
-#include "core/layer.h"
-#include "core/ring_hash.h"
-#include "pg_ext/evidence.h"
-#include "pg_ext/key_content.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/settings.h"
-#include "pg_ext/shard_owner.h"
-#include "pg_ext/shard_store.h"
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "core/base/ring_hash.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/evidence.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/shard_store.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

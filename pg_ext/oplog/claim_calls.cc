@@ -1,15 +1,15 @@
 // The forms of a claim: oplog_metadata_upsert, its quiet form, and many at once.
-#include "core/argument.h"
-#include "core/name.h"
-#include "core/number.h"
-#include "pg_ext/access.h"
-#include "pg_ext/assertions.h"
-#include "pg_ext/claim.h"
-#include "pg_ext/json_array.h"
-#include "pg_ext/json_text.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/transaction.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
+#include "pg_ext/base/json_array.h"
+#include "pg_ext/base/json_text.h"
+#include "pg_ext/oplog/claim.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/assertions.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/transaction.h"
 
 namespace fence {
 

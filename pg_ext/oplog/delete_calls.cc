@@ -1,9 +1,9 @@
 // fenced_delete: a key ends, and its floor stays.
-#include "pg_ext/access.h"
-#include "pg_ext/key_content.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/owned_write.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

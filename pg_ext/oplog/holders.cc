@@ -1,14 +1,14 @@
 // Who stands in the way of an owner: fence_holders, fence_drain, fence_evict.
-#include "core/argument.h"
-#include "core/ring_hash.h"
-#include "pg_ext/access.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/settings.h"
-#include "pg_ext/shard_owner.h"
+#include "core/base/argument.h"
+#include "core/base/ring_hash.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

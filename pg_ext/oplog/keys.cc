@@ -1,10 +1,10 @@
 // oplog_keys: the keys of a namespace, in byte order.
-#include "core/argument.h"
-#include "pg_ext/access.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/rows.h"
+#include "core/base/argument.h"
+#include "pg_ext/base/rows.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/access.h"
 
 namespace fence {
 

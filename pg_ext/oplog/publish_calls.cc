@@ -1,15 +1,15 @@
 // fenced_publish: a staged log moves to its final name, for exactly one of many publishers.
-#include "core/argument.h"
-#include "core/number.h"
-#include "core/publish.h"
-#include "pg_ext/access.h"
-#include "pg_ext/entry_writer.h"
-#include "pg_ext/key_content.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/trim_store.h"
+#include "core/base/argument.h"
+#include "core/base/number.h"
+#include "core/oplog/publish.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/entry_writer.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/trim_store.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

@@ -1,14 +1,14 @@
 // Reading logs: oplog_read, and what the views stand on. All of it sees what the
 // caller's snapshot sees, but scans without telling the server's serializable
 // machinery: a reader would otherwise make good appends and claims fail.
-#include "core/argument.h"
-#include "core/number.h"
-#include "pg_ext/access.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/entry_store.h"
-#include "pg_ext/rows.h"
-#include "pg_ext/trim_store.h"
-#include "pg_ext/value_store.h"
+#include "core/base/argument.h"
+#include "core/base/number.h"
+#include "pg_ext/base/rows.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/trim_store.h"
+#include "pg_ext/state/value_store.h"
+#include "pg_ext/txn/access.h"
 
 namespace fence {
 

@@ -4,13 +4,13 @@
 // table itself, so that a serializable reader makes no good append or claim fail.
 #include <new>
 
-#include "pg_ext/access.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/compat.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/access.h"
 
 extern "C" {
 #include "foreign/fdwapi.h"
@@ -26,7 +26,7 @@ namespace fence {
 
 namespace {
 
-// Its columns, in the order of sql/pg/50-views.sql. No epoch: the key was never claimed. No
+// Its columns, in the order of sql/pg/oplog/50-views.sql. No epoch: the key was never claimed. No
 // writer: nobody owns it. The hashes are those of the lock tags of the key and its owner.
 enum Column {
   column_namespace,

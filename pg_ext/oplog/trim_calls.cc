@@ -1,8 +1,8 @@
 // fenced_drop_prefix: the beginning of a log goes.
-#include "core/argument.h"
-#include "pg_ext/entry_store.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/trim_store.h"
+#include "core/base/argument.h"
+#include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/trim_store.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

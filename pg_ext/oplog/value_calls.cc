@@ -1,8 +1,8 @@
 // fenced_put and fenced_remove: small named values of a key.
-#include "core/argument.h"
-#include "core/value.h"
-#include "pg_ext/owned_write.h"
-#include "pg_ext/value_store.h"
+#include "core/base/argument.h"
+#include "core/oplog/value.h"
+#include "pg_ext/state/value_store.h"
+#include "pg_ext/txn/owned_write.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
 // What event triggers need of a statement, and after it, and SQL cannot tell or do.
-#include "pg_ext/protection_triggers.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/protect/protection_triggers.h"
 
 extern "C" {
 #include "nodes/parsenodes.h"

@@ -1,8 +1,8 @@
 // fence_key: the text of a key of several columns.
-#include "core/argument.h"
-#include "core/composite_key.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/relations.h"
+#include "core/base/argument.h"
+#include "core/protect/composite_key.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "funcapi.h"

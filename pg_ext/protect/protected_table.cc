@@ -1,9 +1,9 @@
-#include "pg_ext/protected_table.h"
+#include "pg_ext/protect/protected_table.h"
 
-#include "pg_ext/failure.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/shard_owner.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/shard_owner.h"
 
 extern "C" {
 #include "catalog/partition.h"

@@ -3,11 +3,11 @@
 #ifndef FENCE_PG_EXT_PROTECTED_TABLE_H
 #define FENCE_PG_EXT_PROTECTED_TABLE_H
 
-#include "core/name.h"
-#include "core/protection.h"
-#include "pg_ext/protection_store.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/base/name.h"
+#include "core/protect/protection.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/state/protection_store.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
-#include "pg_ext/protection_rule.h"
+#include "pg_ext/protect/protection_rule.h"
 
-#include "pg_ext/failure.h"
-#include "pg_ext/placement.h"
-#include "pg_ext/protected_table.h"
-#include "pg_ext/protection_triggers.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/placement.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/protect/protected_table.h"
+#include "pg_ext/protect/protection_triggers.h"
 
 extern "C" {
 #include "catalog/catalog.h"

@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_PROTECTION_RULE_H
 #define FENCE_PG_EXT_PROTECTION_RULE_H
 
-#include "pg_ext/protection_store.h"
+#include "pg_ext/state/protection_store.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "pg_ext/protection_triggers.h"
+#include "pg_ext/protect/protection_triggers.h"
 
-#include "core/layer.h"
-#include "pg_ext/compat.h"
-#include "pg_ext/owner_rights.h"
-#include "pg_ext/relations.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/owner_rights.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "catalog/dependency.h"

@@ -1,7 +1,7 @@
-#include "pg_ext/row_key.h"
+#include "pg_ext/protect/row_key.h"
 
-#include "pg_ext/arguments.h"
-#include "pg_ext/failure.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/failure.h"
 
 extern "C" {
 #include "utils/datum.h"

@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_ROW_KEY_H
 #define FENCE_PG_EXT_ROW_KEY_H
 
-#include "core/composite_key.h"
-#include "pg_ext/protected_table.h"
+#include "core/protect/composite_key.h"
+#include "pg_ext/protect/protected_table.h"
 
 namespace fence {
 

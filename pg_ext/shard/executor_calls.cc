@@ -1,16 +1,16 @@
 // executor_register, executor_renew, executor_deregister: the lease of one executor.
-#include "core/argument.h"
-#include "core/layer.h"
-#include "core/name.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/executor_store.h"
-#include "pg_ext/json_text.h"
-#include "pg_ext/lease_arguments.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/space_access.h"
-#include "pg_ext/space_change.h"
-#include "pg_ext/transaction.h"
+#include "core/base/argument.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/json_text.h"
+#include "pg_ext/shard/lease_arguments.h"
+#include "pg_ext/shard/space_access.h"
+#include "pg_ext/shard/space_change.h"
+#include "pg_ext/state/executor_store.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/transaction.h"
 
 namespace fence {
 

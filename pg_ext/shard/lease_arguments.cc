@@ -1,8 +1,8 @@
-#include "pg_ext/lease_arguments.h"
+#include "pg_ext/shard/lease_arguments.h"
 
-#include "core/argument.h"
-#include "core/number.h"
-#include "pg_ext/json_array.h"
+#include "core/base/argument.h"
+#include "core/base/number.h"
+#include "pg_ext/base/json_array.h"
 
 namespace fence {
 

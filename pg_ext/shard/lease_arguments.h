@@ -3,8 +3,8 @@
 #ifndef FENCE_PG_EXT_LEASE_ARGUMENTS_H
 #define FENCE_PG_EXT_LEASE_ARGUMENTS_H
 
-#include "core/shard_space.h"
-#include "pg_ext/arguments.h"
+#include "core/shard/shard_space.h"
+#include "pg_ext/engine/arguments.h"
 
 namespace fence {
 

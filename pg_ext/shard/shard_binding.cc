@@ -1,13 +1,13 @@
-#include "pg_ext/shard_binding.h"
+#include "pg_ext/shard/shard_binding.h"
 
-#include "core/ring_hash.h"
-#include "core/shard.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/shard_store.h"
+#include "core/base/ring_hash.h"
+#include "core/shard/shard.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/state/shard_store.h"
 
 namespace fence {
 

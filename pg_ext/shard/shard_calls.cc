@@ -1,15 +1,15 @@
 // shard_space_create, shard_of, shard_release, shard_rebalance: the space as a whole.
-#include "core/argument.h"
-#include "core/layer.h"
-#include "core/ring_hash.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/lease_arguments.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/space_access.h"
-#include "pg_ext/space_change.h"
-#include "pg_ext/transaction.h"
+#include "core/base/argument.h"
+#include "core/base/layer.h"
+#include "core/base/ring_hash.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/shard/lease_arguments.h"
+#include "pg_ext/shard/space_access.h"
+#include "pg_ext/shard/space_change.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/transaction.h"
 
 namespace fence {
 

@@ -1,14 +1,14 @@
 // What the views shard_assignments and executors show: each space that the caller may see, as its
 // snapshot has it.
-#include "core/argument.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/rows.h"
-#include "pg_ext/shard_owner.h"
-#include "pg_ext/space_access.h"
-#include "pg_ext/space_store.h"
+#include "core/base/argument.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/rows.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/shard/space_access.h"
+#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/space_store.h"
 
 namespace fence {
 

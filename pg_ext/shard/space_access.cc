@@ -1,15 +1,15 @@
-#include "pg_ext/space_access.h"
+#include "pg_ext/shard/space_access.h"
 
-#include "core/name.h"
-#include "pg_ext/access.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/relations.h"
+#include "core/base/name.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/txn/access.h"
 
 namespace fence {
 
 namespace {
 
-// Of fence_internal.namespace (sql/pg/20-tables.sql).
+// Of fence_internal.namespace (sql/pg/state/20-tables.sql).
 constexpr int column_namespace = 0;
 constexpr int column_shard_space = 3;
 

@@ -1,14 +1,14 @@
-#include "pg_ext/space_change.h"
+#include "pg_ext/shard/space_change.h"
 
-#include "core/layer.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/current_row.h"
-#include "pg_ext/executor_store.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/own_transaction.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/space_access.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/shard/space_access.h"
+#include "pg_ext/state/executor_store.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/own_transaction.h"
 
 namespace fence {
 

@@ -3,7 +3,7 @@
 #ifndef FENCE_PG_EXT_SPACE_CHANGE_H
 #define FENCE_PG_EXT_SPACE_CHANGE_H
 
-#include "pg_ext/space_store.h"
+#include "pg_ext/state/space_store.h"
 
 namespace fence {
 

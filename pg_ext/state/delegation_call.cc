@@ -1,10 +1,10 @@
-#include "pg_ext/delegation_call.h"
+#include "pg_ext/state/delegation_call.h"
 
-#include "core/argument.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/home_store.h"
-#include "pg_ext/scope_store.h"
-#include "pg_ext/settings.h"
+#include "core/base/argument.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/scope_store.h"
 
 namespace fence {
 

@@ -3,11 +3,11 @@
 #ifndef FENCE_PG_EXT_DELEGATION_CALL_H
 #define FENCE_PG_EXT_DELEGATION_CALL_H
 
-#include "core/delegation.h"
-#include "core/membership.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/delegation_store.h"
-#include "pg_ext/life.h"
+#include "core/delegation/delegation.h"
+#include "core/delegation/membership.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/life.h"
 
 namespace fence {
 

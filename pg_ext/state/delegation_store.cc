@@ -1,15 +1,15 @@
-#include "pg_ext/delegation_store.h"
+#include "pg_ext/state/delegation_store.h"
 
-#include "pg_ext/current_row.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/row_place.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_place.h"
 
 namespace fence {
 
 namespace {
 
-// The columns of fence_internal.delegation, in its order (sql/pg/22-homes.sql).
+// The columns of fence_internal.delegation, in its order (sql/pg/state/22-homes.sql).
 enum Column {
   column_scope,
   column_key,

@@ -2,9 +2,9 @@
 #ifndef FENCE_PG_EXT_DELEGATION_STORE_H
 #define FENCE_PG_EXT_DELEGATION_STORE_H
 
-#include "core/delegation.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/delegation/delegation.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

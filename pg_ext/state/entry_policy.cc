@@ -1,7 +1,7 @@
-#include "pg_ext/entry_policy.h"
+#include "pg_ext/state/entry_policy.h"
 
-#include "pg_ext/failure.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "executor/spi.h"

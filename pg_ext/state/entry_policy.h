@@ -4,7 +4,7 @@
 #ifndef FENCE_PG_EXT_ENTRY_POLICY_H
 #define FENCE_PG_EXT_ENTRY_POLICY_H
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

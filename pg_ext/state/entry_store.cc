@@ -1,6 +1,6 @@
-#include "pg_ext/entry_store.h"
+#include "pg_ext/state/entry_store.h"
 
-#include "pg_ext/arguments.h"
+#include "pg_ext/engine/arguments.h"
 
 extern "C" {
 #include "access/detoast.h"

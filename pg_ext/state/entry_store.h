@@ -2,11 +2,11 @@
 #ifndef FENCE_PG_EXT_ENTRY_STORE_H
 #define FENCE_PG_EXT_ENTRY_STORE_H
 
-#include "core/append.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/row_memory.h"
-#include "pg_ext/server.h"
+#include "core/oplog/append.h"
+#include "pg_ext/base/row_memory.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/state/record_store.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
-#include "pg_ext/entry_writer.h"
+#include "pg_ext/state/entry_writer.h"
 
-#include "pg_ext/entry_policy.h"
+#include "pg_ext/state/entry_policy.h"
 
 extern "C" {
 #include "storage/lmgr.h"

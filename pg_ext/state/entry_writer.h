@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_ENTRY_WRITER_H
 #define FENCE_PG_EXT_ENTRY_WRITER_H
 
-#include "pg_ext/entry_store.h"
-#include "pg_ext/open_indexes.h"
+#include "pg_ext/engine/open_indexes.h"
+#include "pg_ext/state/entry_store.h"
 
 namespace fence {
 

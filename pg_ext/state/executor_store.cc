@@ -1,13 +1,13 @@
-#include "pg_ext/executor_store.h"
+#include "pg_ext/state/executor_store.h"
 
-#include "pg_ext/current_row.h"
-#include "pg_ext/shard_store.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/state/shard_store.h"
 
 namespace fence {
 
 namespace {
 
-// The columns of fence_internal.executor, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.executor, in its order (sql/pg/state/20-tables.sql).
 enum Column {
   column_space,
   column_executor,

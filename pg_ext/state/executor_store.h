@@ -4,8 +4,8 @@
 
 #include <string_view>
 
-#include "core/shard_space.h"
-#include "pg_ext/relations.h"
+#include "core/shard/shard_space.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 

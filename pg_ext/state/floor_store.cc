@@ -1,13 +1,13 @@
-#include "pg_ext/floor_store.h"
+#include "pg_ext/state/floor_store.h"
 
-#include "pg_ext/current_row.h"
-#include "pg_ext/delegation_call.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/state/delegation_call.h"
 
 namespace fence {
 
 namespace {
 
-// The columns of fence_internal.token_floor, in its order (sql/pg/22-homes.sql).
+// The columns of fence_internal.token_floor, in its order (sql/pg/state/22-homes.sql).
 enum Column {
   column_scope,
   column_key,

@@ -1,9 +1,9 @@
-#include "pg_ext/home_store.h"
+#include "pg_ext/state/home_store.h"
 
-#include "pg_ext/current_row.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/namespace_store.h"
 
 extern "C" {
 #include "utils/inval.h"
@@ -13,7 +13,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.home, in its order (sql/pg/22-homes.sql).
+// The columns of fence_internal.home, in its order (sql/pg/state/22-homes.sql).
 enum Column {
   column_name,
   column_epoch,

@@ -5,7 +5,7 @@
 
 #include <string_view>
 
-#include "core/membership.h"
+#include "core/delegation/membership.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "pg_ext/key_content.h"
+#include "pg_ext/state/key_content.h"
 
-#include "core/number.h"
-#include "pg_ext/entry_store.h"
-#include "pg_ext/trim_store.h"
-#include "pg_ext/value_store.h"
+#include "core/base/number.h"
+#include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/trim_store.h"
+#include "pg_ext/state/value_store.h"
 
 namespace fence {
 

@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_KEY_CONTENT_H
 #define FENCE_PG_EXT_KEY_CONTENT_H
 
-#include "core/append.h"
-#include "pg_ext/record_store.h"
+#include "core/oplog/append.h"
+#include "pg_ext/state/record_store.h"
 
 namespace fence {
 

@@ -1,18 +1,18 @@
-#include "pg_ext/life.h"
+#include "pg_ext/state/life.h"
 
 #include <sys/stat.h>
 
-#include "core/siphash.h"
-#include "pg_ext/boot.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/current_row.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/home_store.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/row_place.h"
-#include "pg_ext/sequences.h"
+#include "core/base/siphash.h"
+#include "pg_ext/base/boot.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_place.h"
+#include "pg_ext/engine/sequences.h"
+#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/record_store.h"
 
 extern "C" {
 #include "access/transam.h"
@@ -24,7 +24,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.life, in its order (sql/pg/22-homes.sql).
+// The columns of fence_internal.life, in its order (sql/pg/state/22-homes.sql).
 enum Column {
   column_incarnation,
   column_began_ms,

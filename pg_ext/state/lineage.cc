@@ -1,9 +1,9 @@
-#include "pg_ext/lineage.h"
+#include "pg_ext/state/lineage.h"
 
-#include "core/layer.h"
-#include "pg_ext/evidence.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/transaction.h"
+#include "core/base/layer.h"
+#include "pg_ext/engine/evidence.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -15,7 +15,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.lineage, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.lineage, in its order (sql/pg/state/20-tables.sql).
 enum Column {
   column_generation,
   column_install,

@@ -1,12 +1,12 @@
 // Is this the database that the state lives in, and which claims count here?
-// core/lineage.h decides, by fence_internal.lineage and .install; each session remembers
+// core/state/lineage.h decides, by fence_internal.lineage and .install; each session remembers
 // what stands there until it changes.
 #ifndef FENCE_PG_EXT_LINEAGE_H
 #define FENCE_PG_EXT_LINEAGE_H
 
 #include <string_view>
 
-#include "core/lineage.h"
+#include "core/state/lineage.h"
 
 namespace fence {
 

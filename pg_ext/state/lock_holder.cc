@@ -1,8 +1,8 @@
-#include "pg_ext/lock_holder.h"
+#include "pg_ext/state/lock_holder.h"
 
-#include "core/layer.h"
-#include "pg_ext/delegation_call.h"
-#include "pg_ext/floor_store.h"
+#include "core/base/layer.h"
+#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/floor_store.h"
 
 extern "C" {
 #include "access/transam.h"

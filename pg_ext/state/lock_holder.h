@@ -2,10 +2,10 @@
 #ifndef FENCE_PG_EXT_LOCK_HOLDER_H
 #define FENCE_PG_EXT_LOCK_HOLDER_H
 
-#include "core/delegation.h"
-#include "core/ownership.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/delegation/delegation.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

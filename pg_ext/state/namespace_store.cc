@@ -1,13 +1,13 @@
-#include "pg_ext/namespace_store.h"
+#include "pg_ext/state/namespace_store.h"
 
 #include <cstring>
 
-#include "core/name.h"
-#include "core/recent_answers.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/settings.h"
+#include "core/base/name.h"
+#include "core/base/recent_answers.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
 
 extern "C" {
 #include "storage/lmgr.h"
@@ -18,7 +18,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.namespace, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.namespace, in its order (sql/pg/state/20-tables.sql).
 enum Column {
   column_namespace,
   column_mode,

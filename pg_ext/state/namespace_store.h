@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "core/mode.h"
+#include "core/state/mode.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
-#include "pg_ext/protection_store.h"
+#include "pg_ext/state/protection_store.h"
 
-#include "pg_ext/failure.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/lineage.h"
 
 extern "C" {
 #include "catalog/indexing.h"
@@ -15,7 +15,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.protected, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.protected, in its order (sql/pg/state/20-tables.sql).
 enum Column {
   column_relation,
   column_namespace,

@@ -2,8 +2,8 @@
 #ifndef FENCE_PG_EXT_PROTECTION_STORE_H
 #define FENCE_PG_EXT_PROTECTION_STORE_H
 
-#include "core/protection.h"
-#include "pg_ext/server.h"
+#include "core/protect/protection.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

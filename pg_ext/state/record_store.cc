@@ -1,17 +1,17 @@
-#include "pg_ext/record_store.h"
+#include "pg_ext/state/record_store.h"
 
 #include <cstring>
 
-#include "core/layer.h"
-#include "pg_ext/current_row.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/row_image.h"
-#include "pg_ext/row_place.h"
-#include "pg_ext/settings.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_image.h"
+#include "pg_ext/engine/row_place.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -22,7 +22,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.record, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.record, in its order (sql/pg/state/20-tables.sql).
 enum Column {
   column_namespace,
   column_key,

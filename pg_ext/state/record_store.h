@@ -2,10 +2,10 @@
 #ifndef FENCE_PG_EXT_RECORD_STORE_H
 #define FENCE_PG_EXT_RECORD_STORE_H
 
-#include "core/ownership.h"
-#include "core/siphash.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/base/siphash.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 
@@ -21,7 +21,7 @@ struct StoredRecord {
   uint32_t timeline = 0;       // of the server then
   int64_t born = -1;           // first epoch of this life of the key
   int64_t reset_last = -1;     // greatest idx ever stored when the epoch was reset
-  Maybe<Seal> published;       // of a deleted key: to where (core/publish.h)
+  Maybe<Seal> published;       // of a deleted key: to where (core/oplog/publish.h)
   ItemPointerData row{};
 
   // Whether its claim still counts is judged anew by each call.

@@ -1,8 +1,8 @@
-#include "pg_ext/scope_store.h"
+#include "pg_ext/state/scope_store.h"
 
-#include "pg_ext/current_row.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/record_store.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/record_store.h"
 
 extern "C" {
 #include "utils/inval.h"
@@ -12,7 +12,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.external_scope, in its order (sql/pg/22-homes.sql).
+// The columns of fence_internal.external_scope, in its order (sql/pg/state/22-homes.sql).
 enum Column { column_scope, column_longest_ms, column_incarnation, column_count };
 static_assert(column_count == external_scope_columns, "as many as the table has");
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/delegation.h"
+#include "core/delegation/delegation.h"
 
 namespace fence {
 

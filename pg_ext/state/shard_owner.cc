@@ -1,7 +1,7 @@
-#include "pg_ext/shard_owner.h"
+#include "pg_ext/state/shard_owner.h"
 
-#include "core/number.h"
-#include "pg_ext/shard_store.h"
+#include "core/base/number.h"
+#include "pg_ext/state/shard_store.h"
 
 namespace fence {
 

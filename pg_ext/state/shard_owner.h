@@ -5,10 +5,10 @@
 
 #include <string_view>
 
-#include "core/ownership.h"
-#include "core/shard.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/shard/shard.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
-#include "pg_ext/shard_store.h"
+#include "pg_ext/state/shard_store.h"
 
-#include "core/mode.h"
-#include "core/siphash.h"
-#include "pg_ext/current_row.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/record_name.h"
+#include "core/base/siphash.h"
+#include "core/state/mode.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/state/lineage.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -20,7 +20,7 @@ constexpr unsigned char space_hash_key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 's',
 constexpr unsigned char executor_hash_key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 'l', 'e',
                                                  'a', 's', 'e', ' ', 't', 'a', 'g', ' '};
 
-// The columns of fence_internal.shard_space, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.shard_space, in its order (sql/pg/state/20-tables.sql).
 enum SpaceColumn {
   space_column_space,
   space_column_shards,

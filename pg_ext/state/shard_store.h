@@ -4,9 +4,9 @@
 
 #include <string_view>
 
-#include "core/ownership.h"
-#include "pg_ext/boot.h"
-#include "pg_ext/relations.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/boot.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 
@@ -45,7 +45,7 @@ std::string_view space_name_of(TupleTableSlot* row);
 // Stores it: a new row, or a new version of found.row. The caller holds Exclusive on the space.
 void write_space(std::string_view space, const SpaceRow& found);
 
-// Of nobody owner, writer and next are nobody (is_nobody() in core/ownership.h).
+// Of nobody owner, writer and next are nobody (is_nobody() in core/state/ownership.h).
 struct StoredShard {
   bool exists = false;
   int64_t epoch = unfenced_epoch;
@@ -57,7 +57,7 @@ struct StoredShard {
   bool outdated = false;  // the epoch was minted before a failover, a restore or a copy
   ItemPointerData row{};
 
-  // For judge_shard() in core/shard.h.
+  // For judge_shard() in core/shard/shard.h.
   Record ownership() const;
 };
 

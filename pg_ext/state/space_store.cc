@@ -1,7 +1,7 @@
-#include "pg_ext/space_store.h"
+#include "pg_ext/state/space_store.h"
 
-#include "pg_ext/current_row.h"
-#include "pg_ext/executor_store.h"
+#include "pg_ext/engine/current_row.h"
+#include "pg_ext/state/executor_store.h"
 
 namespace fence {
 

@@ -1,11 +1,12 @@
-// A whole space of shards with its executors: loaded for core/shard_space.h, and stored again.
+// A whole space of shards with its executors: loaded for core/shard/shard_space.h, and stored
+// again.
 #ifndef FENCE_PG_EXT_SPACE_STORE_H
 #define FENCE_PG_EXT_SPACE_STORE_H
 
 #include <string_view>
 
-#include "core/shard_space.h"
-#include "pg_ext/shard_store.h"
+#include "core/shard/shard_space.h"
+#include "pg_ext/state/shard_store.h"
 
 namespace fence {
 

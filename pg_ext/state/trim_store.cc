@@ -1,14 +1,14 @@
-#include "pg_ext/trim_store.h"
+#include "pg_ext/state/trim_store.h"
 
-#include "pg_ext/key_lock.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/settings.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/key_table.h"
 
 namespace fence {
 
 namespace {
 
-// The columns of fence_internal.trim_mark, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.trim_mark, in its order (sql/pg/state/20-tables.sql).
 enum Column { column_namespace, column_key, column_epoch, column_trimmed, column_count };
 static_assert(column_count == trim_mark_columns, "as many as the table has");
 

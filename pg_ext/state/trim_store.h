@@ -4,8 +4,8 @@
 #ifndef FENCE_PG_EXT_TRIM_STORE_H
 #define FENCE_PG_EXT_TRIM_STORE_H
 
-#include "pg_ext/record_store.h"
-#include "pg_ext/relations.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/record_store.h"
 
 namespace fence {
 

@@ -1,16 +1,16 @@
-#include "pg_ext/value_store.h"
+#include "pg_ext/state/value_store.h"
 
 #include <cstring>
 
-#include "core/name.h"
-#include "pg_ext/key_table.h"
-#include "pg_ext/relations.h"
+#include "core/base/name.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 
 namespace {
 
-// The columns of fence_internal.value, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.value, in its order (sql/pg/state/20-tables.sql).
 enum Column { column_namespace, column_key, column_name, column_epoch, column_value, column_count };
 static_assert(column_count == value_columns, "as many as the table has");
 

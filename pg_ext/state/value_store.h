@@ -5,7 +5,7 @@
 
 #include <string_view>
 
-#include "pg_ext/record_store.h"
+#include "pg_ext/state/record_store.h"
 
 namespace fence {
 

@@ -1,12 +1,12 @@
-#include "pg_ext/access.h"
+#include "pg_ext/txn/access.h"
 
-#include "core/layer.h"
-#include "core/name.h"
-#include "core/recent_answers.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/compat.h"
-#include "pg_ext/lineage.h"
-#include "pg_ext/relations.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "core/base/recent_answers.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/lineage.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -20,7 +20,7 @@ namespace {
 
 enum class Right : unsigned char { read, write };
 
-// The columns of fence_internal.access, in its order (sql/pg/20-tables.sql).
+// The columns of fence_internal.access, in its order (sql/pg/state/20-tables.sql).
 enum Column { column_role, column_namespace, column_may_write, column_count };
 static_assert(column_count == access_columns, "as many as the table has");
 

@@ -1,9 +1,9 @@
-#include "pg_ext/assertions.h"
+#include "pg_ext/txn/assertions.h"
 
 #include <cstring>
 
-#include "pg_ext/shard_owner.h"
-#include "pg_ext/shard_store.h"
+#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/shard_store.h"
 
 namespace fence {
 

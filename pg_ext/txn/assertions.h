@@ -2,10 +2,10 @@
 #ifndef FENCE_PG_EXT_ASSERTIONS_H
 #define FENCE_PG_EXT_ASSERTIONS_H
 
-#include "core/mode.h"
-#include "core/ownership.h"
-#include "pg_ext/record_name.h"
-#include "pg_ext/server.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
-#include "pg_ext/bare_call.h"
+#include "pg_ext/txn/bare_call.h"
 
-#include "pg_ext/compat.h"
-#include "pg_ext/transaction.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "tcop/dest.h"

@@ -1,12 +1,12 @@
-#include "pg_ext/commit.h"
+#include "pg_ext/txn/commit.h"
 
-#include "core/layer.h"
-#include "pg_ext/clock.h"
-#include "pg_ext/commit_check.h"
-#include "pg_ext/commit_locks.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/relations.h"
-#include "pg_ext/settings.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/txn/commit_check.h"
+#include "pg_ext/txn/commit_locks.h"
 
 extern "C" {
 #include "access/xlog.h"

@@ -3,7 +3,7 @@
 #ifndef FENCE_PG_EXT_COMMIT_H
 #define FENCE_PG_EXT_COMMIT_H
 
-#include "pg_ext/assertions.h"
+#include "pg_ext/txn/assertions.h"
 
 namespace fence {
 

@@ -1,14 +1,14 @@
-#include "pg_ext/commit_check.h"
+#include "pg_ext/txn/commit_check.h"
 
-#include "core/append.h"
-#include "core/layer.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/entry_store.h"
-#include "pg_ext/evidence.h"
-#include "pg_ext/lock_holder.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/shard_owner.h"
-#include "pg_ext/trim_store.h"
+#include "core/base/layer.h"
+#include "core/oplog/append.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/evidence.h"
+#include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/lock_holder.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/trim_store.h"
 
 namespace fence {
 

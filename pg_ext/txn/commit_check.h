@@ -3,9 +3,9 @@
 #ifndef FENCE_PG_EXT_COMMIT_CHECK_H
 #define FENCE_PG_EXT_COMMIT_CHECK_H
 
-#include "core/mode.h"
-#include "core/ownership.h"
-#include "pg_ext/record_store.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
+#include "pg_ext/state/record_store.h"
 
 namespace fence {
 

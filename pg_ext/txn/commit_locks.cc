@@ -1,7 +1,7 @@
-#include "pg_ext/commit_locks.h"
+#include "pg_ext/txn/commit_locks.h"
 
-#include "pg_ext/clock.h"
-#include "pg_ext/key_lock.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/engine/key_lock.h"
 
 namespace fence {
 

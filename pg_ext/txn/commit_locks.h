@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_COMMIT_LOCKS_H
 #define FENCE_PG_EXT_COMMIT_LOCKS_H
 
-#include "pg_ext/server.h"
+#include "pg_ext/base/server.h"
 
 namespace fence {
 

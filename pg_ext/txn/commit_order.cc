@@ -1,9 +1,9 @@
-#include "pg_ext/commit_order.h"
+#include "pg_ext/txn/commit_order.h"
 
-#include "core/layer.h"
-#include "core/ownership.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/transaction.h"
+#include "core/base/layer.h"
+#include "core/state/ownership.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "catalog/pg_class.h"

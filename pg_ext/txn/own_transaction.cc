@@ -1,8 +1,8 @@
-#include "pg_ext/own_transaction.h"
+#include "pg_ext/txn/own_transaction.h"
 
-#include "core/layer.h"
-#include "pg_ext/bare_call.h"
-#include "pg_ext/transaction.h"
+#include "core/base/layer.h"
+#include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "tcop/utility.h"

@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_OWN_TRANSACTION_H
 #define FENCE_PG_EXT_OWN_TRANSACTION_H
 
-#include "pg_ext/arguments.h"
+#include "pg_ext/engine/arguments.h"
 
 namespace fence {
 

@@ -1,12 +1,12 @@
-#include "pg_ext/owned_write.h"
+#include "pg_ext/txn/owned_write.h"
 
-#include "pg_ext/access.h"
-#include "pg_ext/bare_call.h"
-#include "pg_ext/key_content.h"
-#include "pg_ext/key_lock.h"
-#include "pg_ext/namespace_store.h"
-#include "pg_ext/settings.h"
-#include "pg_ext/trim_store.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/trim_store.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/bare_call.h"
 
 namespace fence {
 

@@ -3,11 +3,11 @@
 #ifndef FENCE_PG_EXT_OWNED_WRITE_H
 #define FENCE_PG_EXT_OWNED_WRITE_H
 
-#include "core/append.h"
-#include "core/mode.h"
-#include "pg_ext/arguments.h"
-#include "pg_ext/record_store.h"
-#include "pg_ext/transaction.h"
+#include "core/oplog/append.h"
+#include "core/state/mode.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/transaction.h"
 
 namespace fence {
 

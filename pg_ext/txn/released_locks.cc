@@ -1,9 +1,9 @@
-#include "pg_ext/released_locks.h"
+#include "pg_ext/txn/released_locks.h"
 
-#include "pg_ext/commit.h"
-#include "pg_ext/delegation_call.h"
-#include "pg_ext/delegation_queue.h"
-#include "pg_ext/unflushed.h"
+#include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/txn/commit.h"
+#include "pg_ext/txn/unflushed.h"
 
 extern "C" {
 #include "access/xlog.h"

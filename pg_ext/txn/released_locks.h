@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_RELEASED_LOCKS_H
 #define FENCE_PG_EXT_RELEASED_LOCKS_H
 
-#include "pg_ext/assertions.h"
+#include "pg_ext/txn/assertions.h"
 
 namespace fence {
 

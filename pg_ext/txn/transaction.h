@@ -3,10 +3,10 @@
 #ifndef FENCE_PG_EXT_TRANSACTION_H
 #define FENCE_PG_EXT_TRANSACTION_H
 
-#include "core/delegation.h"
-#include "pg_ext/commit_check.h"
-#include "pg_ext/failure.h"
-#include "pg_ext/record_store.h"
+#include "core/delegation/delegation.h"
+#include "pg_ext/engine/failure.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/commit_check.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
-#include "pg_ext/unflushed.h"
+#include "pg_ext/txn/unflushed.h"
 
-#include "pg_ext/commit.h"
-#include "pg_ext/delegation_store.h"
-#include "pg_ext/key_lock.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/txn/commit.h"
 
 extern "C" {
 #include "access/xact.h"

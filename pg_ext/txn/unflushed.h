@@ -4,7 +4,7 @@
 #ifndef FENCE_PG_EXT_UNFLUSHED_H
 #define FENCE_PG_EXT_UNFLUSHED_H
 
-#include "pg_ext/assertions.h"
+#include "pg_ext/txn/assertions.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
 #include "regress/attack/scene.h"
 
-#include "sqlite_ext/own_tables.h"
+#include "sqlite_ext/base/own_tables.h"
 
 namespace fence::test {
 

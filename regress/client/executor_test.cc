@@ -1,5 +1,5 @@
 // Leases of shards: how they are counted, lost and routed by.
-#include "client/src/lease.h"
+#include "client/src/shard/lease.h"
 #include "regress/client/scene.h"
 
 namespace fence::test {

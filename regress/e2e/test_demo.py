@@ -11,7 +11,7 @@ import time
 import pytest
 import variant
 
-DEMO = str(variant.TOP / "demo/paused_writer.py")
+DEMO = str(variant.TOP / "examples/demo/paused_writer.py")
 PYTHON = "/usr/bin/python3"
 PROMPT = "-- Enter goes on"
 LONGEST = 60  # seconds that any of this may take

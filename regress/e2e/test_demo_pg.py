@@ -11,7 +11,7 @@ import test_demo
 import variant
 from pgserver import Server
 
-DEMO = str(variant.TOP / "demo/paused_transaction.py")
+DEMO = str(variant.TOP / "examples/demo/paused_transaction.py")
 LONGEST = 60  # seconds that any of this may take
 
 

@@ -6,10 +6,10 @@
 #include <string>
 #include <string_view>
 
-#include "core/batch.h"
-#include "core/name.h"
-#include "core/number.h"
-#include "core/writer.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
+#include "core/base/writer.h"
+#include "core/oplog/batch.h"
 
 namespace {
 

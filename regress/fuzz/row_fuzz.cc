@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/name.h"
+#include "core/base/name.h"
 #include "sqlite_ext/fence_sqlite.h"
 
 namespace {

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Takes one protective layer away at a time and shows which tests notice.
 
-For each layer of core/layer.h that an engine has, its extension is built without it
+For each layer of core/base/layer.h that an engine has, its extension is built without it
 and its suites run against that build. A layer whose removal no test notices is a
 failure of the tests: nobody would notice either when a change breaks it.
 
@@ -94,8 +94,8 @@ ENGINES = {"sqlite": Sqlite, "postgresql": Postgresql}
 
 
 def all_layers(engine):
-    """(name, what it does) of each layer that the engine has, as core/layer.h lists them."""
-    text = (TOP / "core/layer.h").read_text(encoding="utf-8")
+    """(name, what it does) of each layer that the engine has, as core/base/layer.h lists them."""
+    text = (TOP / "core/base/layer.h").read_text(encoding="utf-8")
     body = text[text.index("enum class Layer") : text.index("};")]
     layers = re.findall(r"^\s+(\w+),\s*// (.*)$", body, flags=re.M)
     assert len(layers) == len(re.findall(r"^\s+\w+,", body, flags=re.M)), "a layer without an explanation"

@@ -74,7 +74,7 @@ def source(path):
 
 def test_the_codes_that_are_raised_are_the_errors_listed():
     """As far as the sources name them: with the text of a reason, or where they are raised."""
-    rules = dict(re.findall(r'{Code::(\w+), "ZF(\d+)"', source("core/refusal.cc")))
+    rules = dict(re.findall(r'{Code::(\w+), "ZF(\d+)"', source("core/base/refusal.cc")))
     used = set()
     for folder in ("core", "pg_ext"):
         for path in (psql_session.TOP / folder).rglob("*.cc"):

@@ -9,7 +9,7 @@
 #include <optional>
 
 #include "regress/sqlite/verified_file.h"
-#include "sqlite_ext/doctor_kinds.h"
+#include "sqlite_ext/diagnose/doctor_kinds.h"
 
 namespace fence::test {
 

@@ -1,6 +1,6 @@
 // What fence_doctor says of shard spaces.
-#include "core/ring_hash.h"
-#include "core/writer.h"
+#include "core/base/ring_hash.h"
+#include "core/base/writer.h"
 #include "regress/sqlite/doctor_case.h"
 #include "regress/sqlite/shard_calls.h"
 

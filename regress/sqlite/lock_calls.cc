@@ -1,6 +1,6 @@
 #include "regress/sqlite/lock_calls.h"
 
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 namespace fence::test {
 

@@ -6,7 +6,7 @@
 #include <cstring>
 #include <ctime>
 
-#include "core/siphash.h"
+#include "core/base/siphash.h"
 
 namespace fence::test {
 

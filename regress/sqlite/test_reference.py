@@ -92,7 +92,7 @@ def test_a_setting_has_the_default_and_the_range_that_are_written_there(name, de
 
 
 def test_every_code_is_listed_with_the_name_that_messages_have():
-    rules = (transcript.TOP / "core/refusal.cc").read_text(encoding="utf-8")
+    rules = (transcript.TOP / "core/base/refusal.cc").read_text(encoding="utf-8")
     named = dict(re.findall(r'"(ZF\d{3})", "(\w+)"', rules))
     listed = dict(re.findall(r"^\| (ZF\d{3}) \| (\w+) \|", section("Errors"), re.M))
     assert named.pop("ZF006") == "cannot_prepare"  # PostgreSQL's alone

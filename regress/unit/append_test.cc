@@ -1,4 +1,4 @@
-#include "core/append.h"
+#include "core/oplog/append.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "core/batch.h"
+#include "core/oplog/batch.h"
 
 #include <gtest/gtest.h>
 

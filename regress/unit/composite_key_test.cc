@@ -1,4 +1,4 @@
-#include "core/composite_key.h"
+#include "core/protect/composite_key.h"
 
 #include <gtest/gtest.h>
 

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "core/delegation.h"
+#include "core/delegation/delegation.h"
 
 namespace fence::test {
 

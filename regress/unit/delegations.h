@@ -2,7 +2,7 @@
 #ifndef FENCE_REGRESS_UNIT_DELEGATIONS_H
 #define FENCE_REGRESS_UNIT_DELEGATIONS_H
 
-#include "core/delegation.h"
+#include "core/delegation/delegation.h"
 #include "regress/unit/writers.h"
 
 // Unnamed, as the writers are.

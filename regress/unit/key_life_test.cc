@@ -1,7 +1,7 @@
 // Keys that nobody owns, that were deleted, or whose epoch is lowered.
 #include <gtest/gtest.h>
 
-#include "core/ownership.h"
+#include "core/state/ownership.h"
 #include "regress/unit/writers.h"
 
 namespace fence::test {

@@ -1,4 +1,4 @@
-#include "core/lineage.h"
+#include "core/state/lineage.h"
 
 #include <gtest/gtest.h>
 

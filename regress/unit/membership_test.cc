@@ -1,5 +1,5 @@
 // Who arbitrates: a membership only moves forward, and whoever is to leave leaves.
-#include "core/membership.h"
+#include "core/delegation/membership.h"
 
 #include <gtest/gtest.h>
 

@@ -1,10 +1,10 @@
-#include "core/mode.h"
+#include "core/state/mode.h"
 
 #include <gtest/gtest.h>
 
 #include <initializer_list>
 
-#include "core/argument.h"
+#include "core/base/argument.h"
 
 namespace fence::test {
 namespace {

@@ -1,4 +1,4 @@
-#include "core/name_list.h"
+#include "core/base/name_list.h"
 
 #include <gtest/gtest.h>
 

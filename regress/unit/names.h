@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/name_list.h"
+#include "core/base/name_list.h"
 
 namespace fence::test {
 

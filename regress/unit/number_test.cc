@@ -1,4 +1,4 @@
-#include "core/number.h"
+#include "core/base/number.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "core/ownership.h"
+#include "core/state/ownership.h"
 
 #include <gtest/gtest.h>
 

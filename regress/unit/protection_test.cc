@@ -1,4 +1,4 @@
-#include "core/protection.h"
+#include "core/protect/protection.h"
 
 #include <gtest/gtest.h>
 

@@ -5,15 +5,15 @@
 #include <string>
 #include <vector>
 
-#include "core/append.h"
-#include "core/argument.h"
-#include "core/delegation.h"
-#include "core/membership.h"
-#include "core/mode.h"
-#include "core/name.h"
-#include "core/ownership.h"
-#include "core/publish.h"
-#include "core/refusal.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "core/base/refusal.h"
+#include "core/delegation/delegation.h"
+#include "core/delegation/membership.h"
+#include "core/oplog/append.h"
+#include "core/oplog/publish.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
 #include "regress/unit/json.h"
 
 namespace fence::test {

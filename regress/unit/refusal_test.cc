@@ -1,15 +1,15 @@
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 #include <gtest/gtest.h>
 
 #include <cstring>
 #include <string>
 
-#include "core/append.h"
-#include "core/argument.h"
-#include "core/mode.h"
-#include "core/ownership.h"
-#include "core/publish.h"
+#include "core/base/argument.h"
+#include "core/oplog/append.h"
+#include "core/oplog/publish.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
 
 namespace fence::test {
 namespace {

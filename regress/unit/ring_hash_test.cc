@@ -1,4 +1,4 @@
-#include "core/ring_hash.h"
+#include "core/base/ring_hash.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "core/membership.h"
+#include "core/delegation/membership.h"
 #include "regress/unit/json.h"
 #include "regress/unit/names.h"
 

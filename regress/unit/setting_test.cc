@@ -1,4 +1,4 @@
-#include "core/setting.h"
+#include "core/base/setting.h"
 
 #include <gtest/gtest.h>
 

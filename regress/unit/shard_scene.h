@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "core/shard_space.h"
+#include "core/shard/shard_space.h"
 
 namespace fence::test {
 

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "core/membership.h"
+#include "core/delegation/membership.h"
 
 namespace fence::test {
 

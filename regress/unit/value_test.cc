@@ -1,4 +1,4 @@
-#include "core/value.h"
+#include "core/oplog/value.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 #include <gtest/gtest.h>
 

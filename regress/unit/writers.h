@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <cstring>
 
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 // Unnamed: the tests of the extension have writers of these names as text.
 namespace fence::test {

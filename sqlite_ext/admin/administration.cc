@@ -1,18 +1,18 @@
 // fence_purge, which forgets deleted keys and ends the waits for record locks of their namespace,
 // and fence_reset, which lowers an epoch.
-#include "core/argument.h"
-#include "core/mode.h"
-#include "core/name.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/clock.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/log_store.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/shard_binding.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/waiter_store.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "core/state/mode.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/clock.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/shard/shard_binding.h"
+#include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/log_store.h"
+#include "sqlite_ext/state/waiter_store.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
 // fence_anchor(): a number that only rises, for the application to keep outside of the
 // file, so that it notices when the whole file goes back in time.
-#include "core/number.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/own_transaction.h"
+#include "core/base/number.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

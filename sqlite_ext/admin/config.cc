@@ -1,12 +1,12 @@
 // fence_config(name) and fence_config(name, value): three settings of this
 // connection, and those that are kept in the file.
-#include "core/argument.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/authorizer.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/setting_store.h"
-#include "sqlite_ext/write_scope.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/authorizer.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/setting_store.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

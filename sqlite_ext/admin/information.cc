@@ -1,12 +1,12 @@
 // fence_version() and fence_capabilities().
 #include <cstring>
 
-#include "core/lineage.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/virtual_table.h"
+#include "core/state/lineage.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 

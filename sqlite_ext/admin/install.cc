@@ -1,33 +1,33 @@
 // fence_install(): Fence's tables, triggers and views in main, and what an older file lacks.
-#include "sqlite_ext/install.h"
+#include "sqlite_ext/admin/install.h"
 
-#include "core/failpoint.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/home_store.h"
-#include "sqlite_ext/verify_schema.h"
-#include "sqlite_ext/write_scope.h"
+#include "core/base/failpoint.h"
+#include "sqlite_ext/diagnose/verify_schema.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
 namespace scripts {
 const char* const tables =
-#include "sql/sqlite/tables.inc"
+#include "sql/sqlite/state/tables.inc"
     ;
 const char* const triggers =
-#include "sql/sqlite/triggers.inc"
+#include "sql/sqlite/state/triggers.inc"
     ;
 const char* const views =
-#include "sql/sqlite/views.inc"
+#include "sql/sqlite/oplog/views.inc"
     ;
 const char* const protected_tables =
-#include "sql/sqlite/protected.inc"
+#include "sql/sqlite/protect/protected.inc"
     ;
 const char* const shards =
-#include "sql/sqlite/shards.inc"
+#include "sql/sqlite/shard/shards.inc"
     ;
 const char* const delegations =
-#include "sql/sqlite/delegations.inc"
+#include "sql/sqlite/delegation/delegations.inc"
     ;
 }  // namespace scripts
 

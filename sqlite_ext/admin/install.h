@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_INSTALL_H
 #define FENCE_SQLITE_EXT_INSTALL_H
 
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
 // The virtual table `fence`, which stands in every fenced file and has no rows.
 // It makes the tables fence_* its shadow tables: under DEFENSIVE, SQLite itself
 // then refuses ordinary statements that would write to them.
-#include "core/layer.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/own_tables.h"
-#include "sqlite_ext/virtual_table.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/own_tables.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

@@ -1,13 +1,13 @@
 // fence_namespace_set: how the writes to a namespace are fenced.
-#include "core/argument.h"
-#include "core/mode.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/protection_store.h"
-#include "sqlite_ext/shard_binding.h"
+#include "core/base/argument.h"
+#include "core/state/mode.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/shard/shard_binding.h"
+#include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/namespace_store.h"
+#include "sqlite_ext/state/protection_store.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

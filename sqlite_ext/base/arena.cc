@@ -1,9 +1,9 @@
-#include "sqlite_ext/arena.h"
+#include "sqlite_ext/base/arena.h"
 
 #include <cstring>
 
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

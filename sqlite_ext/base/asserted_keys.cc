@@ -1,9 +1,9 @@
-#include "sqlite_ext/asserted_keys.h"
+#include "sqlite_ext/base/asserted_keys.h"
 
 #include <cstring>
 
-#include "core/siphash.h"
-#include "sqlite_ext/sqlite.h"
+#include "core/base/siphash.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

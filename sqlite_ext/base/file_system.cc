@@ -1,4 +1,4 @@
-#include "sqlite_ext/file_system.h"
+#include "sqlite_ext/base/file_system.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>

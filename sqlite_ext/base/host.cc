@@ -1,4 +1,4 @@
-#include "sqlite_ext/host.h"
+#include "sqlite_ext/base/host.h"
 
 #ifdef SQLITE_CORE
 

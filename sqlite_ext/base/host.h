@@ -3,7 +3,7 @@
 #ifndef FENCE_SQLITE_EXT_HOST_H
 #define FENCE_SQLITE_EXT_HOST_H
 
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "sqlite_ext/json_text.h"
+#include "sqlite_ext/base/json_text.h"
 
 #include <cstring>
 

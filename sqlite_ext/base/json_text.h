@@ -4,8 +4,8 @@
 
 #include <string_view>
 
-#include "core/refusal.h"
-#include "sqlite_ext/sqlite.h"
+#include "core/base/refusal.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

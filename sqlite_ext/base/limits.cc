@@ -1,4 +1,4 @@
-#include "sqlite_ext/limits.h"
+#include "sqlite_ext/base/limits.h"
 
 namespace fence {
 

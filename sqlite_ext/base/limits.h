@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_LIMITS_H
 #define FENCE_SQLITE_EXT_LIMITS_H
 
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

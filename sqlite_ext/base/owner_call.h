@@ -2,8 +2,8 @@
 #ifndef FENCE_SQLITE_EXT_OWNER_CALL_H
 #define FENCE_SQLITE_EXT_OWNER_CALL_H
 
-#include "core/mode.h"
-#include "core/ownership.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "sqlite_ext/row.h"
+#include "sqlite_ext/base/row.h"
 
 #include <cstring>
 

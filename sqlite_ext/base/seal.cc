@@ -1,4 +1,4 @@
-#include "sqlite_ext/seal.h"
+#include "sqlite_ext/base/seal.h"
 
 namespace fence {
 

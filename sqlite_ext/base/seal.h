@@ -8,11 +8,11 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/mode.h"
-#include "core/ownership.h"
-#include "core/protection.h"
-#include "core/shard_space.h"
-#include "core/siphash.h"
+#include "core/base/siphash.h"
+#include "core/protect/protection.h"
+#include "core/shard/shard_space.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 

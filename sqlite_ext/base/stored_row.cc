@@ -1,4 +1,4 @@
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/base/stored_row.h"
 
 #include <cstring>
 

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

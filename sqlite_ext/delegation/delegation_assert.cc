@@ -1,9 +1,9 @@
 // delegation_assert: under which delegation the statements that follow in the transaction write to
 // protected tables. No lock is taken, as by fence_assert.
-#include "sqlite_ext/assertion.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/lock_state.h"
+#include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/txn/assertion.h"
 
 namespace fence {
 

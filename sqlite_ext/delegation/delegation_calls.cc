@@ -1,10 +1,10 @@
 // The calls of who wants a record lock: delegation_grant and delegation_recall.
-#include "core/argument.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/grant.h"
-#include "sqlite_ext/lock_transaction.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/delegation/grant.h"
+#include "sqlite_ext/delegation/lock_transaction.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
 
 namespace fence {
 

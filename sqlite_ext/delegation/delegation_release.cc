@@ -1,11 +1,11 @@
 // delegation_release and delegation_release_all. In a transaction of the application's they are
 // part of it: a ROLLBACK, also one to a savepoint, takes them back, and nobody sees them before its
 // COMMIT. What it has written by the token still commits.
-#include "core/argument.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/lock_transaction.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/delegation/lock_transaction.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
 
 namespace fence {
 

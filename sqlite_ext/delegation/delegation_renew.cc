@@ -1,12 +1,12 @@
 // delegation_renew and delegation_renew_all: a greater token and a later deadline, as long as
 // nobody else wants the key.
-#include "core/argument.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/lock_transaction.h"
-#include "sqlite_ext/waiter_store.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/delegation/lock_transaction.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/waiter_store.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
 // membership_drain_status(): may this database be taken away, or what is still to be waited for?
 #include <algorithm>
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/lock_state.h"
-#include "sqlite_ext/own_transaction.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

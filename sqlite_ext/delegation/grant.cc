@@ -1,11 +1,11 @@
-#include "sqlite_ext/grant.h"
+#include "sqlite_ext/delegation/grant.h"
 
-#include "core/failpoint.h"
-#include "core/layer.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/lock_transaction.h"
-#include "sqlite_ext/setting_store.h"
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/delegation/lock_transaction.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/setting_store.h"
 
 namespace fence {
 

@@ -2,10 +2,10 @@
 #include <algorithm>
 #include <ctime>
 
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/grant.h"
-#include "sqlite_ext/own_transaction.h"
+#include "sqlite_ext/delegation/grant.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

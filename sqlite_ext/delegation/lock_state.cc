@@ -1,11 +1,11 @@
-#include "sqlite_ext/lock_state.h"
+#include "sqlite_ext/delegation/lock_state.h"
 
-#include "core/argument.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/setting_store.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/setting_store.h"
 
 namespace fence {
 

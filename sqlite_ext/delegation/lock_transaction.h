@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_LOCK_TRANSACTION_H
 #define FENCE_SQLITE_EXT_LOCK_TRANSACTION_H
 
-#include "sqlite_ext/lock_state.h"
-#include "sqlite_ext/own_transaction.h"
+#include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

@@ -1,13 +1,13 @@
 // Who arbitrates record locks: membership_install, membership_stage, membership_activate,
 // membership_current, home_set_name, home_of.
-#include "core/argument.h"
-#include "core/failpoint.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/lock_state.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/text_list.h"
+#include "core/base/argument.h"
+#include "core/base/failpoint.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/text_list.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
 // delegation_pending(holder): the delegations that are asked back from him, to be polled.
-#include "core/argument.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/lock_state.h"
-#include "sqlite_ext/rows_table.h"
-#include "sqlite_ext/waiter_store.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/rows_table.h"
+#include "sqlite_ext/state/waiter_store.h"
 
 namespace fence {
 

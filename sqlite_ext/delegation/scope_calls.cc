@@ -1,10 +1,10 @@
 // delegation_scope_set, which says what the writes under a delegation change, and
 // delegation_accept, which protects data whose home is another database.
-#include "core/argument.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/lock_transaction.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/delegation/lock_transaction.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
-#include "sqlite_ext/doctor.h"
+#include "sqlite_ext/diagnose/doctor.h"
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/verify_walk.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/namespace_store.h"
 
 namespace fence {
 

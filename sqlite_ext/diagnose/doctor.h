@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_DOCTOR_H
 #define FENCE_SQLITE_EXT_DOCTOR_H
 
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/doctor_kinds.h"
-#include "sqlite_ext/failure.h"
+#include "sqlite_ext/diagnose/doctor_kinds.h"
+#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 

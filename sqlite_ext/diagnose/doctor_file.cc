@@ -2,11 +2,11 @@
 // database in memory: nobody else can open it, and it ends with its process.
 #include <cstring>
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/file_system.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/verify_walk.h"
+#include "sqlite_ext/base/file_system.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
 // What fence_doctor finds of record locks: can anybody be granted one here?
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/home_store.h"
-#include "sqlite_ext/verify_locks.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/diagnose/verify_locks.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/home_store.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
 // What fence_doctor finds of namespaces: is what is set for them Fence's own, and does it let
 // writes without an epoch pass?
-#include "core/mode.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/verify_walk.h"
+#include "core/state/mode.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/namespace_store.h"
 
 namespace fence {
 

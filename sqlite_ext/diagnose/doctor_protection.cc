@@ -1,11 +1,11 @@
 // What fence_doctor finds of protected tables: does each still have what fence_protect makes for
 // it, and does nobody else have that?
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/own_rows.h"
-#include "sqlite_ext/protected_tables.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/state/namespace_store.h"
 
 namespace fence {
 

@@ -1,12 +1,12 @@
 // What fence_doctor finds in the file: is Fence in it, and are its objects those that it made?
-#include "core/lineage.h"
-#include "core/text_sink.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/verify_schema.h"
+#include "core/base/text_sink.h"
+#include "core/state/lineage.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/diagnose/verify_schema.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
 // What fence_doctor finds of shard spaces: do their shards have owners, and can they move?
-#include "core/text_sink.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/shard_store.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/verify_walk.h"
+#include "core/base/text_sink.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -2,9 +2,9 @@
 // when it is asked for its first row.
 #include <new>
 
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/virtual_table.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

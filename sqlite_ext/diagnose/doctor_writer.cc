@@ -2,9 +2,9 @@
 // process that was frozen in a transaction holds up everybody until it ends. Its lock is
 // looked at for up to a second; what it writes meanwhile shows in the times of the files,
 // since the caller's snapshot does not move.
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/doctor.h"
-#include "sqlite_ext/file_system.h"
+#include "sqlite_ext/base/file_system.h"
+#include "sqlite_ext/diagnose/doctor.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

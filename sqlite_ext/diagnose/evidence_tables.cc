@@ -2,8 +2,8 @@
 #include <cstdio>
 #include <ctime>
 
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/virtual_table.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
 // fence_repair(): what differs from what fence_install makes is made anew: triggers,
 // indexes, views, the marker. A table holds what cannot be made up.
-#include "core/text_sink.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/install.h"
-#include "sqlite_ext/verify_schema.h"
-#include "sqlite_ext/write_scope.h"
+#include "core/base/text_sink.h"
+#include "sqlite_ext/admin/install.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/diagnose/verify_schema.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
-#include "sqlite_ext/verify.h"
+#include "sqlite_ext/diagnose/verify.h"
 
-#include "core/mode.h"
-#include "core/setting.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/setting.h"
+#include "core/state/mode.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

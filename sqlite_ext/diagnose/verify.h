@@ -3,10 +3,10 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_H
 #define FENCE_SQLITE_EXT_VERIFY_H
 
-#include "sqlite_ext/protection_store.h"
-#include "sqlite_ext/verify_locks.h"
-#include "sqlite_ext/verify_schema.h"
-#include "sqlite_ext/verify_shards.h"
+#include "sqlite_ext/diagnose/verify_locks.h"
+#include "sqlite_ext/diagnose/verify_schema.h"
+#include "sqlite_ext/diagnose/verify_shards.h"
+#include "sqlite_ext/state/protection_store.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "sqlite_ext/verify_key.h"
+#include "sqlite_ext/diagnose/verify_key.h"
 
-#include "core/name.h"
-#include "core/number.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/verify_walk.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
 
 namespace fence {
 

@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_KEY_H
 #define FENCE_SQLITE_EXT_VERIFY_KEY_H
 
-#include "sqlite_ext/seal.h"
-#include "sqlite_ext/sqlite.h"
-#include "sqlite_ext/verify_report.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/base/sqlite.h"
+#include "sqlite_ext/diagnose/verify_report.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "sqlite_ext/verify_locks.h"
+#include "sqlite_ext/diagnose/verify_locks.h"
 
-#include "sqlite_ext/delegation_store.h"
-#include "sqlite_ext/home_store.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/waiter_store.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/state/delegation_store.h"
+#include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/state/waiter_store.h"
 
 namespace fence {
 

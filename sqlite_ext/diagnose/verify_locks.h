@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_LOCKS_H
 #define FENCE_SQLITE_EXT_VERIFY_LOCKS_H
 
-#include "sqlite_ext/verify_phases.h"
+#include "sqlite_ext/diagnose/verify_phases.h"
 
 namespace fence {
 

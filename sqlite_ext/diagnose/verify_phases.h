@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_PHASES_H
 #define FENCE_SQLITE_EXT_VERIFY_PHASES_H
 
-#include "sqlite_ext/verify_walk.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
-#include "sqlite_ext/verify_report.h"
+#include "sqlite_ext/diagnose/verify_report.h"
 
-#include "sqlite_ext/bytes.h"
+#include "sqlite_ext/base/bytes.h"
 
 namespace fence {
 

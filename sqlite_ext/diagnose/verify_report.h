@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/name.h"
-#include "core/refusal.h"
+#include "core/base/name.h"
+#include "core/base/refusal.h"
 
 namespace fence {
 

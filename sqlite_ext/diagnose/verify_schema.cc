@@ -1,11 +1,11 @@
-#include "sqlite_ext/verify_schema.h"
+#include "sqlite_ext/diagnose/verify_schema.h"
 
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/install.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/admin/install.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -2,8 +2,8 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_SCHEMA_H
 #define FENCE_SQLITE_EXT_VERIFY_SCHEMA_H
 
-#include "core/text_sink.h"
-#include "sqlite_ext/verify_walk.h"
+#include "core/base/text_sink.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
-#include "sqlite_ext/verify_shards.h"
+#include "sqlite_ext/diagnose/verify_shards.h"
 
-#include "sqlite_ext/shard_rows.h"
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/state/shard_rows.h"
 
 namespace fence {
 

@@ -2,11 +2,11 @@
 // at. Reads the caller's snapshot, takes no lock beyond the reader's own, changes nothing.
 #include <new>
 
-#include "core/argument.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/limits.h"
-#include "sqlite_ext/rows_table.h"
-#include "sqlite_ext/verify.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/base/limits.h"
+#include "sqlite_ext/diagnose/verify.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/rows_table.h"
 
 namespace fence {
 

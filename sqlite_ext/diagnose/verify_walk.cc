@@ -1,11 +1,11 @@
-#include "sqlite_ext/verify_walk.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
 
 #include <cstring>
 
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/row.h"
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

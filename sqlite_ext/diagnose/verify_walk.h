@@ -4,8 +4,8 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_WALK_H
 #define FENCE_SQLITE_EXT_VERIFY_WALK_H
 
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/verify_key.h"
+#include "sqlite_ext/diagnose/verify_key.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
-#include "sqlite_ext/arguments.h"
+#include "sqlite_ext/engine/arguments.h"
 
-#include "core/argument.h"
-#include "core/name.h"
-#include "core/number.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
 
 namespace fence {
 

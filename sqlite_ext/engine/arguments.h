@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_ARGUMENTS_H
 #define FENCE_SQLITE_EXT_ARGUMENTS_H
 
-#include "core/recent_writers.h"
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/owner_call.h"
+#include "core/base/recent_writers.h"
+#include "sqlite_ext/base/owner_call.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
-#include "sqlite_ext/authorizer.h"
+#include "sqlite_ext/engine/authorizer.h"
 
 #include <cstring>
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/own_tables.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/own_tables.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -1,12 +1,12 @@
-#include "sqlite_ext/boot_clock.h"
+#include "sqlite_ext/engine/boot_clock.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
 #include <ctime>
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -5,8 +5,8 @@
 
 #include <cstring>
 
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/seal.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

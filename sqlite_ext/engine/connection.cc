@@ -1,9 +1,9 @@
-#include "sqlite_ext/connection.h"
+#include "sqlite_ext/engine/connection.h"
 
-#include "core/layer.h"
-#include "sqlite_ext/authorizer.h"
-#include "sqlite_ext/durability.h"
-#include "sqlite_ext/host.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/host.h"
+#include "sqlite_ext/engine/authorizer.h"
+#include "sqlite_ext/engine/durability.h"
 
 namespace fence {
 

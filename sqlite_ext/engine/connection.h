@@ -3,21 +3,21 @@
 #ifndef FENCE_SQLITE_EXT_CONNECTION_H
 #define FENCE_SQLITE_EXT_CONNECTION_H
 
-#include "core/name.h"
-#include "core/recent_writers.h"
-#include "sqlite_ext/delegation_seal.h"
-#include "sqlite_ext/durability.h"
-#include "sqlite_ext/evidence.h"
-#include "sqlite_ext/guard.h"
-#include "sqlite_ext/limits.h"
-#include "sqlite_ext/lock_watch.h"
-#include "sqlite_ext/probe.h"
-#include "sqlite_ext/protected_tables.h"
-#include "sqlite_ext/seal.h"
-#include "sqlite_ext/sqlite.h"
-#include "sqlite_ext/statements.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/transaction.h"
+#include "core/base/name.h"
+#include "core/base/recent_writers.h"
+#include "sqlite_ext/base/limits.h"
+#include "sqlite_ext/base/lock_watch.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/base/sqlite.h"
+#include "sqlite_ext/engine/delegation_seal.h"
+#include "sqlite_ext/engine/durability.h"
+#include "sqlite_ext/engine/evidence.h"
+#include "sqlite_ext/engine/guard.h"
+#include "sqlite_ext/engine/probe.h"
+#include "sqlite_ext/engine/statements.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 

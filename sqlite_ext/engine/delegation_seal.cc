@@ -1,4 +1,4 @@
-#include "sqlite_ext/delegation_seal.h"
+#include "sqlite_ext/engine/delegation_seal.h"
 
 namespace fence {
 

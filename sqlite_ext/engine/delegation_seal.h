@@ -2,10 +2,10 @@
 #ifndef FENCE_SQLITE_EXT_DELEGATION_SEAL_H
 #define FENCE_SQLITE_EXT_DELEGATION_SEAL_H
 
-#include "core/delegation.h"
-#include "core/membership.h"
-#include "sqlite_ext/file_mark.h"
-#include "sqlite_ext/seal.h"
+#include "core/delegation/delegation.h"
+#include "core/delegation/membership.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/file_mark.h"
 
 namespace fence {
 

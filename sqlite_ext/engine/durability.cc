@@ -1,10 +1,10 @@
-#include "sqlite_ext/durability.h"
+#include "sqlite_ext/engine/durability.h"
 
 #include <cstring>
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
-#include "sqlite_ext/evidence.h"
+#include "sqlite_ext/engine/evidence.h"
 
 #include <cstring>
 #include <new>
 
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/clock.h"
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/clock.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/refusal.h"
+#include "core/base/refusal.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
-#include "sqlite_ext/failure.h"
+#include "sqlite_ext/engine/failure.h"
 
-#include "sqlite_ext/virtual_table.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

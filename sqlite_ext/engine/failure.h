@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_FAILURE_H
 #define FENCE_SQLITE_EXT_FAILURE_H
 
-#include "core/refusal.h"
-#include "sqlite_ext/sqlite.h"
+#include "core/base/refusal.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 

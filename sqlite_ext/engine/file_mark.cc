@@ -1,9 +1,9 @@
-#include "sqlite_ext/file_mark.h"
+#include "sqlite_ext/engine/file_mark.h"
 
 #include <cstring>
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/file_system.h"
+#include "sqlite_ext/base/file_system.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
-#include "sqlite_ext/guard.h"
+#include "sqlite_ext/engine/guard.h"
 
-#include "core/layer.h"
-#include "core/text_sink.h"
-#include "sqlite_ext/connection.h"
+#include "core/base/layer.h"
+#include "core/base/text_sink.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 
@@ -59,7 +59,7 @@ void guard(sqlite3_context* context, int count, sqlite3_value** values) noexcept
   failure.raise(context);
 }
 
-// One more than the columns that are passed: see sql/sqlite/triggers.sql.
+// One more than the columns that are passed: see sql/sqlite/state/triggers.sql.
 constexpr int arities[] = {1, 2, 3, 4, 5, 7, 8, 9, 10, 14};
 
 // Errors of the storage or of the moment keep their own meaning; what is left

@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_GUARD_H
 #define FENCE_SQLITE_EXT_GUARD_H
 
-#include "sqlite_ext/row.h"
-#include "sqlite_ext/statements.h"
+#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/engine/statements.h"
 
 namespace fence {
 

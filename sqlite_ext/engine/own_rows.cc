@@ -1,6 +1,6 @@
-#include "sqlite_ext/own_rows.h"
+#include "sqlite_ext/engine/own_rows.h"
 
-#include "sqlite_ext/connection.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "sqlite_ext/failure.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

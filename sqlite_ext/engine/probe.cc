@@ -1,6 +1,6 @@
-#include "sqlite_ext/probe.h"
+#include "sqlite_ext/engine/probe.h"
 
-#include "sqlite_ext/connection.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -1,4 +1,4 @@
-#include "sqlite_ext/rows_table.h"
+#include "sqlite_ext/engine/rows_table.h"
 
 namespace fence {
 

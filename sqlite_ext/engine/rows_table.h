@@ -4,10 +4,10 @@
 #ifndef FENCE_SQLITE_EXT_ROWS_TABLE_H
 #define FENCE_SQLITE_EXT_ROWS_TABLE_H
 
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/limits.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/virtual_table.h"
+#include "sqlite_ext/base/limits.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

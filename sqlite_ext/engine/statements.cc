@@ -1,8 +1,8 @@
-#include "sqlite_ext/statements.h"
+#include "sqlite_ext/engine/statements.h"
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/virtual_table.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

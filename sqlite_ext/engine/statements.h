@@ -2,8 +2,8 @@
 #ifndef FENCE_SQLITE_EXT_STATEMENTS_H
 #define FENCE_SQLITE_EXT_STATEMENTS_H
 
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/sqlite.h"
+#include "sqlite_ext/base/sqlite.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "sqlite_ext/storage.h"
+#include "sqlite_ext/engine/storage.h"
 
 #include <cstring>
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

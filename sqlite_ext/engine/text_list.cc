@@ -1,9 +1,9 @@
-#include "sqlite_ext/text_list.h"
+#include "sqlite_ext/engine/text_list.h"
 
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

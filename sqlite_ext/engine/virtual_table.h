@@ -5,7 +5,7 @@
 
 #include <cstring>
 
-#include "sqlite_ext/connection.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

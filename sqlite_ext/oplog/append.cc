@@ -1,8 +1,8 @@
-#include "sqlite_ext/append.h"
+#include "sqlite_ext/oplog/append.h"
 
-#include "core/argument.h"
-#include "core/failpoint.h"
-#include "sqlite_ext/owner_write.h"
+#include "core/base/argument.h"
+#include "core/base/failpoint.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

@@ -2,9 +2,9 @@
 #ifndef FENCE_SQLITE_EXT_APPEND_H
 #define FENCE_SQLITE_EXT_APPEND_H
 
-#include "core/append.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/log_store.h"
+#include "core/oplog/append.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/state/log_store.h"
 
 namespace fence {
 

@@ -3,11 +3,11 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "core/argument.h"
-#include "core/batch.h"
-#include "sqlite_ext/append.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
+#include "core/base/argument.h"
+#include "core/oplog/batch.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/oplog/append.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
 // INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES …:
 // a write statement for SQLite, so one commit, all or nothing, never optimised
 // away. The table has no rows.
-#include "core/layer.h"
-#include "sqlite_ext/append.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/virtual_table.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/oplog/append.h"
 
 namespace fence {
 

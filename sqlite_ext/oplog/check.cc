@@ -1,10 +1,10 @@
 // Questions that change nothing: fence_check and fence_fingerprint.
-#include "core/layer.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/owner_write.h"
-#include "sqlite_ext/storage.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

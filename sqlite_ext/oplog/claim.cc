@@ -1,15 +1,15 @@
 // Claims of one key: oplog_metadata_upsert and its quiet form.
-#include "sqlite_ext/claim.h"
+#include "sqlite_ext/oplog/claim.h"
 
-#include "core/argument.h"
-#include "core/failpoint.h"
-#include "core/layer.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/log_store.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/shard_owner.h"
+#include "core/base/argument.h"
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/log_store.h"
+#include "sqlite_ext/state/shard_owner.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

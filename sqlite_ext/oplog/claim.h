@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_CLAIM_H
 #define FENCE_SQLITE_EXT_CLAIM_H
 
-#include "sqlite_ext/arguments.h"
+#include "sqlite_ext/engine/arguments.h"
 
 namespace fence {
 

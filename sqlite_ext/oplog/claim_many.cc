@@ -1,13 +1,13 @@
 // Claims of many keys with one flush: oplog_metadata_upsert_many.
 #include <cstring>
 
-#include "core/argument.h"
-#include "core/name.h"
-#include "sqlite_ext/claim.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/write_scope.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/oplog/claim.h"
+#include "sqlite_ext/state/namespace_store.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

@@ -1,8 +1,8 @@
 // fenced_delete: the end of a key's life, as a transaction of its own.
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/content.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/own_transaction.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/content.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

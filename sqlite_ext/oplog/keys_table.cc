@@ -2,12 +2,12 @@
 // their bytes.
 #include <algorithm>
 
-#include "core/argument.h"
-#include "core/name.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/rows_table.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/rows_table.h"
 
 namespace fence {
 

@@ -1,15 +1,15 @@
 // fenced_publish: moves a staged log to its final name, for exactly one of many.
-#include "core/publish.h"
+#include "core/oplog/publish.h"
 
-#include "core/argument.h"
-#include "core/layer.h"
-#include "core/number.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/content.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/owner_write.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/argument.h"
+#include "core/base/layer.h"
+#include "core/base/number.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/content.h"
+#include "sqlite_ext/txn/own_transaction.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

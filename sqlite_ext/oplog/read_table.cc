@@ -1,10 +1,10 @@
 // oplog_read(namespace, key, from_idx, to_idx, max): entries in ascending order
 // of idx.
-#include "core/argument.h"
-#include "core/number.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/owner_call.h"
-#include "sqlite_ext/rows_table.h"
+#include "core/base/argument.h"
+#include "core/base/number.h"
+#include "sqlite_ext/base/owner_call.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/rows_table.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
 // fenced_drop_prefix: the beginning of a log that nobody needs any more.
-#include "core/argument.h"
-#include "sqlite_ext/content.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/owner_write.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/content.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

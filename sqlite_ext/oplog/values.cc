@@ -1,8 +1,8 @@
 // Small named values of a key: fenced_put and fenced_remove.
-#include "core/argument.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/owner_write.h"
-#include "sqlite_ext/value_store.h"
+#include "core/base/argument.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/value_store.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

@@ -3,18 +3,18 @@
 //
 // No lock is taken: SQLite lets a snapshot become a writer's only where nobody has committed
 // since, so what holds in it holds for the write, too; and who stops between the two blocks nobody.
-#include "core/argument.h"
-#include "core/layer.h"
-#include "core/name.h"
-#include "core/protection.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/assertion.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/log_store.h"
-#include "sqlite_ext/owner_write.h"
-#include "sqlite_ext/shard_owner.h"
-#include "sqlite_ext/text_list.h"
+#include "core/base/argument.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "core/protect/protection.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/text_list.h"
+#include "sqlite_ext/state/log_store.h"
+#include "sqlite_ext/state/shard_owner.h"
+#include "sqlite_ext/txn/assertion.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

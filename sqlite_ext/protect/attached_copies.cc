@@ -1,10 +1,10 @@
-#include "sqlite_ext/attached_copies.h"
+#include "sqlite_ext/protect/attached_copies.h"
 
 #include <cstring>
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/own_rows.h"
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/own_rows.h"
 
 namespace fence {
 

@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_ATTACHED_COPIES_H
 #define FENCE_SQLITE_EXT_ATTACHED_COPIES_H
 
-#include "sqlite_ext/arena.h"
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/seal.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

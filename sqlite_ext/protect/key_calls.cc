@@ -1,9 +1,9 @@
 // fence_key: the text of a key of several columns.
-#include "core/argument.h"
-#include "core/composite_key.h"
-#include "core/number.h"
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/functions.h"
+#include "core/base/argument.h"
+#include "core/base/number.h"
+#include "core/protect/composite_key.h"
+#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/functions.h"
 
 namespace fence {
 

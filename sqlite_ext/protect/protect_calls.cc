@@ -1,15 +1,15 @@
 // fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
-#include "core/argument.h"
-#include "core/name.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/home_store.h"
-#include "sqlite_ext/install.h"
-#include "sqlite_ext/own_rows.h"
-#include "sqlite_ext/protected_tables.h"
-#include "sqlite_ext/shard_store.h"
-#include "sqlite_ext/write_scope.h"
+#include "core/base/argument.h"
+#include "core/base/name.h"
+#include "sqlite_ext/admin/install.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/state/shard_store.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

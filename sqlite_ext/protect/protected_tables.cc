@@ -1,12 +1,12 @@
-#include "sqlite_ext/protected_tables.h"
+#include "sqlite_ext/protect/protected_tables.h"
 
-#include "core/layer.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/limits.h"
-#include "sqlite_ext/own_rows.h"
-#include "sqlite_ext/schema_rows.h"
-#include "sqlite_ext/shard_store.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/limits.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/state/schema_rows.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

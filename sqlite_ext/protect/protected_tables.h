@@ -2,10 +2,10 @@
 #ifndef FENCE_SQLITE_EXT_PROTECTED_TABLES_H
 #define FENCE_SQLITE_EXT_PROTECTED_TABLES_H
 
-#include "sqlite_ext/attached_copies.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/protection_sql.h"
-#include "sqlite_ext/schema_rows.h"
+#include "sqlite_ext/protect/attached_copies.h"
+#include "sqlite_ext/protect/protection_sql.h"
+#include "sqlite_ext/state/namespace_store.h"
+#include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
 

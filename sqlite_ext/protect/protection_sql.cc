@@ -1,11 +1,11 @@
-#include "sqlite_ext/protection_sql.h"
+#include "sqlite_ext/protect/protection_sql.h"
 
-#include "core/layer.h"
-#include "core/name.h"
-#include "core/siphash.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/text_list.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "core/base/siphash.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/text_list.h"
 
 namespace fence {
 

@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_PROTECTION_SQL_H
 #define FENCE_SQLITE_EXT_PROTECTION_SQL_H
 
-#include "core/text_sink.h"
-#include "sqlite_ext/protection_store.h"
-#include "sqlite_ext/table_shape.h"
+#include "core/base/text_sink.h"
+#include "sqlite_ext/protect/table_shape.h"
+#include "sqlite_ext/state/protection_store.h"
 
 namespace fence {
 

@@ -1,17 +1,17 @@
 // fence_check_v1: what the triggers of protected tables ask about each row. Its name carries a
 // version: a file written for a later check refuses this build, and without the extension no
 // statement that would fire such a trigger can be prepared.
-#include "sqlite_ext/row_check.h"
+#include "sqlite_ext/protect/row_check.h"
 
-#include "core/composite_key.h"
-#include "core/layer.h"
-#include "core/number.h"
-#include "core/protection.h"
-#include "core/ring_hash.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/log_store.h"
-#include "sqlite_ext/shard_owner.h"
+#include "core/base/layer.h"
+#include "core/base/number.h"
+#include "core/base/ring_hash.h"
+#include "core/protect/composite_key.h"
+#include "core/protect/protection.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/log_store.h"
+#include "sqlite_ext/state/shard_owner.h"
 
 namespace fence {
 

@@ -1,12 +1,12 @@
-#include "sqlite_ext/table_shape.h"
+#include "sqlite_ext/protect/table_shape.h"
 
 #include <cstring>
 
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/own_rows.h"
-#include "sqlite_ext/schema_rows.h"
-#include "sqlite_ext/stored_row.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
 

@@ -2,8 +2,8 @@
 #ifndef FENCE_SQLITE_EXT_TABLE_SHAPE_H
 #define FENCE_SQLITE_EXT_TABLE_SHAPE_H
 
-#include "sqlite_ext/arena.h"
-#include "sqlite_ext/failure.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

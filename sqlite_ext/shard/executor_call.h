@@ -2,10 +2,10 @@
 #ifndef FENCE_SQLITE_EXT_EXECUTOR_CALL_H
 #define FENCE_SQLITE_EXT_EXECUTOR_CALL_H
 
-#include "core/writer.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/shard_store.h"
+#include "core/base/writer.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
 // The calls of executors: executor_register, shard_release, executor_deregister.
-#include "core/argument.h"
-#include "core/failpoint.h"
-#include "sqlite_ext/executor_call.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/shard_lists.h"
+#include "core/base/argument.h"
+#include "core/base/failpoint.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/shard/executor_call.h"
+#include "sqlite_ext/shard/shard_lists.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

@@ -1,14 +1,14 @@
 // executor_renew: moves the clock of one lease. Nothing else of the space is read or changed,
 // unless something is due there, or the executor reports what is not known yet.
-#include "core/argument.h"
-#include "core/failpoint.h"
-#include "core/layer.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/executor_call.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/shard_lists.h"
+#include "core/base/argument.h"
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/shard/executor_call.h"
+#include "sqlite_ext/shard/shard_lists.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "sqlite_ext/shard_binding.h"
+#include "sqlite_ext/shard/shard_binding.h"
 
-#include "core/ring_hash.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/log_store.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/ring_hash.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/state/log_store.h"
 
 namespace fence {
 

@@ -1,12 +1,12 @@
 // The calls about a space itself: shard_space_create, shard_of.
-#include "core/argument.h"
-#include "core/ring_hash.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/functions.h"
-#include "sqlite_ext/own_transaction.h"
-#include "sqlite_ext/shard_rows.h"
-#include "sqlite_ext/shard_store.h"
+#include "core/base/argument.h"
+#include "core/base/ring_hash.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/shard_rows.h"
+#include "sqlite_ext/state/shard_store.h"
+#include "sqlite_ext/txn/own_transaction.h"
 
 namespace fence {
 

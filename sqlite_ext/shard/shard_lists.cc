@@ -1,11 +1,11 @@
-#include "sqlite_ext/shard_lists.h"
+#include "sqlite_ext/shard/shard_lists.h"
 
-#include "core/argument.h"
-#include "core/number.h"
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/json_text.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/argument.h"
+#include "core/base/number.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_SHARD_LISTS_H
 #define FENCE_SQLITE_EXT_SHARD_LISTS_H
 
-#include "core/shard.h"
-#include "sqlite_ext/arena.h"
-#include "sqlite_ext/failure.h"
+#include "core/shard/shard.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

@@ -1,11 +1,11 @@
-#include "sqlite_ext/content.h"
+#include "sqlite_ext/state/content.h"
 
-#include "core/number.h"
-#include "sqlite_ext/clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/value_store.h"
+#include "core/base/number.h"
+#include "sqlite_ext/base/clock.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/value_store.h"
 
 namespace fence {
 

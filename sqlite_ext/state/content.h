@@ -3,7 +3,7 @@
 #ifndef FENCE_SQLITE_EXT_CONTENT_H
 #define FENCE_SQLITE_EXT_CONTENT_H
 
-#include "sqlite_ext/log_store.h"
+#include "sqlite_ext/state/log_store.h"
 
 namespace fence {
 

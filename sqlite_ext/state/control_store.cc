@@ -1,9 +1,9 @@
-#include "sqlite_ext/control_store.h"
+#include "sqlite_ext/state/control_store.h"
 
-#include "core/layer.h"
-#include "core/lineage.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/layer.h"
+#include "core/state/lineage.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -2,9 +2,9 @@
 #ifndef FENCE_SQLITE_EXT_CONTROL_STORE_H
 #define FENCE_SQLITE_EXT_CONTROL_STORE_H
 
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/seal.h"
-#include "sqlite_ext/storage.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_DELEGATION_STORE_H
 #define FENCE_SQLITE_EXT_DELEGATION_STORE_H
 
-#include "sqlite_ext/arena.h"
-#include "sqlite_ext/delegation_seal.h"
-#include "sqlite_ext/statements.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/delegation_seal.h"
+#include "sqlite_ext/engine/statements.h"
 
 namespace fence {
 

@@ -1,17 +1,17 @@
-#include "sqlite_ext/home_store.h"
+#include "sqlite_ext/state/home_store.h"
 
 #include <algorithm>
 #include <cstring>
 
-#include "core/failpoint.h"
-#include "core/layer.h"
-#include "core/name.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
-#include "sqlite_ext/waiter_store.h"
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "sqlite_ext/base/clock.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/waiter_store.h"
 
 namespace fence {
 

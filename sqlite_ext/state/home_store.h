@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_HOME_STORE_H
 #define FENCE_SQLITE_EXT_HOME_STORE_H
 
-#include "sqlite_ext/arena.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/delegation_seal.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/delegation_seal.h"
+#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
-#include "sqlite_ext/known_logs.h"
+#include "sqlite_ext/state/known_logs.h"
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -10,8 +10,8 @@
 #ifndef FENCE_SQLITE_EXT_KNOWN_LOGS_H
 #define FENCE_SQLITE_EXT_KNOWN_LOGS_H
 
-#include "sqlite_ext/asserted_keys.h"
-#include "sqlite_ext/log_store.h"
+#include "sqlite_ext/base/asserted_keys.h"
+#include "sqlite_ext/state/log_store.h"
 
 namespace fence {
 

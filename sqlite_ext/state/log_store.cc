@@ -1,10 +1,10 @@
-#include "sqlite_ext/log_store.h"
+#include "sqlite_ext/state/log_store.h"
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 

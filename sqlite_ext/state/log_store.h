@@ -3,12 +3,12 @@
 #ifndef FENCE_SQLITE_EXT_LOG_STORE_H
 #define FENCE_SQLITE_EXT_LOG_STORE_H
 
-#include "core/append.h"
-#include "core/ownership.h"
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/namespace_store.h"
-#include "sqlite_ext/owner_call.h"
-#include "sqlite_ext/seal.h"
+#include "core/oplog/append.h"
+#include "core/state/ownership.h"
+#include "sqlite_ext/base/owner_call.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/state/namespace_store.h"
 
 namespace fence {
 

@@ -2,11 +2,11 @@
 #ifndef FENCE_SQLITE_EXT_NAMESPACE_STORE_H
 #define FENCE_SQLITE_EXT_NAMESPACE_STORE_H
 
-#include "core/name.h"
-#include "sqlite_ext/bytes.h"
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/owner_call.h"
-#include "sqlite_ext/seal.h"
+#include "core/base/name.h"
+#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/owner_call.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

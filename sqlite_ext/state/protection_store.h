@@ -2,9 +2,9 @@
 #ifndef FENCE_SQLITE_EXT_PROTECTION_STORE_H
 #define FENCE_SQLITE_EXT_PROTECTION_STORE_H
 
-#include "sqlite_ext/arena.h"
-#include "sqlite_ext/control_store.h"
-#include "sqlite_ext/text_list.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/text_list.h"
+#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
-#include "sqlite_ext/schema_rows.h"
+#include "sqlite_ext/state/schema_rows.h"
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/own_rows.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/own_rows.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
-#include "sqlite_ext/setting_store.h"
+#include "sqlite_ext/state/setting_store.h"
 
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -4,8 +4,8 @@
 
 #include <string_view>
 
-#include "core/setting.h"
-#include "sqlite_ext/failure.h"
+#include "core/base/setting.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
 // A whole shard space, from its rows to what core/ works with and back.
-#include "core/failpoint.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/shard_rows.h"
-#include "sqlite_ext/shard_store.h"
-#include "sqlite_ext/storage.h"
+#include "core/base/failpoint.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/shard_rows.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

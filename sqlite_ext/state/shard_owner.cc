@@ -1,7 +1,7 @@
-#include "sqlite_ext/shard_owner.h"
+#include "sqlite_ext/state/shard_owner.h"
 
-#include "core/ring_hash.h"
-#include "sqlite_ext/connection.h"
+#include "core/base/ring_hash.h"
+#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 

@@ -2,9 +2,9 @@
 #ifndef FENCE_SQLITE_EXT_SHARD_OWNER_H
 #define FENCE_SQLITE_EXT_SHARD_OWNER_H
 
-#include "core/ownership.h"
-#include "core/text_sink.h"
-#include "sqlite_ext/shard_store.h"
+#include "core/base/text_sink.h"
+#include "core/state/ownership.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_SHARD_ROWS_H
 #define FENCE_SQLITE_EXT_SHARD_ROWS_H
 
-#include "sqlite_ext/seal.h"
-#include "sqlite_ext/statements.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/statements.h"
 
 namespace fence {
 

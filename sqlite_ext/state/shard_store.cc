@@ -1,11 +1,11 @@
-#include "sqlite_ext/shard_store.h"
+#include "sqlite_ext/state/shard_store.h"
 
-#include "core/layer.h"
-#include "core/name.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/shard_rows.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/shard_rows.h"
 
 namespace fence {
 

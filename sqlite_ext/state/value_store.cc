@@ -1,9 +1,9 @@
-#include "sqlite_ext/value_store.h"
+#include "sqlite_ext/state/value_store.h"
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
-#include "sqlite_ext/stored_row.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -2,8 +2,8 @@
 #ifndef FENCE_SQLITE_EXT_VALUE_STORE_H
 #define FENCE_SQLITE_EXT_VALUE_STORE_H
 
-#include "core/value.h"
-#include "sqlite_ext/log_store.h"
+#include "core/oplog/value.h"
+#include "sqlite_ext/state/log_store.h"
 
 namespace fence {
 

@@ -2,9 +2,9 @@
 #ifndef FENCE_SQLITE_EXT_WAITER_STORE_H
 #define FENCE_SQLITE_EXT_WAITER_STORE_H
 
-#include "sqlite_ext/delegation_seal.h"
-#include "sqlite_ext/lock_watch.h"
-#include "sqlite_ext/statements.h"
+#include "sqlite_ext/base/lock_watch.h"
+#include "sqlite_ext/engine/delegation_seal.h"
+#include "sqlite_ext/engine/statements.h"
 
 namespace fence {
 

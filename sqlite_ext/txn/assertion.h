@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_ASSERTION_H
 #define FENCE_SQLITE_EXT_ASSERTION_H
 
-#include "sqlite_ext/failure.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 

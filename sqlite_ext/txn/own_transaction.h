@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_OWN_TRANSACTION_H
 #define FENCE_SQLITE_EXT_OWN_TRANSACTION_H
 
-#include "sqlite_ext/durability.h"
-#include "sqlite_ext/write_scope.h"
+#include "sqlite_ext/engine/durability.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

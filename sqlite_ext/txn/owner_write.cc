@@ -1,4 +1,4 @@
-#include "sqlite_ext/owner_write.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 

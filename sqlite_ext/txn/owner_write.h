@@ -3,9 +3,9 @@
 #ifndef FENCE_SQLITE_EXT_OWNER_WRITE_H
 #define FENCE_SQLITE_EXT_OWNER_WRITE_H
 
-#include "sqlite_ext/arguments.h"
-#include "sqlite_ext/log_store.h"
-#include "sqlite_ext/write_scope.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/state/log_store.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
-#include "sqlite_ext/transaction.h"
+#include "sqlite_ext/txn/transaction.h"
 
-#include "core/delegation.h"
-#include "core/layer.h"
-#include "sqlite_ext/boot_clock.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/virtual_table.h"
+#include "core/base/layer.h"
+#include "core/delegation/delegation.h"
+#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

@@ -8,10 +8,10 @@
 #ifndef FENCE_SQLITE_EXT_TRANSACTION_H
 #define FENCE_SQLITE_EXT_TRANSACTION_H
 
-#include "core/refusal.h"
-#include "sqlite_ext/asserted_keys.h"
-#include "sqlite_ext/failure.h"
-#include "sqlite_ext/known_logs.h"
+#include "core/base/refusal.h"
+#include "sqlite_ext/base/asserted_keys.h"
+#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/state/known_logs.h"
 
 namespace fence {
 

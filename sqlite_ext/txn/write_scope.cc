@@ -1,6 +1,6 @@
-#include "sqlite_ext/write_scope.h"
+#include "sqlite_ext/txn/write_scope.h"
 
-#include "core/ownership.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 

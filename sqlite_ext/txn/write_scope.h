@@ -14,9 +14,9 @@
 #ifndef FENCE_SQLITE_EXT_WRITE_SCOPE_H
 #define FENCE_SQLITE_EXT_WRITE_SCOPE_H
 
-#include "core/layer.h"
-#include "sqlite_ext/connection.h"
-#include "sqlite_ext/storage.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

@@ -1,1 +1,1 @@
-../../../core/code.h
+../../../core/base/code.h

@@ -1,4 +1,4 @@
-#include "client/src/home_map.h"
+#include "client/src/delegation/home_map.h"
 
 #include "client/src/json.h"
 #include "client/src/ring.h"

@@ -1,8 +1,8 @@
 #include "fence/locks.h"
 
 #include "client/src/access.h"
-#include "client/src/locks_state.h"
-#include "core/delegation.h"
+#include "client/src/delegation/locks_state.h"
+#include "core/delegation/delegation.h"
 
 namespace fence {
 inline namespace client {

@@ -1,7 +1,7 @@
 // From a key that is not kept to a delegation of it.
 #include "client/src/attempts.h"
-#include "client/src/locks_state.h"
-#include "core/delegation.h"
+#include "client/src/delegation/locks_state.h"
+#include "core/delegation/delegation.h"
 
 namespace fence {
 inline namespace client {

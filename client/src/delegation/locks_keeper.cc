@@ -1,6 +1,6 @@
 // The thread of a home: renews, hears of recalls, gives back.
-#include "client/src/locks_state.h"
-#include "client/src/recall_listener.h"
+#include "client/src/delegation/locks_state.h"
+#include "client/src/delegation/recall_listener.h"
 
 namespace fence {
 inline namespace client {

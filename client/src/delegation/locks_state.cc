@@ -1,5 +1,5 @@
 // The local lock, and what is done under it.
-#include "client/src/locks_state.h"
+#include "client/src/delegation/locks_state.h"
 
 #include "client/src/access.h"
 

@@ -9,8 +9,8 @@
 #include <memory>
 #include <set>
 
+#include "client/src/delegation/home_map.h"
 #include "client/src/doorbell.h"
-#include "client/src/home_map.h"
 #include "client/src/json.h"
 #include "fence/locks.h"
 

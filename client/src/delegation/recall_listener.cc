@@ -1,6 +1,6 @@
-#include "client/src/recall_listener.h"
+#include "client/src/delegation/recall_listener.h"
 
-#include "core/writer.h"
+#include "core/base/writer.h"
 
 namespace fence {
 inline namespace client {

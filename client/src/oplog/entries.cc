@@ -1,4 +1,4 @@
-#include "client/src/entries.h"
+#include "client/src/oplog/entries.h"
 
 namespace fence {
 inline namespace client {

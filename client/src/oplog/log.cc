@@ -1,7 +1,7 @@
 #include "fence/log.h"
 
 #include "client/src/access.h"
-#include "client/src/entries.h"
+#include "client/src/oplog/entries.h"
 
 namespace fence {
 inline namespace client {

@@ -1,6 +1,6 @@
 // From add() to the receipt.
-#include "client/src/entries.h"
-#include "client/src/log_state.h"
+#include "client/src/oplog/entries.h"
+#include "client/src/oplog/log_state.h"
 
 namespace fence {
 inline namespace client {

@@ -1,8 +1,8 @@
 // Opening, latching and reading. Buffering and committing: log_commit.cc.
-#include "client/src/log_state.h"
+#include "client/src/oplog/log_state.h"
 
 #include "client/src/attempts.h"
-#include "client/src/entries.h"
+#include "client/src/oplog/entries.h"
 
 namespace fence {
 inline namespace client {

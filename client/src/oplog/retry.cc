@@ -4,7 +4,7 @@
 
 #include "client/src/access.h"
 #include "client/src/attempts.h"
-#include "client/src/log_state.h"
+#include "client/src/oplog/log_state.h"
 
 namespace fence {
 inline namespace client {

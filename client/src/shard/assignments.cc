@@ -1,4 +1,4 @@
-#include "client/src/assignments.h"
+#include "client/src/shard/assignments.h"
 
 namespace fence {
 inline namespace client {

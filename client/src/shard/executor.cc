@@ -1,7 +1,7 @@
 #include "fence/executor.h"
 
 #include "client/src/access.h"
-#include "client/src/executor_state.h"
+#include "client/src/shard/executor_state.h"
 
 namespace fence {
 inline namespace client {

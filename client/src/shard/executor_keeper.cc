@@ -1,6 +1,6 @@
 // Keeps the lease.
 #include "client/src/attempts.h"
-#include "client/src/executor_state.h"
+#include "client/src/shard/executor_state.h"
 
 namespace fence {
 inline namespace client {

@@ -1,9 +1,9 @@
 // Start, stop, and what is admitted in between.
-#include "client/src/executor_state.h"
+#include "client/src/shard/executor_state.h"
 
-#include "client/src/assignments.h"
 #include "client/src/attempts.h"
-#include "core/ring_hash.h"
+#include "client/src/shard/assignments.h"
+#include "core/base/ring_hash.h"
 
 namespace fence {
 inline namespace client {

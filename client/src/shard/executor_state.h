@@ -9,8 +9,8 @@
 #include <optional>
 #include <set>
 
-#include "client/src/lease.h"
-#include "client/src/log_state.h"
+#include "client/src/oplog/log_state.h"
+#include "client/src/shard/lease.h"
 #include "fence/executor.h"
 
 namespace fence {

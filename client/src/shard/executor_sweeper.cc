@@ -1,6 +1,6 @@
 // Takes shards up and gives them up. It goes by the newest answer alone, so all that came during a
 // slow callback are one sweep.
-#include "client/src/executor_state.h"
+#include "client/src/shard/executor_state.h"
 
 namespace fence {
 inline namespace client {

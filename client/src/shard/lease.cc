@@ -1,4 +1,4 @@
-#include "client/src/lease.h"
+#include "client/src/shard/lease.h"
 
 namespace fence {
 inline namespace client {

@@ -1,9 +1,9 @@
 #include "fence/router.h"
 
 #include "client/src/access.h"
-#include "client/src/assignments.h"
 #include "client/src/attempts.h"
-#include "core/ring_hash.h"
+#include "client/src/shard/assignments.h"
+#include "core/base/ring_hash.h"
 
 namespace fence {
 inline namespace client {
