@@ -245,4 +245,36 @@ const Reason* judge_accepted(const TokenFloor& floor, const Holding& by, int64_t
   return same || !layer(Layer::token_floor) ? nullptr : &reasons::below_token_floor;
 }
 
+namespace {
+
+void put_token(const Token& token, int64_t left_ms, JsonText* json) noexcept {
+  json->put("\"token\":");
+  json->put_name(spell_token(token).view());
+  json->put(",\"remaining_ms\":");
+  json->put_number_or_null(left_ms > 0 ? left_ms : 0);
+}
+
+}  // namespace
+
+void put_grant(const Token& token, int64_t left_ms, bool recovery, std::string_view home,
+               JsonText* json) noexcept {
+  json->put("{");
+  put_token(token, left_ms, json);
+  json->put(recovery ? ",\"recovery\":true,\"home\":" : ",\"recovery\":false,\"home\":");
+  json->put_name(home);
+  json->put("}");
+}
+
+void put_renewed(std::string_view scope, std::string_view key, const Token& token, int64_t left_ms,
+                 JsonText* json) noexcept {
+  json->next_element();
+  json->put("{\"scope\":");
+  json->put_name(scope);
+  json->put(",\"key\":");
+  json->put_name(key);
+  json->put(",");
+  put_token(token, left_ms, json);
+  json->put("}");
+}
+
 }  // namespace fence

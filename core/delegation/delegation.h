@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/base/json_text.h"
 #include "core/base/refusal.h"
 #include "core/base/token.h"
 
@@ -147,6 +148,13 @@ const Reason* judge_accept(const TokenFloor& floor, const Holding& by, int64_t e
 // May the holder write there by the token? By the very one that was accepted last only: of a newer
 // one nobody knows whether others held the key in between. nullptr: he may.
 const Reason* judge_accepted(const TokenFloor& floor, const Holding& by, int64_t epoch) noexcept;
+
+// The result of delegation_grant and delegation_renew. A negative left_ms is reported as 0.
+void put_grant(const Token& token, int64_t left_ms, bool recovery, std::string_view home,
+               JsonText* json) noexcept;
+// One element of the array that delegation_renew_all returns.
+void put_renewed(std::string_view scope, std::string_view key, const Token& token, int64_t left_ms,
+                 JsonText* json) noexcept;
 
 namespace reasons {
 extern const Reason bad_token;

@@ -1,5 +1,7 @@
 #include "core/delegation/membership.h"
 
+#include <algorithm>
+
 #include "core/base/layer.h"
 #include "core/base/ring_hash.h"
 
@@ -166,6 +168,85 @@ const Reason* judge_versions(const Membership& membership) noexcept {
   const bool known =
       membership.ring == ring_version && membership.protocol == lock_protocol_version;
   return known ? nullptr : &reasons::other_ring;
+}
+
+namespace {
+
+void put_names(const NameList& names, JsonText* json) noexcept {
+  json->put("[");
+  for (const std::string_view name : names) {
+    json->next_element();
+    json->put_name(name);
+  }
+  json->put("]");
+}
+
+}  // namespace
+
+void put_membership(const Membership& membership, std::string_view own, JsonText* json) noexcept {
+  json->put("{\"epoch\":");
+  json->put_number_or_null(membership.epoch);
+  json->put(membership.active ? ",\"state\":\"active\",\"homes\":"
+                              : ",\"state\":\"staged\",\"homes\":");
+  put_names(membership.homes, json);
+  json->put(",\"participants\":");
+  if (membership.any_node) {
+    json->put("null");
+  } else {
+    put_names(membership.participants, json);
+  }
+  json->put(",\"home\":");
+  json->put_name(own);
+  json->put(",\"digest\":");
+  json->put_name(spell_digest(membership).text);
+  json->put("}");
+}
+
+// Nobody told a holder that the membership has changed, or that he was recalled.
+int64_t left_outside(const Delegation& one, const Moment& moment) noexcept {
+  Moment outside = moment;
+  outside.effects = Effects::external;
+  return free_from(one, outside) - moment.now_ms;
+}
+
+void Outstanding::add(int64_t left_ms) noexcept {
+  ++count;
+  remaining_ms = std::max(remaining_ms, left_ms);
+}
+
+void put_drain_status(const Membership& membership, std::string_view own, const Drain& drain,
+                      JsonText* json) noexcept {
+  int64_t count = 0;
+  int64_t remaining_ms = drain.quarantine_ms;
+  for (int i = 0; i < drain.holder_count; ++i) {
+    count += drain.holders[i].count;
+    remaining_ms = std::max(remaining_ms, drain.holders[i].remaining_ms);
+  }
+  const bool still_grants = membership.active && membership.homes.contains(own);
+  const char* reason = still_grants              ? "\"leaving\""
+                       : count > 0               ? "\"delegations\""
+                       : drain.quarantine_ms > 0 ? "\"quarantine\""
+                                                 : nullptr;
+  json->put(reason == nullptr ? "{\"complete\":true" : "{\"complete\":false");
+  json->put(",\"waiting_for\":");
+  json->put(reason == nullptr ? "null" : reason);
+  json->put(",\"outstanding\":");
+  json->put_integer(count);
+  json->put(",\"remaining_ms\":");
+  json->put_number_or_null(remaining_ms);
+  json->put(",\"holders\":[");
+  for (int i = 0; i < drain.holder_count; ++i) {
+    const Outstanding& one = drain.holders[i];
+    json->next_element();
+    json->put("{\"holder\":");
+    json->put_name(fingerprint(one.holder).text);
+    json->put(",\"delegations\":");
+    json->put_integer(one.count);
+    json->put(",\"remaining_ms\":");
+    json->put_number_or_null(one.remaining_ms);
+    json->put("}");
+  }
+  json->put("]}");
 }
 
 }  // namespace fence

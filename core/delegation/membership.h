@@ -6,9 +6,11 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/base/json_text.h"
 #include "core/base/name_list.h"
 #include "core/base/refusal.h"
 #include "core/base/siphash.h"
+#include "core/delegation/delegation.h"
 
 namespace fence {
 
@@ -83,6 +85,31 @@ const Reason* judge_request(const Membership& membership, std::string_view own,
 
 // Does this library hash and lock as the membership says? nullptr: it does.
 const Reason* judge_versions(const Membership& membership) noexcept;
+
+// The result of membership_current and of the calls that change it. own: this database's name.
+void put_membership(const Membership& membership, std::string_view own, JsonText* json) noexcept;
+
+// For how many ms a delegation that was not released may still be in use outside the database.
+int64_t left_outside(const Delegation& one, const Moment& moment) noexcept;
+
+// Delegations of one holder that a home still has to wait for.
+struct Outstanding {
+  WriterHash holder{};
+  int64_t count = 0;
+  int64_t remaining_ms = 0;
+
+  void add(int64_t left_ms) noexcept;
+};
+
+struct Drain {
+  Outstanding* holders = nullptr;
+  int holder_count = 0;
+  int64_t quarantine_ms = 0;
+};
+
+// The result of membership_drain_status.
+void put_drain_status(const Membership& membership, std::string_view own, const Drain& drain,
+                      JsonText* json) noexcept;
 
 namespace reasons {
 extern const Reason no_membership;

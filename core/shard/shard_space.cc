@@ -252,4 +252,79 @@ void restart_clock(int64_t now_ms, ShardSpace* space) noexcept {
   }
 }
 
+namespace {
+
+const OwnedShard* find_owned(const OwnedShards& holding, int shard) noexcept {
+  for (int low = 0, high = holding.count; low < high;) {
+    const int middle = low + (high - low) / 2;
+    if (holding.shards[middle].shard == shard) {
+      return &holding.shards[middle];
+    }
+    (holding.shards[middle].shard < shard ? low : high) =
+        holding.shards[middle].shard < shard ? middle + 1 : middle;
+  }
+  return nullptr;
+}
+
+Shard as_shard(const OwnedShard& owned) noexcept {
+  Shard shard;
+  shard.epoch = owned.epoch;
+  shard.seen = owned.seen;
+  return shard;
+}
+
+void put_shards(const OwnedShards& holding, bool asked_back, JsonText* json) noexcept {
+  json->put("[");
+  for (int i = 0; i < holding.count; ++i) {
+    if (asked_back && !holding.shards[i].asked_back) {
+      continue;
+    }
+    json->next_element();
+    json->put("{\"shard\":");
+    json->put_integer(holding.shards[i].shard);
+    json->put(",\"epoch\":");
+    json->put_number_or_null(holding.shards[i].epoch);
+    json->put("}");
+  }
+  json->put("]");
+}
+
+}  // namespace
+
+bool has_news(const Report& report, const OwnedShards& holding) noexcept {
+  if (!layer(Layer::own_evidence)) {
+    return report.claimed_count + report.conflict_count > 0;
+  }
+  for (int i = 0; i < report.claimed_count; ++i) {
+    const OwnedShard* owned = find_owned(holding, report.claimed[i].shard);
+    if (owned != nullptr && is_news(as_shard(*owned), report.claimed[i].epoch)) {
+      return true;
+    }
+  }
+  for (int i = 0; i < report.conflict_count; ++i) {
+    const OwnedShard* owned = find_owned(holding, report.conflicts[i].shard);
+    if (owned != nullptr && is_news(as_shard(*owned), report.conflicts[i])) {
+      return true;
+    }
+  }
+  return false;
+}
+
+void put_lease(const UuidText& executor, int64_t left_ms, const OwnedShards& holding,
+               JsonText* json) noexcept {
+  json->put("{\"executor\":");
+  json->put_name(executor.text);
+  json->put(",\"remaining_ms\":");
+  json->put_number_or_null(left_ms);
+  json->put(",\"incarnation\":");
+  json->put_number_or_null(holding.incarnation);
+  json->put(",\"revision\":");
+  json->put_number_or_null(holding.revision);
+  json->put(",\"shards\":");
+  put_shards(holding, false, json);
+  json->put(",\"revoke\":");
+  put_shards(holding, true, json);
+  json->put("}");
+}
+
 }  // namespace fence

@@ -129,6 +129,29 @@ struct Report {
 };
 void take_report(int self, const Report& report, ShardSpace* space) noexcept;
 
+// One of the shards that an executor owns.
+struct OwnedShard {
+  int shard = 0;
+  int64_t epoch = 0;
+  int64_t seen = 0;
+  bool asked_back = false;
+};
+
+// What an executor is answered about its lease; shards are ascending.
+struct OwnedShards {
+  int64_t incarnation = 1;
+  int64_t revision = 0;
+  OwnedShard* shards = nullptr;
+  int count = 0;
+};
+
+// Does the report say anything new about a shard that is the executor's own?
+bool has_news(const Report& report, const OwnedShards& holding) noexcept;
+
+// The result of executor_register and executor_renew.
+void put_lease(const UuidText& executor, int64_t left_ms, const OwnedShards& holding,
+               JsonText* json) noexcept;
+
 // Epochs of before count no more (another timeline, a restored copy): all that are owned are
 // minted anew.
 void mint_all(ShardSpace* space) noexcept;

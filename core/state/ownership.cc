@@ -211,4 +211,25 @@ Refusal claim_refusal(const Reason* reason, const Record& record, int64_t floor,
   return refusal;
 }
 
+void put_owned(const LastIdx& last, JsonText* json) noexcept {
+  json->put("{\"owned\":true,\"last\":");
+  json->put_number_or_null(last);
+  json->put("}");
+}
+
+void put_not_owned(const Refusal& refusal, JsonText* json) noexcept {
+  json->put("{\"owned\":false,");
+  json->put_members(refusal);
+  json->put("}");
+}
+
+void put_claimed_key(std::string_view key, const LastIdx& last, JsonText* json) noexcept {
+  json->next_element();
+  json->put("{\"key\":");
+  json->put_name(key);
+  json->put(",\"last\":");
+  json->put_number_or_null(last);
+  json->put("}");
+}
+
 }  // namespace fence

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 
+#include "core/base/json_text.h"
 #include "core/base/refusal.h"
 #include "core/base/writer.h"
 
@@ -95,6 +96,15 @@ Refusal ownership_refusal(const Reason* reason, const Record& record,
                           const Claimant& claimant) noexcept;
 Refusal claim_refusal(const Reason* reason, const Record& record, int64_t floor,
                       const Claimant& claimant) noexcept;
+
+// What a claim answers: the greatest idx ever stored, if there ever was one.
+using LastIdx = Maybe<int64_t>;
+
+// The two results of try_oplog_metadata_upsert.
+void put_owned(const LastIdx& last, JsonText* json) noexcept;
+void put_not_owned(const Refusal& refusal, JsonText* json) noexcept;
+// One element of the array that oplog_metadata_upsert_many returns.
+void put_claimed_key(std::string_view key, const LastIdx& last, JsonText* json) noexcept;
 
 namespace reasons {
 extern const Reason stale_claim;

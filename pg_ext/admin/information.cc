@@ -23,16 +23,16 @@ FENCE_FUNCTION(fence_pg_version) {
 
 FENCE_FUNCTION(fence_pg_capabilities) {
   static_cast<void>(fcinfo);
-  JsonText json;
+  JsonResult json;
   json.put("{\"engine\":\"postgresql\",\"engine_version\":");
-  json.put_text(GetConfigOption("server_version", false, false));
+  json.put_name(GetConfigOption("server_version", false, false));
   json.put(",\"fence_version\":\"" FENCE_VERSION "\",\"format\":");
   json.put_number_or_null(format);
   const Reason* away = whereabouts().away;
   json.put(",\"fencing\":");
   json.put(away == nullptr ? "true,\"reason\":null" : "false,\"reason\":");
   if (away != nullptr) {
-    json.put_text(away->text);
+    json.put_name(away->text);
   }
   json.put(",\"journal_mode\":null,\"grant_flushes\":null,\"authorizer\":null,\"defensive\":null}");
   PG_RETURN_DATUM(json.as_jsonb());

@@ -11,14 +11,9 @@ namespace fence {
 
 namespace {
 
-constexpr const char* boot_file = "/proc/sys/kernel/random/boot_id";
 constexpr int uuid_length = 36;
 
 }  // namespace
-
-bool operator==(const BootId& left, const BootId& right) noexcept {
-  return std::memcmp(left.bytes, right.bytes, sizeof left.bytes) == 0;
-}
 
 const BootId& current_boot() {
   static BootId known;

@@ -2,14 +2,9 @@
 #ifndef FENCE_PG_EXT_BOOT_H
 #define FENCE_PG_EXT_BOOT_H
 
+#include "core/base/boot_id.h"
+
 namespace fence {
-
-// The kernel's boot_id.
-struct BootId {
-  unsigned char bytes[16];
-};
-
-bool operator==(const BootId& left, const BootId& right) noexcept;
 
 // The same for as long as the server runs. An error of the server where the kernel does not say.
 const BootId& current_boot();

@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_JSON_TEXT_H
 #define FENCE_PG_EXT_JSON_TEXT_H
 
-#include "core/base/refusal.h"
+#include "core/base/json_text.h"
 #include "pg_ext/base/server.h"
 
 extern "C" {
@@ -11,19 +11,14 @@ extern "C" {
 
 namespace fence {
 
-class JsonText {
+class JsonResult : public JsonText {
  public:
-  JsonText();
-  void put(std::string_view json);
-  void put_text(std::string_view text);
-  // Unquoted: of a number that a double holds.
-  void put_small_number(int number);
-  void put_number_or_null(const Maybe<int64_t>& number);
-  // The members of a refusal's detail.
-  void put_members(const Refusal& refusal);
+  JsonResult();
   Datum as_jsonb() const;
 
  private:
+  static void append(JsonText* self, std::string_view text);
+
   StringInfoData text_;
 };
 

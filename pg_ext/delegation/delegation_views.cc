@@ -109,29 +109,11 @@ FENCE_FUNCTION(fence_pg_home_state) {
 
 namespace {
 
-// Delegations of one holder that a home still has to wait for.
-struct Outstanding {
-  WriterHash holder;
-  int count;
-  int64_t left_ms;
-};
-
-struct Drain {
-  Outstanding* holders = nullptr;
-  int holder_count = 0;
-  int count = 0;
-  int64_t left_ms = 0;
-  int64_t quarantine_ms = 0;
-};
-
 void add(const Delegation& one, int64_t left_ms, Drain* drain) {
-  ++drain->count;
-  drain->left_ms = Max(drain->left_ms, left_ms);
   for (int i = 0; i < drain->holder_count; ++i) {
     Outstanding* known = &drain->holders[i];
     if (known->holder == one.holder) {
-      ++known->count;
-      known->left_ms = Max(known->left_ms, left_ms);
+      known->add(left_ms);
       return;
     }
   }
@@ -149,7 +131,7 @@ Drain find_outstanding() {
   while (scan.next()) {
     const Delegation& one = scan.stored().delegation;
     const Moment moment = moment_of(scan.name().ns, life);
-    const int64_t left_ms = one.deadline_ms + moment.patience.skew_ms - moment.now_ms;
+    const int64_t left_ms = left_outside(one, moment);
     if (!one.released && one.reign.incarnation == life.incarnation && left_ms > 0) {
       add(one, left_ms, &drain);
     }
@@ -164,17 +146,6 @@ int64_t find_quarantine() {
   return longest == 0 ? 0 : quarantine_left(note_life_began(), longest, moment_of({}, Life()));
 }
 
-bool still_grants(const Home& home) {
-  return home.membership.active && home.membership.homes.contains(home.name);
-}
-
-const char* reason_to_wait(const Home& home, const Drain& drain) {
-  return still_grants(home)        ? "\"leaving\""
-         : drain.count > 0         ? "\"delegations\""
-         : drain.quarantine_ms > 0 ? "\"quarantine\""
-                                   : "null";
-}
-
 }  // namespace
 
 FENCE_FUNCTION(fence_pg_drain_status) {
@@ -183,27 +154,8 @@ FENCE_FUNCTION(fence_pg_drain_status) {
   const Home& home = home_now();
   Drain drain = find_outstanding();
   drain.quarantine_ms = find_quarantine();
-  const char* reason = reason_to_wait(home, drain);
-  JsonText json;
-  json.put(strcmp(reason, "null") == 0 ? "{\"complete\":true" : "{\"complete\":false");
-  json.put(",\"waiting_for\":");
-  json.put(reason);
-  json.put(",\"outstanding\":");
-  json.put_small_number(drain.count);
-  json.put(",\"remaining_ms\":");
-  json.put_number_or_null(Max(drain.left_ms, drain.quarantine_ms));
-  json.put(",\"holders\":[");
-  for (int i = 0; i < drain.holder_count; ++i) {
-    const Outstanding& one = drain.holders[i];
-    json.put(i == 0 ? "{\"holder\":" : ",{\"holder\":");
-    json.put_text(fingerprint(one.holder).text);
-    json.put(",\"delegations\":");
-    json.put_small_number(one.count);
-    json.put(",\"remaining_ms\":");
-    json.put_number_or_null(one.left_ms);
-    json.put("}");
-  }
-  json.put("]}");
+  JsonResult json;
+  put_drain_status(home.membership, home.name, drain, &json);
   PG_RETURN_DATUM(json.as_jsonb());
 }
 

@@ -115,20 +115,10 @@ StoredDelegation store_renewal(const RecordName& name, int64_t lease_ms, const M
   return stored;
 }
 
-void put_token(const Delegation& delegation, JsonText* json) {
-  json->put("\"token\":\"");
-  json->put(spell_token(delegation.token()).view());
-  json->put("\",\"remaining_ms\":");
-  json->put_number_or_null(Max(int64_t{0}, delegation.deadline_ms - boottime_ms()));
-}
-
 Datum answer(const Delegation& delegation, bool recovery) {
-  JsonText json;
-  json.put("{");
-  put_token(delegation, &json);
-  json.put(recovery ? ",\"recovery\":true,\"home\":" : ",\"recovery\":false,\"home\":");
-  json.put_text(home_now().name);
-  json.put("}");
+  JsonResult json;
+  put_grant(delegation.token(), delegation.deadline_ms - boottime_ms(), recovery, home_now().name,
+            &json);
   return json.as_jsonb();
 }
 
@@ -249,9 +239,8 @@ FENCE_FUNCTION(fence_pg_renew_all) {
     settle_effects();
   }
   settle_rules();
-  JsonText json;
+  JsonResult json;
   json.put("[");
-  bool first = true;
   for (int i = 0; i < count; ++i) {
     CHECK_FOR_INTERRUPTS();
     const RecordName& name = locks[i];
@@ -264,15 +253,8 @@ FENCE_FUNCTION(fence_pg_renew_all) {
     if (judge_renewal(stored.delegation, by, is_waited_for(name), moment) != nullptr) {
       continue;
     }
-    const StoredDelegation renewed = store_renewal(name, lease_ms, moment, stored);
-    json.put(first ? "{\"scope\":" : ",{\"scope\":");
-    json.put_text(name.ns);
-    json.put(",\"key\":");
-    json.put_text(name.key);
-    json.put(",");
-    put_token(renewed.delegation, &json);
-    json.put("}");
-    first = false;
+    const Delegation renewed = store_renewal(name, lease_ms, moment, stored).delegation;
+    put_renewed(name.ns, name.key, renewed.token(), renewed.deadline_ms - boottime_ms(), &json);
   }
   json.put("]");
   PG_RETURN_DATUM(json.as_jsonb());

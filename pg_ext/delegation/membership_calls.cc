@@ -53,36 +53,9 @@ Membership read_membership(const Arguments& arguments) {
   return wanted;
 }
 
-void put_names(const NameList& names, JsonText* json) {
-  json->put("[");
-  bool first = true;
-  for (const std::string_view name : names) {
-    json->put(first ? "" : ",");
-    json->put_text(name);
-    first = false;
-  }
-  json->put("]");
-}
-
 Datum describe(const Home& home) {
-  const Membership& membership = home.membership;
-  JsonText json;
-  json.put("{\"epoch\":");
-  json.put_number_or_null(membership.epoch);
-  json.put(membership.active ? ",\"state\":\"active\",\"homes\":"
-                             : ",\"state\":\"staged\",\"homes\":");
-  put_names(membership.homes, &json);
-  json.put(",\"participants\":");
-  if (membership.any_node) {
-    json.put("null");
-  } else {
-    put_names(membership.participants, &json);
-  }
-  json.put(",\"home\":");
-  json.put_text(home.name);
-  json.put(",\"digest\":\"");
-  json.put(spell_digest(membership).text);
-  json.put("\"}");
+  JsonResult json;
+  put_membership(home.membership, home.name, &json);
   return json.as_jsonb();
 }
 

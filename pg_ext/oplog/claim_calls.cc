@@ -73,18 +73,6 @@ ClaimList read_claims(const Arguments& arguments, const OwnerCall& common) {
   return list;
 }
 
-void put_answer(const ClaimList& list, JsonText* json) {
-  json->put("[");
-  for (int i = 0; i < list.count; ++i) {
-    json->put(i == 0 ? "{\"key\":" : ",{\"key\":");
-    json->put_text(list.calls[i].name.key);
-    json->put(",\"last\":");
-    json->put_number_or_null(list.last[i]);
-    json->put("}");
-  }
-  json->put("]");
-}
-
 }  // namespace
 
 FENCE_FUNCTION(fence_pg_claim) {
@@ -102,15 +90,12 @@ FENCE_FUNCTION(fence_pg_claim) {
 FENCE_FUNCTION(fence_pg_try_claim) {
   LastIdx last;
   Refusal refusal;
-  JsonText json;
+  JsonResult json;
   if (claim_one(fcinfo, &last, &refusal)) {
-    json.put("{\"owned\":true,\"last\":");
-    json.put_number_or_null(last);
+    put_owned(last, &json);
   } else {
-    json.put("{\"owned\":false,");
-    json.put_members(refusal);
+    put_not_owned(refusal, &json);
   }
-  json.put("}");
   PG_RETURN_DATUM(json.as_jsonb());
 }
 
@@ -134,8 +119,12 @@ FENCE_FUNCTION(fence_pg_claim_many) {
   if (!run_claims(list.calls, list.count, list.last, &refusal)) {
     raise_error(refusal);
   }
-  JsonText json;
-  put_answer(list, &json);
+  JsonResult json;
+  json.put("[");
+  for (int i = 0; i < list.count; ++i) {
+    put_claimed_key(list.calls[i].name.key, list.last[i], &json);
+  }
+  json.put("]");
   PG_RETURN_DATUM(json.as_jsonb());
 }
 

@@ -1,6 +1,5 @@
 // executor_register, executor_renew, executor_deregister: the lease of one executor.
 #include "core/base/argument.h"
-#include "core/base/layer.h"
 #include "core/base/name.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/json_text.h"
@@ -16,38 +15,10 @@ namespace fence {
 
 namespace {
 
-void put_shard(const OwnedShard& owned, bool first, JsonText* json) {
-  json->put(first ? "{\"shard\":" : ",{\"shard\":");
-  json->put_small_number(owned.shard);
-  json->put(",\"epoch\":");
-  json->put_number_or_null(owned.epoch);
-  json->put("}");
-}
-
 // What is left of the lease is said as of now: the call itself took some of it.
 Datum answer(const ExecutorName& name, const Executor& executor, const OwnedShards& holding) {
-  JsonText json;
-  json.put("{\"executor\":\"");
-  json.put(name.uuid.text);
-  json.put("\",\"remaining_ms\":");
-  json.put_number_or_null(remaining_ms(executor, boottime_ms()));
-  json.put(",\"incarnation\":");
-  json.put_number_or_null(holding.incarnation);
-  json.put(",\"revision\":");
-  json.put_number_or_null(holding.revision);
-  json.put(",\"shards\":[");
-  for (int i = 0; i < holding.count; ++i) {
-    put_shard(holding.shards[i], i == 0, &json);
-  }
-  json.put("],\"revoke\":[");
-  bool first = true;
-  for (int i = 0; i < holding.count; ++i) {
-    if (holding.shards[i].asked_back) {
-      put_shard(holding.shards[i], first, &json);
-      first = false;
-    }
-  }
-  json.put("]}");
+  JsonResult json;
+  put_lease(name.uuid, remaining_ms(executor, boottime_ms()), holding, &json);
   return json.as_jsonb();
 }
 
@@ -94,45 +65,11 @@ struct RenewCall {
   }
 };
 
-const OwnedShard* find_owned(const OwnedShards& holding, int shard) {
-  for (int low = 0, high = holding.count; low < high;) {
-    const int middle = low + (high - low) / 2;
-    if (holding.shards[middle].shard == shard) {
-      return &holding.shards[middle];
-    }
-    (holding.shards[middle].shard < shard ? low : high) =
-        holding.shards[middle].shard < shard ? middle + 1 : middle;
-  }
-  return nullptr;
-}
-
-Shard as_shard(const OwnedShard& owned) {
-  Shard shard;
-  shard.epoch = owned.epoch;
-  shard.seen = owned.seen;
-  return shard;
-}
-
-// Does the report say anything new about a shard that is the executor's own?
+// An empty report, which most renewals bring, is decided without reading the shards.
 bool has_news(const RenewCall& call) {
-  if (call.claimed.count + call.conflicts.count == 0 || !layer(Layer::own_evidence)) {
-    return call.claimed.count + call.conflicts.count > 0;
-  }
   SpaceRow row;
-  const OwnedShards holding = read_holding(call.space, call.name.id, &row);
-  for (int i = 0; i < call.claimed.count; ++i) {
-    const OwnedShard* owned = find_owned(holding, call.claimed.shards[i].shard);
-    if (owned != nullptr && is_news(as_shard(*owned), call.claimed.shards[i].epoch)) {
-      return true;
-    }
-  }
-  for (int i = 0; i < call.conflicts.count; ++i) {
-    const OwnedShard* owned = find_owned(holding, call.conflicts.conflicts[i].shard);
-    if (owned != nullptr && is_news(as_shard(*owned), call.conflicts.conflicts[i])) {
-      return true;
-    }
-  }
-  return false;
+  return call.claimed.count + call.conflicts.count > 0 &&
+         has_news(call.report(), read_holding(call.space, call.name.id, &row));
 }
 
 void check_lease(const Executor& executor, bool known, int64_t now_ms) {

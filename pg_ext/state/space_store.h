@@ -25,22 +25,6 @@ LoadedSpace load_space(std::string_view name, const SpaceRow& row, Snapshot snap
 // that have changed. Returns whether any shard has.
 bool store_space(int64_t now_ms, LoadedSpace* loaded);
 
-// One of the shards that an executor owns.
-struct OwnedShard {
-  int shard = 0;
-  int64_t epoch = 0;
-  int64_t seen = 0;
-  bool asked_back = false;
-};
-
-// What an executor is answered about its lease; shards are ascending.
-struct OwnedShards {
-  int64_t incarnation = 1;
-  int64_t revision = 0;
-  OwnedShard* shards = nullptr;
-  int count = 0;
-};
-
 OwnedShards holding_of(const LoadedSpace& loaded, int executor);
 
 // The same from the rows, as of one moment: what is committed now. Reads the executor's shards

@@ -120,7 +120,7 @@ void fence_capabilities(sqlite3_context* context, int, sqlite3_value**) {
     failure.raise(context);
     return;
   }
-  JsonText json(context);
+  JsonResult json(context);
   put_capabilities(*connection, found, &json);
   json.finish();
 }

@@ -9,40 +9,19 @@ namespace {
 constexpr unsigned json_subtype = 'J';
 }  // namespace
 
-JsonText::JsonText(sqlite3_context* context) noexcept
-    : context_(context), text_(sqlite3_str_new(sqlite3_context_db_handle(context))) {}
+JsonResult::JsonResult(sqlite3_context* context) noexcept
+    : JsonText(append),
+      context_(context),
+      text_(sqlite3_str_new(sqlite3_context_db_handle(context))) {}
 
-JsonText::~JsonText() { sqlite3_free(sqlite3_str_finish(text_)); }
+JsonResult::~JsonResult() { sqlite3_free(sqlite3_str_finish(text_)); }
 
-void JsonText::put(const char* text) noexcept { sqlite3_str_appendall(text_, text); }
-
-void JsonText::put_name(std::string_view name) noexcept {
-  char buffer[message_capacity];
-  TextSink sink(buffer, sizeof buffer);
-  sink.put_json(name);
-  put(buffer);
+void JsonResult::append(JsonText* self, std::string_view text) noexcept {
+  sqlite3_str_append(static_cast<JsonResult*>(self)->text_, text.data(),
+                     static_cast<int>(text.size()));
 }
 
-void JsonText::put_integer(int64_t number) noexcept {
-  sqlite3_str_appendf(text_, "%lld", static_cast<long long>(number));
-}
-
-void JsonText::put_number_or_null(const Maybe<int64_t>& number) noexcept {
-  if (number.known) {
-    sqlite3_str_appendf(text_, "\"%lld\"", static_cast<long long>(number.value));
-  } else {
-    put("null");
-  }
-}
-
-void JsonText::put_members(const Refusal& refusal) noexcept {
-  char buffer[message_capacity];
-  TextSink sink(buffer, sizeof buffer);
-  render_detail_members(refusal, &sink);
-  put(buffer);
-}
-
-void JsonText::finish() noexcept {
+void JsonResult::finish() noexcept {
   const int rc = sqlite3_str_errcode(text_);
   if (rc != SQLITE_OK) {
     sqlite3_result_error_code(context_, rc);

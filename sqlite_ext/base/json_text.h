@@ -4,30 +4,22 @@
 
 #include <string_view>
 
-#include "core/base/refusal.h"
+#include "core/base/json_text.h"
 #include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 
-class JsonText {
+class JsonResult : public JsonText {
  public:
-  explicit JsonText(sqlite3_context* context) noexcept;
-  ~JsonText();
-  JsonText(const JsonText&) = delete;
-  JsonText& operator=(const JsonText&) = delete;
+  explicit JsonResult(sqlite3_context* context) noexcept;
+  ~JsonResult();
 
-  void put(const char* text) noexcept;
-  // A string of at most 255 bytes, with quotes.
-  void put_name(std::string_view name) noexcept;
-  void put_integer(int64_t number) noexcept;
-  // "7" as a string, since JavaScript's numbers end at 2^53; or null.
-  void put_number_or_null(const Maybe<int64_t>& number) noexcept;
-  // The members of a refusal's detail, without braces.
-  void put_members(const Refusal& refusal) noexcept;
   // Makes the text the function's result (SQLITE_NOMEM if it did not fit).
   void finish() noexcept;
 
  private:
+  static void append(JsonText* self, std::string_view text) noexcept;
+
   sqlite3_context* context_;
   sqlite3_str* text_;
 };

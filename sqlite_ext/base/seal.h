@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/base/boot_id.h"
 #include "core/base/siphash.h"
 #include "core/protect/protection.h"
 #include "core/shard/shard_space.h"
@@ -77,11 +78,6 @@ struct StoredProtection {
 };
 
 Seal seal_protection(const SealKey& seal_key, const StoredProtection& protection) noexcept;
-
-// Which life of a machine: what its clock says means nothing in another one.
-struct BootId {
-  unsigned char bytes[16] = {};
-};
 
 // A shard space without its seal, as fence_shard_space_v1 has it.
 struct StoredSpace {

@@ -141,18 +141,12 @@ bool renew_each(Renewal* renewal, const WriterHash& holder, NamedDelegation** fi
 
 void answer_renewed(sqlite3_context* context, const NamedDelegation* first,
                     const LockState& state) noexcept {
-  JsonText json(context);
+  JsonResult json(context);
   json.put("[");
   for (const NamedDelegation* one = first; one != nullptr; one = one->next) {
-    json.put(one == first ? "{\"scope\":" : ",{\"scope\":");
-    json.put_name(one->name.scope);
-    json.put(",\"key\":");
-    json.put_name(one->name.key);
-    json.put(",\"token\":\"");
-    json.put(spell_token(one->stored.state.token()).text);
-    json.put("\",\"remaining_ms\":");
-    json.put_number_or_null(one->stored.state.deadline_ms - state.moment.now_ms);
-    json.put("}");
+    const Delegation& renewed = one->stored.state;
+    put_renewed(one->name.scope, one->name.key, renewed.token(),
+                renewed.deadline_ms - state.moment.now_ms, &json);
   }
   json.put("]");
   json.finish();

@@ -11,20 +11,6 @@ namespace fence {
 
 namespace {
 
-struct Outstanding {
-  int64_t count = 0;
-  int64_t remaining_ms = 0;
-
-  void add(int64_t left_ms) noexcept {
-    ++count;
-    remaining_ms = std::max(remaining_ms, left_ms);
-  }
-};
-
-bool still_grants(const Home& home) noexcept {
-  return home.membership().active && home.membership().homes.contains(home.stored.name);
-}
-
 // What earlier lives have granted for scopes whose effects are external, and nobody knows any more.
 bool read_quarantine(Connection* connection, const LockState& state, int64_t* left_ms,
                      Failure* failure) noexcept {
@@ -69,38 +55,31 @@ bool read_living_home(Connection* connection, Arena* arena, LockState* state,
           take_next_life(connection, &state->home.life, failure));
 }
 
-// Nobody told a holder that the membership has changed, or that he was recalled.
-int64_t left_outside(const Delegation& one, const Moment& moment) noexcept {
-  Moment outside = moment;
-  outside.effects = Effects::external;
-  return free_from(one, outside) - moment.now_ms;
-}
-
 // Each holder with what he has, side by side in the list.
-void put_holders(const NamedDelegation* one, const LockState& state, JsonText* json) noexcept {
-  json->put("[");
-  const char* before = "{\"holder\":\"";
-  while (one != nullptr) {
-    const WriterHash holder = one->stored.state.holder;
-    Outstanding his;
-    for (; one != nullptr && one->stored.state.holder == holder; one = one->next) {
-      const int64_t left_ms = left_outside(one->stored.state, state.moment);
+bool add_holders(const NamedDelegation* first, const Moment& moment, Arena* arena, Drain* drain,
+                 Failure* failure) noexcept {
+  size_t most = 1;
+  for (const NamedDelegation* one = first; one != nullptr; one = one->next) {
+    ++most;
+  }
+  drain->holders = arena->make<Outstanding>(most);
+  if (drain->holders == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
+  for (const NamedDelegation* one = first; one != nullptr;) {
+    Outstanding his{one->stored.state.holder};
+    for (; one != nullptr && one->stored.state.holder == his.holder; one = one->next) {
+      const int64_t left_ms = left_outside(one->stored.state, moment);
       if (left_ms > 0) {
         his.add(left_ms);
       }
     }
     if (his.count > 0) {
-      json->put(before);
-      json->put(fingerprint(holder).text);
-      json->put("\",\"delegations\":");
-      json->put_integer(his.count);
-      json->put(",\"remaining_ms\":");
-      json->put_number_or_null(his.remaining_ms);
-      json->put("}");
-      before = ",{\"holder\":\"";
+      drain->holders[drain->holder_count++] = his;
     }
   }
-  json->put("]");
+  return true;
 }
 
 }  // namespace
@@ -110,38 +89,19 @@ void membership_drain_status(sqlite3_context* context, int, sqlite3_value**) {
   Arena arena;
   LockState state;
   NamedDelegation* first = nullptr;
-  int64_t quarantine_ms = 0;
+  Drain drain;
   Failure failure;
   const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
   if (!scope.entered() || !read_living_home(connection, &arena, &state, &failure) ||
-      !read_quarantine(connection, state, &quarantine_ms, &failure) ||
+      !read_quarantine(connection, state, &drain.quarantine_ms, &failure) ||
       !read_outstanding(connection, state.home, state.moment.now_ms - state.moment.patience.skew_ms,
-                        &arena, &first, &failure)) {
+                        &arena, &first, &failure) ||
+      !add_holders(first, state.moment, &arena, &drain, &failure)) {
     failure.raise(context);
     return;
   }
-  Outstanding all;
-  for (const NamedDelegation* one = first; one != nullptr; one = one->next) {
-    const int64_t left_ms = left_outside(one->stored.state, state.moment);
-    if (left_ms > 0) {
-      all.add(left_ms);
-    }
-  }
-  const char* reason = still_grants(state.home) ? "\"leaving\""
-                       : all.count > 0          ? "\"delegations\""
-                       : quarantine_ms > 0      ? "\"quarantine\""
-                                                : nullptr;
-  JsonText json(context);
-  json.put(reason == nullptr ? "{\"complete\":true" : "{\"complete\":false");
-  json.put(",\"waiting_for\":");
-  json.put(reason == nullptr ? "null" : reason);
-  json.put(",\"outstanding\":");
-  json.put_integer(all.count);
-  json.put(",\"remaining_ms\":");
-  json.put_number_or_null(std::max(all.remaining_ms, quarantine_ms));
-  json.put(",\"holders\":");
-  put_holders(first, state, &json);
-  json.put("}");
+  JsonResult json(context);
+  put_drain_status(state.home.membership(), state.home.stored.name, drain, &json);
   json.finish();
 }
 

@@ -177,16 +177,8 @@ bool store_lock(Connection* connection, const LockName& name, const LockState& s
 void answer_grant(sqlite3_context* context, const LockState& state) noexcept {
   const Delegation& granted = state.delegation.state;
   const int64_t left = end_of(granted, state.moment) - state.moment.now_ms;
-  JsonText json(context);
-  json.put("{\"token\":\"");
-  json.put(spell_token(granted.token()).text);
-  json.put("\",\"remaining_ms\":");
-  json.put_number_or_null(left > 0 ? left : 0);
-  json.put(",\"recovery\":");
-  json.put(granted.recovery ? "true" : "false");
-  json.put(",\"home\":");
-  json.put_name(state.home.stored.name);
-  json.put("}");
+  JsonResult json(context);
+  put_grant(granted.token(), left, granted.recovery, state.home.stored.name, &json);
   json.finish();
 }
 

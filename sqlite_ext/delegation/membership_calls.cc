@@ -69,34 +69,9 @@ bool read_membership(Connection* connection, int count, sqlite3_value** values, 
                                          &wanted->participants, failure));
 }
 
-void put_names(const char* member, const NameList& names, JsonText* json) noexcept {
-  json->put(member);
-  const char* before = "[";
-  for (const std::string_view name : names) {
-    json->put(before);
-    json->put_name(name);
-    before = ",";
-  }
-  json->put(names.empty() ? "[]" : "]");
-}
-
 void answer_membership(sqlite3_context* context, const StoredHome& home) noexcept {
-  const Membership& membership = home.membership;
-  JsonText json(context);
-  json.put("{\"epoch\":");
-  json.put_number_or_null(membership.epoch);
-  json.put(membership.active ? ",\"state\":\"active\"" : ",\"state\":\"staged\"");
-  put_names(",\"homes\":", membership.homes, &json);
-  if (membership.any_node) {
-    json.put(",\"participants\":null");
-  } else {
-    put_names(",\"participants\":", membership.participants, &json);
-  }
-  json.put(",\"home\":");
-  json.put_name(home.name);
-  json.put(",\"digest\":\"");
-  json.put(spell_digest(membership).text);
-  json.put("\"}");
+  JsonResult json(context);
+  put_membership(home.membership, home.name, &json);
   json.finish();
 }
 

@@ -90,11 +90,6 @@ bool read_number(sqlite3_value* value, const Reason& fault, int64_t* number,
   return true;
 }
 
-bool read_number_or_null(sqlite3_value* value, const Reason& fault, int64_t* number,
-                         Failure* failure) noexcept {
-  return sqlite3_value_type(value) == SQLITE_NULL || read_number(value, fault, number, failure);
-}
-
 bool read_writer(sqlite3_value* value, WriterHash* writer, Failure* failure,
                  RecentWriters* recent) noexcept {
   const std::string_view text = sqlite3_value_type(value) == SQLITE_TEXT ? text_of(value) : "";

@@ -22,10 +22,6 @@ bool read_name_prefix(sqlite3_value* value, const Reason& fault, std::string_vie
 bool read_number(sqlite3_value* value, const Reason& fault, int64_t* number,
                  Failure* failure) noexcept;
 
-// As read_number; NULL leaves *number as it is.
-bool read_number_or_null(sqlite3_value* value, const Reason& fault, int64_t* number,
-                         Failure* failure) noexcept;
-
 bool read_writer(sqlite3_value* value, WriterHash* writer, Failure* failure,
                  RecentWriters* recent = nullptr) noexcept;
 

@@ -60,7 +60,7 @@ bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexce
   if (*known == BootId()) {
     char text[64];
     ssize_t size = 0;
-    const int file = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+    const int file = open(boot_file, O_RDONLY | O_CLOEXEC);
     if (file >= 0) {
       size = read(file, text, sizeof text);
       close(file);

@@ -14,13 +14,6 @@ struct Connection;
 
 int64_t boot_ms() noexcept;
 
-inline bool operator==(const BootId& left, const BootId& right) noexcept {
-  return std::memcmp(left.bytes, right.bytes, sizeof left.bytes) == 0;
-}
-inline bool operator!=(const BootId& left, const BootId& right) noexcept {
-  return !(left == right);
-}
-
 // Which life of the machine this is. ZF012 where that cannot be found out.
 bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexcept;
 

@@ -137,18 +137,15 @@ void try_oplog_metadata_upsert(sqlite3_context* context, int, sqlite3_value** va
   OwnerCall call;
   LastIdx last;
   Failure failure;
-  JsonText json(context);
+  JsonResult json(context);
   if (claim_one(connection_of(context), values, &call, &last, &failure)) {
-    json.put("{\"owned\":true,\"last\":");
-    json.put_number_or_null(last);
+    put_owned(last, &json);
   } else if (is_refused_claim(failure.refusal())) {
-    json.put("{\"owned\":false,");
-    json.put_members(failure.refusal());
+    put_not_owned(failure.refusal(), &json);
   } else {
     failure.raise(context);
     return;
   }
-  json.put("}");
   json.finish();
 }
 

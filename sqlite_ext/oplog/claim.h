@@ -8,9 +8,6 @@ namespace fence {
 
 struct Connection;
 
-// What a claim answers: the greatest idx ever stored, if there ever was one.
-using LastIdx = Maybe<int64_t>;
-
 // Claims count keys in one commit that is flushed to disk: all of them or none.
 // last: receives one answer for each. Refused (ZF012) while a transaction is open.
 bool run_claims(Connection* connection, const OwnerCall* calls, int count, LastIdx* last,

@@ -172,14 +172,10 @@ void oplog_metadata_upsert_many(sqlite3_context* context, int, sqlite3_value** v
     failure.raise(context);
     return;
   }
-  JsonText json(context);
+  JsonResult json(context);
   json.put("[");
   for (int i = 0; i < list.count(); ++i) {
-    json.put(i == 0 ? "{\"key\":" : ",{\"key\":");
-    json.put_name(list.calls()[i].name.key);
-    json.put(",\"last\":");
-    json.put_number_or_null(list.last()[i]);
-    json.put("}");
+    put_claimed_key(list.calls()[i].name.key, list.last()[i], &json);
   }
   json.put("]");
   json.finish();

@@ -18,26 +18,15 @@ struct ExecutorCall {
 // The first two arguments: (space, executor).
 bool read_executor_call(sqlite3_value** values, ExecutorCall* call, Failure* failure) noexcept;
 
-struct AnsweredShard {
-  int64_t shard;
-  int64_t epoch;
-  bool asked_back;
-};
-
 // What an executor is told of its lease.
 struct LeaseAnswer {
   int64_t remaining_ms = 0;
-  int64_t incarnation = 0;
-  int64_t revision = 0;
-  AnsweredShard* shards = nullptr;
-  int count = 0;
+  OwnedShards holding;
 };
 
 // Of an executor of a space that is loaded.
 bool take_answer(const LoadedSpace& loaded, int self, Arena* arena, LeaseAnswer* answer,
                  Failure* failure) noexcept;
-
-void put_lease(const ExecutorCall& call, const LeaseAnswer& answer, JsonText* json) noexcept;
 
 }  // namespace fence
 

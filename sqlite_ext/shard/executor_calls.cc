@@ -25,52 +25,21 @@ bool read_executor_call(sqlite3_value** values, ExecutorCall* call, Failure* fai
   return true;
 }
 
-void put_lease(const ExecutorCall& call, const LeaseAnswer& answer, JsonText* json) noexcept {
-  const auto put_shards = [&](bool asked_back) {
-    bool first = true;
-    for (int i = 0; i < answer.count; ++i) {
-      if (asked_back && !answer.shards[i].asked_back) {
-        continue;
-      }
-      json->put(first ? "{\"shard\":" : ",{\"shard\":");
-      json->put_integer(answer.shards[i].shard);
-      json->put(",\"epoch\":");
-      json->put_number_or_null(answer.shards[i].epoch);
-      json->put("}");
-      first = false;
-    }
-  };
-  json->put("{\"executor\":\"");
-  json->put(call.spelled.text);
-  json->put("\",\"remaining_ms\":");
-  json->put_number_or_null(answer.remaining_ms);
-  json->put(",\"incarnation\":");
-  json->put_number_or_null(answer.incarnation);
-  json->put(",\"revision\":");
-  json->put_number_or_null(answer.revision);
-  json->put(",\"shards\":[");
-  put_shards(false);
-  json->put("],\"revoke\":[");
-  put_shards(true);
-  json->put("]}");
-}
-
 bool take_answer(const LoadedSpace& loaded, int self, Arena* arena, LeaseAnswer* answer,
                  Failure* failure) noexcept {
   const ShardSpace& space = loaded.space;
   answer->remaining_ms = remaining_ms(space.executors[self], loaded.now_ms);
-  answer->incarnation = space.incarnation;
-  answer->revision = space.revision;
-  answer->count = 0;
-  answer->shards = arena->make<AnsweredShard>(static_cast<size_t>(space.shard_count));
-  if (answer->shards == nullptr) {
+  OwnedShards* holding = &answer->holding;
+  *holding = {space.incarnation, space.revision,
+              arena->make<OwnedShard>(static_cast<size_t>(space.shard_count)), 0};
+  if (holding->shards == nullptr) {
     failure->out_of_memory();
     return false;
   }
   for (int i = 0; i < space.shard_count; ++i) {
     const Shard& shard = space.shards[i];
     if (shard.owner == self) {
-      answer->shards[answer->count++] = {i, shard.epoch, shard.next != no_executor};
+      holding->shards[holding->count++] = {i, shard.epoch, shard.seen, shard.next != no_executor};
     }
   }
   return true;
@@ -142,8 +111,8 @@ void executor_register(sqlite3_context* context, int count, sqlite3_value** valu
     failure.raise(context);
     return;
   }
-  JsonText json(context);
-  put_lease(call.executor, answer, &json);
+  JsonResult json(context);
+  put_lease(call.executor.spelled, answer.remaining_ms, answer.holding, &json);
   json.finish();
 }
 

@@ -2,7 +2,6 @@
 // unless something is due there, or the executor reports what is not known yet.
 #include "core/base/argument.h"
 #include "core/base/failpoint.h"
-#include "core/base/layer.h"
 #include "sqlite_ext/engine/boot_clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
@@ -19,6 +18,10 @@ struct RenewCall {
   ExecutorCall executor;
   HeldList claimed;
   ConflictList fenced;
+
+  Report report() const noexcept {
+    return {claimed.items, claimed.count, fenced.items, fenced.count};
+  }
 };
 
 bool read_renew(Connection* connection, int count, sqlite3_value** values, Arena* arena,
@@ -34,7 +37,7 @@ struct Lease {
   StoredSpace space;
   Executor executor;
   bool known = false;
-  OwnShards own;
+  OwnedShards holding;
   bool same_boot = false;
   int64_t now_ms = 0;
 };
@@ -43,15 +46,26 @@ bool read_lease(Connection* connection, const ExecutorCall& call, Arena* arena, 
                 Failure* failure) noexcept {
   Control control;
   BootId here;
+  OwnShards own;
   if (!look_at_shards_control(connection, &control, failure) ||
       !read_boot_id(connection, &here, failure) ||
       !read_space(connection, control.seal_key, call.space, &lease->space, failure) ||
       !check_generation(connection, control.generation, failure) ||
       !find_executor(connection, control.seal_key, call.space, call.id, arena, &lease->executor,
                      &lease->known, failure) ||
-      !read_own_shards(connection, control.seal_key, lease->space, call.id, arena, &lease->own,
-                       failure)) {
+      !read_own_shards(connection, control.seal_key, lease->space, call.id, arena, &own, failure)) {
     return false;
+  }
+  lease->holding = {lease->space.incarnation, lease->space.revision,
+                    arena->make<OwnedShard>(static_cast<size_t>(own.count) + 1), own.count};
+  if (lease->holding.shards == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
+  for (int i = 0; i < own.count; ++i) {
+    const StoredShard& row = own.shards[i];
+    lease->holding.shards[i] = {static_cast<int>(row.shard), row.epoch, row.seen,
+                                !is_nobody(row.next)};
   }
   lease->seal_key = control.seal_key;
   lease->same_boot = lease->space.boot == here;
@@ -59,51 +73,9 @@ bool read_lease(Connection* connection, const ExecutorCall& call, Arena* arena, 
   return true;
 }
 
-Shard shard_of_row(const StoredShard& row) noexcept {
-  Shard shard;
-  shard.epoch = row.epoch;
-  shard.seen = row.seen;
-  return shard;
-}
-
-const StoredShard* find_own(const Lease& lease, int shard) noexcept {
-  int low = 0;
-  int high = lease.own.count;
-  while (low < high) {
-    const int middle = low + (high - low) / 2;
-    if (lease.own.shards[middle].shard < shard) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  const bool found = low < lease.own.count && lease.own.shards[low].shard == shard;
-  return found ? &lease.own.shards[low] : nullptr;
-}
-
-bool brings_news(const RenewCall& call, const Lease& lease) noexcept {
-  if (!layer(Layer::own_evidence)) {
-    return call.claimed.count + call.fenced.count > 0;
-  }
-  for (int i = 0; i < call.claimed.count; ++i) {
-    const HeldShard& held = call.claimed.items[i];
-    const StoredShard* own = find_own(lease, held.shard);
-    if (own != nullptr && is_news(shard_of_row(*own), held.epoch)) {
-      return true;
-    }
-  }
-  for (int i = 0; i < call.fenced.count; ++i) {
-    const StoredShard* own = find_own(lease, call.fenced.items[i].shard);
-    if (own != nullptr && is_news(shard_of_row(*own), call.fenced.items[i])) {
-      return true;
-    }
-  }
-  return false;
-}
-
 // Must more than the lease be written, or may it be?
 bool needs_space(const RenewCall& call, const Lease& lease) noexcept {
-  return !lease.same_boot || brings_news(call, lease);
+  return !lease.same_boot || has_news(call.report(), lease.holding);
 }
 bool is_due(const Lease& lease) noexcept { return lease.space.due_ms <= lease.now_ms; }
 
@@ -112,7 +84,7 @@ bool refuse(const Reason& reason, Failure* failure) noexcept {
   return false;
 }
 
-bool renew_alone(Connection* connection, const Lease& lease, Arena* arena, LeaseAnswer* answer,
+bool renew_alone(Connection* connection, const Lease& lease, LeaseAnswer* answer,
                  Failure* failure) noexcept {
   const Reason* reason = judge_lease(lease.executor, lease.known, lease.now_ms);
   if (reason != nullptr) {
@@ -121,18 +93,7 @@ bool renew_alone(Connection* connection, const Lease& lease, Arena* arena, Lease
   Executor renewed = lease.executor;
   renewed.deadline_ms = renewed_deadline(renewed, lease.space.lease_ms, lease.now_ms);
   answer->remaining_ms = remaining_ms(renewed, lease.now_ms);
-  answer->incarnation = lease.space.incarnation;
-  answer->revision = lease.space.revision;
-  answer->shards = arena->make<AnsweredShard>(static_cast<size_t>(lease.own.count) + 1);
-  if (answer->shards == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
-  answer->count = lease.own.count;
-  for (int i = 0; i < lease.own.count; ++i) {
-    const StoredShard& own = lease.own.shards[i];
-    answer->shards[i] = {own.shard, own.epoch, !is_nobody(own.next)};
-  }
+  answer->holding = lease.holding;
   return update_executor(connection, lease.seal_key, lease.space.name, renewed, failure);
 }
 
@@ -154,12 +115,7 @@ bool renew_in_space(Connection* connection, const RenewCall& call, const SealKey
   Executor* one = &space->executors[self];
   one->deadline_ms = renewed_deadline(*one, space->lease_ms, loaded.now_ms);
   one->changed = true;
-  Report report;
-  report.claimed = call.claimed.items;
-  report.claimed_count = call.claimed.count;
-  report.conflicts = call.fenced.items;
-  report.conflict_count = call.fenced.count;
-  take_report(self, report, space);
+  take_report(self, call.report(), space);
   settle(loaded.now_ms, space);
   return take_answer(loaded, self, arena, answer, failure) &&
          store_space(connection, &loaded, failure);
@@ -192,7 +148,7 @@ bool run_renew(Connection* connection, const RenewCall& call, Arena* arena, Leas
       }
       const bool done =
           whole ? renew_in_space(connection, call, lease.seal_key, arena, answer, refused)
-                : renew_alone(connection, lease, arena, answer, refused);
+                : renew_alone(connection, lease, answer, refused);
       FENCE_FAILPOINT("renew.before_commit");
       return done;
     };
@@ -220,8 +176,8 @@ void executor_renew(sqlite3_context* context, int count, sqlite3_value** values)
     failure.raise(context);
     return;
   }
-  JsonText json(context);
-  put_lease(call.executor, answer, &json);
+  JsonResult json(context);
+  put_lease(call.executor.spelled, answer.remaining_ms, answer.holding, &json);
   json.finish();
 }
 
