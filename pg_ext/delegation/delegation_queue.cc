@@ -253,15 +253,4 @@ bool try_lock_for_renewal(const RecordName& name) {
   return try_hold_lock(key_tag(name.hash), ShareLock);
 }
 
-void wake_first(const RecordName& name) {
-  const Holders first = find_holders(queue_tag(name.hash), RowShareLock);
-  for (int i = 0; i < first.count; ++i) {
-    PGPROC* process = compat::process_of(first.ids[i]);
-    if (process != nullptr) {
-      SetLatch(&process->procLatch);
-    }
-  }
-  pfree(first.ids);
-}
-
 }  // namespace fence

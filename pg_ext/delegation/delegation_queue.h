@@ -50,9 +50,6 @@ void lock_for_renewal(const RecordName& name);
 // The same at once, or not at all: then it is being granted, given back or recalled.
 bool try_lock_for_renewal(const RecordName& name);
 
-// A delegation was given back, which others see by now: the first who waits looks again.
-void wake_first(const RecordName& name);
-
 }  // namespace fence
 
 #endif

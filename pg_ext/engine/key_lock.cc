@@ -388,4 +388,15 @@ bool end_idle_holder(const VirtualTransactionId& id) {
   return kill(pid, SIGTERM) == 0;
 }
 
+void wake_first(const RecordName& name) {
+  const Holders first = find_holders(queue_tag(name.hash), RowShareLock);
+  for (int i = 0; i < first.count; ++i) {
+    PGPROC* process = compat::process_of(first.ids[i]);
+    if (process != nullptr) {
+      SetLatch(&process->procLatch);
+    }
+  }
+  pfree(first.ids);
+}
+
 }  // namespace fence

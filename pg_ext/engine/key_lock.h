@@ -3,6 +3,7 @@
 #ifndef FENCE_PG_EXT_KEY_LOCK_H
 #define FENCE_PG_EXT_KEY_LOCK_H
 
+#include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
 #include "pg_ext/engine/lock_tags.h"
 
@@ -89,6 +90,9 @@ class IdleWatch {
 
 // Sleeps for a few milliseconds; ends early, and by an error, when cancelled.
 void nap();
+
+// A delegation was given back, which others see by now: the first who waits looks again.
+void wake_first(const RecordName& name);
 
 }  // namespace fence
 

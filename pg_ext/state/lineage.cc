@@ -2,8 +2,8 @@
 
 #include "core/base/layer.h"
 #include "pg_ext/engine/evidence.h"
+#include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -118,14 +118,6 @@ void remember(const Rows& rows, const DatabaseIdentity& own, int installs) {
   known.away = judge(known);
 }
 
-// Nothing is known of a key then; its namespace says which call it was.
-Refusal away_refusal(std::string_view ns, const Reason& reason) {
-  Refusal refusal;
-  refusal.reason = &reason;
-  refusal.ns = ns;
-  return refusal;
-}
-
 }  // namespace
 
 const Whereabouts& whereabouts() {
@@ -148,11 +140,11 @@ const Whereabouts& whereabouts() {
   return known;
 }
 
-void check_home_for_write(std::string_view ns) {
-  const Reason* away = whereabouts().away;
-  if (away != nullptr && layer(Layer::home_check)) {
-    refuse(away_refusal(ns, *away));
-  }
+Refusal away_refusal(std::string_view ns, const Reason& reason) {
+  Refusal refusal;
+  refusal.reason = &reason;
+  refusal.ns = ns;
+  return refusal;
 }
 
 void check_home_for_claim(std::string_view ns) {

@@ -19,9 +19,10 @@ struct Whereabouts {
 };
 const Whereabouts& whereabouts();
 
-// ZF007 where nothing may be written. In a write it dooms the transaction; elsewhere it
-// fails its statement only.
-void check_home_for_write(std::string_view ns);
+// Nothing is known of a key then; its namespace says which call it was.
+Refusal away_refusal(std::string_view ns, const Reason& reason);
+
+// ZF007 where nothing may be written. It fails its statement only.
 void check_home_for_claim(std::string_view ns);
 void check_home(std::string_view ns);
 

@@ -7,6 +7,7 @@
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -100,6 +101,13 @@ void check_right(std::string_view ns) {
 bool may_read(std::string_view ns) { return may(ns, Right::read); }
 
 bool may_write(std::string_view ns) { return may(ns, Right::write); }
+
+void check_home_for_write(std::string_view ns) {
+  const Reason* away = whereabouts().away;
+  if (away != nullptr && layer(Layer::home_check)) {
+    refuse(away_refusal(ns, *away));
+  }
+}
 
 void check_may_write(std::string_view ns) {
   check_rights_to_write(ns);

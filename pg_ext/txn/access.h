@@ -23,6 +23,9 @@ void check_can_write();
 // The same for reading.
 void check_may_read(std::string_view ns);
 
+// ZF007 where nothing may be written. It dooms the transaction.
+void check_home_for_write(std::string_view ns);
+
 }  // namespace fence
 
 #endif

@@ -1,6 +1,6 @@
 #include "pg_ext/txn/released_locks.h"
 
-#include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/engine/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/unflushed.h"

@@ -2,34 +2,14 @@
 #include "sqlite_ext/admin/install.h"
 
 #include "core/base/failpoint.h"
-#include "sqlite_ext/diagnose/verify_schema.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/state/schema_check.h"
+#include "sqlite_ext/state/schema_rows.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
-
-namespace scripts {
-const char* const tables =
-#include "sql/sqlite/state/tables.inc"
-    ;
-const char* const triggers =
-#include "sql/sqlite/state/triggers.inc"
-    ;
-const char* const views =
-#include "sql/sqlite/oplog/views.inc"
-    ;
-const char* const protected_tables =
-#include "sql/sqlite/protect/protected.inc"
-    ;
-const char* const shards =
-#include "sql/sqlite/shard/shards.inc"
-    ;
-const char* const delegations =
-#include "sql/sqlite/delegation/delegations.inc"
-    ;
-}  // namespace scripts
 
 namespace {
 
@@ -39,25 +19,6 @@ constexpr const char* marker_sql = "CREATE VIRTUAL TABLE main.fence USING fence"
 constexpr const char* drop_marker_sql = "DROP TABLE IF EXISTS main.fence";
 
 }  // namespace
-
-OpenReader::OpenReader(sqlite3* db) noexcept {
-  if (sqlite3_prepare_v2(db, "SELECT count(*) FROM main.sqlite_schema", -1, &statement_, nullptr) ==
-      SQLITE_OK) {
-    sqlite3_step(statement_);
-  }
-}
-
-bool prepare_end(Connection* connection, Failure* failure) noexcept {
-  drop_statements(connection);
-  for (const Sql end : {Sql::commit, Sql::rollback, Sql::any_write}) {
-    const Use use(connection, end);
-    if (!use.ready()) {
-      failure->pass_on(connection->db, use.rc());
-      return false;
-    }
-  }
-  return true;
-}
 
 bool run_script(Connection* connection, const char* script, Failure* failure) noexcept {
   const bool outer_armed = connection->armed;
@@ -101,8 +62,8 @@ bool mend_marker(Connection* connection, Failure* failure) noexcept {
   return stands || make_marker(connection, failure);
 }
 
-// The one object that an upgrade replaces, as fence_verify would begin to name it.
-constexpr std::string_view replaced = "trigger fence_control_update on ";
+// The one object that an upgrade replaces.
+constexpr std::string_view replaced = "fence_control_update";
 const Reason replaced_is_changed = {
     Code::guard_broken,
     "the trigger fence_control_update is missing or was changed, and an upgrade would hide that",
@@ -113,10 +74,10 @@ const Reason replaced_is_changed = {
 // Other objects stay as they are, and fence_verify names them after the upgrade as before.
 bool check_replaced(Connection* connection, Failure* failure) noexcept {
   SchemaCheck check;
-  Finding finding;
+  Difference found;
   VerifyStep step = check.start(connection, failure) ? VerifyStep::found : VerifyStep::failed;
-  while (step == VerifyStep::found && (step = check.next(&finding, failure)) == VerifyStep::found) {
-    if (sqlite3_strnicmp(finding.object, replaced.data(), static_cast<int>(replaced.size())) == 0) {
+  while (step == VerifyStep::found && (step = check.next(&found, failure)) == VerifyStep::found) {
+    if (!found.temporary && same_name(found.type, "trigger") && same_name(found.name, replaced)) {
       failure->refuse(replaced_is_changed);
       return false;
     }

@@ -4,9 +4,9 @@
 #include "sqlite_ext/base/bytes.h"
 #include "sqlite_ext/base/stored_row.h"
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/diagnose/verify_schema.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/schema_check.h"
 
 namespace fence {
 

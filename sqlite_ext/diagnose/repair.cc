@@ -3,8 +3,8 @@
 #include "core/base/text_sink.h"
 #include "sqlite_ext/admin/install.h"
 #include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/diagnose/verify_schema.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/state/schema_check.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {

@@ -28,6 +28,12 @@ enum NamespaceColumn : int {
   namespace_seal_column,
 };
 
+// In the order of Differs.
+constexpr const char* problems[] = {
+    "is missing", "is not as fence_install makes it", "is not Fence's own",
+    "hides what Fence has under that name",
+    "stands before Fence's triggers: SELECT fence_install() puts it where it belongs"};
+
 }  // namespace
 
 Verifier::Verifier(Connection* connection, const VerifyRange& range) noexcept
@@ -61,7 +67,19 @@ VerifyStep Verifier::next(Finding* finding, Failure* failure) noexcept {
 }
 
 VerifyStep Verifier::next_schema(Finding* finding, Failure* failure) noexcept {
-  const VerifyStep step = schema_.next(finding, failure);
+  *finding = Finding();
+  Difference difference;
+  const VerifyStep step = schema_.next(&difference, failure);
+  if (step == VerifyStep::found) {
+    // An index of the application may well stand there, and a dump moves the marker.
+    const bool may_be = difference.how == Differs::misplaced ||
+                        (difference.how == Differs::foreign && difference.type == "index");
+    TextSink sink(object_, sizeof object_);
+    put_object(difference, &sink);
+    finding->severity = may_be ? "info" : "error";
+    finding->object = object_;
+    finding->problem = problems[static_cast<size_t>(difference.how)];
+  }
   if (step != VerifyStep::done) {
     return step;
   }

@@ -4,9 +4,10 @@
 #define FENCE_SQLITE_EXT_VERIFY_H
 
 #include "sqlite_ext/diagnose/verify_locks.h"
-#include "sqlite_ext/diagnose/verify_schema.h"
 #include "sqlite_ext/diagnose/verify_shards.h"
+#include "sqlite_ext/diagnose/verify_walk.h"
 #include "sqlite_ext/state/protection_store.h"
+#include "sqlite_ext/state/schema_check.h"
 
 namespace fence {
 
@@ -48,6 +49,7 @@ class Verifier {
   VerifyRange range_;
   Phase phase_ = Phase::schema;
   SchemaCheck schema_;
+  char object_[256] = {0};
   VerifyReport report_;
   VerifyContext context_;
   int64_t format_ = 0;

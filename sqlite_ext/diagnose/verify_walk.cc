@@ -26,14 +26,6 @@ constexpr const char* values_sql =
     " t.value, t.seal, i.name FROM main.fence_value_v1 i LEFT JOIN main.fence_value_v1 t"
     " ON t.rowid = i.rowid WHERE %s ORDER BY i.namespace, i.key, i.name";
 
-const char* condition_of(const VerifyRange& range) noexcept {
-  if (range.ns.empty()) {
-    // The plus keeps the order that of the index.
-    return range.key.empty() ? "1" : "+i.key = ?2";
-  }
-  return range.key.empty() ? "i.namespace = ?1" : "i.namespace = ?1 AND i.key = ?2";
-}
-
 // A name's bytes in the encoding of the file: indexes are in their order. (As text they
 // would be converted.)
 std::string_view raw_bytes(sqlite3_stmt* row, int column) noexcept {
@@ -70,68 +62,6 @@ bool comes_before(sqlite3_stmt* left, sqlite3_stmt* right) noexcept {
 }
 
 }  // namespace
-
-bool is_damage(int rc) noexcept {
-  switch (rc & 0xff) {
-    case SQLITE_ERROR:
-    case SQLITE_CORRUPT:
-    case SQLITE_NOTADB:
-    case SQLITE_TOOBIG:
-      return true;
-    default:
-      return false;
-  }
-}
-
-bool Walk::start(Connection* connection, const char* sql, const VerifyRange& range,
-                 Failure* failure) noexcept {
-  stop();
-  connection_ = connection;
-  readable_ = true;
-  char* text = sqlite3_mprintf(sql, condition_of(range));
-  if (text == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
-  const bool outer_armed = connection->armed;
-  connection->armed = true;
-  const int rc = sqlite3_prepare_v2(connection->db, text, -1, &statement_, nullptr);
-  connection->armed = outer_armed;
-  sqlite3_free(text);
-  if (rc != SQLITE_OK) {
-    return end(rc, failure);
-  }
-  // Borrowed: the arguments outlive the walk.
-  if (!range.ns.empty()) {
-    bind_field(statement_, 1, text_field(range.ns));
-  }
-  if (!range.key.empty()) {
-    bind_field(statement_, 2, text_field(range.key));
-  }
-  return advance(failure);
-}
-
-bool Walk::advance(Failure* failure) noexcept {
-  const int rc = sqlite3_step(statement_);
-  at_row_ = rc == SQLITE_ROW;
-  return at_row_ || rc == SQLITE_DONE || end(sqlite3_extended_errcode(connection_->db), failure);
-}
-
-bool Walk::end(int rc, Failure* failure) noexcept {
-  at_row_ = false;
-  readable_ = false;
-  if (is_damage(rc)) {
-    return true;
-  }
-  failure->pass_on(connection_->db, rc);
-  return false;
-}
-
-void Walk::stop() noexcept {
-  sqlite3_finalize(statement_);
-  statement_ = nullptr;
-  at_row_ = false;
-}
 
 bool RawName::copy(sqlite3_stmt* row, int column) noexcept {
   type_ = sqlite3_column_type(row, column);

@@ -40,6 +40,45 @@ class OwnRows {
 bool run_own(Connection* connection, const char* format, std::string_view name,
              Failure* failure) noexcept;
 
+// Which keys are asked about; of a part that is empty: all.
+struct VerifyRange {
+  std::string_view ns;
+  std::string_view key;
+};
+
+enum class VerifyStep : unsigned char { found, done, failed };
+
+// Does the error say that the file is damaged, rather than that this was no moment to read?
+bool is_damage(int rc) noexcept;
+
+// The rows of one statement.
+class Walk {
+ public:
+  Walk() = default;
+  ~Walk() { stop(); }
+  Walk(const Walk&) = delete;
+  Walk& operator=(const Walk&) = delete;
+
+  // Where the table cannot be read, readable() is false and there are no rows. False: an
+  // error that says nothing about the file (no memory, cancelled, …).
+  bool start(Connection* connection, const char* sql, const VerifyRange& range,
+             Failure* failure) noexcept;
+  bool advance(Failure* failure) noexcept;
+  void stop() noexcept;
+
+  bool at_row() const noexcept { return at_row_; }
+  bool readable() const noexcept { return readable_; }
+  sqlite3_stmt* row() const noexcept { return statement_; }
+
+ private:
+  bool end(int rc, Failure* failure) noexcept;
+
+  Connection* connection_ = nullptr;
+  sqlite3_stmt* statement_ = nullptr;
+  bool at_row_ = false;
+  bool readable_ = true;
+};
+
 }  // namespace fence
 
 #endif

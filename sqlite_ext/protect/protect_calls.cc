@@ -1,7 +1,6 @@
 // fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
 #include "core/base/argument.h"
 #include "core/base/name.h"
-#include "sqlite_ext/admin/install.h"
 #include "sqlite_ext/base/bytes.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/functions.h"

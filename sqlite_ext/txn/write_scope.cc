@@ -77,4 +77,23 @@ bool check_alone(Connection* connection, Failure* failure, const Reason& reason)
   return false;
 }
 
+OpenReader::OpenReader(sqlite3* db) noexcept {
+  if (sqlite3_prepare_v2(db, "SELECT count(*) FROM main.sqlite_schema", -1, &statement_, nullptr) ==
+      SQLITE_OK) {
+    sqlite3_step(statement_);
+  }
+}
+
+bool prepare_end(Connection* connection, Failure* failure) noexcept {
+  drop_statements(connection);
+  for (const Sql end : {Sql::commit, Sql::rollback, Sql::any_write}) {
+    const Use use(connection, end);
+    if (!use.ready()) {
+      failure->pass_on(connection->db, use.rc());
+      return false;
+    }
+  }
+  return true;
+}
+
 }  // namespace fence

@@ -89,6 +89,23 @@ bool run_write(Connection* connection, Judge judge, Write write, Failure* failur
   return done;
 }
 
+// A way out that needs no memory. After a change of the schema ROLLBACK has to be prepared anew,
+// which fails once memory has run out, until the outermost statement ends: the transaction
+// would stay open. But SQLite rolls back by itself where a statement that reads ends then.
+class OpenReader {
+ public:
+  explicit OpenReader(sqlite3* db) noexcept;
+  ~OpenReader() { sqlite3_finalize(statement_); }
+  OpenReader(const OpenReader&) = delete;
+  OpenReader& operator=(const OpenReader&) = delete;
+
+ private:
+  sqlite3_stmt* statement_ = nullptr;
+};
+
+// Prepares anew what the end of the transaction needs, as long as that way is open.
+bool prepare_end(Connection* connection, Failure* failure) noexcept;
+
 }  // namespace fence
 
 #endif

@@ -1,13 +1,34 @@
-#include "sqlite_ext/diagnose/verify_schema.h"
+#include "sqlite_ext/state/schema_check.h"
 
-#include "sqlite_ext/admin/install.h"
 #include "sqlite_ext/base/bytes.h"
 #include "sqlite_ext/base/stored_row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
+
+namespace scripts {
+const char* const tables =
+#include "sql/sqlite/state/tables.inc"
+    ;
+const char* const triggers =
+#include "sql/sqlite/state/triggers.inc"
+    ;
+const char* const views =
+#include "sql/sqlite/oplog/views.inc"
+    ;
+const char* const protected_tables =
+#include "sql/sqlite/protect/protected.inc"
+    ;
+const char* const shards =
+#include "sql/sqlite/shard/shards.inc"
+    ;
+const char* const delegations =
+#include "sql/sqlite/delegation/delegations.inc"
+    ;
+}  // namespace scripts
 
 namespace {
 
@@ -21,12 +42,6 @@ bool is_optional(std::string_view name) noexcept {
   }
   return false;
 }
-
-// In the order of Differs.
-constexpr const char* problems[] = {
-    "is missing", "is not as fence_install makes it", "is not Fence's own",
-    "hides what Fence has under that name",
-    "stands before Fence's triggers: SELECT fence_install() puts it where it belongs"};
 
 constexpr const char* marker_row =
     "SELECT 'table', 'fence', 'fence', 'CREATE VIRTUAL TABLE fence USING fence'";
@@ -200,23 +215,6 @@ VerifyStep SchemaCheck::next(Difference* difference, Failure* failure) noexcept 
   const bool found = phase_ == Phase::marker && marker_misplaced(difference);
   phase_ = Phase::done;
   return found ? VerifyStep::found : VerifyStep::done;
-}
-
-VerifyStep SchemaCheck::next(Finding* finding, Failure* failure) noexcept {
-  *finding = Finding();
-  Difference difference;
-  const VerifyStep step = next(&difference, failure);
-  if (step == VerifyStep::found) {
-    // An index of the application may well stand there, and a dump moves the marker.
-    const bool may_be = difference.how == Differs::misplaced ||
-                        (difference.how == Differs::foreign && difference.type == "index");
-    TextSink sink(object_, sizeof object_);
-    put_object(difference, &sink);
-    finding->severity = may_be ? "info" : "error";
-    finding->object = object_;
-    finding->problem = problems[static_cast<size_t>(difference.how)];
-  }
-  return step;
 }
 
 // A row is left when the next one is asked for: a difference borrows its texts.

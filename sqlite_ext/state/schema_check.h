@@ -3,9 +3,22 @@
 #define FENCE_SQLITE_EXT_VERIFY_SCHEMA_H
 
 #include "core/base/text_sink.h"
-#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/engine/own_rows.h"
 
 namespace fence {
+
+namespace scripts {
+// Format 1, in this order.
+extern const char* const tables;
+extern const char* const triggers;
+extern const char* const views;
+// What format 2 adds.
+extern const char* const protected_tables;
+// What format 3 adds.
+extern const char* const shards;
+// What format 4 adds.
+extern const char* const delegations;
+}  // namespace scripts
 
 // How an object differs from what fence_install makes.
 enum class Differs : unsigned char { missing, changed, foreign, hides, misplaced };
@@ -52,8 +65,6 @@ class SchemaCheck {
   bool start(Connection* connection, Failure* failure) noexcept;
   // The next difference.
   VerifyStep next(Difference* difference, Failure* failure) noexcept;
-  // The same as a row of fence_verify.
-  VerifyStep next(Finding* finding, Failure* failure) noexcept;
   // Once it is done: is there anything of Fence in the file?
   bool installed() const noexcept { return met_ > 0; }
   // What should be there, and once it is done whether it is.
@@ -88,7 +99,6 @@ class SchemaCheck {
   int missing_at_ = 0;
   int64_t marker_at_ = 0;
   int64_t last_trigger_at_ = 0;
-  char object_[256] = {0};
 };
 
 }  // namespace fence
