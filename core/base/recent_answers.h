@@ -6,6 +6,8 @@
 #include <cstring>
 #include <string_view>
 
+#include "core/base/writer.h"
+
 namespace fence {
 
 // longest: of the texts that are kept, in bytes.
@@ -46,6 +48,30 @@ class RecentAnswers {
   };
   size_t count_ = 0;  // ever kept
   Kept kept_[capacity] = {};
+};
+
+// The hashes of the writers that a connection has met lately: SHA-256 at each call would cost a
+// tenth of an append and more. Their texts stay in the memory of the connection that sent them.
+
+class RecentWriters {
+ public:
+  // As parse_writer.
+  bool parse(std::string_view text, WriterHash* hash) noexcept {
+    const WriterHash* known = hashes_.find(text, [](const WriterHash&) { return true; });
+    if (known != nullptr) {
+      *hash = *known;
+      return true;
+    }
+    if (!parse_writer(text, hash)) {
+      return false;
+    }
+    hashes_.keep(text, *hash);
+    return true;
+  }
+
+ private:
+  static constexpr size_t longest = 41;  // of the spellings that parse_writer takes
+  RecentAnswers<WriterHash, longest> hashes_;
 };
 
 }  // namespace fence

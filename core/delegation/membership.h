@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "core/base/json_text.h"
-#include "core/base/name_list.h"
+#include "core/base/name.h"
 #include "core/base/refusal.h"
 #include "core/base/siphash.h"
 #include "core/delegation/delegation.h"

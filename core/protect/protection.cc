@@ -1,5 +1,7 @@
 #include "core/protect/protection.h"
 
+#include "core/base/text_sink.h"
+
 namespace fence {
 
 namespace reasons {
@@ -104,6 +106,41 @@ const Reason* judge_key_choice(bool constant_given, int columns) noexcept {
     return &reasons::two_keys;
   }
   return constant_given || columns > 0 ? nullptr : &reasons::no_key;
+}
+
+void CompositeKey::put(char c) noexcept {
+  if (size_ == sizeof text_) {
+    fits_ = false;
+    return;
+  }
+  text_[size_++] = c;
+}
+
+void CompositeKey::add(std::string_view text) noexcept {
+  if (begun_) {
+    put('/');
+  }
+  begun_ = true;
+  for (const char c : text) {
+    if (c == '/' || c == '\\') {
+      put('\\');
+    }
+    put(c);
+  }
+}
+
+void CompositeKey::add_integer(int64_t number) noexcept {
+  char digits[sizeof "-9223372036854775808"];
+  TextSink sink(digits, sizeof digits);
+  sink.put_number(number);
+  add({digits, sink.size()});
+}
+
+void CompositeKey::add_boolean(bool value) noexcept { add(value ? "true" : "false"); }
+
+NameFault CompositeKey::fault() const noexcept {
+  if (!fits_) return NameFault::too_long;
+  return size_ == 0 ? NameFault::empty : NameFault::none;
 }
 
 }  // namespace fence

@@ -2,14 +2,13 @@
 // on (fence_adopt), or that a failover lost nothing (fence_lineage_accept).
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/current_row.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/protect/protection_triggers.h"
+#include "pg_ext/protect/protected_table.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
-#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {

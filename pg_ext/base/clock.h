@@ -6,6 +6,8 @@
 
 #include <cstdint>
 
+#include "core/base/boot_id.h"
+
 namespace fence {
 
 inline int64_t clock_ms(clockid_t clock) {
@@ -19,6 +21,11 @@ inline int64_t monotonic_ms() { return clock_ms(CLOCK_MONOTONIC); }
 
 // Milliseconds since the machine was started, those included that it slept: the clock of leases.
 inline int64_t boottime_ms() { return clock_ms(CLOCK_BOOTTIME); }
+
+// Which run of the machine this is: what its clock of leases says counts in that run only.
+
+// The same for as long as the server runs. An error of the server where the kernel does not say.
+const BootId& current_boot();
 
 }  // namespace fence
 

@@ -3,16 +3,14 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
-#include "pg_ext/delegation/earlier_writers.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/floor_store.h"
+#include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"
-#include "pg_ext/state/scope_store.h"
 #include "pg_ext/txn/access.h"
-#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {

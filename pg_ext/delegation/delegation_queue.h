@@ -5,6 +5,9 @@
 
 #include "core/delegation/delegation.h"
 #include "core/delegation/membership.h"
+#include "pg_ext/base/record_name.h"
+#include "pg_ext/base/server.h"
+#include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 
 namespace fence {
@@ -49,6 +52,36 @@ void lock_holder(const WriterHash& holder);
 void lock_for_renewal(const RecordName& name);
 // The same at once, or not at all: then it is being granted, given back or recalled.
 bool try_lock_for_renewal(const RecordName& name);
+
+// Sessions that hold up who has, or wants, a record lock: those that wait for their clients are
+// ended.
+
+// Transactions that have asserted the key under another tenure (see tenure_of), be it of the same
+// holder: ends each that has waited for its client for fence.evict_after, and waits for that until
+// the deadline (see clock.h) at most. Not for one that is at work, nor for a superuser's that the
+// caller may not end.
+void end_earlier_writers(const RecordName& name, const Claimant& tenure, int64_t deadline);
+
+// The same for who has the key, and also waits for those at work. It ends when he has lost the key:
+// his successor then waits for him.
+void outlast_earlier_writers(const RecordName& name, const Claimant& tenure, const Holding& by,
+                             int64_t deadline);
+
+// The same of who holds a lock that Exclusive has to wait for: a call about record locks whose
+// client has not read the answer to the end. He is watched from one call to another, so that who
+// does not wait can end him, too.
+void end_idle_blockers(const LOCKTAG& tag, int64_t deadline);
+
+// How many delegations there may be, and what becomes of those that are over.
+
+// ZF011 where this database, or the holder, has as many delegations as it may. counter: of the
+// token that is to be given. Grants under way are not counted.
+void check_room(const RecordName& name, const WriterHash& holder, int64_t counter,
+                const Moment& moment);
+
+// Before a key is locked for the first time: deletes some of those that nobody has held for long,
+// at most as many as stand on one page.
+void sweep_page(const Moment& moment);
 
 }  // namespace fence
 

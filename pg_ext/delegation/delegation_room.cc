@@ -1,5 +1,3 @@
-#include "pg_ext/delegation/delegation_room.h"
-
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/key_lock.h"

@@ -2,16 +2,15 @@
 // membership_drain_status. A standby has none: delegations are not logged.
 #include "core/base/argument.h"
 #include "pg_ext/base/clock.h"
-#include "pg_ext/base/json_text.h"
+#include "pg_ext/base/json.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/owner_rights.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/engine/sequences.h"
 #include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/home_store.h"
-#include "pg_ext/state/lock_holder.h"
-#include "pg_ext/state/scope_store.h"
 #include "pg_ext/txn/access.h"
 
 extern "C" {

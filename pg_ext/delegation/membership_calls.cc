@@ -3,15 +3,14 @@
 #include "core/base/argument.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
-#include "pg_ext/base/json_array.h"
-#include "pg_ext/base/json_text.h"
+#include "pg_ext/base/json.h"
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/access.h"
-#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
 namespace fence {

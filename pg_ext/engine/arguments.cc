@@ -3,7 +3,7 @@
 #include "core/base/argument.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
-#include "core/base/recent_writers.h"
+#include "core/base/recent_answers.h"
 #include "core/state/mode.h"
 
 namespace fence {

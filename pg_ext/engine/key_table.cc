@@ -1,7 +1,6 @@
 #include "pg_ext/engine/key_table.h"
 
 #include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/placement.h"
 
 extern "C" {
 #include "catalog/partition.h"

@@ -4,7 +4,9 @@
 #ifndef FENCE_PG_EXT_KEY_TABLE_H
 #define FENCE_PG_EXT_KEY_TABLE_H
 
+#include "pg_ext/base/record_name.h"
 #include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/table_shape.h"
 
 namespace fence {
 
@@ -27,6 +29,27 @@ int count_entry_partitions();
 
 // That partition, or nullptr where the table is none of them.
 const OwnTable* find_entry_partition(Oid table);
+
+// Where Citus has put the rows of a key. Record, entries, values and trim marks are distributed
+// together, and a call is served on the node that has them, from its own tables and under its own
+// locks: a check on one server says nothing of when a row commits on another.
+
+// One of Citus's shards (which are not those of a shard space), on this node.
+struct Placement {
+  int64_t shard;  // the names of its table and indexes end with it
+  int32 group;    // of the node and its standbys
+};
+
+// By Citus, in whatever way. Reads its catalog as that is committed now.
+bool is_distributed(Oid table);
+
+// whole: one of the four, and distributed. Waits while the shard is moved or split, and keeps that
+// from happening to the end of the transaction. ZF012 where the key is on another node, which is
+// named, or the four are not distributed as by fence_distribute(). The commit is flushed.
+Placement find_placement(const OwnTable& whole, const RecordName& name);
+
+// A WARNING where the keys are distributed and a setting is made on one node alone.
+void warn_of_other_nodes();
 
 }  // namespace fence
 

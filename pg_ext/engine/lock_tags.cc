@@ -1,6 +1,5 @@
-#include "pg_ext/engine/lock_tags.h"
-
 #include "core/base/siphash.h"
+#include "pg_ext/engine/key_lock.h"
 
 namespace fence {
 

@@ -27,6 +27,12 @@ class OpenIndexes {
   int count_ = 0;
 };
 
+// The order of texts under COLLATE "C", found by a shorter way than the server's.
+
+// Lets an open b-tree of Fence's tables use it, in this session's memory of that index alone, until
+// the server reads the index anew. Nothing that is stored depends on it.
+void compare_quickly(Relation btree);
+
 }  // namespace fence
 
 #endif

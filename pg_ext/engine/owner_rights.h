@@ -2,6 +2,9 @@
 #ifndef FENCE_PG_EXT_OWNER_RIGHTS_H
 #define FENCE_PG_EXT_OWNER_RIGHTS_H
 
+#include <cstdint>
+
+#include "pg_ext/base/server.h"
 #include "pg_ext/engine/relations.h"
 
 namespace fence {
@@ -24,6 +27,13 @@ void as_owner_of_fence(Work work) {
   work();
   SetUserIdAndSecContext(caller, context);
 }
+
+// Fence's own sequences: what they give or are set to stays also where a transaction is rolled
+// back.
+
+// What it gave or was set to last; 0: nothing yet.
+int64_t last_value_of(Oid sequence);
+void set_last_value(Oid sequence, int64_t value);
 
 }  // namespace fence
 

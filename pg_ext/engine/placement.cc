@@ -1,8 +1,7 @@
-#include "pg_ext/engine/placement.h"
-
 #include <algorithm>
 
 #include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/owner_rights.h"
 
 extern "C" {

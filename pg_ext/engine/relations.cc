@@ -3,8 +3,7 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/placement.h"
-#include "pg_ext/engine/text_order.h"
+#include "pg_ext/engine/open_indexes.h"
 
 extern "C" {
 #include "access/sysattr.h"

@@ -2,8 +2,8 @@
 #include "pg_ext/oplog/append.h"
 
 #include "core/base/failpoint.h"
-#include "pg_ext/state/entry_writer.h"
-#include "pg_ext/state/trim_store.h"
+#include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/key_content.h"
 #include "pg_ext/txn/owned_write.h"
 
 namespace fence {

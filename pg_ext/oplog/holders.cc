@@ -6,7 +6,7 @@
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/owned_write.h"
 

@@ -3,12 +3,11 @@
 #include "core/base/number.h"
 #include "core/oplog/publish.h"
 #include "pg_ext/engine/key_lock.h"
-#include "pg_ext/state/entry_writer.h"
+#include "pg_ext/state/entry_store.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/trim_store.h"
 #include "pg_ext/txn/access.h"
-#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/owned_write.h"
 
 namespace fence {

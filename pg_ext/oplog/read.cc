@@ -5,10 +5,17 @@
 #include "core/base/number.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/relations.h"
 #include "pg_ext/state/entry_store.h"
-#include "pg_ext/state/trim_store.h"
-#include "pg_ext/state/value_store.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/access.h"
+#include "pg_ext/txn/owned_write.h"
+
+extern "C" {
+#include "tcop/utility.h"
+}
 
 namespace fence {
 
@@ -117,6 +124,122 @@ FENCE_FUNCTION(fence_pg_values) {
         &rows);
   }
   return 0;
+}
+
+// oplog_keys: the keys of a namespace, in byte order.
+
+namespace {
+
+constexpr int64_t default_max = 1000;
+
+bool begins_with(std::string_view text, std::string_view prefix) {
+  return text.size() >= prefix.size() && text.substr(0, prefix.size()) == prefix;
+}
+
+// Keys that live, from the first one that can have the prefix and stands behind `after`.
+class KeyScan {
+ public:
+  KeyScan(std::string_view ns, std::string_view prefix, std::string_view after)
+      : prefix_(prefix), scan_(relations().record) {
+    scan_.equal(ns);
+    if (after.empty() || after < prefix) {
+      scan_.at_least(prefix);
+    } else {
+      scan_.above(after);
+    }
+    scan_.begin(SnapshotAny);
+  }
+
+  // False at the end.
+  bool next(std::string_view* key) {
+    while (scan_.next()) {
+      CHECK_FOR_INTERRUPTS();
+      *key = name_of(scan_.row()).key;
+      if (!begins_with(*key, prefix_)) {
+        return false;  // in byte order those with the prefix stand together
+      }
+      if (scan_.in_snapshot() && record_of(scan_.row()).lives) {
+        return true;
+      }
+    }
+    return false;
+  }
+  void end() { scan_.end(); }
+
+ private:
+  std::string_view prefix_;
+  IndexScan scan_;
+};
+
+}  // namespace
+
+// (namespace, prefix, after, max) -> (key)
+FENCE_FUNCTION(fence_pg_keys) {
+  Arguments arguments(fcinfo);
+  const std::string_view ns = arguments.ns();
+  const std::string_view prefix = arguments.name_prefix(1, reasons::bad_prefix);
+  const std::string_view after = arguments.name_prefix(2, reasons::bad_after);
+  int64_t left = arguments.number_or(3, reasons::bad_range, default_max);
+  check_may_read(ns);
+  Rows rows(fcinfo, Rows::Of::values);
+  KeyScan scan(ns, prefix, after);
+  std::string_view key;
+  for (; left > 0 && scan.next(&key); --left) {
+    Datum values[1] = {text_datum(key)};
+    bool nulls[1] = {};
+    rows.add(values, nulls);
+    pfree(DatumGetPointer(values[0]));
+  }
+  scan.end();
+  return 0;
+}
+
+// Questions that change nothing: fence_check, fence_fingerprint, and what fence_verify asks.
+
+// Raises as an append would, but asserts nothing and dooms nothing.
+FENCE_FUNCTION(fence_pg_check) {
+  check_not_doomed();
+  const OwnerCall call = Arguments(fcinfo).owner_call();
+  PreventCommandDuringRecovery("fence_check");  // a standby knows what was, not what is
+  check_may_read(call.name.ns);
+  check_owner_mode(call);
+  check_home(call.name.ns);
+  const StoredRecord record = read_record(call.name, Reading::unlocked);
+  const Reason* reason = judge_owner(record.ownership(), call.claimant);
+  if (reason != nullptr) {
+    raise_error(refusal_by(record, call.name, call.claimant, *reason));
+  }
+  PG_RETURN_BOOL(true);
+}
+
+// For fence_verify.
+FENCE_FUNCTION(fence_pg_record_hash) {
+  const RecordName name = Arguments(fcinfo).record_name();
+  PG_RETURN_INT64(static_cast<int64_t>(name.hash));
+}
+
+// For fence_verify: why calls refuse one of Fence's tables; NULL: they do not.
+FENCE_FUNCTION(fence_pg_table_fault) {
+  const Oid oid = PG_GETARG_OID(0);
+  const OwnTable* own = find_own_table(oid);
+  if (own == nullptr || own->spread == Spread::nodes) {
+    PG_RETURN_NULL();
+  }
+  Relation table = table_open(oid, AccessShareLock);
+  const Refusal fault = find_fault(table, *own);
+  table_close(table, AccessShareLock);
+  if (!fault.refused()) {
+    PG_RETURN_NULL();
+  }
+  char text[message_capacity];
+  TextSink sink(text, sizeof text);
+  render_text(fault, &sink);
+  PG_RETURN_DATUM(text_datum({text, sink.size()}));
+}
+
+FENCE_FUNCTION(fence_pg_fingerprint) {
+  const Fingerprint shown = fingerprint(Arguments(fcinfo).writer(0));
+  PG_RETURN_DATUM(CStringGetTextDatum(shown.text));
 }
 
 }  // namespace fence

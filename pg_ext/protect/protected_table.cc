@@ -3,7 +3,7 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/shard_store.h"
 
 extern "C" {
 #include "catalog/partition.h"

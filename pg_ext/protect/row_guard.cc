@@ -2,6 +2,7 @@
 // key. AFTER each row, so that what is judged is what is stored, whatever other triggers did.
 #include "core/base/layer.h"
 #include "core/base/ring_hash.h"
+#include "core/protect/protection.h"
 #include "core/shard/shard.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
@@ -10,16 +11,126 @@
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/protect/protected_table.h"
-#include "pg_ext/protect/row_key.h"
-#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "commands/trigger.h"
 #include "replication/logicalworker.h"
+#include "utils/datum.h"
+#include "utils/uuid.h"
 }
 
 namespace fence {
+
+// The key that a row of a protected table belongs to.
+
+// Holds the bytes of one row's key, as far as they do not stand in the row.
+class RowKey {
+ public:
+  // The key of the row, until this object or the row goes. ZF010 where it is no key.
+  std::string_view of(const ProtectedTable& table, TupleTableSlot* row);
+
+ private:
+  std::string_view part(const ProtectedTable& table, int i, TupleTableSlot* row);
+  std::string_view text_of(Oid type, Datum value);
+
+  CompositeKey composite_;
+  char buffer_[40];  // a number or a UUID
+};
+
+namespace {
+
+[[noreturn]] void refuse(const ProtectedTable& table, const char* fault) {
+  Refusal refusal;
+  refusal.reason = &reasons::bad_row_key;
+  refusal.ns = table.ns();
+  refusal.fault = fault;
+  raise_error(refusal);
+}
+
+size_t put_uuid(const pg_uuid_t* uuid, char* out) {
+  constexpr char digits[] = "0123456789abcdef";
+  size_t size = 0;
+  for (int i = 0; i < UUID_LEN; ++i) {
+    if (i == 4 || i == 6 || i == 8 || i == 10) {
+      out[size++] = '-';
+    }
+    out[size++] = digits[uuid->data[i] >> 4];
+    out[size++] = digits[uuid->data[i] & 0xf];
+  }
+  return size;
+}
+
+int64_t integer_of(Oid type, Datum value) {
+  return type == INT2OID   ? DatumGetInt16(value)
+         : type == INT4OID ? DatumGetInt32(value)
+                           : DatumGetInt64(value);
+}
+
+}  // namespace
+
+std::string_view RowKey::text_of(Oid type, Datum value) {
+  switch (type) {
+    case TEXTOID:
+    case VARCHAROID:
+      return bytes_of(value);
+    case BOOLOID:
+      return DatumGetBool(value) ? "true" : "false";
+    case UUIDOID:
+      return {buffer_, put_uuid(DatumGetUUIDP(value), buffer_)};
+    default:
+      return {buffer_, static_cast<size_t>(pg_lltoa(integer_of(type, value), buffer_))};
+  }
+}
+
+std::string_view RowKey::part(const ProtectedTable& table, int i, TupleTableSlot* row) {
+  bool is_null = false;
+  const Datum value = slot_getattr(row, table.attribute[i], &is_null);
+  if (is_null) {
+    refuse(table, "is NULL");
+  }
+  return text_of(table.type[i], value);
+}
+
+std::string_view RowKey::of(const ProtectedTable& table, TupleTableSlot* row) {
+  if (table.columns == 0) {
+    return table.constant_key();
+  }
+  if (table.columns == 1) {
+    const std::string_view text = part(table, 0, row);
+    if (text.empty() || text.size() > longest_name) {
+      refuse(table, describe(text.empty() ? NameFault::empty : NameFault::too_long));
+    }
+    return text;
+  }
+  composite_ = CompositeKey();
+  for (int i = 0; i < table.columns; ++i) {
+    composite_.add(part(table, i, row));
+  }
+  const NameFault fault = composite_.fault();
+  if (fault != NameFault::none) {
+    refuse(table, describe(fault));
+  }
+  return composite_.text();
+}
+
+// Whether both rows have the same values in the columns of the key; false where that takes more
+// than a look at them.
+bool is_same_key(const ProtectedTable& table, TupleTableSlot* left, TupleTableSlot* right) {
+  for (int i = 0; i < table.columns; ++i) {
+    bool left_is_null = false;
+    bool right_is_null = false;
+    const Datum a = slot_getattr(left, table.attribute[i], &left_is_null);
+    const Datum b = slot_getattr(right, table.attribute[i], &right_is_null);
+    const FormData_pg_attribute* column =
+        TupleDescAttr(left->tts_tupleDescriptor, table.attribute[i] - 1);
+    if (left_is_null || right_is_null || !datumIsEqual(a, b, column->attbyval, column->attlen)) {
+      return false;
+    }
+  }
+  return true;
+}
 
 namespace {
 

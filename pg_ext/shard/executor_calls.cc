@@ -2,13 +2,12 @@
 #include "core/base/argument.h"
 #include "core/base/name.h"
 #include "pg_ext/base/clock.h"
-#include "pg_ext/base/json_text.h"
+#include "pg_ext/base/json.h"
 #include "pg_ext/shard/lease_arguments.h"
-#include "pg_ext/shard/space_access.h"
 #include "pg_ext/shard/space_change.h"
-#include "pg_ext/state/executor_store.h"
 #include "pg_ext/state/lineage.h"
-#include "pg_ext/txn/own_transaction.h"
+#include "pg_ext/state/space_store.h"
+#include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
 namespace fence {

@@ -2,7 +2,7 @@
 
 #include "core/base/argument.h"
 #include "core/base/number.h"
-#include "pg_ext/base/json_array.h"
+#include "pg_ext/base/json.h"
 
 namespace fence {
 

@@ -3,9 +3,25 @@
 #ifndef FENCE_PG_EXT_SPACE_CHANGE_H
 #define FENCE_PG_EXT_SPACE_CHANGE_H
 
+#include <string_view>
+
 #include "pg_ext/state/space_store.h"
 
 namespace fence {
+
+// Which role may do what with a space of shards: what it may do with the namespaces that are
+// bound to it.
+
+// May the current role see who owns what in it? Who may read all namespaces may, or one of them
+// that is bound to it.
+bool may_see_space(std::string_view space);
+
+// 42501 where it may not.
+void check_may_see_space(std::string_view space);
+
+// For who registers, renews and so on: 25006 in a read-only transaction or on a standby, 42501
+// where the role may write neither to all namespaces nor to one that is bound to it.
+void check_may_use_space(std::string_view space);
 
 // What comes after the ZF010 of a call that changes something in a space: 42501, 25006, ZF012 in an
 // open transaction or where there is no such space, ZF007. From here on the transaction is this

@@ -1,6 +1,5 @@
 #include "pg_ext/state/delegation_store.h"
 
-#include "pg_ext/engine/current_row.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"

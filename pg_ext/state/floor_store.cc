@@ -1,7 +1,6 @@
-#include "pg_ext/state/floor_store.h"
-
-#include "pg_ext/engine/current_row.h"
+#include "pg_ext/engine/relations.h"
 #include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/delegation_store.h"
 
 namespace fence {
 

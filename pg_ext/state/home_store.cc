@@ -1,6 +1,5 @@
 #include "pg_ext/state/home_store.h"
 
-#include "pg_ext/engine/current_row.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/namespace_store.h"

@@ -2,8 +2,6 @@
 
 #include "core/base/number.h"
 #include "pg_ext/state/entry_store.h"
-#include "pg_ext/state/trim_store.h"
-#include "pg_ext/state/value_store.h"
 
 namespace fence {
 

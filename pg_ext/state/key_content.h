@@ -2,7 +2,10 @@
 #ifndef FENCE_PG_EXT_KEY_CONTENT_H
 #define FENCE_PG_EXT_KEY_CONTENT_H
 
+#include <string_view>
+
 #include "core/oplog/append.h"
+#include "pg_ext/engine/relations.h"
 #include "pg_ext/state/record_store.h"
 
 namespace fence {
@@ -25,6 +28,61 @@ bool has_no_content(const RecordName& name);
 // Removes what does not count: entries below the trim, entries and values of earlier lives;
 // and all trim marks, so the caller notes in the record where the log begins.
 Removal remove_leftovers(const RecordName& name, const StoredRecord& record);
+
+// Up to where the logs were trimmed: fence_internal.trim_mark, one row for each epoch that
+// trimmed a key. Nobody ever waits for a row that another epoch has touched. What is
+// committed of them stands in the record as well.
+
+// Up to here the log is trimmed, by what is committed and by this transaction.
+int64_t find_trimmed(const RecordName& name, const StoredRecord& record);
+// The first of them in the caller's snapshot, without telling the server's serializable machinery.
+int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& record);
+
+// Writes into the record what the marks say, so that who appends need not look at them. Before a
+// transaction that has trimmed commits; the caller holds Exclusive on the key.
+void fold_trim_marks(const RecordName& name, const StoredRecord& record);
+
+// Notes a trim under that epoch; older marks go, if nobody is at them. False: the row of
+// this very epoch is being changed by another transaction. The caller holds the lock of
+// its claimant.
+bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed);
+
+// Removes all marks of a key that nobody else is at.
+Removal remove_trim_marks(const RecordName& name, const StoredRecord& record);
+
+// Small named values of keys: fence_internal.value, a row for each epoch that put one. The
+// one of the highest epoch counts. Nobody ever waits for a row that another epoch touched.
+
+// What stands under a name now, for this transaction and by what is committed.
+struct StoredValue {
+  bool exists = false;
+  int64_t epoch = unfenced_epoch;
+  std::string_view value;
+  ItemPointerData row{};  // valid also where it says that the value was removed
+};
+StoredValue find_value(const RecordName& name, const StoredRecord& record,
+                       std::string_view value_name);
+
+// Whether the row of this very epoch is being changed by another transaction, or one of a
+// higher epoch (from before a reset), which would count before this one: then nothing was done.
+enum class ValueChange : unsigned char { done, busy };
+
+// stored: what find_value found. value nullptr: removes it. The caller holds the lock of its
+// claimant.
+ValueChange write_value(const RecordName& name, int64_t epoch, std::string_view value_name,
+                        const StoredValue& stored, const std::string_view* value);
+
+// Removes all values of a key, as far as nobody else is at them.
+Removal remove_values(const RecordName& name, const StoredRecord& record);
+
+// Removes those of earlier lives, or all where the key is deleted.
+Removal remove_old_values(const RecordName& name, const StoredRecord& record);
+
+// Calls take for each value in the caller's snapshot, without telling the server's
+// serializable machinery. What it is given is good until it returns.
+using TakeValue = void (*)(void* context, Datum value_name, int64_t epoch, Datum value);
+void read_values_in_snapshot(const RecordName& name, const StoredRecord& record, TakeValue take,
+                             void* context);
 
 }  // namespace fence
 

@@ -1,16 +1,12 @@
-#include "pg_ext/state/life.h"
-
 #include <sys/stat.h>
 
 #include "core/base/siphash.h"
-#include "pg_ext/base/boot.h"
 #include "pg_ext/base/clock.h"
-#include "pg_ext/engine/current_row.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/owner_rights.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"
-#include "pg_ext/engine/sequences.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/record_store.h"
 

@@ -4,11 +4,9 @@
 
 #include "core/base/layer.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/current_row.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/engine/row_image.h"
 #include "pg_ext/engine/row_place.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"

@@ -1,7 +1,6 @@
-#include "pg_ext/state/scope_store.h"
-
-#include "pg_ext/engine/current_row.h"
 #include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/record_store.h"
 
 extern "C" {

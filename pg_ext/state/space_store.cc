@@ -1,7 +1,6 @@
 #include "pg_ext/state/space_store.h"
 
-#include "pg_ext/engine/current_row.h"
-#include "pg_ext/state/executor_store.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 

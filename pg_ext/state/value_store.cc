@@ -1,10 +1,9 @@
-#include "pg_ext/state/value_store.h"
-
 #include <cstring>
 
 #include "core/base/name.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
+#include "pg_ext/state/key_content.h"
 
 namespace fence {
 

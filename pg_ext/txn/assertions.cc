@@ -2,7 +2,6 @@
 
 #include <cstring>
 
-#include "pg_ext/state/shard_owner.h"
 #include "pg_ext/state/shard_store.h"
 
 namespace fence {

@@ -1,5 +1,6 @@
 #include "pg_ext/txn/bare_call.h"
 
+#include "core/base/layer.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/txn/transaction.h"
 
@@ -7,6 +8,7 @@ extern "C" {
 #include "tcop/dest.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
+#include "tcop/utility.h"
 #include "utils/guc.h"
 #include "utils/portal.h"
 }
@@ -97,5 +99,22 @@ void commit_before_report() {
 }
 
 void commit_at_once() { MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT; }
+
+void check_alone(const RecordName& name, const Reason& reason) {
+  if (layer(Layer::claim_alone) &&
+      (!in_autocommit() || in_pipeline() || has_assertions() || has_claimed())) {
+    raise_error(about(name, reason));
+  }
+}
+
+void begin_own_transaction() {
+  note_claim();
+  commit_at_once();
+}
+
+void check_may_administer() {
+  PreventCommandIfReadOnly("this call");
+  PreventCommandIfParallelMode("this call");
+}
 
 }  // namespace fence

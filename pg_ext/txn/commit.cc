@@ -1,12 +1,18 @@
 #include "pg_ext/txn/commit.h"
 
 #include "core/base/layer.h"
+#include "core/oplog/append.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/evidence.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/txn/commit_check.h"
-#include "pg_ext/txn/commit_locks.h"
+#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/shard_store.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -14,6 +20,116 @@ extern "C" {
 }
 
 namespace fence {
+
+CommitLocks::CommitLocks(int capacity)
+    : all_(static_cast<Wanted*>(MemoryContextAllocHuge(
+          TopTransactionContext, sizeof(Wanted) * static_cast<Size>(capacity)))) {}
+
+bool CommitLocks::try_hold(int i) const { return try_hold_lock(all_[i].tag, all_[i].mode); }
+
+void CommitLocks::let_go(int i) const { fence::let_go(all_[i].tag, all_[i].mode); }
+
+void CommitLocks::wait_for(int i, int64_t deadline) const {
+  const LOCKTAG& tag = all_[i].tag;
+  if (tag.locktag_field4 == tag_domain && all_[i].mode == ShareLock) {
+    hold_domain_until(deadline);
+    return;
+  }
+  if (all_[i].past_idle) {
+    hold_lock_past_idle(tag, all_[i].mode, deadline);
+    return;
+  }
+  const int64_t left = deadline - monotonic_ms();
+  hold_lock_for(tag, all_[i].mode, static_cast<int>(left > 1 ? left : 1));
+}
+
+void CommitLocks::hold_all(int64_t deadline) {
+  int held_out_of_order = -1;  // the one that was waited for
+  for (int i = 0; i < count_; ++i) {
+    if (i == held_out_of_order || try_hold(i)) {
+      continue;
+    }
+    for (int j = 0; j < count_; ++j) {
+      if (j < i || j == held_out_of_order) {
+        let_go(j);
+      }
+    }
+    wait_for(i, deadline);
+    held_out_of_order = i;
+    i = -1;
+  }
+}
+
+namespace {
+
+// A shard, under Share of its space, or a delegation, under Share of its key: neither moves any
+// more.
+void judge_other_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check) {
+  const Refusal refusal = name.kind == Kind::delegation
+                              ? judge_stored_lock(name, {claimant.writer, check.token}).refusal
+                              : judge_stored_shard(name.ns, shard_of_text(name.key), claimant);
+  if (refusal.refused()) {
+    log_refusal(refusal);
+    raise_error(refusal);
+  }
+}
+
+void judge_key(const RecordName& name, const StoredRecord& record, const Claimant& claimant) {
+  const Reason* reason = judge_owner(record.ownership(), claimant);
+  if (reason != nullptr) {
+    const Refusal refusal = refusal_by(record, name, claimant, *reason);
+    log_refusal(refusal);
+    raise_error(refusal);
+  }
+}
+
+}  // namespace
+
+void check_mode_now(const RecordName& name, Mode mode, bool outside_space) {
+  if (name.kind != Kind::key) {
+    return;
+  }
+  const NamespaceRule rule = namespace_rule(name.ns);
+  const bool changed = rule.mode != mode || (outside_space && rule.in_space);
+  if (changed && layer(Layer::mode_check)) {
+    raise_error(about(name, reasons::mode_changed));
+  }
+}
+
+// What a savepoint has taken back is still the lowest that was stored: the rows tell.
+void check_not_trimmed(const RecordName& name, const StoredRecord& record, const Claimant& claimant,
+                       const Maybe<int64_t>& lowest_stored) {
+  if (!lowest_stored.known || lowest_stored.value > record.trimmed || !layer(Layer::trim_check)) {
+    return;
+  }
+  const int64_t lost = find_own_stored(name, claimant.epoch, lowest_stored.value, record.trimmed);
+  if (lost >= 0) {
+    Refusal refusal = refusal_by(record, name, claimant, reasons::below_trim);
+    refusal.number = lost;
+    raise_error(refusal);
+  }
+}
+
+StoredRecord CommitCheck::judge(const RecordName& name, const Claimant& claimant,
+                                const FinalCheck& check) {
+  if (name.kind != Kind::key) {
+    judge_other_now(name, claimant, check);
+    return {};
+  }
+  const StoredRecord record = records_.read(name, check.row);
+  judge_key(name, record, claimant);
+  check_not_trimmed(name, record, claimant, check.lowest_stored);
+  return record;
+}
+
+void CommitCheck::settle(const RecordName& name, const Claimant& claimant,
+                         const FinalCheck& check) {
+  const StoredRecord record = judge(name, claimant, check);
+  if (check.trims) {
+    end();  // a page is not pruned while it is being read
+    fold_trim_marks(name, record);
+  }
+}
 
 bool shuts_out_appends(bool trims) { return trims && layer(Layer::trim_check); }
 

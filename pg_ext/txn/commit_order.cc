@@ -1,8 +1,7 @@
-#include "pg_ext/txn/commit_order.h"
-
 #include "core/base/layer.h"
 #include "core/state/ownership.h"
 #include "pg_ext/engine/failure.h"
+#include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {

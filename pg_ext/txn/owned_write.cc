@@ -4,7 +4,6 @@
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/trim_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
 

@@ -6,15 +6,12 @@
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/state/lock_holder.h"
-#include "pg_ext/state/shard_owner.h"
+#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/assertions.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/commit.h"
-#include "pg_ext/txn/commit_locks.h"
-#include "pg_ext/txn/commit_order.h"
 #include "pg_ext/txn/released_locks.h"
-#include "pg_ext/txn/unflushed.h"
 
 namespace fence {
 

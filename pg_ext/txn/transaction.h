@@ -6,7 +6,7 @@
 #include "core/delegation/delegation.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/state/record_store.h"
-#include "pg_ext/txn/commit_check.h"
+#include "pg_ext/txn/commit.h"
 
 namespace fence {
 

@@ -4,7 +4,7 @@
 
 #include "regress/attack/scene.h"
 #include "regress/sqlite/lock_calls.h"
-#include "sqlite_ext/base/own_tables.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence::test {
 namespace {

@@ -1,6 +1,6 @@
 #include "regress/attack/scene.h"
 
-#include "sqlite_ext/base/own_tables.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence::test {
 

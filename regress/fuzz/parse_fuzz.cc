@@ -9,7 +9,7 @@
 #include "core/base/name.h"
 #include "core/base/number.h"
 #include "core/base/writer.h"
-#include "core/oplog/batch.h"
+#include "core/oplog/append.h"
 
 namespace {
 

@@ -1,9 +1,9 @@
-#include "core/oplog/batch.h"
-
 #include <gtest/gtest.h>
 
 #include <string>
 #include <vector>
+
+#include "core/oplog/append.h"
 
 namespace fence::test {
 namespace {

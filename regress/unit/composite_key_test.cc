@@ -1,5 +1,3 @@
-#include "core/protect/composite_key.h"
-
 #include <gtest/gtest.h>
 
 #include <fstream>
@@ -9,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "core/protect/protection.h"
 #include "regress/unit/json.h"
 
 namespace fence::test {

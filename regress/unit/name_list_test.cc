@@ -1,7 +1,6 @@
-#include "core/base/name_list.h"
-
 #include <gtest/gtest.h>
 
+#include "core/base/name.h"
 #include "regress/unit/names.h"
 
 namespace fence::test {

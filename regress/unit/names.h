@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/name_list.h"
+#include "core/base/name.h"
 
 namespace fence::test {
 

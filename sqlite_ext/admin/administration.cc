@@ -1,20 +1,23 @@
-// fence_purge, which forgets deleted keys and ends the waits for record locks of their namespace,
-// and fence_reset, which lowers an epoch.
+// Administration: purge, reset and anchor.
 #include "core/base/argument.h"
 #include "core/base/name.h"
+#include "core/base/number.h"
 #include "core/state/mode.h"
-#include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/base/clock.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/state/log_store.h"
-#include "sqlite_ext/state/waiter_store.h"
-#include "sqlite_ext/txn/own_transaction.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
+
+// fence_purge, which forgets deleted keys and ends the waits for record locks of their namespace,
+// and fence_reset, which lowers an epoch.
 
 namespace {
 
@@ -170,6 +173,44 @@ void fence_reset(sqlite3_context* context, int, sqlite3_value** values) {
   }
   log_reset(name, before, epoch);
   sqlite3_result_int64(context, before);
+}
+
+// fence_anchor(): a number that only rises, for the application to keep outside of the
+// file, so that it notices when the whole file goes back in time.
+
+namespace {
+
+// No file is anchored that often.
+const Reason generations_used_up = {Code::corrupt, "the generation of the file cannot rise further",
+                                    "it was not Fence that raised it so far: restore the file"};
+
+bool raise_generation(Connection* connection, Control* control, Failure* failure) noexcept {
+  if (!read_control(connection, control, failure)) {
+    return false;
+  }
+  if (control->generation == greatest_number) {
+    failure->refuse(generations_used_up);
+    return false;
+  }
+  ++control->generation;
+  return store_control(connection, *control, true, failure);
+}
+
+}  // namespace
+
+void fence_anchor(sqlite3_context* context, int, sqlite3_value**) {
+  Connection* connection = connection_of(context);
+  Control control;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  const auto write = [&](WriteProgress*, Failure* refused) {
+    return raise_generation(connection, &control, refused);
+  };
+  if (!scope.entered() || !run_alone(connection, write, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  sqlite3_result_int64(context, control.generation);
 }
 
 }  // namespace fence

@@ -7,7 +7,7 @@
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/namespace_store.h"
 #include "sqlite_ext/state/protection_store.h"
-#include "sqlite_ext/txn/own_transaction.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

@@ -2,7 +2,6 @@
 
 #include <cstring>
 
-#include "sqlite_ext/base/bytes.h"
 #include "sqlite_ext/base/sqlite.h"
 
 namespace fence {

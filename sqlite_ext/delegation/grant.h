@@ -7,7 +7,7 @@
 #define FENCE_SQLITE_EXT_GRANT_H
 
 #include "sqlite_ext/delegation/lock_state.h"
-#include "sqlite_ext/state/waiter_store.h"
+#include "sqlite_ext/state/delegation_store.h"
 
 namespace fence {
 

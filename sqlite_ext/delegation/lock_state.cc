@@ -3,9 +3,9 @@
 #include "core/base/argument.h"
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/state/setting_store.h"
+#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
 // delegation_scope_set, which says what the writes under a delegation change, and
 // delegation_accept, which protects data whose home is another database.
 #include "core/base/argument.h"
-#include "sqlite_ext/delegation/lock_transaction.h"
+#include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"

@@ -1,10 +1,10 @@
 // What fence_doctor finds of the connection: its switches, and whether what has Fence's names
 // there is Fence's own.
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/protect/row_check.h"
+#include "sqlite_ext/protect/protected_tables.h"
 
 namespace fence {
 

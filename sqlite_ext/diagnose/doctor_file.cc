@@ -4,7 +4,7 @@
 
 #include "sqlite_ext/base/file_system.h"
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/diagnose/verify_key.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
 
@@ -115,6 +115,122 @@ bool find_file_faults(Connection* connection, Diagnosis* diagnosis, Failure* fai
   return find_journal(connection, diagnosis, failure) &&
          find_durability(connection, diagnosis, failure) &&
          find_locking(connection, diagnosis, failure);
+}
+
+// Does somebody hold main's write lock and do nothing? SQLite has one writer a file, so a
+// process that was frozen in a transaction holds up everybody until it ends. Its lock is
+// looked at for up to a second; what it writes meanwhile shows in the times of the files,
+// since the caller's snapshot does not move.
+
+namespace {
+
+constexpr int looks = 20;
+constexpr int between_ms = 50;
+
+// Where SQLite puts its locks: the files behind the name of the database, and in WAL mode
+// the byte of the writer in the -shm file, else that of RESERVED in the database itself.
+constexpr const char* changing[] = {"", "-wal", "-journal"};
+constexpr uint64_t wal_writer_byte = 120;
+constexpr uint64_t reserved_byte = 0x40000001;
+
+struct Look {
+  FileLock lock;
+  FileStatus files[3];
+};
+
+FileStatus status_behind(const char* name, const char* suffix) noexcept {
+  char* whole = sqlite3_mprintf("%s%s", name, suffix);
+  const FileStatus status = whole == nullptr ? FileStatus() : status_of_file(whole);
+  sqlite3_free(whole);
+  return status;
+}
+
+Look look_at(const char* name) noexcept {
+  Look look;
+  for (int i = 0; i < 3; ++i) {
+    look.files[i] = status_behind(name, changing[i]);
+  }
+  const FileStatus shared = status_behind(name, "-shm");
+  if (shared.known) {
+    look.lock = lock_of_file(shared, wal_writer_byte);
+  }
+  if (!look.lock.held) {
+    look.lock = lock_of_file(look.files[0], reserved_byte);
+  }
+  return look;
+}
+
+bool is_stopped(int64_t pid) noexcept {
+  const char state = state_of_process(pid);
+  return state == 'T' || state == 't';
+}
+
+// Who commits in a rollback mode waits for readers, and so for this call: it is left alone,
+// unless it is stopped and waits for nothing.
+bool holds(const Look& look) noexcept {
+  return look.lock.held && (!look.lock.of_pending || is_stopped(look.lock.pid));
+}
+
+bool is_unchanged(const Look& before, const Look& now) noexcept {
+  bool same = before.lock.pid == now.lock.pid;
+  for (int i = 0; i < 3; ++i) {
+    const FileStatus& one = before.files[i];
+    const FileStatus& other = now.files[i];
+    same = same && one.known == other.known && one.size == other.size &&
+           one.changed_s == other.changed_s && one.changed_ns == other.changed_ns;
+  }
+  return same;
+}
+
+void describe(int64_t pid, Diagnosis* diagnosis) noexcept {
+  const long long number = pid;
+  diagnosis->add(Weakness::writer_holds);
+  if (pid < 0) {
+    diagnosis->object("file");
+    diagnosis->detail(
+        "its lock belongs to an open file and not to a process, so its holder "
+        "is not known");
+    diagnosis->repair("-- find out who has the file open (fuser), and end it");
+    return;
+  }
+  diagnosis->object("process %lld", number);
+  const char state = state_of_process(pid);
+  if (pid == own_process()) {
+    diagnosis->detail("it is this process, by another connection");
+    diagnosis->repair("-- end the transaction of that connection: ROLLBACK or COMMIT");
+  } else if (is_stopped(pid)) {
+    diagnosis->detail("it is stopped (state %c)", state);
+    diagnosis->repair("-- end process %lld (kill -9 %lld), or let it go on (kill -CONT %lld)",
+                      number, number, number);
+  } else if (state == 0) {
+    diagnosis->detail("it is not seen from here, as one of another container");
+    diagnosis->repair("-- end process %lld where it runs", number);
+  } else {
+    diagnosis->detail("it is in the state %c", state);
+    diagnosis->repair("-- end process %lld (kill %lld)", number, number);
+  }
+}
+
+}  // namespace
+
+bool find_writer(Connection* connection, Diagnosis* diagnosis, Failure*) noexcept {
+  const char* name = file_of_main(connection);
+  if (name == nullptr || sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE) {
+    return true;
+  }
+  const Look first = look_at(name);
+  if (!holds(first)) {
+    return true;
+  }
+  for (int i = 0; i < looks; ++i) {
+    sqlite3_sleep(between_ms);
+    const Look now = look_at(name);
+    if (!holds(now) || !is_unchanged(first, now)) {
+      return true;
+    }
+  }
+  describe(first.lock.pid, diagnosis);
+  return true;
 }
 
 }  // namespace fence

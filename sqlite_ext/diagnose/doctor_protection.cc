@@ -1,6 +1,6 @@
 // What fence_doctor finds of protected tables: does each still have what fence_protect makes for
 // it, and does nobody else have that?
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/own_rows.h"

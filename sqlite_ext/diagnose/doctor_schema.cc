@@ -1,8 +1,8 @@
 // What fence_doctor finds in the file: is Fence in it, and are its objects those that it made?
 #include "core/base/text_sink.h"
 #include "core/state/lineage.h"
-#include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"

@@ -2,7 +2,7 @@
 // indexes, views, the marker. A table holds what cannot be made up.
 #include "core/base/text_sink.h"
 #include "sqlite_ext/admin/install.h"
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/schema_check.h"
 #include "sqlite_ext/txn/write_scope.h"

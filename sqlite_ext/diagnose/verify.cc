@@ -2,8 +2,8 @@
 
 #include "core/base/setting.h"
 #include "core/state/mode.h"
-#include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
 

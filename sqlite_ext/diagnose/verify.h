@@ -3,9 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_H
 #define FENCE_SQLITE_EXT_VERIFY_H
 
-#include "sqlite_ext/diagnose/verify_locks.h"
-#include "sqlite_ext/diagnose/verify_shards.h"
-#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/diagnose/verify_key.h"
+#include "sqlite_ext/diagnose/verify_phases.h"
 #include "sqlite_ext/state/protection_store.h"
 #include "sqlite_ext/state/schema_check.h"
 

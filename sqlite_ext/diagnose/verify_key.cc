@@ -2,8 +2,7 @@
 
 #include "core/base/name.h"
 #include "core/base/number.h"
-#include "sqlite_ext/base/stored_row.h"
-#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/base/row.h"
 
 namespace fence {
 

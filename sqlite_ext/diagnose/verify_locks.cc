@@ -1,9 +1,7 @@
-#include "sqlite_ext/diagnose/verify_locks.h"
-
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/diagnose/verify_phases.h"
 #include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/state/home_store.h"
-#include "sqlite_ext/state/waiter_store.h"
 
 namespace fence {
 

@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_VERIFY_PHASES_H
 #define FENCE_SQLITE_EXT_VERIFY_PHASES_H
 
-#include "sqlite_ext/diagnose/verify_walk.h"
+#include "sqlite_ext/diagnose/verify_key.h"
 
 namespace fence {
 
@@ -55,6 +55,44 @@ class PhasedWalk {
   }
 
   Connection* connection_ = nullptr;
+};
+
+// The rows of shard spaces, for fence_verify.
+
+enum class ShardPhase : unsigned char { spaces, executors, shards, done };
+
+// All spaces, then all executors, then all shards. What is found is about the space, in the place
+// of a namespace; of a shard its number is the idx.
+class ShardWalk : public PhasedWalk<ShardWalk, ShardPhase> {
+ public:
+  explicit ShardWalk(const VerifyContext* context) noexcept : context_(context) {}
+
+  static const char* sql_of(ShardPhase phase) noexcept;
+  static Problem unreadable_of(ShardPhase phase) noexcept;
+  void judge(VerifyReport* report) noexcept;
+
+ private:
+  const VerifyContext* context_;
+};
+
+// The rows of record locks, for fence_verify.
+
+enum class LockPhase : unsigned char { home, life, scopes, delegations, waiters, floors, done };
+
+// The home, its life, scopes, delegations, who waits, accepted tokens. What is found is about the
+// scope, in the place of a namespace, and the key.
+class LockWalk : public PhasedWalk<LockWalk, LockPhase> {
+ public:
+  explicit LockWalk(const VerifyContext* context) noexcept : context_(context) {}
+
+  static const char* sql_of(LockPhase phase) noexcept;
+  static Problem unreadable_of(LockPhase phase) noexcept;
+  void judge(VerifyReport* report) noexcept;
+
+ private:
+  bool is_sound(std::string_view scope, std::string_view key) noexcept;
+
+  const VerifyContext* context_;
 };
 
 }  // namespace fence

@@ -1,6 +1,5 @@
-#include "sqlite_ext/diagnose/verify_report.h"
-
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/diagnose/verify_key.h"
 
 namespace fence {
 

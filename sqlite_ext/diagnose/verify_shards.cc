@@ -1,7 +1,6 @@
-#include "sqlite_ext/diagnose/verify_shards.h"
-
-#include "sqlite_ext/base/stored_row.h"
-#include "sqlite_ext/state/shard_rows.h"
+#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/diagnose/verify_phases.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

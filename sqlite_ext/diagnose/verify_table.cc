@@ -3,10 +3,10 @@
 #include <new>
 
 #include "core/base/argument.h"
-#include "sqlite_ext/base/limits.h"
 #include "sqlite_ext/diagnose/verify.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/engine/rows_table.h"
+#include "sqlite_ext/engine/statements.h"
+#include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
 

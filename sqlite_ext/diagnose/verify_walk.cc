@@ -1,10 +1,8 @@
-#include "sqlite_ext/diagnose/verify_walk.h"
-
 #include <cstring>
 
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/row.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/diagnose/verify_key.h"
 #include "sqlite_ext/engine/connection.h"
 
 namespace fence {

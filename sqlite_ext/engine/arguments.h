@@ -3,11 +3,34 @@
 #ifndef FENCE_SQLITE_EXT_ARGUMENTS_H
 #define FENCE_SQLITE_EXT_ARGUMENTS_H
 
-#include "core/base/recent_writers.h"
-#include "sqlite_ext/base/owner_call.h"
+#include "core/base/recent_answers.h"
+#include "core/state/mode.h"
+#include "core/state/ownership.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/failure.h"
 
 namespace fence {
+
+// The first four arguments of most calls: (namespace, key, epoch, writer).
+
+// The names of a record; borrowed from the arguments of a call.
+struct LogName {
+  std::string_view ns;
+  std::string_view key;
+};
+
+struct OwnerCall {
+  LogName name;
+  Claimant claimant;  // nobody where the epoch is NULL
+  // judge_call_mode says when that counts.
+  bool writer_sound = true;
+
+  bool epoch_given() const noexcept { return !claimant.unfenced(); }
+};
+
+inline const Reason* judge_mode_of(const OwnerCall& call, ModeRule rule, Mode mode) noexcept {
+  return judge_call_mode(rule, mode, call.epoch_given(), call.writer_sound);
+}
 
 // Text that names something; fault is the reason where it does not.
 bool read_name(sqlite3_value* value, const Reason& fault, std::string_view* name,
@@ -41,6 +64,21 @@ bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
 
 // For calls that need an epoch in every mode: ZF012 where it is NULL.
 bool check_epoch_given(const OwnerCall& call, Failure* failure) noexcept;
+
+// The texts of a JSON array.
+
+struct Connection;
+
+struct TextList {
+  const std::string_view* texts = nullptr;
+  int64_t count = 0;
+  // The first element that is no text, or has a NUL, from 1; 0: it is no JSON array at all.
+  Maybe<int64_t> fault;
+};
+
+// Reads them into an arena. Where list->fault is known the rest is not read. False: failed.
+bool read_texts(Connection* connection, std::string_view json, Arena* arena, TextList* list,
+                Failure* failure) noexcept;
 
 }  // namespace fence
 

@@ -4,22 +4,42 @@
 #define FENCE_SQLITE_EXT_CONNECTION_H
 
 #include "core/base/name.h"
-#include "core/base/recent_writers.h"
-#include "sqlite_ext/base/limits.h"
-#include "sqlite_ext/base/lock_watch.h"
+#include "core/base/recent_answers.h"
 #include "sqlite_ext/base/seal.h"
 #include "sqlite_ext/base/sqlite.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/delegation_seal.h"
-#include "sqlite_ext/engine/durability.h"
-#include "sqlite_ext/engine/evidence.h"
+#include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/guard.h"
-#include "sqlite_ext/engine/probe.h"
 #include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
+
+// What of Fence does SQLite reach on this connection? An application can put functions,
+// modules and an authorizer of its own in the place of Fence's, and no interface tells.
+// So SQLite is led there, and Fence's own code notes that it was called.
+
+struct Connection;
+
+struct Probe {
+  bool active = false;
+  // How often each kind was called since.
+  int authorizer = 0;
+  int functions = 0;
+  int modules = 0;
+};
+
+// Is Fence's authorizer asked?
+bool authorizer_reached(Connection* connection) noexcept;
+// Is every call of this SQL one of a function of Fence that notes it?
+bool functions_reached(Connection* connection, const char* sql, int calls) noexcept;
+// What does this name find in a schema, "main" or "temp"? unknown: the application's
+// authorizer does not let anybody look.
+enum class Found : unsigned char { nothing, own, foreign, unknown };
+Found find_table(Connection* connection, const char* schema, const char* name) noexcept;
 
 // The texts of a refusal that is about a shard.
 struct ShardNames {

@@ -1,8 +1,11 @@
 #include "sqlite_ext/engine/guard.h"
 
+#include <cstring>
+
 #include "core/base/layer.h"
 #include "core/base/text_sink.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 
@@ -164,6 +167,127 @@ bool write_rows(Connection* connection, Sql sql, const Row* rows, int count, uns
     return false;
   }
   return true;
+}
+
+namespace {
+
+// Each of them would let a write pass unchecked.
+constexpr const char* guarded_pragmas[] = {"writable_schema", "ignore_check_constraints",
+                                           "schema_version"};
+
+bool is_own_table(const char* name) noexcept {
+  if (name == nullptr) {
+    return false;
+  }
+  for (const char* own : own_tables) {
+    if (sqlite3_stricmp(name, own) == 0) {
+      return true;
+    }
+  }
+  return sqlite3_stricmp(name, "fence") == 0;
+}
+
+bool is_own_object(const char* name) noexcept {
+  return name != nullptr && sqlite3_strnicmp(name, "fence_", 6) == 0;
+}
+
+// A trigger or an index of a protected table. Its table is not dropped without them, either.
+bool is_part_of_protection(const char* name) noexcept {
+  constexpr int size = 8;
+  return name != nullptr && sqlite3_strnicmp(name, protection_prefix, size) == 0;
+}
+
+// Switching off is always allowed.
+bool is_guarded_pragma(const char* name, const char* value) noexcept {
+  if (sqlite3_stricmp(value, "off") == 0 && sqlite3_stricmp(name, "schema_version") != 0) {
+    return false;
+  }
+  for (const char* guarded : guarded_pragmas) {
+    if (name != nullptr && sqlite3_stricmp(name, guarded) == 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
+bool is_write(int action) noexcept {
+  return action == SQLITE_INSERT || action == SQLITE_UPDATE || action == SQLITE_DELETE;
+}
+
+// Is it main, under whatever name? SQLITE_DBCONFIG_MAINDBNAME renames it, and its
+// file can be attached a second time. VACUUM copies into a file of its own.
+bool is_main(sqlite3* db, const char* database) noexcept {
+  if (database == nullptr || sqlite3_stricmp(database, "main") == 0) {
+    return true;
+  }
+  const char* file = sqlite3_db_filename(db, database);
+  const char* own = sqlite3_db_filename(db, "main");
+  return file != nullptr && own != nullptr && *own != '\0' && std::strcmp(file, own) == 0;
+}
+
+// With triggers switched off a protected table would be open.
+bool triggers_fire(const Connection& connection, const char* table) noexcept {
+  int enabled = 1;
+  sqlite3_db_config(connection.db, SQLITE_DBCONFIG_ENABLE_TRIGGER, -1, &enabled);
+  return enabled != 0 || table == nullptr || !connection.protected_tables.may_protect(table);
+}
+
+// May the application do this? What the arguments mean depends on the action:
+// https://www.sqlite.org/c3ref/c_alter_table.html
+bool application_may(const Connection& connection, int action, const char* first,
+                     const char* second, const char* database) noexcept {
+  // Another file that is attached has its triggers. A TEMP trigger on a table of
+  // main counts as TEMP.
+  sqlite3* db = connection.db;
+  const bool in_main = is_main(db, database);
+  switch (action) {
+    case SQLITE_INSERT:
+    case SQLITE_UPDATE:
+    case SQLITE_DELETE:
+      return !in_main || (!is_own_table(first) && triggers_fire(connection, first));
+    case SQLITE_DROP_TABLE:
+    case SQLITE_DROP_VTABLE:
+      return !in_main || !is_own_table(first);
+    case SQLITE_CREATE_TRIGGER:
+    case SQLITE_CREATE_INDEX:
+    case SQLITE_DROP_TRIGGER:
+    case SQLITE_DROP_INDEX:
+      return !in_main || (!is_own_table(second) && !is_part_of_protection(first));
+    case SQLITE_CREATE_TEMP_TRIGGER:
+      return !is_own_table(second);
+    case SQLITE_ALTER_TABLE:  // (schema, table)
+      return !is_own_table(second) || !is_main(db, first);
+    case SQLITE_PRAGMA:
+      return second == nullptr || !is_guarded_pragma(first, second);
+    default:
+      return true;
+  }
+}
+
+int authorize(void* data, int action, const char* first, const char* second, const char* database,
+              const char* trigger) noexcept {
+  auto* connection = static_cast<Connection*>(data);
+  ++connection->probe.authorizer;
+  if (connection->armed) {
+    // Fence's own statement; but a foreign trigger may have slipped in below it.
+    const bool foreign =
+        is_write(action) && is_own_table(first) && trigger != nullptr && !is_own_object(trigger);
+    return foreign ? SQLITE_DENY : SQLITE_OK;
+  }
+  return application_may(*connection, action, first, second, database) ? SQLITE_OK : SQLITE_DENY;
+}
+
+}  // namespace
+
+void switch_authorizer(Connection* connection, bool on) noexcept {
+  const bool install = on && layer(Layer::authorizer);
+  sqlite3_set_authorizer(connection->db, install ? authorize : nullptr,
+                         install ? connection : nullptr);
+  connection->authorizer = on;
+  if (install) {
+    Failure unread;  // where Fence is not installed there are none
+    connection->protected_tables.refresh(connection, &unread);
+  }
 }
 
 }  // namespace fence

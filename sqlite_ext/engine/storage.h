@@ -93,6 +93,67 @@ extern const Reason other_format;
 extern const Reason marker_missing;
 }  // namespace reasons
 
+// When a commit is on the disk.
+
+class Failure;
+
+// While it exists, commits to main are flushed, whatever PRAGMA synchronous says:
+// a claim that a power cut takes back would let the old owner write again. The
+// application's setting returns at the end of the scope. Only outside a
+// transaction: inside one SQLite does not let the setting change.
+class DurableCommit {
+ public:
+  // ready(): without it commits are not known to be flushed, and failure says why.
+  DurableCommit(Connection* connection, Failure* failure) noexcept;
+  ~DurableCommit();
+  DurableCommit(const DurableCommit&) = delete;
+  DurableCommit& operator=(const DurableCommit&) = delete;
+
+  bool ready() const noexcept { return ready_; }
+
+ private:
+  Connection* connection_;
+  int restore_ = -1;  // the application's; -1 if it need not be restored
+  bool ready_ = true;
+};
+
+// While it exists, commits to main wait for no flush in WAL mode, whatever PRAGMA synchronous says:
+// for what a power cut may take back, since it ends with the machine. In other journal modes the
+// file could be destroyed, and nothing changes. Outside a transaction only.
+class QuickCommit {
+ public:
+  explicit QuickCommit(Connection* connection) noexcept;
+  ~QuickCommit();
+  QuickCommit(const QuickCommit&) = delete;
+  QuickCommit& operator=(const QuickCommit&) = delete;
+
+ private:
+  Connection* connection_;
+  int restore_ = -1;     // as above
+  int checkpoints_ = 0;  // the application's PRAGMA wal_autocheckpoint; 0: it need not be restored
+};
+
+// PRAGMA synchronous as the application has set it, where a scope could not give it back.
+struct OwedSynchronous {
+  int level = -1;    // -1: nothing is owed
+  int instead = -1;  // what the scope had set
+};
+
+// Gives it back. For the next call.
+void return_synchronous(Connection* connection) noexcept;
+
+// The tables that Fence puts into a file, beside the virtual table `fence`. What guards them, and
+// what attacks them, goes by this list.
+
+inline constexpr char own_prefix[] = "fence_";
+
+inline constexpr const char* own_tables[] = {
+    "fence_control_v1", "fence_setting_v1",    "fence_namespace_v1", "fence_meta_v1",
+    "fence_oplog_v1",   "fence_value_v1",      "fence_protected_v1", "fence_shard_space_v1",
+    "fence_shard_v1",   "fence_executor_v1",   "fence_home_v1",      "fence_life_v1",
+    "fence_scope_v1",   "fence_delegation_v1", "fence_waiter_v1",    "fence_token_floor_v1",
+};
+
 }  // namespace fence
 
 #endif

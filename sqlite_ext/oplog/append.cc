@@ -2,7 +2,7 @@
 
 #include "core/base/argument.h"
 #include "core/base/failpoint.h"
-#include "sqlite_ext/txn/owner_write.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

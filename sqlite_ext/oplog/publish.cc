@@ -4,12 +4,11 @@
 #include "core/base/argument.h"
 #include "core/base/layer.h"
 #include "core/base/number.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/content.h"
-#include "sqlite_ext/txn/own_transaction.h"
-#include "sqlite_ext/txn/owner_write.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

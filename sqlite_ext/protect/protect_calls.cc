@@ -1,7 +1,7 @@
 // fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
 #include "core/base/argument.h"
 #include "core/base/name.h"
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/own_rows.h"

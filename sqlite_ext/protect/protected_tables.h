@@ -2,14 +2,47 @@
 #ifndef FENCE_SQLITE_EXT_PROTECTED_TABLES_H
 #define FENCE_SQLITE_EXT_PROTECTED_TABLES_H
 
-#include "sqlite_ext/protect/attached_copies.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/protect/protection_sql.h"
 #include "sqlite_ext/state/namespace_store.h"
 #include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
 
+// Copies of main's file that are attached beside it. Their triggers state the same file, so what
+// was asserted in main would open their rows, too: another database, with other owners.
+
 struct Connection;
+
+class AttachedCopies {
+ public:
+  // Does the current transaction hold the write lock of one of them? BEGIN IMMEDIATE takes all.
+  // Asked of each row: files are attached inside a transaction, too. False: failed.
+  bool find_written(Connection* connection, const SealKey& seal_key, bool* found,
+                    Failure* failure) noexcept;
+  // False also where this SQLite cannot tell without a statement.
+  static bool none_attached(sqlite3* db) noexcept;
+  // Another transaction begins.
+  void forget() noexcept;
+
+ private:
+  // A schema that was looked at while its write lock was held: until the transaction ends it can
+  // be neither detached nor replaced.
+  struct Name {
+    Name* next;
+    const char* text;
+    bool copy;
+  };
+
+  bool is_copy(Connection* connection, const char* schema, const SealKey& seal_key) noexcept;
+  bool judge(Connection* connection, const char* schema, const SealKey& seal_key, bool* copy,
+             Failure* failure) noexcept;
+
+  Arena arena_;
+  Name* judged_ = nullptr;
+};
 
 enum class PartState : unsigned char { fits, missing, changed };
 
@@ -115,6 +148,18 @@ class ProtectedTables {
 namespace reasons {
 extern const Reason table_unsound;  // %f: the table and what is wrong with it
 }  // namespace reasons
+
+// The check of the rows of protected tables.
+
+// fence_check_v1(table, namespace, key, file[, rowid]) -> 1: has the transaction asserted that key
+// of the namespace? ZF005 where it has not, ZF010 for a value that is no key, ZF012 for a table
+// of another file than main and for a row numbered -1, ZF020 where the table is not as
+// fence_protect left it; ZF009 in a doomed transaction. Takes no lock.
+inline constexpr const char* row_check_name = "fence_check_v1";
+int register_row_check(Connection* connection) noexcept;
+
+// Is it what these calls find on this connection?
+bool row_check_reached(Connection* connection) noexcept;
 
 }  // namespace fence
 

@@ -3,9 +3,9 @@
 #include "core/base/layer.h"
 #include "core/base/name.h"
 #include "core/base/siphash.h"
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/text_list.h"
 
 namespace fence {
 

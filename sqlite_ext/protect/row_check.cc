@@ -1,17 +1,15 @@
 // fence_check_v1: what the triggers of protected tables ask about each row. Its name carries a
 // version: a file written for a later check refuses this build, and without the extension no
 // statement that would fire such a trigger can be prepared.
-#include "sqlite_ext/protect/row_check.h"
-
 #include "core/base/layer.h"
 #include "core/base/number.h"
 #include "core/base/ring_hash.h"
-#include "core/protect/composite_key.h"
 #include "core/protect/protection.h"
-#include "sqlite_ext/base/bytes.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/state/log_store.h"
-#include "sqlite_ext/state/shard_owner.h"
+#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -4,8 +4,7 @@
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/executor_call.h"
-#include "sqlite_ext/shard/shard_lists.h"
-#include "sqlite_ext/txn/own_transaction.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

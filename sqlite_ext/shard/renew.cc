@@ -2,12 +2,11 @@
 // unless something is due there, or the executor reports what is not known yet.
 #include "core/base/argument.h"
 #include "core/base/failpoint.h"
-#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/executor_call.h"
-#include "sqlite_ext/shard/shard_lists.h"
-#include "sqlite_ext/txn/own_transaction.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 

@@ -1,11 +1,10 @@
-#include "sqlite_ext/shard/shard_lists.h"
-
 #include "core/base/argument.h"
 #include "core/base/number.h"
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/shard/executor_call.h"
 
 namespace fence {
 

@@ -6,12 +6,11 @@
 #include "core/base/failpoint.h"
 #include "core/base/layer.h"
 #include "core/base/name.h"
-#include "sqlite_ext/base/clock.h"
-#include "sqlite_ext/base/stored_row.h"
-#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
-#include "sqlite_ext/state/waiter_store.h"
+#include "sqlite_ext/state/delegation_store.h"
 
 namespace fence {
 

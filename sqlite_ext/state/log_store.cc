@@ -1,7 +1,7 @@
 #include "sqlite_ext/state/log_store.h"
 
 #include "core/base/layer.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/state/control_store.h"

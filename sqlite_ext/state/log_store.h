@@ -5,8 +5,8 @@
 
 #include "core/oplog/append.h"
 #include "core/state/ownership.h"
-#include "sqlite_ext/base/owner_call.h"
 #include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/state/namespace_store.h"
 

@@ -3,9 +3,9 @@
 #define FENCE_SQLITE_EXT_NAMESPACE_STORE_H
 
 #include "core/base/name.h"
-#include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/base/owner_call.h"
+#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/failure.h"
 
 namespace fence {

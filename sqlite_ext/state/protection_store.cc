@@ -2,7 +2,7 @@
 
 #include "core/base/layer.h"
 #include "core/base/name.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/state/schema_rows.h"

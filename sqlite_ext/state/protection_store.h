@@ -3,7 +3,7 @@
 #define FENCE_SQLITE_EXT_PROTECTION_STORE_H
 
 #include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/text_list.h"
+#include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/state/control_store.h"
 
 namespace fence {

@@ -1,7 +1,7 @@
 #include "sqlite_ext/state/schema_check.h"
 
-#include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/storage.h"

@@ -1,9 +1,8 @@
 // A whole shard space, from its rows to what core/ works with and back.
 #include "core/base/failpoint.h"
-#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
-#include "sqlite_ext/state/shard_rows.h"
 #include "sqlite_ext/state/shard_store.h"
 
 namespace fence {

@@ -3,7 +3,11 @@
 #ifndef FENCE_SQLITE_EXT_SHARD_STORE_H
 #define FENCE_SQLITE_EXT_SHARD_STORE_H
 
+#include "core/base/text_sink.h"
+#include "core/state/ownership.h"
 #include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/state/control_store.h"
 
 namespace fence {
@@ -67,6 +71,53 @@ bool update_executor(Connection* connection, const SealKey& seal_key, std::strin
 namespace reasons {
 extern const Reason corrupt_shards;
 }  // namespace reasons
+
+// Single rows of a shard space, taken and written. For the files that read and store spaces, and
+// for what looks at their rows one by one.
+
+// Take one as Sql::read_space, Sql::shards and Sql::executors have its columns. False where a value
+// cannot be, or the seal is broken. Texts are borrowed from the row.
+bool take_space(sqlite3_stmt* row, const SealKey& seal_key, StoredSpace* space) noexcept;
+bool take_shard(sqlite3_stmt* row, const SealKey& seal_key, std::string_view space,
+                StoredShard* shard) noexcept;
+bool take_executor(sqlite3_stmt* row, const SealKey& seal_key, std::string_view space,
+                   Executor* executor) noexcept;
+
+// sql: the statement that inserts or updates it.
+bool write_space(Connection* connection, Sql sql, const SealKey& seal_key, const StoredSpace& space,
+                 Failure* failure) noexcept;
+bool write_shard(Connection* connection, Sql sql, const SealKey& seal_key, std::string_view space,
+                 const StoredShard& shard, Failure* failure) noexcept;
+// sealed: false where it is about to go.
+bool write_executor(Connection* connection, Sql sql, const SealKey& seal_key,
+                    std::string_view space, const Executor& executor, bool sealed,
+                    Failure* failure) noexcept;
+
+// Who owns a shard right now: for claims of keys in a shard space, and for assertions.
+
+// The number of a shard as text: its name beside that of its space.
+class ShardText {
+ public:
+  explicit ShardText(int64_t shard) noexcept {
+    TextSink sink(text_, sizeof text_);
+    sink.put_number(shard);
+    size_ = sink.size();
+  }
+  std::string_view view() const noexcept { return {text_, size_}; }
+
+ private:
+  char text_[24];
+  size_t size_;
+};
+
+// Fails where the claimant may not act for the shard, which must be one of the space. The texts of
+// the refusal are kept by the connection.
+bool judge_owner_of_shard(Connection* connection, const SealKey& seal_key, const StoredSpace& space,
+                          int shard, const Claimant& claimant, Failure* failure) noexcept;
+
+// The same for the shard of a key, in a space whose name is known only.
+bool judge_owner_of_key(Connection* connection, const SealKey& seal_key, std::string_view space,
+                        std::string_view key, const Claimant& claimant, Failure* failure) noexcept;
 
 }  // namespace fence
 

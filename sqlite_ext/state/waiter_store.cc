@@ -1,13 +1,12 @@
-#include "sqlite_ext/state/waiter_store.h"
-
 #include <algorithm>
 
 #include "core/base/layer.h"
 #include "core/base/name.h"
-#include "sqlite_ext/base/bytes.h"
-#include "sqlite_ext/base/stored_row.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/state/home_store.h"
 
 namespace fence {

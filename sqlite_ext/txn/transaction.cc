@@ -2,7 +2,7 @@
 
 #include "core/base/layer.h"
 #include "core/delegation/delegation.h"
-#include "sqlite_ext/engine/boot_clock.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/virtual_table.h"
 

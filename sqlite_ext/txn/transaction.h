@@ -9,7 +9,6 @@
 #define FENCE_SQLITE_EXT_TRANSACTION_H
 
 #include "core/base/refusal.h"
-#include "sqlite_ext/base/asserted_keys.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/state/known_logs.h"
 
@@ -70,6 +69,15 @@ int register_transaction_table(Connection* connection) noexcept;
 namespace reasons {
 extern const Reason not_enlisted;
 }  // namespace reasons
+
+// What all calls have in common that say under which ownership a transaction writes.
+
+// ZF012 where no transaction is open. Fence has a say in it from here on.
+bool enter_block(Connection* connection, Failure* failure) noexcept;
+
+// Ends a call that has failed: what says that somebody else is the owner dooms the transaction.
+void fail_assertion(sqlite3_context* context, Connection* connection,
+                    const Failure& failure) noexcept;
 
 }  // namespace fence
 

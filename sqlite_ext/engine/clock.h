@@ -1,0 +1,70 @@
+// The clocks: wall time, lease time, and the time for which the write lock was free.
+#ifndef FENCE_SQLITE_EXT_CLOCK_H
+#define FENCE_SQLITE_EXT_CLOCK_H
+
+#include <cstdint>
+#include <cstring>
+#include <ctime>
+
+#include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
+
+namespace fence {
+
+// The wall clock, for times that are stored and shown.
+
+// Milliseconds since 1970.
+inline int64_t now_ms() noexcept {
+  std::timespec now{};
+  std::timespec_get(&now, TIME_UTC);
+  return int64_t{now.tv_sec} * 1000 + now.tv_nsec / 1000000;
+}
+
+// The clock by which leases are judged: milliseconds since the machine was started, which goes on
+// while it sleeps and is never set.
+
+struct Connection;
+
+int64_t boot_ms() noexcept;
+
+// Which life of the machine this is. ZF012 where that cannot be found out.
+bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexcept;
+
+// fence_clock_v1(boot[, file]): boot_ms() of that life of the machine; NULL in another one, and
+// where no such file is open. For the views.
+inline constexpr const char* clock_name = "fence_clock_v1";
+int register_clock(Connection* connection) noexcept;
+
+// Is it what its call finds on this connection?
+bool clock_reached(Connection* connection) noexcept;
+
+// When main's write lock was free, as the calls of one connection have found it.
+
+// A place in a queue whose process has given no sign of life for so long does not count: it was
+// killed, or stopped. But a sign is a write, and nobody can give one while somebody else writes: so
+// only silence counts that a connection has watched with the lock free.
+constexpr int64_t place_ms = 1000;
+
+class LockWatch {
+ public:
+  // Before the lock is asked for. In vain, it stays asked for until the next call has it.
+  void ask(int64_t now_ms) noexcept { asked_ms_ = asked_ms_ == 0 ? now_ms : asked_ms_; }
+  void have(int64_t now_ms) noexcept {
+    const bool was_taken = now_ms - asked_ms_ > place_ms / 4;
+    const bool looked_away = now_ms - had_ms_ > 2 * place_ms;
+    free_from_ms_ = was_taken || looked_away ? now_ms : free_from_ms_;
+    asked_ms_ = 0;
+    had_ms_ = now_ms;
+  }
+
+  int64_t free_from_ms() const noexcept { return free_from_ms_; }
+
+ private:
+  int64_t asked_ms_ = 0;  // 0: it is not
+  int64_t had_ms_ = 0;
+  int64_t free_from_ms_ = 0;
+};
+
+}  // namespace fence
+
+#endif

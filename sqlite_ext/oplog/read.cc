@@ -1,0 +1,249 @@
+// The calls about logs that only read.
+#include <algorithm>
+
+#include "core/base/argument.h"
+#include "core/base/layer.h"
+#include "core/base/name.h"
+#include "core/base/number.h"
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/txn/write_scope.h"
+
+namespace fence {
+
+// oplog_read(namespace, key, from_idx, to_idx, max): entries in ascending order
+// of idx.
+
+namespace {
+
+const Reason key_not_given = {
+    Code::out_of_range, "oplog_read was called without namespace and key",
+    "SELECT … FROM oplog_read(namespace, key); for all keys use oplog_entries"};
+
+struct Bounds {
+  LogName name;
+  int64_t from = 0;
+  int64_t to = greatest_number;
+  int64_t max = default_max;
+};
+
+struct ReadTable : RowsTable<ReadTable> {
+  static constexpr const char* columns =
+      "CREATE TABLE x(idx INTEGER, epoch INTEGER, payload BLOB, namespace TEXT HIDDEN,"
+      " key TEXT HIDDEN, from_idx INTEGER HIDDEN, to_idx INTEGER HIDDEN, max INTEGER HIDDEN)";
+  static constexpr int visible_columns = 3;
+
+  // In the order of the arguments.
+  enum Argument : int { arg_namespace, arg_key, arg_from, arg_to, arg_max };
+  static constexpr int argument_count = 5;
+
+  static bool read_bounds(const Arguments<argument_count>& arguments, Bounds* bounds,
+                          Failure* failure) noexcept {
+    if (arguments.values[arg_namespace] == nullptr || arguments.values[arg_key] == nullptr) {
+      failure->refuse(key_not_given);
+      return false;
+    }
+    const auto bound = [&](int argument, int64_t* number) {
+      return !arguments.stated(argument) ||
+             read_number(arguments.values[argument], reasons::bad_range, number, failure);
+    };
+    return read_name(arguments.values[arg_namespace], reasons::bad_namespace, &bounds->name.ns,
+                     failure) &&
+           read_name(arguments.values[arg_key], reasons::bad_key, &bounds->name.key, failure) &&
+           bound(arg_from, &bounds->from) && bound(arg_to, &bounds->to) &&
+           bound(arg_max, &bounds->max);
+  }
+
+  static bool start(Connection* connection, const Arguments<argument_count>& arguments,
+                    RowsCursor* cursor, Failure* failure) noexcept {
+    Bounds bounds;
+    if (!read_bounds(arguments, &bounds, failure) || !check_installed(connection, failure) ||
+        !prepare_rows(connection,
+                      "SELECT idx, CASE WHEN epoch >= 0 THEN epoch END, payload, ?1, ?2, ?3, ?4, ?5"
+                      " FROM main.fence_oplog_v1 WHERE namespace = ?1 AND key = ?2"
+                      " AND idx BETWEEN ?3 AND ?4 ORDER BY idx LIMIT ?5",
+                      &cursor->rows, failure)) {
+      failure->name_key(bounds.name.ns, bounds.name.key);
+      return false;
+    }
+    bind_copy(cursor->rows, 1, bounds.name.ns);
+    bind_copy(cursor->rows, 2, bounds.name.key);
+    sqlite3_bind_int64(cursor->rows, 3, bounds.from);
+    sqlite3_bind_int64(cursor->rows, 4, bounds.to);
+    sqlite3_bind_int64(cursor->rows, 5, bounds.max);
+    return true;
+  }
+
+  static int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* rowid) noexcept {
+    *rowid = sqlite3_column_int64(cursor_of(base)->rows, 0);
+    return SQLITE_OK;
+  }
+};
+
+}  // namespace
+
+int register_read_table(Connection* connection) noexcept {
+  return register_module<ReadTable>(connection, "oplog_read");
+}
+
+// oplog_keys(namespace, prefix, after, max): the keys that live, in the order of
+// their bytes.
+
+namespace {
+
+const Reason namespace_not_given = {
+    Code::out_of_range, "oplog_keys was called without a namespace",
+    "SELECT key FROM oplog_keys(namespace); for all namespaces use oplog_status"};
+
+// How SQLite orders text in a file of UTF-16 is not how its UTF-8 bytes are ordered.
+constexpr const char* byte_order = "fence_bytes";
+
+int compare_bytes(void*, int left_size, const void* left, int right_size,
+                  const void* right) noexcept {
+  const int order = std::memcmp(left, right, static_cast<size_t>(std::min(left_size, right_size)));
+  return order != 0 ? order : left_size - right_size;
+}
+
+struct KeyRange {
+  std::string_view ns;
+  std::string_view prefix;
+  std::string_view after;
+  bool after_given = false;
+  int64_t max = default_max;
+};
+
+struct KeysTable : RowsTable<KeysTable> {
+  static constexpr const char* columns =
+      "CREATE TABLE x(key TEXT, namespace TEXT HIDDEN, prefix TEXT HIDDEN, after TEXT HIDDEN,"
+      " max INTEGER HIDDEN)";
+  static constexpr int visible_columns = 1;
+
+  // In the order of the arguments.
+  enum Argument : int { arg_namespace, arg_prefix, arg_after, arg_max };
+  static constexpr int argument_count = 4;
+
+  static bool read_range(const Arguments<argument_count>& arguments, KeyRange* range,
+                         Failure* failure) noexcept {
+    if (arguments.values[arg_namespace] == nullptr) {
+      failure->refuse(namespace_not_given);
+      return false;
+    }
+    const auto prefix = [&](int argument, const Reason& fault, std::string_view* text) {
+      return !arguments.stated(argument) ||
+             read_name_prefix(arguments.values[argument], fault, text, failure);
+    };
+    range->after_given = arguments.stated(arg_after);
+    return read_name(arguments.values[arg_namespace], reasons::bad_namespace, &range->ns,
+                     failure) &&
+           prefix(arg_prefix, reasons::bad_prefix, &range->prefix) &&
+           prefix(arg_after, reasons::bad_after, &range->after) &&
+           (!arguments.stated(arg_max) ||
+            read_number(arguments.values[arg_max], reasons::bad_range, &range->max, failure));
+  }
+
+  // The keys from the greater one of prefix and after on; ended() finds where those
+  // with the prefix end.
+  static bool start(Connection* connection, const Arguments<argument_count>& arguments,
+                    RowsCursor* cursor, Failure* failure) noexcept {
+    KeyRange range;
+    bool utf8 = true;
+    if (!read_range(arguments, &range, failure) || !check_installed(connection, failure) ||
+        !is_utf8_file(connection, &utf8, failure) ||
+        !prepare_rows(
+            connection,
+            utf8 ? "SELECT key, ?1, ?2, ?3, ?4 FROM main.fence_meta_v1 WHERE namespace = ?1"
+                   " AND key >= ?5 AND key IS NOT ?3 AND deleted_at IS NULL ORDER BY key LIMIT ?4"
+                 : "SELECT key, ?1, ?2, ?3, ?4 FROM main.fence_meta_v1 WHERE namespace = ?1"
+                   " AND key COLLATE fence_bytes >= ?5 AND key IS NOT ?3 AND deleted_at IS NULL"
+                   " ORDER BY key COLLATE fence_bytes LIMIT ?4",
+            &cursor->rows, failure)) {
+      failure->name_key(range.ns, {});
+      return false;
+    }
+    bind_copy(cursor->rows, 1, range.ns);
+    bind_copy(cursor->rows, 2, range.prefix);
+    if (range.after_given) {
+      bind_copy(cursor->rows, 3, range.after);
+    }
+    sqlite3_bind_int64(cursor->rows, 4, range.max);
+    bind_copy(cursor->rows, 5, range.after > range.prefix ? range.after : range.prefix);
+    return true;
+  }
+
+  static bool ended(RowsCursor* cursor) noexcept {
+    std::string_view key;
+    std::string_view prefix;
+    return !read_text(cursor->rows, 0, &key) || !read_text(cursor->rows, 2, &prefix) ||
+           beginning_of(key, prefix.size()) != prefix;
+  }
+};
+
+}  // namespace
+
+int register_keys_table(Connection* connection) noexcept {
+  const int rc = sqlite3_create_collation_v2(connection->db, byte_order, SQLITE_UTF8, nullptr,
+                                             compare_bytes, nullptr);
+  return rc == SQLITE_OK ? register_module<KeysTable>(connection, "oplog_keys") : rc;
+}
+
+// Questions that change nothing: fence_check and fence_fingerprint.
+
+namespace {
+
+const Reason old_snapshot = {
+    Code::configuration,
+    "a transaction or SELECT that is open may read an old state of the file, in which nobody can "
+    "know",
+    "call fence_check outside a transaction and with no SELECT open, or after BEGIN IMMEDIATE"};
+
+// A stale owner is refused in any snapshot, since epochs only rise (where one was
+// reset, nobody owned the key, and the answer errs on the safe side). "Still the
+// owner" is only known in a snapshot that this call opens, or under the write lock.
+bool check_owner(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
+  if (!check_epoch_given(call, failure) || !check_storage(connection, failure)) {
+    return false;
+  }
+  const bool known_fresh = sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_READ;
+  LogState log;
+  if (!judge_writer(connection, call, &log, failure, judge_owner_mode)) {
+    return false;
+  }
+  if (!known_fresh && layer(Layer::fresh_check)) {
+    failure->refuse(old_snapshot);
+    return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+void fence_check(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  OwnerCall call;
+  Failure failure;
+  const CallScope scope(connection, &failure, WhenDoomed::refused, Intent::asks);
+  if (!scope.entered() || !read_owner_call(values, &call, &failure) ||
+      !check_owner(connection, call, &failure)) {
+    failure.name_key(call.name.ns, call.name.key);
+    failure.raise(context);
+    return;
+  }
+  sqlite3_result_int(context, 1);
+}
+
+void fence_fingerprint(sqlite3_context* context, int, sqlite3_value** values) {
+  WriterHash writer{};
+  Failure failure;
+  if (!read_writer(values[0], &writer, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  sqlite3_result_text(context, fingerprint(writer).text, -1, SQLITE_TRANSIENT);
+}
+
+}  // namespace fence
