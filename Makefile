@@ -6,7 +6,7 @@
 #   make BUILD=build/x WITHOUT=guard,doom sqlite   without these protective layers (core/base/layer.h)
 #   make BUILD=build/x FAILPOINTS=1 sqlite         can be killed at named points
 
-VERSION := 0.1.0
+VERSION := 0.2.0
 BUILD := build
 WITHOUT :=
 FAILPOINTS :=
@@ -38,7 +38,7 @@ LINK_SHARED = $(CC) -shared -Wl,-z,relro,-z,now -Wl,-z,noexecstack,-z,nodelete -
 
 CORE := $(call under,core,*.cc)
 EXT := $(call under,sqlite_ext,*.cc)
-SQL := $(patsubst %.sql,$(BUILD)/obj/%.inc,$(call under,sql/sqlite,*.sql))
+SQL := $(patsubst %.sql,$(BUILD)/obj/%.inc,$(call under,sql/sqlite migrations/sqlite,*.sql))
 CORE_OBJ := $(CORE:%.cc=$(BUILD)/obj/library/%.o)
 EXT_OBJ := $(EXT:%.cc=$(BUILD)/obj/library/%.o)
 STATIC_OBJ := $(EXT:%.cc=$(BUILD)/obj/static/%.o)

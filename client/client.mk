@@ -8,8 +8,8 @@ CLIENT_PACKAGES := libpq sqlite3 jansson
 CLIENT_LIBS := -lpq -lsqlite3 -ljansson -pthread
 CLIENT_INCLUDES = -Iclient/include -isystem $(shell pkg-config --variable=includedir libpq)
 HAVE_CLIENT_LIBS = $(shell pkg-config --exists $(CLIENT_PACKAGES) 2>/dev/null && echo yes)
-# Before 1.0 each minor version may change the interface.
-SONAME := libfence_client.so.$(basename $(VERSION))
+# Not derived from VERSION: programs that were linked with 0.1.0 ask for this name.
+SONAME := libfence_client.so.0.1
 # With the extension for SQLite in it, so that a program needs no second file.
 CLIENT_OBJ := $(CLIENT_SOURCES:%.cc=$(BUILD)/obj/client/%.o) $(CORE_OBJ) $(STATIC_OBJ)
 

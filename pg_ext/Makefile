@@ -15,6 +15,7 @@ HERE := $(dir $(SELF))
 VPATH = $(HERE)
 # In the order of their numbers, whichever folder they are in.
 SCRIPTS_SQL := $(shell find $(FENCE_ROOT)/sql/pg -name '*.sql' -printf '%f %p\n' | LC_ALL=C sort | cut -d ' ' -f 2)
+MIGRATIONS := $(notdir $(wildcard $(FENCE_ROOT)/migrations/pg/*.sql))
 SCRIPT := fence--$(FENCE_VERSION).sql
 
 $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.control),,\
@@ -22,7 +23,7 @@ $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.contro
 
 MODULE_big = fence
 EXTENSION = fence
-DATA_built = $(SCRIPT)
+DATA_built = $(SCRIPT) $(MIGRATIONS)
 OWN_OBJS := $(patsubst $(HERE)%.cc,%.o,$(sort $(shell find $(HERE) -name '*.cc')))
 OBJS = $(OWN_OBJS) $(FENCE_CORE)
 
@@ -61,6 +62,9 @@ WITHOUT_LINES = -- layer: ($(subst $(comma),|,$(or $(FENCE_WITHOUT),none)))$$
 $(SCRIPT): $(SCRIPTS_SQL) $(sort $(dir $(SCRIPTS_SQL))) $(SELF)
 	{ printf '%s\n' '\echo Use "CREATE EXTENSION fence" to load this file. \quit'; cat $(SCRIPTS_SQL); } | \
 	  grep -vE -e '$(WITHOUT_LINES)' >$@
+
+$(MIGRATIONS): %: $(FENCE_ROOT)/migrations/pg/% $(SELF)
+	grep -vE -e '$(WITHOUT_LINES)' $< >$@
 
 # Beside the rest, for those who copy the extension by hand.
 all: $(CURDIR)/fence.control

@@ -12,7 +12,7 @@ const std::string ignore_all = " BEGIN SELECT RAISE(IGNORE); END";
 
 // A script as the library holds it: without the names of the layers.
 std::string script_of(const std::string& name) {
-  std::ifstream file("sql/sqlite/" + name);
+  std::ifstream file("migrations/sqlite/" + name);
   std::string text;
   for (std::string line; std::getline(file, line);) {
     text += line.substr(0, line.find(" -- layer: ")) + "\n";
@@ -31,9 +31,11 @@ Treatment new_file(const std::string& name, const std::string& script) {
 
 // As an earlier version of Fence made it.
 void make_format_1(Patient& patient) {
-  new_file("format1.db", script_of("tables.sql") +
+  const std::string script = script_of("format-1.sql");
+  const size_t triggers = script.find("CREATE TRIGGER");
+  new_file("format1.db", script.substr(0, triggers) +
                              "INSERT INTO fence_control_v1 VALUES (1, 1, randomblob(16), 0);" +
-                             script_of("triggers.sql") + script_of("views.sql"))(patient);
+                             script.substr(triggers))(patient);
   ASSERT_EQ(patient.db().value("SELECT fence_repair()"), "1") << "the marker";
 }
 

@@ -103,14 +103,14 @@ bool upgrade(Connection* connection, Failure* failure) noexcept {
     return false;
   }
   FENCE_FAILPOINT("upgrade.marker_dropped");
-  if ((before < protected_format && !run_script(connection, scripts::protected_tables, failure)) ||
-      (before < shards_format && !run_script(connection, scripts::shards, failure)) ||
-      !run_script(connection, scripts::delegations, failure)) {
-    return false;
+  for (int64_t step = before; step < scripts::step_count; ++step) {
+    if (!run_script(connection, scripts::steps[step], failure)) {
+      return false;
+    }
   }
   FENCE_FAILPOINT("upgrade.tables_made");
   return store_control(connection, control, true, failure) &&
-         insert_home(connection, control.seal_key, failure);
+         (before >= delegations_format || insert_home(connection, control.seal_key, failure));
 }
 
 bool make_or_upgrade(Connection* connection, Failure* failure) noexcept {
@@ -125,12 +125,7 @@ bool make_or_upgrade(Connection* connection, Failure* failure) noexcept {
     failure->refuse(reasons::partly_installed);
     return false;
   }
-  return run_script(connection, scripts::tables, failure) &&
-         run_script(connection, scripts::triggers, failure) &&
-         run_script(connection, scripts::views, failure) &&
-         run_script(connection, scripts::protected_tables, failure) &&
-         run_script(connection, scripts::shards, failure) &&
-         run_script(connection, scripts::delegations, failure) &&
+  return run_script(connection, scripts::current, failure) &&
          run_script(connection, marker_sql, failure) && store_new_rows(connection, failure);
 }
 

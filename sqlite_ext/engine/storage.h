@@ -9,7 +9,7 @@ namespace fence {
 struct Connection;
 
 // The file format of new files, and the oldest that this build reads and writes. What a format
-// adds to the one before it is in a script of its own (install.h).
+// adds to the one before it is in a script of its own (migrations/sqlite).
 constexpr int64_t file_format = 4;
 constexpr int64_t oldest_format = 1;
 // The first that knows tables of the application.

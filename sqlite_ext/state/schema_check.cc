@@ -9,27 +9,6 @@
 
 namespace fence {
 
-namespace scripts {
-const char* const tables =
-#include "sql/sqlite/state/tables.inc"
-    ;
-const char* const triggers =
-#include "sql/sqlite/state/triggers.inc"
-    ;
-const char* const views =
-#include "sql/sqlite/oplog/views.inc"
-    ;
-const char* const protected_tables =
-#include "sql/sqlite/protect/protected.inc"
-    ;
-const char* const shards =
-#include "sql/sqlite/shard/shards.inc"
-    ;
-const char* const delegations =
-#include "sql/sqlite/delegation/delegations.inc"
-    ;
-}  // namespace scripts
-
 namespace {
 
 // Views whose names an application is likely to have a table or a view of already: then it keeps
@@ -124,15 +103,12 @@ bool SchemaCheck::take_model(sqlite3* model, Failure* failure) noexcept {
 namespace {
 
 int make_model(sqlite3* model, int64_t format) noexcept {
-  const char* const in_order[] = {scripts::tables,
-                                  scripts::triggers,
-                                  scripts::views,
-                                  format >= protected_format ? scripts::protected_tables : "",
-                                  format >= shards_format ? scripts::shards : "",
-                                  format >= delegations_format ? scripts::delegations : ""};
+  if (format == file_format) {
+    return sqlite3_exec(model, scripts::current, nullptr, nullptr, nullptr);
+  }
   int rc = SQLITE_OK;
-  for (const char* script : in_order) {
-    rc = rc == SQLITE_OK ? sqlite3_exec(model, script, nullptr, nullptr, nullptr) : rc;
+  for (int64_t step = 0; step < format && rc == SQLITE_OK; ++step) {
+    rc = sqlite3_exec(model, scripts::steps[step], nullptr, nullptr, nullptr);
   }
   return rc;
 }

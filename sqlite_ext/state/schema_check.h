@@ -8,16 +8,11 @@
 namespace fence {
 
 namespace scripts {
-// Format 1, in this order.
-extern const char* const tables;
-extern const char* const triggers;
-extern const char* const views;
-// What format 2 adds.
-extern const char* const protected_tables;
-// What format 3 adds.
-extern const char* const shards;
-// What format 4 adds.
-extern const char* const delegations;
+// Creates the schema of file_format.
+extern const char* const current;
+// steps[n] upgrades a file of format n; steps[0] creates format 1.
+extern const char* const steps[];
+extern const int64_t step_count;
 }  // namespace scripts
 
 // How an object differs from what fence_install makes.

@@ -1,4 +1,4 @@
--- What format 4 adds to format 3: record locks by delegation, and who arbitrates them.
+-- Record locks by delegation, and who arbitrates them.
 
 -- One row: the name of this database among the homes, and the newest membership that it was told of.
 -- active: 0 while it is only staged. homes, participants: names in byte order, each behind its length
@@ -295,17 +295,3 @@ CREATE VIEW IF NOT EXISTS main.delegation_waiters AS
 SELECT scope, key, lower(hex(substr(holder, 1, 4))) AS holder, fence_clock_v1(boot, file) - since_ms AS waited_ms
 FROM fence_waiter_v1
 JOIN fence_life_v1 ON fence_clock_v1(boot, file) BETWEEN since_ms AND min(until_ms, seen_ms + 999);
-
--- A file of format 1, 2 or 3 becomes one of format 4, and nothing else of it changes then.
-DROP TRIGGER main.fence_control_update;
-CREATE TRIGGER main.fence_control_update BEFORE UPDATE ON fence_control_v1
-WHEN CASE WHEN 0 THEN 0
-  WHEN fence_guard_v1('control', NEW.id, NEW.format, NEW.seal_key, NEW.generation) IS NOT 1 THEN 1 -- layer: guard
-  ELSE
-  NEW.id IS NOT OLD.id OR NEW.seal_key IS NOT OLD.seal_key OR -- layer: plain_half
-  NOT (NEW.format IS OLD.format AND NEW.generation IS OLD.generation + 1 OR -- layer: plain_half
-    OLD.format IN (1, 2, 3) AND NEW.format IS 4 AND NEW.generation IS OLD.generation) OR -- layer: plain_half
-  0 END
-BEGIN
-  SELECT RAISE(ABORT, 'ZF005 not_asserted: fence_control_v1 is written by Fence only');
-END;

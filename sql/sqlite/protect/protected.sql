@@ -1,4 +1,4 @@
--- What format 2 adds to format 1: the tables of the application that are protected.
+-- The tables of the application that are protected.
 
 -- relation: the name of the table as it was protected. key_columns: JSON array of the columns
 -- that make a row's key, [] where one constant key is everybody's. Sealed, as a namespace is.
@@ -49,17 +49,3 @@ END;
 CREATE VIEW main.fence_protected AS
 SELECT relation, namespace, key_columns, key, authority AS by, subscriber
 FROM fence_protected_v1;
-
--- A file of format 1 becomes one of format 2, and nothing else of it changes then.
-DROP TRIGGER main.fence_control_update;
-CREATE TRIGGER main.fence_control_update BEFORE UPDATE ON fence_control_v1
-WHEN CASE WHEN 0 THEN 0
-  WHEN fence_guard_v1('control', NEW.id, NEW.format, NEW.seal_key, NEW.generation) IS NOT 1 THEN 1 -- layer: guard
-  ELSE
-  NEW.id IS NOT OLD.id OR NEW.seal_key IS NOT OLD.seal_key OR -- layer: plain_half
-  NOT (NEW.format IS OLD.format AND NEW.generation IS OLD.generation + 1 OR -- layer: plain_half
-    OLD.format IS 1 AND NEW.format IS 2 AND NEW.generation IS OLD.generation) OR -- layer: plain_half
-  0 END
-BEGIN
-  SELECT RAISE(ABORT, 'ZF005 not_asserted: fence_control_v1 is written by Fence only');
-END;

@@ -1,4 +1,4 @@
--- What format 3 adds to format 2: spaces of shards, and the executors that share them.
+-- Spaces of shards, and the executors that share them.
 
 -- lease_ms, revoke_ms: of a lease, and how long an owner has to give a shard back. incarnation:
 -- rises when epochs of before do not count any more; revision: with each change of the shards.
@@ -178,17 +178,3 @@ SELECT e.space, lower(hex(substr(e.executor, 1, 4))) AS executor, lower(hex(subs
 FROM fence_executor_v1 e
 JOIN fence_shard_space_v1 s ON s.space = e.space
 WHERE e.tenure = 'live';
-
--- A file of format 1 or 2 becomes one of format 3, and nothing else of it changes then.
-DROP TRIGGER main.fence_control_update;
-CREATE TRIGGER main.fence_control_update BEFORE UPDATE ON fence_control_v1
-WHEN CASE WHEN 0 THEN 0
-  WHEN fence_guard_v1('control', NEW.id, NEW.format, NEW.seal_key, NEW.generation) IS NOT 1 THEN 1 -- layer: guard
-  ELSE
-  NEW.id IS NOT OLD.id OR NEW.seal_key IS NOT OLD.seal_key OR -- layer: plain_half
-  NOT (NEW.format IS OLD.format AND NEW.generation IS OLD.generation + 1 OR -- layer: plain_half
-    OLD.format IN (1, 2) AND NEW.format IS 3 AND NEW.generation IS OLD.generation) OR -- layer: plain_half
-  0 END
-BEGIN
-  SELECT RAISE(ABORT, 'ZF005 not_asserted: fence_control_v1 is written by Fence only');
-END;

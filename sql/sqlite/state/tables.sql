@@ -1,9 +1,9 @@
--- Fence's tables in a SQLite file, as format 1 has them. Ordinary rowid tables: WITHOUT
+-- Fence's tables in a SQLite file. Ordinary rowid tables: WITHOUT
 -- ROWID is several times slower once payloads reach a kilobyte.
 --
 -- Writers are stored as hashes (16 bytes), epochs and idx as 0..2^63-1, seals as
 -- 16 bytes. Everything here is read by every version of Fence: a change of
--- meaning needs a new format number and a script of what it adds, as protected.sql is.
+-- meaning needs a new format number and a step in migrations/sqlite.
 
 -- One row: what the file is. seal_key: 16 random bytes, the key of all seals.
 -- generation: rises with each fence_anchor().

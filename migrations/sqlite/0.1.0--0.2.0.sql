@@ -1,0 +1,1 @@
+-- 0.2.0 has the same schema as 0.1.0, format 4. See ../README.md before changing sql/sqlite/.

@@ -1,0 +1,35 @@
+// The SQL of sql/sqlite/ and migrations/sqlite/, which the build turns into string literals.
+#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/schema_check.h"
+
+namespace fence::scripts {
+
+// clang-format off
+const char* const current =
+#include "sql/sqlite/state/tables.inc"
+#include "sql/sqlite/state/triggers.inc"
+#include "sql/sqlite/oplog/views.inc"
+#include "sql/sqlite/protect/protected.inc"
+#include "sql/sqlite/shard/shards.inc"
+#include "sql/sqlite/delegation/delegations.inc"
+    ;
+
+const char* const steps[] = {
+#include "migrations/sqlite/format-1.inc"
+    ,
+#include "migrations/sqlite/format-1--2.inc"
+    ,
+#include "migrations/sqlite/format-2--3.inc"
+    ,
+#include "migrations/sqlite/format-3--4.inc"
+    ,
+#include "migrations/sqlite/0.1.0--0.2.0.inc"
+};
+// clang-format on
+
+const int64_t step_count = sizeof steps / sizeof *steps;
+
+static_assert(step_count == file_format || step_count == file_format + 1,
+              "one step leads to each format; only the last may leave the format as it is");
+
+}  // namespace fence::scripts
