@@ -3,6 +3,7 @@
 
 #include "core/base/failpoint.h"
 #include "core/base/layer.h"
+#include "sqlite_ext/base/own_tables.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/engine/virtual_table.h"

@@ -4,6 +4,7 @@
 
 #include "core/base/layer.h"
 #include "core/base/text_sink.h"
+#include "sqlite_ext/base/own_tables.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
 
