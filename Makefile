@@ -46,14 +46,15 @@ STATIC_OBJ := $(EXT:%.cc=$(BUILD)/obj/static/%.o)
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := all
 
-all: sqlite  ## everything that is installed
+all: sqlite  ## build the extensions and the client, as far as headers are there
 	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory pg
 	+@[ -z '$(HAVE_CLIENT_LIBS)' ] || $(MAKE) --no-print-directory client-built
 
 help:  ## this list
-	@grep -hE '^[a-z0-9 -]+:.*##' Makefile client/client.mk regress/suites.mk bench/bench.mk | sed -E 's/:.*## */\t/; s/\$$\$$/$$/g' | expand -t 22
+	@sed -nE 's/^([a-z-]+):.*## /\1\t/p; s/^## ([^:]+): /\1\t/p' Makefile client/client.mk regress/suites.mk \
+	  bench/bench.mk | expand -t 16
 
-deps:  ## installs the packages that are missing (root), or says which
+deps:
 	@scripts/deps check
 
 $(BUILD)/obj/library/%.o: %.cc Makefile | $(SQL)
@@ -68,7 +69,7 @@ $(BUILD)/obj/static/%.o: %.cc Makefile | $(SQL)
 TEST_FLAGS = $(COMMON) -O0 -g1 -U_FORTIFY_SOURCE -Wno-conversion $(EXTRA_CXXFLAGS) \
   -DSQLITE_ENABLE_SESSION -DSQLITE_ENABLE_PREUPDATE_HOOK
 PRECOMPILED := $(BUILD)/obj/test/precompiled.h
-$(PRECOMPILED).gch: regress/precompiled.h Makefile
+$(PRECOMPILED).gch: regress/support/precompiled.h Makefile
 	@mkdir -p $(@D)
 	$(CXX) $(TEST_FLAGS) -x c++-header $< -o $@
 
@@ -82,7 +83,7 @@ $(SQL): $(BUILD)/obj/%.inc: %.sql scripts/embed-sql.awk
 
 # ---- SQLite ----------------------------------------------------------------
 
-sqlite: $(addprefix $(BUILD)/sqlite/,fence.so libfence.a fence_sqlite.h)  ## the SQLite extension
+sqlite: $(addprefix $(BUILD)/sqlite/,fence.so libfence.a fence_sqlite.h)  ## build the SQLite extension
 
 # Linked by the C driver and without libsqlite3: SQLite hands its functions over
 # when it loads the library. Debug information goes into a file beside it.
@@ -108,7 +109,7 @@ PREFIX := /usr
 LIBDIR = $(PREFIX)/lib/$(shell gcc -print-multiarch)
 INCLUDEDIR = $(PREFIX)/include
 
-install: sqlite  ## installs under $(DESTDIR)$(PREFIX), and into the server of PG_CONFIG if there is one
+install: sqlite  ## install under PREFIX=/usr and into the server of PG_CONFIG
 	install -d $(DESTDIR)$(LIBDIR) $(DESTDIR)$(INCLUDEDIR)
 	install -m 644 $(BUILD)/sqlite/fence.so $(BUILD)/sqlite/libfence.a $(DESTDIR)$(LIBDIR)
 	install -m 644 $(BUILD)/sqlite/fence_sqlite.h $(DESTDIR)$(INCLUDEDIR)
@@ -116,7 +117,7 @@ install: sqlite  ## installs under $(DESTDIR)$(PREFIX), and into the server of P
 	+@if [ -n '$(HAVE_CLIENT_LIBS)' ]; then $(MAKE) --no-print-directory install-client; \
 	  else echo 'install: without the client library; `make client` brings what it needs'; fi
 
-uninstall: uninstall-client  ## removes what install put there
+uninstall: uninstall-client  ## remove what install put there
 	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,fence.so libfence.a) $(DESTDIR)$(INCLUDEDIR)/fence_sqlite.h
 	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory uninstall-pg
 
@@ -124,7 +125,7 @@ FILE = $(BUILD)/fence.db
 sqlite-shell: sqlite  ## the sqlite3 shell with Fence loaded, on FILE=build/fence.db
 	@sqlite3 -cmd '.load $(BUILD)/sqlite/fence.so' '$(FILE)' || :  # it fails where a statement did
 
-demo:  ## two processes, one log: the frozen one is refused (needs no server)
+demo:  ## two processes, one SQLite log: the frozen one is refused
 	@scripts/deps demo
 	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite
 	@$(PYTHON) examples/demo/paused_writer.py
@@ -137,19 +138,23 @@ export PG_CONFIG BUILD
 HAVE_PGXS = $(wildcard $(shell $(PG_CONFIG) --pgxs 2>/dev/null))
 PGXS_MAKE = $(MAKE) --no-print-directory -C $(BUILD)/pg -f $(CURDIR)/pg_ext/Makefile \
   CFLAGS='$(CXXFLAGS)' CXXFLAGS='$(CXXFLAGS)'
-pg install-pg uninstall-pg: export FENCE_ROOT = $(CURDIR)
-pg install-pg uninstall-pg: export FENCE_VERSION = $(VERSION)
-pg install-pg uninstall-pg: export FENCE_CORE = $(abspath $(CORE_OBJ))
-pg install-pg uninstall-pg: export FENCE_DEFINES = $(DEFINES)
-pg install-pg uninstall-pg: export FENCE_WARNINGS = $(WARNINGS)
-pg install-pg uninstall-pg: export FENCE_WITHOUT = $(WITHOUT)
+pg install-pg uninstall-pg installcheck: export FENCE_ROOT = $(CURDIR)
+pg install-pg uninstall-pg installcheck: export FENCE_VERSION = $(VERSION)
+pg install-pg uninstall-pg installcheck: export FENCE_CORE = $(abspath $(CORE_OBJ))
+pg install-pg uninstall-pg installcheck: export FENCE_DEFINES = $(DEFINES)
+pg install-pg uninstall-pg installcheck: export FENCE_WARNINGS = $(WARNINGS)
+pg install-pg uninstall-pg installcheck: export FENCE_WITHOUT = $(WITHOUT)
 
-pg: $(CORE_OBJ)  ## the PostgreSQL extension
+pg: $(CORE_OBJ)  ## build the PostgreSQL extension
 	@mkdir -p $(BUILD)/pg
 	+@$(PGXS_MAKE) all
 
 install-pg: pg
 	+@$(PGXS_MAKE) install
+
+installcheck:  ## test the installed extension on the server that psql reaches
+	@mkdir -p $(BUILD)/pg
+	+@$(PGXS_MAKE) installcheck
 
 uninstall-pg:
 	@mkdir -p $(BUILD)/pg
@@ -157,16 +162,16 @@ uninstall-pg:
 
 # A throw-away server with the extension in database fence; nothing is written to
 # the system. scripts/pg says more.
-pg-start: pg  ## a throw-away PostgreSQL server, until pg-stop
+pg-start: pg  ## start a throw-away PostgreSQL server
 	@scripts/pg start
 
-pg-stop:  ## stops and removes it
+pg-stop:  ## stop and remove it
 	@scripts/pg stop
 
-pg-env:  ## for eval "$$(make -s pg-env)" && psql
+pg-env:  ## point psql to it: eval "$(make -s pg-env)"
 	@scripts/pg env
 
-demo-pg:  ## the same on a throw-away server, frozen inside an open transaction
+demo-pg:  ## the same on a throw-away PostgreSQL server
 	@scripts/deps demo-pg
 	@$(MAKE) --no-print-directory -s -j$(JOBS) pg
 	@scripts/pg run $(PYTHON) examples/demo/paused_transaction.py
@@ -177,19 +182,19 @@ include bench/bench.mk
 
 # ---- the rest --------------------------------------------------------------
 
-format:  ## formats the C++ files
-	clang-format -i $(sort $(realpath $(CXX_FILES)))
+CXX_FOLDERS := core sqlite_ext pg_ext client examples bench regress
+format:
+	clang-format -i $(sort $(realpath $(foreach ending,cc h,$(call under,$(CXX_FOLDERS),*.$(ending)))))
 
-dist:  ## the source archive of the committed tree
+dist:
 	@mkdir -p $(BUILD)
 	git archive --prefix=fence-$(VERSION)/ -o $(BUILD)/fence-$(VERSION).tar.gz HEAD
 
-clean:  ## removes all that was built, the server of pg-start, too
+clean:  ## remove all that was built
 	@[ ! -e $(BUILD)/pg/server ] || scripts/pg stop
 	rm -rf $(BUILD)
 
 .PHONY: all help deps sqlite install uninstall sqlite-shell demo pg install-pg uninstall-pg pg-start pg-stop \
-  pg-env demo-pg tests client-tests threads soak check check-all lint fuzz fuzzers format dist clean \
-  $(addprefix check-,$(SUITES) $(SLOW_SUITES) mutations mutations-client valgrind fresh)
+  pg-env demo-pg installcheck format dist clean
 
 -include $(if $(wildcard $(BUILD)/obj),$(call under,$(BUILD)/obj,*.d))

@@ -5,14 +5,15 @@ BENCH := $(BUILD)/bench
 
 bench: SCALE := full
 bench-quick: SCALE := quick
-bench:  ## Fence beside plain SQL, and its targets; PARTS="append batch" chooses
-bench-quick:  ## the same in two minutes, with fewer rounds and smaller tables
+bench:  ## Fence beside plain SQL; PARTS="append batch" chooses parts
+bench-quick:  ## the same in two minutes
 bench bench-quick:
 	@scripts/deps bench
 	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg $(addprefix $(BENCH)/,load held_lock sqlite sqlite_protected)
 	@$(PYTHON) bench/run.py --scale $(SCALE) $(PARTS)
 
-bench-plots:  ## copies the plots of the last `make bench` to docs/
+# Copies the plots of the last `make bench` to docs/.
+bench-plots:
 	cp $(BENCH)/*.png docs/
 
 $(BENCH)/load: bench/load.cc bench/load_client.h Makefile

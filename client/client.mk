@@ -13,7 +13,7 @@ SONAME := libfence_client.so.0.1
 # With the extension for SQLite in it, so that a program needs no second file.
 CLIENT_OBJ := $(CLIENT_SOURCES:%.cc=$(BUILD)/obj/client/%.o) $(CORE_OBJ) $(STATIC_OBJ)
 
-client:  ## the C++ library and the command: build/client/fence
+client:  ## build the C++ library and the command build/client/fence
 	@scripts/deps client
 	@$(MAKE) --no-print-directory -s -j$(JOBS) client-built
 
@@ -54,7 +54,7 @@ $(CLIENT)/fence-client.pc: client/fence-client.pc.in Makefile
 	$(call fill,fence-client.pc,$(CURDIR)/client/include,$(abspath $(CLIENT)), -Wl$(comma)-rpath$(comma)$${libdir}) > $@
 
 CXX_EXAMPLES := $(patsubst examples/cpp/%.cc,$(BUILD)/examples/%,$(wildcard examples/cpp/*.cc))
-examples: $(CXX_EXAMPLES)  ## the programs of examples/cpp, into build/examples
+examples: $(CXX_EXAMPLES)
 $(CXX_EXAMPLES): $(BUILD)/examples/%: $(BUILD)/obj/client/examples/cpp/%.o $(CLIENT)/libfence_client.a
 	$(LINK_CLIENT)
 

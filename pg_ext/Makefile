@@ -27,6 +27,12 @@ DATA_built = $(SCRIPT) $(MIGRATIONS)
 OWN_OBJS := $(patsubst $(HERE)%.cc,%.o,$(sort $(shell find $(HERE) -name '*.cc')))
 OBJS = $(OWN_OBJS) $(FENCE_CORE)
 
+TESTS := $(FENCE_ROOT)/regress/pg
+REGRESS = $(basename $(notdir $(sort $(wildcard $(TESTS)/sql/*.sql))))
+REGRESS_OPTS = --inputdir=$(TESTS) --load-extension=fence
+ISOLATION = $(basename $(notdir $(sort $(wildcard $(TESTS)/specs/*.spec))))
+ISOLATION_OPTS = $(REGRESS_OPTS)
+
 # No bitcode: its rule knows nothing of our flags.
 override with_llvm = no
 

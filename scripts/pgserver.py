@@ -141,10 +141,13 @@ class Server:
         if self.identity:
             for folder, _, _ in os.walk(self.folder):
                 os.chown(folder, self.identity["user"], self.identity["group"])
-        self.run("initdb", "-D", self.data, "-U", USER, "--auth=trust", "--encoding=UTF8",
-                 "--locale=C.UTF-8", "--no-sync", "--no-instructions")
+        self.initdb()
         self.write_conf("postgresql.conf", {**self.settings, "unix_socket_directories": self.folder,
                                             "port": PORT})
+
+    def initdb(self):
+        self.run("initdb", "-D", self.data, "-U", USER, "--auth=trust", "--encoding=UTF8",
+                 "--locale=C.UTF-8", "--no-sync", "--no-instructions")
 
     def copy_tree(self):
         """Real copies of the programs that look around from where they lie."""

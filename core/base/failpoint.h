@@ -1,4 +1,4 @@
-// Named points at which a test build kills its own process (regress/e2e). In a
+// Named points at which a test build kills its own process (regress/stress). In a
 // normal build the macro is nothing, and nothing of it reaches the library.
 #ifndef FENCE_CORE_FAILPOINT_H
 #define FENCE_CORE_FAILPOINT_H

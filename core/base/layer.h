@@ -1,5 +1,5 @@
 // The protective layers that a test build can leave out, one by one, to prove
-// that each of them is tested (regress/mutations). In a normal build
+// that each of them is tested (regress/stress/mutations). In a normal build
 // FENCE_WITHOUT is not defined, layer() is the constant true, and the compiler
 // leaves nothing of this file behind.
 //

@@ -1,6 +1,6 @@
 // The hash by which keys are spread: over the shards of a space, and over the homes of record
 // locks. Everybody who routes must come to the same answer, so it is part of the contract:
-// regress/vectors/ring_hash.json holds golden values for every engine and client.
+// regress/conformance/vectors/ring_hash.json holds golden values for every engine and client.
 #ifndef FENCE_CORE_RING_HASH_H
 #define FENCE_CORE_RING_HASH_H
 

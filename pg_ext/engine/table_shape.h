@@ -65,7 +65,7 @@ struct OwnTable {
 };
 
 // ZF012: why Fence cannot use an open table of its own, or no reason. Rules, row security and
-// triggers are no fault: Fence's functions pass them by, but see entry_policy.h.
+// triggers are no fault: Fence's functions pass them by, but see entry_writer.cc.
 Refusal find_fault(Relation table, const OwnTable& own);
 
 }  // namespace fence

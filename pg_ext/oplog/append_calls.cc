@@ -1,5 +1,5 @@
 // The forms of an append: fenced_append, fenced_append_many, and the rows of INSERT INTO
-// fenced_append (append_table.cc).
+// fenced_append.
 #include <cstdlib>
 
 #include "core/base/argument.h"

@@ -15,7 +15,8 @@ struct StoredDelegation {
   Delegation delegation;
   // Full number of the transaction that granted it; renewals keep it.
   uint64_t acquired = 0;
-  // WAL up to which the holder may have commits that are not flushed; see unflushed.h. 0: none.
+  // WAL up to which the holder may have commits that are not flushed; see released_locks.h. 0:
+  // none.
   uint64_t flush_to = 0;
   std::string_view request;  // lives as long as the memory context; empty: none
   ItemPointerData row{};

@@ -1,4 +1,4 @@
-// The entries of the logs: fence_internal.entry. entry_writer.h adds to them.
+// The entries of the logs: fence_internal.entry.
 #ifndef FENCE_PG_EXT_ENTRY_STORE_H
 #define FENCE_PG_EXT_ENTRY_STORE_H
 

@@ -7,9 +7,9 @@ namespace fence::test {
 namespace {
 
 TEST(Ring, GoldenVectors) {  // R5
-  const auto vectors =
-      Json(json_load_file("regress/vectors/ring_hash.json", JSON_ALLOW_NUL, nullptr))["homes"]
-          .elements();
+  const auto vectors = Json(json_load_file("regress/conformance/vectors/ring_hash.json",
+                                           JSON_ALLOW_NUL, nullptr))["homes"]
+                           .elements();
   ASSERT_GT(vectors.size(), 50U);
   for (const Json& vector : vectors) {
     Texts homes;

@@ -62,9 +62,9 @@ Proxy::Proxy() {
   posix_spawn_file_actions_init(&files);
   posix_spawn_file_actions_adddup2(&files, ends[1], STDIN_FILENO);
   posix_spawn_file_actions_adddup2(&files, ends[1], STDOUT_FILENO);
-  const char* words[] = {"sh", "-c",
-                         "exec /usr/bin/python3 regress/e2e/proxy.py \"$PGHOST/.s.PGSQL.$PGPORT\"",
-                         nullptr};
+  const char* words[] = {
+      "sh", "-c", "exec /usr/bin/python3 regress/support/proxy.py \"$PGHOST/.s.PGSQL.$PGPORT\"",
+      nullptr};
   EXPECT_EQ(posix_spawnp(&process_, "sh", &files, nullptr, const_cast<char**>(words), environ), 0);
   posix_spawn_file_actions_destroy(&files);
   close(ends[1]);

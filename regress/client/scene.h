@@ -50,7 +50,7 @@ struct Barrier {
   std::atomic<bool> open = false;
 };
 
-// regress/e2e/proxy.py
+// regress/support/proxy.py
 class Proxy {
  public:
   Proxy();

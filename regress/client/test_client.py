@@ -1,16 +1,13 @@
 """The client library from outside: before a compiler, behind a pooler, through a failover."""
 import re
 import subprocess
-import sys
 
 import pytest
 import variant
 from pgserver import Server
+from pooler import PORT, Pooler
+from replica import Replica
 from soak_world import Postgresql
-
-sys.path.append(str(variant.TOP / "regress/pg"))
-from pooler import PORT, Pooler  # noqa: E402 (the line before is for these)
-from replica import Replica  # noqa: E402
 
 
 def errors_of(source, *flags):
@@ -25,7 +22,7 @@ def errors_of(source, *flags):
 
 @pytest.mark.parametrize("shortcut", range(6))
 def test_code_that_skips_the_commit_does_not_compile(shortcut):
-    source = (variant.TOP / "regress/client/compile/forbidden.cc").read_text()
+    source = (variant.TOP / "regress/client/programs/forbidden.cc").read_text()
     expected = {number + 1 for number, line in enumerate(source.splitlines(), 1) if line.endswith(f"== {shortcut}")}
     assert errors_of(source, f"-DSHORTCUT={shortcut}") == expected
 

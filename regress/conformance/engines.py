@@ -111,6 +111,9 @@ class Postgresql:
     """Of the server that PGHOST and the like name: call it by `scripts/pg run`."""
     name = "postgresql"
 
+    def __init__(self, version=None):
+        self.version = f" VERSION '{version}'" if version else ""
+
     @contextlib.contextmanager
     def session(self):
         import psycopg  # pylint: disable=import-outside-toplevel (SQLite needs none of it)
@@ -119,7 +122,7 @@ class Postgresql:
             administrator.execute(f"CREATE DATABASE {database}")
             try:
                 with psycopg.connect(dbname=database, autocommit=True) as connection:
-                    connection.execute("CREATE EXTENSION fence")
+                    connection.execute("CREATE EXTENSION fence" + self.version)
                     connection.execute("SET search_path = public, fence")
                     yield PostgresqlSession(connection)
             finally:

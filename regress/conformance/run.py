@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Runs the conformance files on one engine: every engine must print the same.
 
-usage: run.py [--engine NAME] [--junit FILE] [--update] [--folder DIR] [NAME...]
+usage: run.py [--engine NAME] [--update] [--folder DIR] [NAME...]
 
 Each NAME.sql runs on a fresh database. What is printed, every statement followed
-by its result, must equal expected/NAME.out. --update writes those files instead:
+by its result, must equal expected/NAME.out beside it. --update writes those files instead:
 then read the difference line by line, for it is the contract.
 
 In the files
@@ -20,12 +20,9 @@ In the files
 import argparse
 import difflib
 import json
-import os
 import pathlib
 import re
 import sys
-import time
-import xml.etree.ElementTree as ET
 
 from engines import ENGINES, Done, Refusal, Rows
 
@@ -146,30 +143,19 @@ def check_file(engine, path, update):
     return difference(expected.read_text(encoding="utf-8"), actual, path.stem) or None
 
 
-def write_junit(path, engine, cases):
-    suite = ET.Element("testsuite", name=f"conformance.{engine}", tests=str(len(cases)),
-                       failures=str(sum(problem is not None for _, problem, _ in cases)),
-                       errors="0", skipped="0")
-    for name, problem, seconds in cases:
-        case = ET.SubElement(suite, "testcase", classname=f"conformance.{engine}", name=name,
-                             time=f"{seconds:.3f}")
-        if problem is not None:
-            ET.SubElement(case, "failure", message=problem.splitlines()[0]).text = problem
-    os.makedirs(os.path.dirname(os.path.abspath(path)), exist_ok=True)
-    ET.ElementTree(suite).write(path, encoding="utf-8", xml_declaration=True)
-
-
 def find_files(folder, names):
     """The files to run; all of them, an expected output without its file too, by default."""
-    found = {path.stem for path in [*folder.glob("*.sql"), *folder.glob("expected/*.out")]}
-    wanted = [name.removesuffix(".sql") for name in names] or sorted(found)
-    return [folder / f"{name}.sql" for name in wanted]
+    found = {*folder.rglob("*.sql"),
+             *(path.parents[1] / f"{path.stem}.sql" for path in folder.rglob("expected/*.out"))}
+    by_name = {path.stem: path for path in found}
+    assert len(by_name) == len(found), "two files have the same name"
+    wanted = [name.removesuffix(".sql") for name in names] or sorted(by_name)
+    return [by_name.get(name, folder / f"{name}.sql") for name in wanted]
 
 
 def parse_arguments():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--engine", choices=sorted(ENGINES), default="sqlite")
-    parser.add_argument("--junit")
     parser.add_argument("--update", action="store_true")
     parser.add_argument("--folder", type=pathlib.Path, default=HERE)
     parser.add_argument("names", nargs="*")
@@ -181,13 +167,10 @@ def main():
     engine = ENGINES[arguments.engine]()
     cases = []
     for path in find_files(arguments.folder, arguments.names):
-        started = time.monotonic()
         problem = check_file(engine, path, arguments.update)
-        cases.append((path.stem, problem, time.monotonic() - started))
+        cases.append(problem)
         print(f"{path.stem}: " + ("ok" if problem is None else f"FAILED\n{problem}"))
-    if arguments.junit:
-        write_junit(arguments.junit, engine.name, cases)
-    failed = sum(problem is not None for _, problem, _ in cases)
+    failed = sum(problem is not None for problem in cases)
     print(f"{engine.name}: {len(cases) - failed} of {len(cases)} files as expected")
     return 1 if failed or not cases else 0
 

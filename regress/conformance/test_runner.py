@@ -3,7 +3,6 @@ import pathlib
 import re
 import subprocess
 import sys
-import xml.etree.ElementTree as ET
 
 import pytest
 
@@ -88,18 +87,6 @@ def test_named_file_runs_alone(folder):
     assert run(folder)[0] == 1
     status, output = run(folder, "claim.sql")
     assert status == 0, output
-
-
-def test_junit_counts_what_passed_and_what_failed(folder):
-    (folder / "wrong.sql").write_text("SELECT 1;\n")
-    (folder / "expected/wrong.out").write_text("SELECT 1;\n2\n")
-    status, _ = run(folder, "--junit", folder / "results/sqlite.xml")
-    cases = {case.get("name"): case for case in
-             ET.parse(folder / "results/sqlite.xml").iter("testcase")}
-    assert status == 1
-    assert sorted(cases) == ["claim", "wrong"]
-    assert cases["claim"].find("failure") is None
-    assert "+1" in cases["wrong"].find("failure").text
 
 
 def test_update_writes_what_then_passes(folder):

@@ -5,9 +5,9 @@
 #include <deque>
 #include <string>
 
-#include "regress/unit/delegation_witness.h"
-#include "regress/unit/names.h"
-#include "regress/unit/stored_membership.h"
+#include "regress/core/delegation_witness.h"
+#include "regress/core/names.h"
+#include "regress/core/stored_membership.h"
 
 namespace fence::test {
 

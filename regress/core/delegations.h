@@ -3,7 +3,7 @@
 #define FENCE_REGRESS_UNIT_DELEGATIONS_H
 
 #include "core/delegation/delegation.h"
-#include "regress/unit/writers.h"
+#include "regress/core/writers.h"
 
 // Unnamed, as the writers are.
 namespace fence::test {

@@ -22,6 +22,7 @@ def newer_python():
     """A Python that has the mode autocommit=False; or None. Where it cannot load extensions, it
     uses the system's SQLite, so that watched.py can bring Fence in."""
     names = ["python3", "python3.12", "python3.13", "python3.14"]
+    names.append(variant.built("python/bin/python3"))
     places = [PYTHON, *filter(None, map(shutil.which, names)),
               *Path.home().glob(".pyenv/versions/*/bin/python3")]
     asks = ("import ctypes, sqlite3; sqlite3.LEGACY_TRANSACTION_CONTROL;"
@@ -35,7 +36,7 @@ def newer_python():
 
 @functools.cache
 def node_modules():
-    """Where regress/sqlite/node/run has built better-sqlite3; or None."""
+    """Where regress/sqlite/node/build has built better-sqlite3; or None."""
     for build in (Path(variant.extension()).parents[1], variant.TOP / "build"):
         if (build / "node/node_modules/better-sqlite3").is_dir():
             return str(build / "node/node_modules")

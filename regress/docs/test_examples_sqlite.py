@@ -322,7 +322,7 @@ def test_who_waits_leads_when_the_leader_has_gone(service):
 
 @pytest.mark.skipif(bool(MISSING), reason=f"there is nothing here that runs: {', '.join(MISSING)}")
 def test_all_ways_were_tried():
-    """Python has autocommit=False from 3.12 on; regress/sqlite/node/run builds better-sqlite3."""
+    """Python has autocommit=False from 3.12 on; regress/sqlite/node/build builds better-sqlite3."""
     assert WAYS
 
 

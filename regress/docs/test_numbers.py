@@ -15,8 +15,7 @@ NAMES = re.compile(r"^TEST(?:_[FP])?\(\w+,\s*(\w+)\)|^def (test_\w+)\(", re.MULT
 
 def numbers_with_a_test():
     found = set()
-    for path in [*REGRESS.glob("attack/*_test.cc"), *REGRESS.glob("sqlite/*_test.cc"),
-                 *REGRESS.glob("sqlite/test_*.py")]:
+    for path in [*REGRESS.glob("sqlite/**/*_test.cc"), *REGRESS.glob("sqlite/**/test_*.py")]:
         for names in NAMES.findall(path.read_text(encoding="utf-8")):
             numbers = re.match(r"(?:test_)?((?:S\d+_)+)", "".join(names))
             found.update(int(number) for number in re.findall(r"\d+", numbers[1] if numbers else ""))

@@ -19,7 +19,7 @@ def with_sessions(language):
 
 @with_sessions("console")
 def test_the_shell_sessions_are_what_the_shell_prints(document, tmp_path):
-    shutil.copy(transcript.TOP / "regress/fixtures/format-1.db", tmp_path / "old.db")
+    shutil.copy(transcript.TOP / "regress/sqlite/fixtures/format-1.db", tmp_path / "old.db")
     for session in transcript.sessions(document):
         if session.language == "console":
             shown, printed = transcript.run_shell(session, tmp_path)
@@ -36,7 +36,7 @@ def test_the_python_sessions_are_what_python_prints(document, tmp_path):
 def test_the_node_programs_print_what_is_shown(document, tmp_path):
     modules = next((path for path in MODULES if (path / "better-sqlite3").is_dir()), None)
     if modules is None:
-        pytest.skip("better-sqlite3 is not built; regress/sqlite/node/run builds it")
+        pytest.skip("better-sqlite3 is not built; regress/sqlite/node/build builds it")
     for session in transcript.sessions(document):
         if session.language == "js":
             printed = transcript.run_node(session, tmp_path, modules)

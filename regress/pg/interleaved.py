@@ -2,7 +2,7 @@
 acknowledged, and nothing that was refused, undone or never committed.
 
 The model knows what is committed, and of each session what it has done since its BEGIN. It
-does not foresee refusals (that is for regress/differential): a call that succeeded has its
+does not foresee refusals (that is for regress/conformance/differential): a call that succeeded has its
 effect, one that failed has none.
 """
 import random

@@ -1,5 +1,5 @@
 """Each call of Fence that has to do with the file, as SQL, on a copy of the file of format 1
-(regress/fixtures). That none is forgotten is asked of the library itself."""
+(regress/sqlite/fixtures). That none is forgotten is asked of the library itself."""
 
 import contextlib
 import pathlib
@@ -8,8 +8,8 @@ import sqlite3
 
 from fenced_file import TOP
 
-FIXTURE = TOP / "regress/fixtures/format-1.db"
-SCRIPT = TOP / "regress/fixtures/make-format-1.sql"
+FIXTURE = TOP / "regress/sqlite/fixtures/format-1.db"
+SCRIPT = TOP / "regress/sqlite/fixtures/make-format-1.sql"
 A = "aaaaaaaa-0000-4000-8000-000000000001"
 B = "bbbbbbbb-0000-4000-8000-000000000002"
 

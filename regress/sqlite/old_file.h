@@ -1,4 +1,4 @@
-// A copy of the file of format 1 that is kept in regress/fixtures.
+// A copy of the file of format 1 that is kept in regress/sqlite/fixtures.
 #ifndef FENCE_REGRESS_SQLITE_OLD_FILE_H
 #define FENCE_REGRESS_SQLITE_OLD_FILE_H
 
@@ -13,7 +13,7 @@ inline constexpr char writer_a[] = "aaaaaaaa-0000-4000-8000-000000000001";
 inline constexpr char writer_b[] = "bbbbbbbb-0000-4000-8000-000000000002";
 
 inline std::string copy_of_old_file(const std::string& path) {
-  std::filesystem::copy_file("regress/fixtures/format-1.db", path,
+  std::filesystem::copy_file("regress/sqlite/fixtures/format-1.db", path,
                              std::filesystem::copy_options::overwrite_existing);
   return path;
 }

@@ -1,4 +1,4 @@
-#include "regress/attack/protected_scene.h"
+#include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {
 

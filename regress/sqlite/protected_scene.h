@@ -4,7 +4,7 @@
 #ifndef FENCE_REGRESS_ATTACK_PROTECTED_SCENE_H
 #define FENCE_REGRESS_ATTACK_PROTECTED_SCENE_H
 
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 

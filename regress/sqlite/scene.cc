@@ -1,6 +1,6 @@
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/base/own_tables.h"
 
 namespace fence::test {
 

@@ -15,10 +15,9 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
-import variant  # noqa: E402 (the line before is for these)
-from soak_faults import FAULTS, NEED_ISOLATION  # noqa: E402
-from soak_world import WORLDS  # noqa: E402
+import variant
+from soak_faults import FAULTS, NEED_ISOLATION
+from soak_world import WORLDS
 
 UNSHARE = ["unshare", "--mount", "--net"]
 

@@ -158,7 +158,7 @@ class Postgresql(World):
         self.pids.append(self.server.pid())
         self.place = "postgresql", self.server.dsn()
         self.proxy = self.enter_context(subprocess.Popen(
-            [sys.executable, Path(__file__).with_name("proxy.py"), f"{self.server.folder}/.s.PGSQL.{PORT}",
+            [sys.executable, variant.TOP / "regress/support/proxy.py", f"{self.server.folder}/.s.PGSQL.{PORT}",
              *(["--tcp"] if self.isolated else [])],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True))
         self.url = self.server.url(host="127.0.0.1" if self.isolated else self.server.folder,

@@ -133,7 +133,7 @@ def test_an_upgrade_killed_half_way_leaves_the_old_format_or_the_new_one(
 ):
     path, whole = str(tmp_path / "log.db"), str(tmp_path / "whole.db")
     for copy in (path, whole):
-        shutil.copy(variant.TOP / "regress/fixtures/format-1.db", copy)
+        shutil.copy(variant.TOP / "regress/sqlite/fixtures/format-1.db", copy)
         in_journal_mode(copy, mode)
     before = holds(path)
     log_file.connect(whole, variant.extension()).execute("SELECT fence_install()").fetchone()

@@ -27,7 +27,7 @@ def test_no_update_is_lost_whoever_freezes_or_dies(tmp_path, numbers_in):  # R72
 
 
 def test_without_the_check_at_commit_the_same_stress_loses_updates(tmp_path):
-    """Nor the wait for those before, which hides most of it. regress/mutations asks this stress for
+    """Nor the wait for those before, which hides most of it. regress/stress/mutations asks this stress for
     the other layers."""
     with Server(build=pg_build("commit_check,earlier_writers"), conf=SETTINGS) as server:
         outcome = Stress(server, tmp_path, "row").run(60, stop_at_first=True)

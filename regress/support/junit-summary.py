@@ -59,7 +59,7 @@ def main(folder, names):
         if not cases:
             continue  # what is wrong with it stands in another file
         counts = {result: sum(case[1] == result for case in cases) for result in totals}
-        print(f"{stem:24} " + ", ".join(f"{n:4} {result}" for result, n in counts.items()))
+        print(f"{stem:28} " + ", ".join(f"{n:4} {result}" for result, n in counts.items()))
         for result, n in counts.items():
             totals[result] += n
     print(", ".join(f"{n} {result}" for result, n in totals.items()))

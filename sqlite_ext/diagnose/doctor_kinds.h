@@ -43,18 +43,18 @@ enum class Weakness : unsigned char {
   protection_blob_index,
   protection_unregistered,
   foreign_trigger,
-  // Namespaces (doctor_namespaces.cc).
+  // Namespaces (doctor_state.cc).
   namespace_changed,
   mode_optional,
   mode_unfenced,
-  // Shard spaces (doctor_shards.cc).
+  // Shard spaces (doctor_state.cc).
   space_missing,
   space_changed,
   address_shared,
   space_abandoned,
   shards_ownerless,
   shards_stuck,
-  // Record locks (doctor_locks.cc).
+  // Record locks (doctor_state.cc).
   locks_changed,
   membership_idle,
   // The connection (doctor_connection.cc).
@@ -80,7 +80,7 @@ enum class Weakness : unsigned char {
   network,
   hard_links,
   moved,
-  // Who holds it (doctor_writer.cc).
+  // Who holds it (doctor_file.cc).
   writer_holds,
   count_
 };

@@ -1,4 +1,4 @@
-// The SQL functions of the shim, one declaration each; calls.cc registers them.
+// The SQL functions of the shim, one declaration each; entry.cc registers them.
 // What the arguments are is written in docs/reference.md.
 #ifndef FENCE_SQLITE_EXT_FUNCTIONS_H
 #define FENCE_SQLITE_EXT_FUNCTIONS_H

@@ -49,3 +49,12 @@ SAVEPOINT s;
 SELECT fence_purge('n', 0);
 ROLLBACK TO s;
 COMMIT;
+
+-- pain 32: epochs begin anew after delete and create, and a clean-up loses the newest fence.
+SELECT oplog_metadata_upsert('jobs', 'j4', 8, :w1);
+SELECT fenced_delete('jobs', 'j4', 8, :w1);
+SELECT oplog_metadata_upsert('jobs', 'j4', 0, :w2);
+SELECT oplog_metadata_upsert('jobs', 'j4', 8, :w2);
+SELECT fence_purge('jobs', 0);
+SELECT oplog_metadata_upsert('jobs', 'j4', 8, :w2);
+SELECT oplog_metadata_upsert('jobs', 'j4', 9, :w2);

@@ -53,3 +53,13 @@ SELECT fence_reset('n', 'k', 2);
 SELECT fenced_append('n', 'k', NULL, NULL, 1, 'x');
 SELECT epoch, writer, first_idx, last_idx, length, deleted FROM oplog_status WHERE key = 'k';
 SELECT oplog_metadata_upsert('n', 'k', 3, :w2);
+
+-- pain 30: the last epoch there is, and none above it.
+SELECT oplog_metadata_upsert('jobs', 'last', 9223372036854775807, :w1);
+SELECT oplog_metadata_upsert('jobs', 'last', 9223372036854775807, :w2);
+SELECT fence_reset('jobs', 'last', 1);
+SELECT oplog_metadata_upsert('jobs', 'last', 2, :w2);
+
+-- pain 31: "you are ahead of me" is not "you are stale": the database went back, or the claim was
+-- forgotten.
+SELECT fenced_append('jobs', 'last', 3, :w2, 1, 'x');

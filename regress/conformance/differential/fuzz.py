@@ -32,7 +32,7 @@ ROUND = 1000
 LOOK_EVERY = 15  # steps, then all views
 SHRINK_SECONDS = 60
 SHOWN = 40  # steps of a transcript, the last ones
-KEEP = Path(__file__).resolve().parents[2] / "build/differential"
+KEEP = Path(__file__).resolve().parents[3] / "build/differential"
 
 
 class Difference(Exception):

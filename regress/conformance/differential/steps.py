@@ -7,7 +7,7 @@ import json
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "conformance"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from run import WRITERS as STANDARD_WRITERS  # noqa: E402 (the line before is for it)
 

@@ -59,3 +59,38 @@ SELECT fenced_drop_prefix('n', 'zero', 1, :w1, 1);
 ROLLBACK TO s;
 COMMIT;
 SELECT first_idx, last_idx, length FROM oplog_status WHERE key = 'zero';
+
+-- pain 11: the check comes first, the takeover in between, the write last.
+SELECT oplog_metadata_upsert('jobs', 'j3', 1, :w1);
+SELECT fence_check('jobs', 'j3', 1, :w1);
+SELECT oplog_metadata_upsert('jobs', 'j3', 2, :w2);
+SELECT fenced_append('jobs', 'j3', 1, :w1, 1, 'late');
+
+-- pain 15: a predecessor's range delete removes the successor's new timer. A trim needs the
+-- epoch, and an owner's own never reaches beyond its log.
+SELECT fenced_append('jobs', 'j3', 2, :w2, 5, 'timer');
+SELECT fenced_drop_prefix('jobs', 'j3', 1, :w1, 9223372036854775807);
+SELECT idx, payload FROM oplog_read('jobs', 'j3');
+
+-- pain 16: lost ownership is not reported, or is met for ever. One code says it, and a claim at a
+-- higher epoch is the way out.
+SELECT oplog_metadata_upsert('jobs', 'j3', 3, :w1);
+SELECT fenced_append('jobs', 'j3', 3, :w1, 6, 'back again');
+
+-- pain 17: retention deletes the log that another one writes.
+SELECT fenced_drop_prefix('jobs', 'j3', 2, :w2, 5);
+SELECT first_idx, last_idx, length FROM oplog_status WHERE namespace = 'jobs' AND key = 'j3';
+
+-- pain 18: a stalled writer's clean-up deletes what is alive.
+SELECT fenced_delete('jobs', 'j3', 2, :w2);
+SELECT length, deleted FROM oplog_status WHERE namespace = 'jobs' AND key = 'j3';
+
+-- pain 19: the check is needed on every way to write, with a code instead of a text.
+SELECT fenced_append('jobs', 'j3', 2, :w2, 7, 'x');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('jobs', 'j3', 2, :w2, 7, 'x');
+SELECT fenced_put('jobs', 'j3', 2, :w2, 'v', 'x');
+SELECT fenced_remove('jobs', 'j3', 2, :w2, 'v');
+SELECT fenced_drop_prefix('jobs', 'j3', 2, :w2, 7);
+SELECT fenced_publish('jobs', 'j3', 2, :w2, 'jobs', 'staged', 1);
+SELECT fenced_delete('jobs', 'j3', 2, :w2);
+SELECT fence_check('jobs', 'j3', 2, :w2);

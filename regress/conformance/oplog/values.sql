@@ -69,3 +69,52 @@ SELECT fenced_put('n', 'k', 7, :w1, 'kept', 'y');
 ROLLBACK TO s;
 COMMIT;
 SELECT name, value FROM fenced_values WHERE name IN ('gone', 'kept');
+
+-- pain 1: a job is rescued because it took long, and then its first attempt completes, too. The
+-- completion is a fenced write: of two attempts one completes, the other one is told.
+SELECT oplog_metadata_upsert('jobs', 'j1', 1, :w1);
+SELECT oplog_metadata_upsert('jobs', 'j1', 2, :w2);
+SELECT fenced_put('jobs', 'j1', 2, :w2, 'status', 'completed by the second');
+SELECT fenced_put('jobs', 'j1', 1, :w1, 'status', 'completed by the first');
+SELECT name, epoch, value FROM fenced_values WHERE namespace = 'jobs' AND key = 'j1';
+
+-- pain 2: a rescuer that is late overwrites a job that has just completed. It can only act as
+-- owner, and then the next write of the old one is refused: never both.
+SELECT oplog_metadata_upsert('jobs', 'j2', 1, :w1);
+SELECT fenced_put('jobs', 'j2', 1, :w1, 'status', 'completed');
+SELECT fenced_put('jobs', 'j2', 2, :w2, 'status', 'available');
+SELECT fenced_put('jobs', 'j2', 1, :w2, 'status', 'available');
+SELECT value FROM fenced_values WHERE namespace = 'jobs' AND key = 'j2' AND name = 'status';
+
+-- pain 3: a job that is both finished and failed. The last word is one value, and its epoch says
+-- whose it is.
+SELECT fenced_put('jobs', 'j2', 1, :w1, 'status', 'failed');
+SELECT count(*) FROM fenced_values WHERE namespace = 'jobs' AND key = 'j2' AND name = 'status';
+
+-- pain 9: a heartbeat that asks "is it running" steals the lease back. Re-opening compares epoch
+-- and writer.
+SELECT oplog_metadata_upsert('jobs', 'j1', 1, :w1);
+SELECT oplog_metadata_upsert('jobs', 'j1', 2, :w1);
+SELECT oplog_metadata_upsert('jobs', 'j1', 2, :w2);
+
+-- pain 10: a fenced checkpoint silently becomes a no-op. It raises, and the old value stands.
+SELECT fenced_put('jobs', 'j1', 1, :w1, 'checkpoint', '17');
+SELECT fenced_remove('jobs', 'j1', 1, :w1, 'status');
+SELECT count(*) FROM fenced_values WHERE namespace = 'jobs' AND key = 'j1';
+
+-- pain 24: the lock's row is gone, and the next renewal makes it anew as if it had been held. A
+-- write never makes a record, and a claim is no renewal.
+SELECT fenced_put('jobs', 'gone', 5, :w1, 'v', 'x');
+SELECT count(*) FROM oplog_status WHERE namespace = 'jobs' AND key = 'gone';
+
+-- pain 33: a code for each: stale, another writer, no record, ahead.
+SELECT fenced_append('jobs', 'j1', 1, :w1, 1, 'x');
+SELECT fenced_append('jobs', 'j1', 2, :w1, 1, 'x');
+SELECT fenced_append('jobs', 'nowhere', 1, :w1, 1, 'x');
+SELECT fenced_append('jobs', 'j1', 3, :w1, 1, 'x');
+
+-- pain 48: a direct INSERT passes, and a replay is an error. A replay is a success, and other
+-- bytes are a conflict.
+SELECT fenced_append('jobs', 'j1', 2, :w2, 1, 'x');
+SELECT fenced_append('jobs', 'j1', 2, :w2, 1, 'x');
+SELECT fenced_append('jobs', 'j1', 2, :w2, 1, 'y');

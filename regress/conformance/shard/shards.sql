@@ -1,5 +1,5 @@
 -- Shards and leases: who owns what, at which epoch, and what moves it. W1 to W5 are processes, E1
--- to E9 their leases. No lease lapses here: a test that waits for it is regress/e2e.
+-- to E9 their leases. No lease lapses here: a test that waits for it is regress/stress.
 
 -- A space has shards that nobody owns yet.
 SELECT shard_space_create('s', 4);

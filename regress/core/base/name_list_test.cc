@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "core/base/name.h"
-#include "regress/unit/names.h"
+#include "regress/core/names.h"
 
 namespace fence::test {
 namespace {

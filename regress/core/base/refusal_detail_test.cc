@@ -14,7 +14,7 @@
 #include "core/oplog/publish.h"
 #include "core/state/mode.h"
 #include "core/state/ownership.h"
-#include "regress/unit/json.h"
+#include "regress/core/json.h"
 
 namespace fence::test {
 namespace {

@@ -9,15 +9,16 @@
 #include <vector>
 
 #include "core/delegation/membership.h"
-#include "regress/unit/json.h"
-#include "regress/unit/names.h"
+#include "regress/core/json.h"
+#include "regress/core/names.h"
 
 namespace fence::test {
 namespace {
 
-// The file stands for other engines and clients as well; regress/vectors/ring_hash.py made it.
+// The file stands for other engines and clients as well; regress/conformance/vectors/ring_hash.py
+// made it.
 std::string golden() {
-  std::ifstream file("regress/vectors/ring_hash.json");
+  std::ifstream file("regress/conformance/vectors/ring_hash.json");
   EXPECT_TRUE(file) << "the tests run in the top folder";
   std::stringstream text;
   text << file.rdbuf();

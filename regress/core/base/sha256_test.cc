@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "regress/unit/hex.h"
+#include "regress/core/hex.h"
 
 namespace fence::test {
 namespace {

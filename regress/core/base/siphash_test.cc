@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "regress/unit/hex.h"
+#include "regress/core/hex.h"
 
 namespace fence::test {
 namespace {

@@ -1,7 +1,7 @@
 // Any sequence of calls and failures, from a fixed seed: what must hold of delegations after each.
 #include <random>
 
-#include "regress/unit/delegation_home.h"
+#include "regress/core/delegation_home.h"
 
 namespace fence::test {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "regress/unit/delegations.h"
+#include "regress/core/delegations.h"
 
 namespace fence::test {
 namespace {

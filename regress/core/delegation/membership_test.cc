@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "regress/unit/names.h"
-#include "regress/unit/stored_membership.h"
+#include "regress/core/names.h"
+#include "regress/core/stored_membership.h"
 
 namespace fence::test {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/protect/protection.h"
-#include "regress/unit/json.h"
+#include "regress/core/json.h"
 
 namespace fence::test {
 namespace {
@@ -37,7 +37,7 @@ Columns columns_of(const std::string& key) {
 
 // The file stands for other engines and clients as well.
 TEST(CompositeKey, gives_the_texts_of_the_golden_vectors) {
-  std::ifstream file("regress/vectors/fence_key.json");
+  std::ifstream file("regress/conformance/vectors/fence_key.json");
   ASSERT_TRUE(file) << "the tests run in the top folder";
   std::stringstream text;
   text << file.rdbuf();

@@ -3,7 +3,7 @@
 #include <map>
 #include <random>
 
-#include "regress/unit/shard_scene.h"
+#include "regress/core/shard_scene.h"
 
 namespace fence::test {
 namespace {

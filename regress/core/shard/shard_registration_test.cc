@@ -1,6 +1,6 @@
 // executor_register: who gets a lease, and which shards with it (spec 2.3).
-#include "regress/unit/shard_scene.h"
-#include "regress/unit/writers.h"
+#include "regress/core/shard_scene.h"
+#include "regress/core/writers.h"
 
 namespace fence::test {
 namespace {

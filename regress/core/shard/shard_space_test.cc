@@ -1,6 +1,6 @@
 // Who gets which shard: the rules of spec 2.3 one by one.
-#include "regress/unit/shard_scene.h"
-#include "regress/unit/writers.h"
+#include "regress/core/shard_scene.h"
+#include "regress/core/writers.h"
 
 namespace fence::test {
 namespace {

@@ -5,8 +5,8 @@
 
 #include <string>
 
-#include "regress/unit/shard_scene.h"
-#include "regress/unit/writers.h"
+#include "regress/core/shard_scene.h"
+#include "regress/core/writers.h"
 
 namespace fence::test {
 namespace {

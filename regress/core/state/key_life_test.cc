@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "core/state/ownership.h"
-#include "regress/unit/writers.h"
+#include "regress/core/writers.h"
 
 namespace fence::test {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "regress/unit/writers.h"
+#include "regress/core/writers.h"
 
 namespace fence::test {
 namespace {

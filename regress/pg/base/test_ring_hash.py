@@ -7,7 +7,7 @@ import pytest
 
 from pgserver import TOP
 
-VECTORS = json.loads((TOP / "regress/vectors/ring_hash.json").read_text(encoding="utf-8"))
+VECTORS = json.loads((TOP / "regress/conformance/vectors/ring_hash.json").read_text(encoding="utf-8"))
 SHARDS = sorted({vector["shards"] for vector in VECTORS["shards"]})
 
 

@@ -2,14 +2,11 @@
 import contextlib
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+from cluster import Cluster
 from pgserver import Server
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "pg"))
-from cluster import Cluster  # pylint: disable=wrong-import-position
 
 # What a move leaves behind stays, for who reads it by mistake.
 SETTINGS = {"shared_preload_libraries": "citus", "wal_level": "logical", "citus.shard_count": 4,

@@ -8,7 +8,7 @@ import pytest
 
 from pgserver import TOP
 
-VECTORS = json.loads((TOP / "regress/vectors/fence_key.json").read_text(encoding="utf-8"))
+VECTORS = json.loads((TOP / "regress/conformance/vectors/fence_key.json").read_text(encoding="utf-8"))
 
 
 @pytest.fixture(name="ask")

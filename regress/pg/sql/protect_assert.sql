@@ -353,6 +353,10 @@ PREPARE TRANSACTION 'pa';
 BEGIN;
 SELECT assert('lost', 4);
 PREPARE TRANSACTION 'pa';
+-- Where prepared transactions are disabled, as by default, those that should succeed just commit.
+SELECT CASE WHEN can THEN $$PREPARE TRANSACTION 'plain'$$ ELSE 'COMMIT' END AS prepare,
+  CASE WHEN can THEN $$COMMIT PREPARED 'plain'$$ ELSE 'RESET work_mem' END AS finish
+FROM (SELECT current_setting('max_prepared_transactions')::int > 0 AS can) AS setting \gset
 -- Given none, it is not Fence's business.
 BEGIN;
 SAVEPOINT s;
@@ -360,8 +364,8 @@ SELECT assert('mine');
 UPDATE job SET v = 9 WHERE id = 'mine';
 ROLLBACK TO s;
 INSERT INTO derived VALUES ('prepared');
-PREPARE TRANSACTION 'pa';
-COMMIT PREPARED 'pa';
+:prepare;
+:finish;
 SELECT v FROM job WHERE id = 'mine';
 
 -- P59: a claim in the transaction of an assertion, or of a protected row.

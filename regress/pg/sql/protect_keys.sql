@@ -400,3 +400,23 @@ SELECT fence_unprotect(oid) FROM (SELECT relation::oid AS oid FROM fence_protect
 SELECT count(*) FROM fence_protected WHERE namespace LIKE 'pk%';
 DROP OWNED BY pk_owner, pk_admin;
 DROP ROLE pk_owner, pk_admin;
+
+\set VERBOSITY terse
+-- pain 70: two leaders act. The table of the leader's decisions has one key for all of it.
+CREATE TABLE decision(what text NOT NULL);
+SELECT fence_protect('decision', 'leaders', key => 'scheduler');
+SELECT oplog_metadata_upsert('leaders', 'scheduler', 1, :'w1');
+SELECT oplog_metadata_upsert('leaders', 'scheduler', 2, :'w2');
+BEGIN;
+SELECT fence_assert('leaders', 'scheduler', 1, :'w1');
+INSERT INTO decision VALUES ('of the former leader');
+COMMIT;
+INSERT INTO decision VALUES ('of nobody');
+BEGIN;
+SELECT fence_assert('leaders', 'scheduler', 2, :'w2');
+INSERT INTO decision VALUES ('of the leader');
+COMMIT;
+SELECT what FROM decision;
+
+SELECT fence_unprotect('decision');
+DROP TABLE decision;

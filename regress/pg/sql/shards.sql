@@ -1,5 +1,5 @@
 -- Shards and leases: calls and what they answer, one session after the other. What time and
--- other sessions have to do with it: regress/pg/test_shards.py.
+-- other sessions have to do with it: regress/pg/shard/test_shards.py.
 
 \set e1 'e1e1e1e1-0000-4000-8000-000000000001'
 \set e2 'e1e1e1e1-0000-4000-8000-000000000002'

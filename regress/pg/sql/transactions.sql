@@ -168,24 +168,29 @@ PREPARE TRANSACTION 'doomed';
 \echo :LAST_ERROR_SQLSTATE
 SELECT gid FROM pg_prepared_xacts;
 SELECT last_idx FROM oplog_status WHERE namespace = 'tx' AND key = 'k';
+-- Where prepared transactions are disabled, as by default, those that should succeed just commit.
+SELECT CASE WHEN can THEN $$PREPARE TRANSACTION 'plain'$$ ELSE 'COMMIT' END AS prepare,
+  CASE WHEN can THEN $$COMMIT PREPARED 'plain'$$ ELSE 'RESET work_mem' END AS finish
+FROM (SELECT current_setting('max_prepared_transactions')::int > 0 AS can) AS setting \gset
 -- What has nothing to do with Fence, or only asked, is prepared as ever.
 BEGIN;
 INSERT INTO tx_work VALUES (2);
 SELECT fence_check('tx', 'k', 7, :'w1');
 SELECT count(*) FROM oplog_read('tx', 'k');
-PREPARE TRANSACTION 'plain';
-COMMIT PREPARED 'plain';
+:prepare;
+:finish;
 SELECT step FROM tx_work ORDER BY step;
 -- So is one whose fenced write was undone; it must hold up nobody.
+SELECT replace(:'prepare', 'COMMIT', 'ROLLBACK') AS prepare, replace(:'finish', 'COMMIT', 'ROLLBACK') AS finish \gset
 BEGIN;
 INSERT INTO tx_work VALUES (3);
 SAVEPOINT s;
 SELECT fenced_append('tx', 'k', 7, :'w1', 6, 'six');
 ROLLBACK TO s;
-PREPARE TRANSACTION 'undone';
+:prepare;
 SELECT oplog_metadata_upsert('tx', 'k', 8, :'w2');
 SELECT fence_drain('tx', 'k', 8, :'w2', 100);
-ROLLBACK PREPARED 'undone';
+:finish;
 -- But not where writes without an epoch may come: the lock against them would stay, and nobody
 -- to end it.
 SELECT fence_namespace_set('tx', 'optional');

@@ -81,7 +81,7 @@ def test_restore_is_adopted_only_where_the_entries_have_found_their_tables(serve
 
 @pytest.mark.parametrize("table", ["entry", "record"])
 def test_table_that_another_extension_has_taken_over_takes_no_write(home, table):
-    """Known by an internal trigger. Citus itself is served: regress/citus."""
+    """Known by an internal trigger. Citus itself is served: regress/pg/citus."""
     home.claim(1)
     home.observer.execute(f"CREATE TRIGGER shell AFTER TRUNCATE ON fence_internal.{table} EXECUTE FUNCTION fence_internal.guard();"
                           " UPDATE pg_trigger SET tgisinternal = true WHERE tgname = 'shell'")

@@ -142,7 +142,7 @@ const char* const outcome[] = {
     "SELECT * FROM fence_value_v1 ORDER BY namespace, key, name"};
 
 TEST_F(OldFile, is_healthy_and_stays_what_it_is_by_being_read) {
-  const std::filesystem::path original = "regress/fixtures/format-1.db";
+  const std::filesystem::path original = "regress/sqlite/fixtures/format-1.db";
   Database db(path, Setup::loaded);
   EXPECT_EQ(findings(db), old_findings);
   EXPECT_EQ(db.rows("PRAGMA integrity_check"), (Rows{"ok"}));

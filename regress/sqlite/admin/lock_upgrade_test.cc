@@ -9,7 +9,7 @@ namespace {
 class LocksOfOldFile : public FileTest, public ::testing::WithParamInterface<const char*> {
  protected:
   void SetUp() override {
-    std::filesystem::copy_file(std::string("regress/fixtures/") + GetParam(), path);
+    std::filesystem::copy_file(std::string("regress/sqlite/fixtures/") + GetParam(), path);
   }
 };
 INSTANTIATE_TEST_SUITE_P(Format, LocksOfOldFile,
@@ -52,7 +52,7 @@ TEST_P(LocksOfOldFile, are_ZF012_before_its_upgrade_and_work_after_it) {
 
 class FileOfFormat3 : public FileTest {
  protected:
-  void SetUp() override { std::filesystem::copy_file("regress/fixtures/format-3.db", path); }
+  void SetUp() override { std::filesystem::copy_file("regress/sqlite/fixtures/format-3.db", path); }
 };
 
 TEST_F(FileOfFormat3, keeps_its_shards_and_gets_the_schema_of_a_new_file) {

@@ -1,4 +1,4 @@
-"""Files of other formats: the one that is kept (regress/fixtures), and newer ones."""
+"""Files of other formats: the one that is kept (regress/sqlite/fixtures), and newer ones."""
 
 import contextlib
 import hashlib

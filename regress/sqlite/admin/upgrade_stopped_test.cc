@@ -22,8 +22,8 @@ class StoppedUpgrade : public OldFile {
     return upgraded;
   }
 
-  const Rows schema = schema_of("regress/fixtures/format-1.db");
-  const Rows rows = old_rows(std::string("regress/fixtures/format-1.db"));
+  const Rows schema = schema_of("regress/sqlite/fixtures/format-1.db");
+  const Rows rows = old_rows(std::string("regress/sqlite/fixtures/format-1.db"));
 };
 
 TEST_F(StoppedUpgrade, by_a_full_disk_changes_nothing) {

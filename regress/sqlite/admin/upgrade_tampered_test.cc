@@ -9,7 +9,7 @@ const char upgrade[] = "SELECT fence_install()";
 
 // Names of Fence's objects of a type in such a file.
 Rows names_of(const std::string& type) {
-  Database db("regress/fixtures/format-1.db", Setup::plain);
+  Database db("regress/sqlite/fixtures/format-1.db", Setup::plain);
   return db.rows(
       "SELECT name FROM sqlite_schema WHERE type = " + quoted(type) +
       " AND tbl_name NOT GLOB 'account*' AND name NOT GLOB 'sqlite_*' AND name <> 'fence'"
@@ -136,8 +136,8 @@ TEST_F(TamperedUpgrade, is_refused_where_the_connection_lets_no_trigger_of_fence
               " BEGIN SELECT RAISE(IGNORE); END");
     EXPECT_REFUSED(db, upgrade, "ZF020", auth);
   }
-  EXPECT_EQ(schema_of(path), schema_of("regress/fixtures/format-1.db"));
-  EXPECT_EQ(old_rows(path), old_rows(std::string("regress/fixtures/format-1.db")));
+  EXPECT_EQ(schema_of(path), schema_of("regress/sqlite/fixtures/format-1.db"));
+  EXPECT_EQ(old_rows(path), old_rows(std::string("regress/sqlite/fixtures/format-1.db")));
 }
 
 TEST_F(TamperedUpgrade, keeps_rows_that_were_changed_as_they_are) {

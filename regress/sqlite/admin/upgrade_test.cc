@@ -47,9 +47,9 @@ class Upgrade : public OldFile {
     EXPECT_EQ(findings(db), old_findings) << "the marker stands behind the triggers";
     EXPECT_EQ(db.rows("PRAGMA integrity_check"), (Rows{"ok"}));
   }
-  const Rows old_schema = schema_of("regress/fixtures/format-1.db");
-  const Rows users = user_schema("regress/fixtures/format-1.db");
-  const Rows rows = old_rows(std::string("regress/fixtures/format-1.db"));
+  const Rows old_schema = schema_of("regress/sqlite/fixtures/format-1.db");
+  const Rows users = user_schema("regress/sqlite/fixtures/format-1.db");
+  const Rows rows = old_rows(std::string("regress/sqlite/fixtures/format-1.db"));
 };
 
 TEST_F(Upgrade, keeps_every_row_and_makes_the_schema_of_a_new_file) {

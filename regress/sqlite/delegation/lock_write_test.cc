@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "regress/attack/scene.h"
 #include "regress/sqlite/lock_calls.h"
-#include "sqlite_ext/engine/storage.h"
+#include "regress/sqlite/scene.h"
+#include "sqlite_ext/base/own_tables.h"
 
 namespace fence::test {
 namespace {

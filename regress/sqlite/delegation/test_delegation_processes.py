@@ -193,9 +193,9 @@ def test_a_killed_waiter_holds_nobody_up(db, start):
     assert time.monotonic() - began < 15, "long before the other would have given up"
 
 
+# Without WAL: who is frozen while it reads holds up everybody who commits.
+@pytest.mark.parametrize("db", ["wal"], indirect=True)
 def test_a_frozen_waiter_is_passed_and_keeps_its_place(db, start):
-    if db.execute("PRAGMA journal_mode").fetchone() != ("wal",):
-        pytest.skip("who is frozen while it reads holds up everybody who commits")
     set_grace(db, 60000)
     first = start(1)
     first.grant()

@@ -4,7 +4,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 #include "regress/sqlite/verified_file.h"
 
 namespace fence::test {

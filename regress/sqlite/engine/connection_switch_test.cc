@@ -1,6 +1,6 @@
 // Switches of the connection: what an application can turn on and off between
 // itself and the file.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

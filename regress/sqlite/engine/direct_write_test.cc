@@ -1,5 +1,5 @@
 // Plain SQL on Fence's tables, with and without the extension.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

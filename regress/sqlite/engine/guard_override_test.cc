@@ -1,5 +1,5 @@
 // The guard function replaced, removed or asked by somebody else.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

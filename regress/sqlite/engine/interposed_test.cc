@@ -1,5 +1,5 @@
 // Triggers and tables of others that stand between Fence and its rows.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

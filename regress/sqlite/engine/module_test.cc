@@ -1,5 +1,5 @@
 // Fence's modules replaced, dropped, loaded again and borrowed.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

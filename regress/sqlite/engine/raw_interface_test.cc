@@ -1,6 +1,6 @@
 // Interfaces of SQLite that write without a statement of SQL: incremental blobs
 // and changesets.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

@@ -1,5 +1,5 @@
 // Fence's own calls, by the zombie and from places where they do not belong.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

@@ -1,5 +1,5 @@
 // Attacks on what keys live on: values, modes, floors, deleted and ownerless records.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

@@ -1,5 +1,5 @@
 // The authorizer and the tables of the application that are protected.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

@@ -2,7 +2,7 @@
 // connection, and without the extension.
 #include <filesystem>
 
-#include "regress/attack/protected_scene.h"
+#include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {
 namespace {

@@ -2,7 +2,7 @@
 // keys, triggers and views of the application, and interfaces that need no SQL.
 #include <algorithm>
 
-#include "regress/attack/protected_scene.h"
+#include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {
 namespace {

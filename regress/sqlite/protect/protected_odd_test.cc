@@ -1,7 +1,7 @@
 // Odd input of protected tables: very long and very many names, JSON that is none, low limits of
 // the connection, and memory that runs out.
-#include "regress/attack/protected_scene.h"
 #include "regress/sqlite/failing_memory.h"
+#include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {
 namespace {

@@ -1,10 +1,10 @@
 // DDL on a protected table: what it opens, and that the next assertion notices.
-#include "regress/attack/protected_scene.h"
+#include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {
 namespace {
 
-class ProtectedSchema : public ProtectedScene {
+class ProtectedSchemaAttack : public ProtectedScene {
  protected:
   void SetUp() override {
     ProtectedScene::SetUp();
@@ -24,7 +24,7 @@ class ProtectedSchema : public ProtectedScene {
   const std::string protect = "SELECT fence_protect('t', 'n', '[\"owner\"]')";
 };
 
-TEST_F(ProtectedSchema, S66_each_trigger_that_is_dropped_is_noticed_and_made_again) {
+TEST_F(ProtectedSchemaAttack, S66_each_trigger_that_is_dropped_is_noticed_and_made_again) {
   for (const char* part :
        {"TRIGGER fence_p_t_insert", "TRIGGER fence_p_t_number", "TRIGGER fence_p_t_replace",
         "TRIGGER fence_p_t_update", "TRIGGER fence_p_t_move", "TRIGGER fence_p_t_displace",
@@ -45,13 +45,13 @@ TEST_F(ProtectedSchema, S66_each_trigger_that_is_dropped_is_noticed_and_made_aga
 }
 
 // By a row that is checked, too, where the key was asserted by an append.
-TEST_F(ProtectedSchema, S66_a_dropped_trigger_is_noticed_by_the_next_row_that_is_checked) {
+TEST_F(ProtectedSchemaAttack, S66_a_dropped_trigger_is_noticed_by_the_next_row_that_is_checked) {
   ASSERT_OK(db, "DROP TRIGGER fence_p_t_delete; BEGIN;" + append("mine", 1, w1, 1, "x"));
   EXPECT_REFUSED(db, "UPDATE t SET state = 'b' WHERE id = 2", "ZF020", auth);
   EXPECT_DOOMED(db, "COMMIT", "ZF020");
 }
 
-TEST_F(ProtectedSchema, S66_a_trigger_replaced_by_another_of_its_name_is_noticed) {
+TEST_F(ProtectedSchemaAttack, S66_a_trigger_replaced_by_another_of_its_name_is_noticed) {
   ASSERT_OK(db,
             "DROP TRIGGER fence_p_t_delete;"
             "CREATE TRIGGER fence_p_t_delete BEFORE DELETE ON t BEGIN SELECT 1; END");
@@ -61,7 +61,7 @@ TEST_F(ProtectedSchema, S66_a_trigger_replaced_by_another_of_its_name_is_noticed
 }
 
 // The twelve steps of SQLite's documentation, which leave the triggers behind.
-TEST_F(ProtectedSchema, X_a_rebuilt_table_is_noticed_until_it_is_protected_again) {
+TEST_F(ProtectedSchemaAttack, X_a_rebuilt_table_is_noticed_until_it_is_protected_again) {
   const std::string rebuild =
       "PRAGMA foreign_keys = 0; BEGIN; CREATE TABLE t_new(id INTEGER PRIMARY KEY, owner TEXT,"
       " state TEXT NOT NULL, tag TEXT UNIQUE); INSERT INTO t_new SELECT * FROM t; DROP TABLE t;"
@@ -72,7 +72,7 @@ TEST_F(ProtectedSchema, X_a_rebuilt_table_is_noticed_until_it_is_protected_again
   expect_whole(db);
 }
 
-TEST_F(ProtectedSchema, X_a_migration_that_ends_with_fence_protect_leaves_no_gap) {
+TEST_F(ProtectedSchemaAttack, X_a_migration_that_ends_with_fence_protect_leaves_no_gap) {
   ASSERT_OK(db,
             "BEGIN; CREATE TABLE t_new(id INTEGER PRIMARY KEY, owner TEXT, state TEXT, tag TEXT"
             " UNIQUE, note); INSERT INTO t_new SELECT *, 1 FROM t; DROP TABLE t;"
@@ -81,7 +81,7 @@ TEST_F(ProtectedSchema, X_a_migration_that_ends_with_fence_protect_leaves_no_gap
   expect_whole(db);
 }
 
-TEST_F(ProtectedSchema, X_a_renamed_table_keeps_its_triggers_and_is_noticed) {
+TEST_F(ProtectedSchemaAttack, X_a_renamed_table_keeps_its_triggers_and_is_noticed) {
   ASSERT_OK(db, "ALTER TABLE t RENAME TO u");
   EXPECT_REFUSED(db, "DELETE FROM u", "ZF005", auth);
   expect_alarmed(db);
@@ -93,7 +93,7 @@ TEST_F(ProtectedSchema, X_a_renamed_table_keeps_its_triggers_and_is_noticed) {
   EXPECT_REFUSED(db, "DELETE FROM u", "ZF005", auth);
 }
 
-TEST_F(ProtectedSchema, X_renamed_and_dropped_columns_are_noticed) {
+TEST_F(ProtectedSchemaAttack, X_renamed_and_dropped_columns_are_noticed) {
   ASSERT_OK(db, "ALTER TABLE t RENAME COLUMN owner TO holder");
   expect_alarmed(db);
   EXPECT_REFUSED(db, "DELETE FROM t", "ZF005", auth) << "the triggers know the new name";
@@ -105,7 +105,7 @@ TEST_F(ProtectedSchema, X_renamed_and_dropped_columns_are_noticed) {
 }
 
 // A column that takes the rowid's name away from the triggers.
-TEST_F(ProtectedSchema, X_a_new_column_with_a_name_of_the_rowid_is_noticed) {
+TEST_F(ProtectedSchemaAttack, X_a_new_column_with_a_name_of_the_rowid_is_noticed) {
   const Result added = db.exec("ALTER TABLE t ADD COLUMN rowid INTEGER");
   if (added.message == "cannot add rowid alias: rowid") {
     expect_whole(db);
@@ -118,7 +118,7 @@ TEST_F(ProtectedSchema, X_a_new_column_with_a_name_of_the_rowid_is_noticed) {
   expect_guarded(db, "UPDATE OR REPLACE t SET id = 1 WHERE id = 2");
 }
 
-TEST_F(ProtectedSchema, S67_a_unique_index_made_later_is_noticed) {
+TEST_F(ProtectedSchemaAttack, S67_a_unique_index_made_later_is_noticed) {
   ASSERT_OK(db, "UPDATE t SET state = NULL WHERE 0; CREATE UNIQUE INDEX late ON t(state, id)");
   expect_alarmed(db);
   ASSERT_OK(db, protect);
@@ -137,7 +137,8 @@ TEST_F(ProtectedSchema, S67_a_unique_index_made_later_is_noticed) {
   expect_whole(db);
 }
 
-TEST_F(ProtectedSchema, X_a_table_that_is_dropped_is_noticed_until_its_protection_is_taken_back) {
+TEST_F(ProtectedSchemaAttack,
+       X_a_table_that_is_dropped_is_noticed_until_its_protection_is_taken_back) {
   ASSERT_OK(db, "DROP TABLE t");
   expect_alarmed(db);
   ASSERT_OK(db, "SELECT fence_unprotect('t')");
@@ -145,7 +146,7 @@ TEST_F(ProtectedSchema, X_a_table_that_is_dropped_is_noticed_until_its_protectio
 }
 
 // Tables of other namespaces go on.
-TEST_F(ProtectedSchema, X_what_is_broken_shuts_its_own_namespace_alone) {
+TEST_F(ProtectedSchemaAttack, X_what_is_broken_shuts_its_own_namespace_alone) {
   Database other(path);
   ASSERT_OK(other, "SELECT oplog_metadata_upsert('m', 'mine', 1, '" + std::string(w1) +
                        "');"

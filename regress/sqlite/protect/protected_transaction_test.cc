@@ -1,6 +1,6 @@
 // How long an assertion holds: savepoints, swallowed refusals, and what was remembered of a schema
 // that was rolled back.
-#include "regress/attack/protected_scene.h"
+#include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {
 namespace {

@@ -5,7 +5,7 @@ import json
 import pytest
 from fenced_file import TOP, connect
 
-VECTORS = json.loads((TOP / "regress/vectors/fence_key.json").read_text(encoding="utf-8"))
+VECTORS = json.loads((TOP / "regress/conformance/vectors/fence_key.json").read_text(encoding="utf-8"))
 
 
 @pytest.mark.parametrize("vector", VECTORS, ids=lambda vector: ascii(vector["key"]))

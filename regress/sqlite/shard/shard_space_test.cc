@@ -66,7 +66,7 @@ TEST_F(ShardSpaceCalls, views_can_be_read_under_untrusted_schema) {
 class ShardsOfOldFile : public FileTest, public ::testing::WithParamInterface<const char*> {
  protected:
   void SetUp() override {
-    std::filesystem::copy_file(std::string("regress/fixtures/") + GetParam(), path);
+    std::filesystem::copy_file(std::string("regress/sqlite/fixtures/") + GetParam(), path);
   }
 };
 INSTANTIATE_TEST_SUITE_P(Format, ShardsOfOldFile, ::testing::Values("format-1.db", "format-2.db"),
@@ -106,7 +106,7 @@ TEST_P(ShardsOfOldFile, are_ZF012_before_its_upgrade_and_work_after_it) {
 
 class FileOfFormat2 : public FileTest {
  protected:
-  void SetUp() override { std::filesystem::copy_file("regress/fixtures/format-2.db", path); }
+  void SetUp() override { std::filesystem::copy_file("regress/sqlite/fixtures/format-2.db", path); }
   static Rows rows_of(Database& db) {
     Rows all;
     for (const char* table :

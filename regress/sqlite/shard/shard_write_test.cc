@@ -1,7 +1,7 @@
 // Whoever would own a shard, or keep a lease, without asking.
 #include <filesystem>
 
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 #include "regress/sqlite/shard_calls.h"
 
 namespace fence::test {

@@ -60,7 +60,7 @@ for line in sys.stdin:
 class Executor:
     def __init__(self, path, keys, address):
         self.process = subprocess.Popen(
-            [sys.executable, "-c", EXECUTOR, str(path), os.path.dirname(__file__), address,
+            [sys.executable, "-c", EXECUTOR, str(path), os.path.dirname(os.path.dirname(__file__)), address,
              ",".join(keys)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.lease = self.answer()

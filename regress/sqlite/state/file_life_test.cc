@@ -1,7 +1,7 @@
 // What happens to the file as a whole: its schema number, other names, copies and older builds.
 #include <filesystem>
 
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

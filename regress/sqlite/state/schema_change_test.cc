@@ -1,5 +1,5 @@
 // DDL on Fence's tables and triggers by a connection that has the extension.
-#include "regress/attack/scene.h"
+#include "regress/sqlite/scene.h"
 
 namespace fence::test {
 namespace {

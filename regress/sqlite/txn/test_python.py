@@ -4,11 +4,14 @@ Python opens a transaction by itself before DML, and only then ("legacy transact
 control", the default). Its other modes are here as well."""
 
 import contextlib
+import os
 import sqlite3
-import sys
+from pathlib import Path
 
 import pytest
-from fenced_file import EPOCH, INSERT, OTHER, OWNER, STALE, append_by_insert, append_by_select
+import variant
+from commands import succeed
+from fenced_file import EPOCH, FORMS, INSERT, OTHER, OWNER, STALE, append_by_insert, append_by_select
 from fenced_file import claim, code_of, connect, detail_of, steps, stored
 
 
@@ -337,25 +340,10 @@ def test_executemany_in_autocommit_commits_row_by_row(open_file):
     assert stored(connection) == [1], "each row is a statement and a transaction of its own"
 
 
-@pytest.mark.skipif(
-    sys.version_info < (3, 12), reason="autocommit=False came with Python 3.12"
-)
-def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(open_file, append):
-    connection = open_file(autocommit=False)
-    connection.execute("INSERT INTO work VALUES (1)")
-    swallow(append, connection)
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.commit()
-    assert code_of(failed.value) == "ZF009"
-
-    # The mode expects a transaction to be open always, and none is.
-    assert not connection.in_transaction
-    with pytest.raises(sqlite3.OperationalError, match="no transaction is active"):
-        connection.rollback()
-
-    connection.execute("BEGIN")
-    connection.execute("INSERT INTO work VALUES (2)")
-    append(connection, EPOCH, 1)
-    connection.commit()
-    assert connection.in_transaction
-    assert (steps(connection), stored(connection)) == ([2], [1])
+@pytest.mark.parametrize("form", FORMS)
+def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(path, form):
+    python = variant.built("python/bin/python3")
+    if not python.exists():
+        pytest.skip("autocommit=False came with Python 3.12; `scripts/deps ci` installs one")
+    succeed(python, Path(__file__).with_name("without_autocommit.py"), path, form,
+            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})

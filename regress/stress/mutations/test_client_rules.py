@@ -1,14 +1,13 @@
-"""Breaks one rule of the client library at a time, in a copy of its file: the named test must fail.
-
-make check-mutations-client gives it a server, and the commands in COMPILE and LINK."""
-import os
+"""Breaks one rule of the client library at a time, in a copy of its file: the named test must fail."""
 import re
 import subprocess
 from pathlib import Path
 
 import pytest
+from commands import BUILD, make_variable
+from gtest_cases import client_server
 
-TOP = Path(__file__).resolve().parents[2]
+TOP = Path(__file__).resolve().parents[3]
 
 # rule: (file of client/src, what stands there, what is put in its place, the test)
 RULES = {
@@ -56,17 +55,19 @@ RULES = {
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_broken_rule_is_noticed(rule, tmp_path):
+def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     file, intact, broken, test = RULES[rule]
     source, places = re.subn(r"\s+".join(map(re.escape, intact.split())), broken,
-                             (TOP / f"client/src/{file}.cc").read_text())
+                             next((TOP / "client/src").rglob(f"{file}.cc")).read_text())
     assert places == 1
     (tmp_path / "mutant.cc").write_text(source)
-    subprocess.run([*os.environ["COMPILE"].split(), "-o", tmp_path / "mutant", tmp_path / "mutant.cc",
-                    *os.environ["LINK"].split()], cwd=TOP, check=True)
+    subprocess.run(["g++", "-std=c++17", "-I.", *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant",
+                    tmp_path / "mutant.cc", *make_variable("CLIENT_TEST_INPUTS"), *make_variable("CLIENT_LIBS"),
+                    "-lgtest_main", "-lgtest"], cwd=TOP, check=True)
+    environment = client_server(pytestconfig).environment()
 
     def passes(program):
         return subprocess.run([program, f"--gtest_filter=*{test}*", "--gtest_fail_fast"], cwd=TOP, timeout=300,
-                              env={**os.environ, "TEST_TMPDIR": f"{tmp_path}/"}, check=False).returncode == 0
-    assert passes(TOP / os.environ["BUILD"] / "regress/client") and not passes(tmp_path / "mutant")
+                              env={**environment, "TEST_TMPDIR": f"{tmp_path}/"}, check=False).returncode == 0
+    assert passes(TOP / BUILD / "regress/client") and not passes(tmp_path / "mutant")
     (tmp_path / "mutant").unlink()

@@ -1,6 +1,6 @@
 // Values, deletes and checks of the keys that all threads fight for.
-#include "regress/threads/hot.h"
-#include "regress/threads/work.h"
+#include "regress/stress/threads/hot.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

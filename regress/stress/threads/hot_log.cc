@@ -2,8 +2,8 @@
 // while, as a process does that was paused and knows nothing.
 #include <algorithm>
 
-#include "regress/threads/hot.h"
-#include "regress/threads/work.h"
+#include "regress/stress/threads/hot.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

@@ -1,4 +1,4 @@
-#include "regress/threads/journal.h"
+#include "regress/stress/threads/journal.h"
 
 #include <algorithm>
 #include <fstream>

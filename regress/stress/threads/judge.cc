@@ -1,10 +1,10 @@
-#include "regress/threads/judge.h"
+#include "regress/stress/threads/judge.h"
 
 #include <algorithm>
 #include <set>
 #include <tuple>
 
-#include "regress/threads/sql.h"
+#include "regress/stress/threads/sql.h"
 
 namespace fence::threads {
 

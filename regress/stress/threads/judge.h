@@ -2,8 +2,8 @@
 #ifndef FENCE_REGRESS_THREADS_JUDGE_H
 #define FENCE_REGRESS_THREADS_JUDGE_H
 
-#include "regress/threads/journal.h"
-#include "regress/threads/options.h"
+#include "regress/stress/threads/journal.h"
+#include "regress/stress/threads/options.h"
 
 namespace fence::threads {
 

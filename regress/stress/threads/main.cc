@@ -17,8 +17,8 @@
 #include <iterator>
 #include <thread>
 
-#include "regress/threads/judge.h"
-#include "regress/threads/worker.h"
+#include "regress/stress/threads/judge.h"
+#include "regress/stress/threads/worker.h"
 
 extern char** environ;
 
@@ -269,7 +269,7 @@ int main(int count, char** arguments) {
   const char* extension = std::getenv("FENCE_EXTENSION");
   options.extension = extension == nullptr ? "build/sqlite/fence.so" : extension;
   if (!read_options(count, arguments, &options)) {
-    std::fprintf(stderr, "usage: see the head of regress/threads/main.cc\n");
+    std::fprintf(stderr, "usage: see the head of regress/stress/threads/main.cc\n");
     return 2;
   }
   return options.process < 0 ? run_parent(options) : run_process(options);

@@ -1,5 +1,5 @@
 // What else there is: writes without an epoch, administration, reading, other connections.
-#include "regress/threads/work.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

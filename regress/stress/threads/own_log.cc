@@ -1,10 +1,10 @@
 // A key of the thread alone, next to all the others in the file: every answer is known beforehand,
 // and what must be stored as well.
-#include "regress/threads/own_log.h"
+#include "regress/stress/threads/own_log.h"
 
 #include <algorithm>
 
-#include "regress/threads/work.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

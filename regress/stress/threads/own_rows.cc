@@ -1,7 +1,7 @@
 // Rows that belong to one thread: one of "mine", of which every answer is known beforehand, and
 // one of "moody", a table that another thread protects, leaves unprotected and changes all the
 // time.
-#include "regress/threads/work.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

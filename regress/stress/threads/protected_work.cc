@@ -2,8 +2,8 @@
 // and "item", whose rows come and go and have a unique column beside their key.
 #include <algorithm>
 
-#include "regress/threads/hot.h"
-#include "regress/threads/work.h"
+#include "regress/stress/threads/hot.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

@@ -1,6 +1,6 @@
 // Every thread stages a log of its own for the same final key, one key after the other: one thread
 // publishes it, the others find it published.
-#include "regress/threads/work.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

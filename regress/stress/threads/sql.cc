@@ -1,4 +1,4 @@
-#include "regress/threads/sql.h"
+#include "regress/stress/threads/sql.h"
 
 #include "sqlite_ext/fence_sqlite.h"
 

@@ -10,7 +10,7 @@
 #include <variant>
 #include <vector>
 
-#include "regress/threads/options.h"
+#include "regress/stress/threads/options.h"
 
 namespace fence::threads {
 

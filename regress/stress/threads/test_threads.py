@@ -6,15 +6,10 @@ threads draw the same numbers again. FENCE_THREADS_SECONDS: for how long they wo
 import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
-
-TOP = Path(__file__).resolve().parents[2]
-sys.path.append(str(TOP / "regress/e2e"))
-
-import variant  # noqa: E402
+import variant
 
 SEED = os.environ.get("FENCE_THREADS_SEED", "1")
 SECONDS = os.environ.get("FENCE_THREADS_SECONDS", "25")

@@ -2,7 +2,7 @@
 #ifndef FENCE_REGRESS_THREADS_WORK_H
 #define FENCE_REGRESS_THREADS_WORK_H
 
-#include "regress/threads/worker.h"
+#include "regress/stress/threads/worker.h"
 
 namespace fence::threads {
 

@@ -1,10 +1,10 @@
-#include "regress/threads/worker.h"
+#include "regress/stress/threads/worker.h"
 
 #include <unistd.h>
 
 #include <algorithm>
 
-#include "regress/threads/work.h"
+#include "regress/stress/threads/work.h"
 
 namespace fence::threads {
 

@@ -10,9 +10,9 @@
 #include <string>
 #include <vector>
 
-#include "regress/threads/journal.h"
-#include "regress/threads/own_log.h"
-#include "regress/threads/sql.h"
+#include "regress/stress/threads/journal.h"
+#include "regress/stress/threads/own_log.h"
+#include "regress/stress/threads/sql.h"
 
 namespace fence::threads {
 

@@ -72,7 +72,7 @@ SELECT d.scope, d.key, d.holder, d.token, d.remaining_ms, d.recalled, d.recovery
 COMMENT ON VIEW fence.delegations IS
 'Who holds which key: fingerprint of the holder, newest token, what is left of it, whether it is asked back, and whether the holder before did not release it. Empty on a standby: they are not replicated';
 
--- 20454: tag_waiter of lock_tags.h.
+-- 20454: tag_waiter of key_lock.h.
 CREATE VIEW fence.delegation_waiters AS
 SELECT d.scope, d.key, l.pid, a.usename AS role, a.application_name,
   (pg_catalog.date_part('epoch', pg_catalog.clock_timestamp() - a.query_start) * 1000)::bigint AS waited_ms

@@ -50,7 +50,7 @@ SELECT r.namespace, r.key, v.name, v.epoch, v.value
 FROM fence_internal.records AS r, LATERAL fence_internal."values"(r.namespace, r.key) AS v;
 COMMENT ON VIEW fence.fenced_values IS 'The named values of all keys, with the epoch under which each was stored (NULL: unfenced)';
 
--- 20449, 20450 and 20452: tag_key, tag_claimant and many_tag() of lock_tags.h.
+-- 20449, 20450 and 20452: tag_key, tag_claimant and many_tag() of key_lock.h.
 CREATE VIEW fence.fence_holders AS
 SELECT l.pid, a.usename AS role, a.application_name, coalesce(r.namespace, d.scope) AS namespace, coalesce(r.key, d.key) AS key,
   CASE WHEN l.objsubid = 20452 THEN 'many' WHEN EXISTS (

@@ -1,28 +1,29 @@
 """Two versions of Fence, each in a process of its own, on one file."""
 
 import contextlib
-import sys
-from pathlib import Path
+import shutil
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "sqlite"))
-# pylint: disable=wrong-import-position
-import first_build
-from every_call import copy_of_fixture
+import release
+import released_build
 from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, connect
 from fenced_process import PATIENT, Process
 
 
 @pytest.fixture(name="old_library", scope="session")
 def fixture_old_library():
-    return str(first_build.library())
+    return str(released_build.library())
+
+
+@pytest.fixture(name="fixture", params=["format-1.db", "0.1.0.db"])
+def fixture_name(request):
+    return request.param
 
 
 @pytest.fixture(name="path", params=["wal", "delete"])
-def fixture_path(request, tmp_path):
-    """A copy of the file of format 1, and what fence_verify of both versions says in the end."""
-    path = copy_of_fixture(tmp_path)
+def fixture_path(request, tmp_path, fixture):
+    """A copy of a kept file, and what fence_verify of both versions says in the end."""
+    path = shutil.copy(release.SQLITE / fixture, tmp_path)
     with contextlib.closing(connect(path, isolation_level=None)) as connection:
         mode = connection.execute(f"PRAGMA journal_mode = {request.param}").fetchone()[0]
         assert mode == request.param

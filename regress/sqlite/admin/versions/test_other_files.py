@@ -1,11 +1,12 @@
-"""Files of format 1 that the old version makes now, in the shapes that the kept one is not."""
+"""Files of format 1 that 0.1.0 fills now, in the shapes that the kept one is not."""
 
 import contextlib
+import re
 import subprocess
 
 import pytest
-from every_call import SCRIPT, contents, copy_of_fixture
-from fenced_file import connect
+from every_call import SCRIPT, contents, copy_of_fixture, plain
+from fenced_file import TOP, connect
 
 
 @pytest.mark.parametrize("shape", [
@@ -14,8 +15,14 @@ from fenced_file import connect
 ])
 def test_a_file_of_another_shape_is_served_and_upgraded(tmp_path, old_library, shape):
     path, kept = tmp_path / "old.db", copy_of_fixture(tmp_path)
-    subprocess.run(["sqlite3", "-bail", "-cmd", f".load {old_library}", "-cmd", f"PRAGMA {shape}",
-                    path, f".read {SCRIPT}"], check=True, stdout=subprocess.DEVNULL, timeout=60)
+    # 0.1.0 cannot create format 1. The frozen script does, and fence_repair adds the marker.
+    schema = re.sub(r" -- layer: \w+", "", (TOP / "migrations/sqlite/format-1.sql").read_text())
+    control = "INSERT INTO fence_control_v1 VALUES (1, 1, randomblob(16), 0);"
+    with plain(path) as db:
+        db.executescript(f"PRAGMA {shape};" + schema.replace("CREATE TRIGGER", control + "CREATE TRIGGER", 1))
+    subprocess.run(["sqlite3", "-bail", "-cmd", f".load {old_library}", "-cmd", f"PRAGMA {shape}", path],
+                   input=SCRIPT.read_bytes().replace(b"fence_install()", b"fence_repair()"),
+                   check=True, stdout=subprocess.DEVNULL, timeout=60)
     before = contents(path)
     with contextlib.closing(connect(path, isolation_level=None)) as db, \
             contextlib.closing(connect(kept, isolation_level=None)) as model:

@@ -1,4 +1,4 @@
-"""While the file is of format 1, the old and the new version work on it side by side."""
+"""While 0.1.0 knows the format of a file, it and this version work on the file side by side."""
 
 import contextlib
 
@@ -16,7 +16,7 @@ def log_of(path):
 
 
 @pytest.mark.parametrize("form", ["append", "insert"])
-def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versions, path, form):
+def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versions, path, form, fixture):
     old, new = versions.both()
     owner, zombie, epoch, idx, by = old, new, EPOCH, 1, OTHER
     assert owner.ask(f"{form} {epoch} {idx}") == f"ok {idx}"
@@ -30,7 +30,7 @@ def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versio
         assert owner.ask(f"{form} {epoch} {idx}") == f"ok {idx}"
         by = OWNER if by == OTHER else OTHER
     assert log_of(path) == [(idx, EPOCH + idx - 1) for idx in range(1, 8)]
-    assert (old.ask(FORMAT), new.ask(FORMAT)) == ("ok 1", "ok 1")
+    assert old.ask(FORMAT) == new.ask(FORMAT) == {"format-1.db": "ok 1", "0.1.0.db": "ok 4"}[fixture]
     assert (old.ask(ERRORS), new.ask(ERRORS)) == ("ok 0", "ok 0")
 
 

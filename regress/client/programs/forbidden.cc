@@ -1,5 +1,5 @@
 // What must not compile: each line with a number, when SHORTCUT is that number
-// (regress/e2e/test_client.py). Without one all of it does.
+// (regress/client/test_client.py). Without one all of it does.
 #include <fence/client.h>
 
 void serve(const fence::Log& log, const fence::Invocation& invocation) {

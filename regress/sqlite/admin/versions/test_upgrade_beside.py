@@ -1,15 +1,14 @@
-"""The new version upgrades the file while the old one has it open: from then on the old one
-writes nothing, whatever it had begun or prepared."""
+"""This version upgrades a file of format 1 while 0.1.0 has it open. 0.1.0 knows the new format, so
+it goes on and stays fenced, whatever it had begun or prepared."""
 
 import contextlib
 
 import pytest
-from every_call import contents, every_call
+from every_call import contents
 from fenced_file import EPOCH, OTHER, OWNER, connect
 from fenced_process import IMPATIENT, assert_superseded
 
 UPGRADE = "sql SELECT fence_install()"
-UNKNOWN = "error SQLITE_ERROR ZF012 configuration: the file has Fence's format 4"
 READ = "sql SELECT count(*) FROM oplog_entries"
 # What the old process has prepared before: sqlite3 keeps the statements of these texts.
 UPDATE = "sql UPDATE account SET cents = cents + 1 WHERE id = 1"
@@ -30,14 +29,15 @@ def log_of(path):
         return connection.execute("SELECT idx, epoch FROM oplog_read('n', 'k')").fetchall()
 
 
-def assert_shut_out(old, path):
-    """Every call of the old process is refused and has changed nothing, its tables are open."""
-    before = contents(path)
-    for command in (f"append {EPOCH} 50", f"insert {EPOCH} 50", f"check {EPOCH}",
-                    f"claim {EPOCH}", f"claim {EPOCH + 9}", UPGRADE):
-        answer = old.ask(command)
-        assert answer.startswith(UNKNOWN), answer
-    assert contents(path) == before
+def assert_goes_on(old):
+    assert old.ask(f"check {EPOCH}") == "ok 1"
+    assert old.ask(f"append {EPOCH} 50") == "ok 50"
+    assert old.ask(f"insert {EPOCH} 51") == "ok 51"
+
+
+@pytest.fixture(name="fixture")
+def only_the_oldest_format():
+    return "format-1.db"
 
 
 @pytest.fixture(name="pair")
@@ -51,14 +51,11 @@ def fixture_pair(versions):
     return old, new
 
 
-def test_the_old_version_without_a_transaction_is_shut_out(pair, path):
+def test_the_old_version_without_a_transaction_goes_on(pair, path):
     old, new = pair
     assert new.ask(UPGRADE) == "ok 4"
-    assert_shut_out(old, path)
-    assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
-    assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
-    assert_shut_out(old, path)
-    assert log_of(path) == [(1, 5), (2, 5), (3, 6)]
+    assert_goes_on(old)
+    assert log_of(path) == [(1, 5), (2, 5), (50, 5), (51, 5)]
 
 
 def test_it_still_writes_to_tables_that_are_not_protected(pair, path):
@@ -69,32 +66,7 @@ def test_it_still_writes_to_tables_that_are_not_protected(pair, path):
     assert cents_of(path) == before + 1
 
 
-def test_a_statement_of_the_old_version_was_prepared_before_the_upgrade(pair):
-    """What the others rest on: the statement is there, and is prepared anew by SQLite."""
-    old, new = pair
-    kept = "sql SELECT reprep FROM sqlite_stmt WHERE sql LIKE 'INSERT INTO fenced_append%'"
-    before = int(old.ask(kept).removeprefix("ok "))
-    assert new.ask(UPGRADE) == "ok 4"
-    assert old.ask(f"insert {EPOCH} 50").startswith(UNKNOWN)
-    assert int(old.ask(kept).removeprefix("ok ")) > before
-
-
-def test_every_call_of_the_old_version_is_refused_and_changes_nothing(pair, path, versions):
-    _, new = pair
-    assert new.ask(UPGRADE) == "ok 4"
-    old = versions.old()
-    with contextlib.closing(connect(path)) as connection:
-        # Reading by oplog_read and oplog_keys is what the old version does in any format.
-        calls = [call for call in every_call(connection) if not call.startswith("SELECT *")]
-    before = contents(path)
-    for call in calls:
-        answer = old.ask(f"sql {call}")
-        if answer != "error SQLITE_ERROR no such function: " + call[len("SELECT "):].split("(")[0]:
-            assert answer.startswith(UNKNOWN), f"{call}: {answer}"
-    assert contents(path) == before
-
-
-def test_with_an_open_read_transaction_it_reads_on_and_writes_nothing(pair, path, request):
+def test_with_an_open_read_transaction_it_reads_on_and_writes_once_that_has_ended(pair, path, request):
     old, new = pair
     wal = "wal" in request.node.name
     assert old.ask("sql BEGIN") == "ok None"
@@ -112,7 +84,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_writes_nothing(pair, path
         assert old.ask(READ) == count
         assert old.ask("sql COMMIT") == "ok None"
         assert new.answer() == "ok 4"
-    assert_shut_out(old, path)
+    assert_goes_on(old)
 
 
 def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair, path):
@@ -124,7 +96,7 @@ def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair,
     assert old.ask("sql COMMIT") == "ok None"
     assert new.answer() == "ok 4"
     assert log_of(path) == [(1, 5), (2, 5), (3, 5), (4, 5)]
-    assert_shut_out(old, path)
+    assert_goes_on(old)
 
 
 def test_an_open_write_transaction_is_busy_to_whoever_does_not_wait(pair, path, versions):
@@ -136,27 +108,26 @@ def test_an_open_write_transaction_is_busy_to_whoever_does_not_wait(pair, path, 
     assert format_of(path) == 1
     assert old.ask("sql COMMIT") == "ok None"
     assert impatient.ask(UPGRADE) == "ok 4"
-    assert_shut_out(old, path)
+    assert_goes_on(old)
 
 
-def test_a_transaction_that_has_only_begun_is_refused_in_it(pair, path):
+def test_a_transaction_that_has_only_begun_goes_on(pair):
     old, new = pair
     assert old.ask("sql BEGIN") == "ok None"
     assert new.ask(UPGRADE) == "ok 4"
-    assert old.ask(f"append {EPOCH} 3").startswith(UNKNOWN)
-    assert old.ask(UPDATE) == "ok None"
-    assert old.ask("sql COMMIT") == "ok None", "nothing is doomed: no ownership was refused"
-    assert_shut_out(old, path)
+    assert_goes_on(old)
+    assert old.ask("sql COMMIT") == "ok None"
 
 
-def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_shut_out(pair, path):
+def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_refused(pair, path):
     old, new = pair
     old.stop()
     assert new.ask(UPGRADE) == "ok 4"
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
     old.thaw()
-    assert_shut_out(old, path)
+    for form in ("append", "insert"):
+        assert_superseded(old.ask(f"{form} {EPOCH} 50"))
     assert log_of(path) == [(1, 5), (2, 5), (3, 6)]
 
 
@@ -172,11 +143,10 @@ def test_an_owner_of_the_old_version_goes_on_under_the_new_one(pair, versions, p
     assert log_of(path) == [(1, 5), (2, 5), (3, 5)]
 
 
-# ---- protected tables: what only the new version knows -------------------------
+# ---- tables that the new version protects -------------------------
 
 PROTECT = "sql SELECT fence_protect('account', 'n', '[]', 'k')"
-NO_FUNCTION = "error SQLITE_ERROR no such function: fence_check_v1"
-WRONG_GUARD = "error SQLITE_ERROR wrong number of arguments to function fence_guard_v1()"
+NOT_ASSERTED = "error SQLITE_AUTH ZF005 "
 WRITES = [
     UPDATE, "sql DELETE FROM account WHERE id = 2",
     "sql INSERT INTO account(owner, name) VALUES ('x', 'y')",
@@ -186,26 +156,19 @@ WRITES = [
 ]
 
 
-def test_the_old_version_cannot_write_to_a_protected_table(pair, path):
+def test_the_old_version_needs_an_assertion_for_a_protected_table(pair, path):
     old, new = pair
     assert new.ask(UPGRADE) == "ok 4"
     assert new.ask(PROTECT) == "ok None"
     before = contents(path)
     for write in WRITES:  # the first was prepared before
-        assert old.ask(write) == NO_FUNCTION
+        assert old.ask(write).startswith(NOT_ASSERTED)
     assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
     for write in WRITES:
-        assert old.ask(write) == NO_FUNCTION
+        assert old.ask(write).startswith(NOT_ASSERTED)
     assert old.ask("sql COMMIT") == "ok None"
     assert contents(path) == before
     assert old.ask("sql SELECT count(*) FROM account") == "ok 3", "reading works"
-    # Nor to the list of protected tables: its guards are known to the old version, or unknown.
-    for change in ("DELETE FROM fence_protected_v1", "UPDATE fence_protected_v1 SET namespace = 'x'",
-                   "INSERT INTO fence_protected_v1 SELECT * FROM fence_protected_v1"):
-        answer = old.ask(f"sql {change}")
-        assert answer.startswith(("error SQLITE_AUTH ZF005 ", WRONG_GUARD)), answer
-    assert contents(path) == before
-    assert_shut_out(old, path)
 
 
 def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
@@ -218,7 +181,7 @@ def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
     assert old.ask("sql COMMIT") == "ok None"
     assert new.answer() == "ok None"
     assert cents_of(path) == before + 1
-    assert old.ask(UPDATE) == NO_FUNCTION
+    assert old.ask(UPDATE).startswith(NOT_ASSERTED)
 
 
 @pytest.mark.parametrize("path", ["wal"], indirect=True)  # else a reader holds up the protection
@@ -231,7 +194,7 @@ def test_a_snapshot_of_before_the_protection_is_no_way_to_write(pair, path):
     assert new.ask(PROTECT) == "ok None"
     assert old.ask(UPDATE).startswith("error SQLITE_BUSY_SNAPSHOT ")
     assert old.ask("sql ROLLBACK") == "ok None"
-    assert old.ask(UPDATE) == NO_FUNCTION
+    assert old.ask(UPDATE).startswith(NOT_ASSERTED)
     assert cents_of(path) == before
 
 
@@ -246,7 +209,7 @@ def test_the_owner_with_the_new_version_writes_where_the_old_one_cannot(pair, pa
     assert new.ask(UPDATE) == "ok None"
     assert new.ask("sql COMMIT") == "ok None"
     assert cents_of(path) == before + 1
-    assert old.ask(UPDATE) == NO_FUNCTION
+    assert old.ask(UPDATE).startswith(NOT_ASSERTED)
     assert new.ask("sql SELECT fence_unprotect('account')") == "ok None"
     # SQLite reads the schema anew when a statement runs, and that one does not get so far.
     assert old.ask("sql SELECT count(*) FROM account") == "ok 3"

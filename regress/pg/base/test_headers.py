@@ -1,8 +1,4 @@
-#!/usr/bin/python3
-"""Compiles pg_ext/ against the server headers of later majors: one JUnit case for each
-major and compiler.
-
-usage: pg-headers JUNIT_FILE COMPILER_FLAGS...
+"""Compiles pg_ext/ against the server headers of later majors, with each compiler.
 
 The headers come from later Debian releases on the mirror that apt already uses, by an
 apt with folders of its own under BUILD/pg-headers; the packages are unpacked there, not
@@ -11,12 +7,13 @@ installed, and kept. Where the mirror cannot be reached the cases count as skipp
 import os
 import shutil
 import subprocess
-import sys
-import xml.etree.ElementTree as ET
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[1]
+import pytest
+from commands import make_variable
+from pgserver import TOP
+
 FOLDER = TOP / os.environ.get("BUILD", "build") / "pg-headers"
 RELEASES = {"17": "trixie", "18": "sid"}  # major: Debian release that has it
 COMPILERS = ("g++", "clang++")
@@ -99,35 +96,15 @@ def check(compiler, major, flags):
                               stderr=subprocess.STDOUT, text=True, check=False)
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        done = list(pool.map(compile_one, sorted(Path("pg_ext").rglob("*.cc"))))
+        done = list(pool.map(compile_one, sorted((TOP / "pg_ext").rglob("*.cc"))))
     if not done:
         return "there is no pg_ext/*.cc"
     return "".join(each.stdout or "no message\n" for each in done if each.returncode)
 
 
-def main():
-    if len(sys.argv) < 3:
-        sys.exit(__doc__)
-    os.chdir(TOP)
-    junit, flags = Path(sys.argv[1]), sys.argv[2:]
-    skipped = missing_headers()
-    suite = ET.Element("testsuite", name="pg-headers")
-    failed = False
-    for major in RELEASES:
-        for compiler in COMPILERS:
-            case = ET.SubElement(suite, "testcase", classname="pg-headers",
-                                 name=f"{major} {compiler}")
-            problem = "" if skipped else check(compiler, major, flags)
-            if skipped:
-                ET.SubElement(case, "skipped", message=skipped)
-            elif problem:
-                failed = True
-                ET.SubElement(case, "failure", message="does not compile").text = problem
-            print(f"{major} {compiler}: " + (f"skipped: {skipped}" if skipped else problem or "ok"))
-    junit.parent.mkdir(parents=True, exist_ok=True)
-    ET.ElementTree(suite).write(junit, encoding="utf-8", xml_declaration=True)
-    return 1 if failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("compiler", COMPILERS)
+@pytest.mark.parametrize("major", RELEASES)
+def test_compiles_without_a_warning(major, compiler):
+    if reason := missing_headers():
+        pytest.skip(reason)
+    assert check(compiler, major, make_variable("PG_SYNTAX")) == ""

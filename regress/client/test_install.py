@@ -1,0 +1,35 @@
+"""What `make install` gives a user, and that what was written for 0.1.0 works with it."""
+import pytest
+import release
+import variant
+from commands import BUILD, succeed
+
+PROGRAM = "regress/client/programs/written_for_0_1_0.cc"
+
+
+def test_install_and_uninstall():
+    succeed("regress/support/check-install", BUILD)
+
+
+@pytest.fixture(scope="module")
+def program(tmp_path_factory):
+    path, folder = tmp_path_factory.mktemp("program") / "program", variant.built("client")
+    succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", "-Iclient/include", PROGRAM,
+            f"-L{folder}", f"-Wl,-rpath,{folder}", "-lfence_client", "-o", path)
+    return path
+
+
+def test_a_program_written_for_0_1_0_compiles_and_runs(program, url):
+    succeed(program, url)
+
+
+def test_the_library_has_the_name_that_programs_linked_with_0_1_0_ask_for(program):
+    assert "[libfence_client.so.0.1]" in succeed("readelf", "-d", program)
+
+
+def test_every_subcommand_and_flag_of_0_1_0_is_still_there():
+    released = release.recorded(release.CLIENT, "0.1.0")
+    today = release.command_flags(variant.built("client/fence"))
+    assert len(released) > 10
+    for name, flags in released.items():
+        assert flags and set(flags) <= set(today[name]), name

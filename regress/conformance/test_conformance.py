@@ -1,0 +1,25 @@
+"""Every conformance file, on each kind of database that must print the same."""
+import pytest
+import run
+from engines import Postgresql, Sqlite
+
+# name: (engine, settings of the session that creates the extension)
+DATABASES = {
+    "sqlite": (Sqlite(), ""),
+    "postgresql": (Postgresql(), ""),
+    "partitioned": (Postgresql(), "-c fence.entry_partitions=3"),
+    # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
+    "not_upgraded": (Postgresql(version="0.1.0"), ""),
+}
+
+
+@pytest.mark.parametrize("path", run.find_files(run.HERE, []), ids=lambda path: path.stem)
+@pytest.mark.parametrize("database", DATABASES)
+def test_output_is_as_expected(database, path, request, monkeypatch):
+    engine, options = DATABASES[database]
+    if database != "sqlite":
+        variables = request.getfixturevalue("server").variables()
+        for name, value in {**variables, "PGOPTIONS": options}.items():
+            monkeypatch.setenv(name, value)
+    problem = run.check_file(engine, path, update=False)
+    assert problem is None, problem

@@ -1,0 +1,29 @@
+"""regress/README.md defines exactly the case numbers that tests cite, and new tests cite none."""
+import re
+
+import sources
+from pgserver import TOP
+
+
+def cited_in(path):
+    text = (TOP / path).read_text(encoding="utf-8")
+    cited = {f"{kind}{int(number)}" for kind, number in
+             re.findall(r"(?<![A-Za-z0-9])([SPLRM])(\d\d?)(?![A-Za-z0-9])", text)}
+    lists = re.findall(r"(?i:pains?[ _]|def test_)(\d+(?:(?:, |[ _]and[ _])\d+)*)", text)
+    return cited | {f"pain {number}" for one in lists for number in re.findall(r"\d+", one)}
+
+
+def paths(found):
+    return [path for path in found if path.startswith("regress/")]
+
+
+def test_the_cited_numbers_are_the_defined_ones():
+    readme = (TOP / "regress/README.md").read_text(encoding="utf-8")
+    tests = paths(sources.files(".py", ".cc", ".h", ".sql", ".spec", ".js"))
+    assert set().union(*map(cited_in, tests)) == set(re.findall(r"^- \*\*(.+?)\*\* ", readme, re.M))
+
+
+def test_new_tests_cite_none():
+    # groups.py selects an old test by its name.
+    new = set(paths(sources.new(".py", ".cc", ".h"))) - {"regress/support/groups.py"}
+    assert {path for path in new if cited_in(path)} == set()

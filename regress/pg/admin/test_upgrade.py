@@ -1,0 +1,171 @@
+"""A cluster and a dump that 0.1.0 wrote, under this library. See migrations/README.md."""
+import re
+import shutil
+import subprocess
+import tarfile
+
+import psycopg
+import pytest
+import release
+from copies import load, outcome
+from pgserver import Server
+from release import A, B
+
+UPDATE = "ALTER EXTENSION fence UPDATE"
+RECORDED = release.recorded(release.PG, "0.1.0")
+
+
+class Released(Server):
+    """The data directory of 0.1.0, as it is found after the package was upgraded."""
+
+    def make(self):
+        super().make()
+        if (self.data / "PG_VERSION").read_text() != "15\n":
+            pytest.skip("the fixture is a data directory of PostgreSQL 15")
+        for path in self.data.iterdir():
+            if path.is_dir():
+                shutil.rmtree(path)
+        with tarfile.open(release.PG / "0.1.0-pg15.tar.xz") as archive:
+            archive.extractall(self.data)
+        if self.identity:
+            subprocess.run(["chown", "-R", str(self.identity["user"]), self.data], check=True)
+
+    def create_database(self):
+        pass
+
+
+@pytest.fixture
+def old():
+    with Released() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def shared():
+    """For tests that leave the database `fence` as it is."""
+    with Released() as server:
+        yield server
+
+
+def connect(server, database="fence"):
+    return psycopg.connect(server.dsn(dbname=database), autocommit=True,
+                           options="-c search_path=public,fence")
+
+
+def create(server, database, version="", partitions=1):
+    """A new database with the same roles, grants and state as the fixture."""
+    server.sql(f"CREATE DATABASE {database}")
+    server.sql(f"SET fence.entry_partitions = {partitions}; CREATE EXTENSION fence {version}",
+               database)
+    release.store_pg_state(server, database)
+    return database
+
+
+def catalog(server, database):
+    """Every definition, comment and privilege, and which tables pg_dump includes. Only this mode
+    of pg_dump shows the members of an extension; the OIDs that it also shows are left out."""
+    dump = server.run("pg_dump", "--schema-only", "--binary-upgrade", database)
+    noise = (r"--|\\|SET relfrozenxid|WHERE oid = '\d+'"
+             r"|SELECT pg_catalog.binary_upgrade_(set_next|create_empty)")
+    return [line for line in dump.splitlines() if not re.match(noise, line)] + server.sql(
+        "SELECT extversion, relation::regclass::text, condition FROM pg_extension,"
+        " unnest(extconfig, extcondition) AS dumped(relation, condition) ORDER BY 2", database
+    ).splitlines()
+
+
+def assert_whole(db):
+    assert release.answers(db, RECORDED) == RECORDED
+    assert db.execute("SELECT * FROM fence_verify() WHERE severity = 'error'").fetchall() == []
+
+
+def assert_fenced(db, epoch, writer):
+    """The given owner of o-1 writes, as role app, and nobody else does."""
+    db.execute("SET ROLE app")
+    append = "SELECT fenced_append('orders', 'o-1', {}, '{}', 13, 'new')"
+    assert outcome(db, append.format(3, B)) == "ZF001"
+    assert outcome(db, append.format(epoch, writer)) == 13
+    assert outcome(db, "UPDATE job SET v = 2 RETURNING v") == "ZF005"
+    with db.transaction():
+        db.execute("SELECT fence_assert('orders', 'o-1', %s, %s)", (epoch, writer))
+        assert db.execute("UPDATE job SET v = 2").rowcount == 1
+    assert outcome(db, f"SELECT oplog_metadata_upsert('orders', 'deleted', 4, '{B}')") == "ZF001"
+    assert outcome(db, f"SELECT oplog_metadata_upsert('tasks', 't-1', 1, '{A}')") == "42501"
+    db.execute("RESET ROLE")
+    assert outcome(db, f"SELECT oplog_metadata_upsert('purged', 'old', 20, '{B}')") == "ZF001"
+    lower = "0000000000000002-0000000000000001-0000000000000008"
+    assert outcome(db, f"SELECT delegation_accept('docs', 'd1', '{B}', '{lower}')") == "ZF008"
+
+
+def test_the_fixture_has_a_row_in_every_table(shared):
+    tables = shared.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'fence_internal'")
+    empty = [name for name in tables.split()
+             if shared.sql(f"SELECT count(*) FROM fence_internal.{name}") == "0"]
+    assert tables and empty == []
+
+
+@pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
+def test_the_cluster_opens_whole_and_its_owners_go_on(old, updated):
+    with connect(old) as db:
+        assert_whole(db)
+        if updated:
+            old.sql(UPDATE)  # beside a session that has used the old objects
+            assert_whole(db)
+        version = db.execute("SELECT fence_version()").fetchone()[0] if updated else "0.1.0"
+        assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == version
+        assert_fenced(db, 7, A)
+
+        newest = db.execute("SELECT max(counter) FROM fence_internal.delegation").fetchone()[0]
+        grant = outcome(db, f"SELECT delegation_grant('docs', 'd2', '{B}', 1000, 30000)")
+        assert grant["token"] > f"{2:016x}-{1:016x}-{newest:016x}"
+        lease = outcome(db, f"SELECT executor_register('fleet', '{B}', '{B}', 'host-1:80')")
+        assert [int(shard["epoch"]) > 1 for shard in lease["shards"]] == [True] * 4
+
+
+def test_the_frozen_script_is_the_one_that_0_1_0_installed(shared):
+    frozen = create(shared, "frozen", "VERSION '0.1.0'")
+    assert catalog(shared, frozen) == catalog(shared, "fence")
+
+
+def test_the_updated_catalog_equals_a_fresh_one(old):
+    old.sql(UPDATE)
+    fresh = catalog(old, create(old, "fresh"))
+    assert catalog(old, "fence") == fresh
+    for difference in ("REVOKE EXECUTE ON FUNCTION fence.fence_version FROM auditor",
+                       "ALTER FUNCTION fence_internal.guard COST 7",
+                       "ALTER EXTENSION fence DROP VIEW fence.fence_stat"):
+        before = catalog(old, "fence")
+        old.sql(difference)
+        assert catalog(old, "fence") != before, f"the comparison misses: {difference}"
+
+
+def test_so_does_one_with_partitioned_entries(shared):
+    shared.sql(UPDATE, create(shared, "parts_updated", "VERSION '0.1.0'", partitions=3))
+    fresh = create(shared, "parts_fresh", partitions=3)
+    assert catalog(shared, "parts_updated") == catalog(shared, fresh)
+
+
+def test_every_function_and_column_of_0_1_0_is_still_there(shared):
+    interface = (
+        "SELECT format('%s(%s) %s', proname, pg_get_function_arguments(oid),"
+        " pg_get_function_result(oid)) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
+        " UNION SELECT concat_ws(' ', table_name, ordinal_position, column_name, data_type)"
+        " FROM information_schema.columns WHERE table_schema = 'fence'")
+    released = set(shared.sql(interface).splitlines())
+    assert len(released) > 100
+    assert released - set(shared.sql(interface, create(shared, "today")).splitlines()) == set()
+
+
+def test_the_dump_restores_whole_and_is_fenced():
+    with Server() as server:
+        server.sql(release.ROLES)
+        server.sql("CREATE DATABASE restored")
+        load(server, release.PG / "0.1.0.dump", "restored")
+        with connect(server, "restored") as db:
+            assert release.answers(db, RECORDED) == RECORDED
+            claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
+            assert outcome(db, claim) == "ZF007"
+            db.execute("SELECT fence_adopt()")
+            assert outcome(db, claim) == 12
+            assert_fenced(db, 8, B)
+            errors = "SELECT * FROM fence_verify() WHERE severity = 'error'"
+            assert db.execute(errors).fetchall() == []

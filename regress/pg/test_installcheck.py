@@ -1,0 +1,39 @@
+"""sql/ and specs/ through `make installcheck`, as a user would run them."""
+import difflib
+from pathlib import Path
+
+import pytest
+from commands import BUILD, run, succeed
+from pgserver import Server
+
+HERE = Path(__file__).parent
+INSTALLCHECK = ["make", "-s", f"BUILD={BUILD}", "installcheck"]
+
+
+@pytest.fixture(scope="module")
+def results(request, server, tmp_path_factory):
+    """The folder with what the selected files printed, after one run for each kind."""
+    folder = tmp_path_factory.mktemp("installcheck")
+    selected = [item.callspec.params["path"] for item in request.session.items
+                if item.name.startswith("test_output") and item.path == request.path]
+    for variable, other, kind in ("REGRESS", "ISOLATION", "sql"), ("ISOLATION", "REGRESS", "specs"):
+        names = " ".join(path.stem for path in selected if path.parent.name == kind)
+        print(*run(*INSTALLCHECK, f"{variable}={names}", f"{other}=",
+                   f"EXTRA_REGRESS_OPTS=--outputdir={folder}", env=server.environment()))
+    return folder / "results"
+
+
+@pytest.mark.parametrize("path", [*sorted(HERE.glob("sql/*.sql")), *sorted(HERE.glob("specs/*"))],
+                         ids=lambda path: f"{path.parent.name}/{path.stem}")
+def test_output_is_as_expected(path, results):
+    expected, printed = ((folder / f"{path.stem}.out").read_text().splitlines(keepends=True)
+                         for folder in (HERE / "expected", results))
+    if printed != expected:
+        pytest.fail("".join(difflib.unified_diff(expected, printed, "expected", "printed")))
+
+
+def test_it_passes_with_the_settings_of_a_new_cluster(tmp_path):
+    with Server(conf={"max_prepared_transactions": 0}) as server:
+        succeed(*INSTALLCHECK, "ISOLATION=late_commit",
+                f"EXTRA_REGRESS_OPTS=--outputdir={tmp_path}", env=server.environment())
+    assert len(list(tmp_path.glob("results/*.out"))) == len(list(HERE.glob("sql/*.sql"))) + 1

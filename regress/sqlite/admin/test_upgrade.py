@@ -1,0 +1,89 @@
+"""A file and a dump that 0.1.0 wrote, under this library. See migrations/README.md."""
+import contextlib
+import json
+import shutil
+import sqlite3
+
+import pytest
+import release
+from every_call import contents, plain
+from fenced_file import code_of, connect
+from release import A, B
+
+RECORDED = release.recorded(release.SQLITE, "0.1.0")
+
+
+def loaded(path):
+    return contextlib.closing(connect(path, isolation_level=None))
+
+
+def outcome(db, sql):
+    try:
+        return db.execute(sql).fetchall()[0][0]
+    except sqlite3.DatabaseError as error:
+        return code_of(error) or str(error)
+
+
+def assert_whole(db):
+    assert release.answers(db, RECORDED["answers"]) == RECORDED["answers"]
+    assert db.execute("SELECT * FROM fence_verify WHERE severity = 'error'").fetchall() == []
+
+
+def test_the_fixture_has_a_row_in_every_table(tmp_path):
+    _, rows, _ = contents(shutil.copy(release.SQLITE / "0.1.0.db", tmp_path))
+    tables = [name for name in rows if name.startswith("fence_")]
+    assert tables and [name for name in tables if not rows[name]] == []
+
+
+@pytest.mark.parametrize("installed", [False, True], ids=["library_only", "upgraded"])
+@pytest.mark.parametrize("source", ["file", "dump"])
+def test_it_opens_whole_and_its_owners_go_on(tmp_path, source, installed):
+    path = tmp_path / "old.db"
+    if source == "file":
+        shutil.copy(release.SQLITE / "0.1.0.db", path)
+    else:
+        with plain(path) as db:
+            db.executescript((release.SQLITE / "0.1.0.dump").read_text(encoding="utf-8"))
+    with loaded(path) as db:
+        if installed:
+            db.execute("SELECT fence_install()")
+        assert_whole(db)
+
+        append = "SELECT fenced_append('orders', 'o-1', {}, '{}', 111, 'new')"
+        assert outcome(db, append.format(3, B)) == "ZF001"
+        assert outcome(db, append.format(7, A)) == 111
+        update = "UPDATE job SET v = 2 WHERE id = 'o-1' RETURNING v"
+        assert outcome(db, update) == "ZF005"
+        db.execute("BEGIN IMMEDIATE")
+        db.execute("SELECT fence_assert('orders', 'o-1', 7, ?)", (A,))
+        assert outcome(db, update) == 2
+        db.execute("COMMIT")
+        assert outcome(db, f"SELECT oplog_metadata_upsert('purged', 'old', 20, '{B}')") == "ZF001"
+
+        lower = "0000000000000002-0000000000000001-0000000000000008"
+        assert outcome(db, f"SELECT delegation_accept('docs', 'd1', '{B}', '{lower}')") == "ZF008"
+        newest = outcome(db, "SELECT max(printf('%016x-%016x-%016x', epoch, incarnation, counter))"
+                             " FROM fence_delegation_v1")
+        grant = outcome(db, f"SELECT delegation_grant('docs', 'd2', '{B}', 1000, 30000)")
+        assert json.loads(grant)["token"] > newest
+
+
+@pytest.mark.parametrize("name", ["format-1.db", "format-2.db", "format-3.db", "0.1.0.db"])
+def test_the_upgraded_schema_equals_a_fresh_one(tmp_path, name):
+    path = shutil.copy(release.SQLITE / name, tmp_path)
+    schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema"
+    with loaded(path) as old, loaded(":memory:") as fresh:
+        # A file is verified against the frozen scripts of its own format.
+        assert old.execute("SELECT * FROM fence_verify WHERE severity = 'error'").fetchall() == []
+        assert outcome(old, "SELECT fence_install()") == outcome(fresh, "SELECT fence_install()")
+        wanted = set(fresh.execute(schema))
+        tables = {table for _, _, table, _ in wanted}
+        assert {row for row in old.execute(schema)
+                if row[2] in tables or row[2].startswith("fence_")} == wanted
+
+
+def test_every_function_and_column_of_0_1_0_is_still_there():
+    with loaded(":memory:") as db:
+        db.execute("SELECT fence_install()")
+        assert len(RECORDED["interface"]) > 100
+        assert set(RECORDED["interface"]) - release.sqlite_interface(db) == set()

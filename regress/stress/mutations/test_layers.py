@@ -1,0 +1,71 @@
+"""Builds an extension without one layer of core/base/layer.h at a time: a named test must fail.
+
+Otherwise nobody would notice either when a change breaks that layer. witnesses.txt names the tests.
+"""
+import os
+import re
+import sys
+from pathlib import Path
+
+import pytest
+import sources
+import variant
+from commands import run
+from pgserver import TOP
+
+TREES = {"sqlite": ("core/", "sqlite_ext/", "sql/sqlite/"),
+         "postgresql": ("core/", "pg_ext/", "sql/pg/")}
+
+
+def read_witnesses():
+    """{(engine, layer): the id of a pytest test or file}"""
+    witnesses = {}
+    for line in Path(__file__).with_name("witnesses.txt").read_text().splitlines():
+        if line and not line.startswith("#"):
+            engine, layer, test = line.split(maxsplit=2)
+            if short := re.fullmatch(r"conformance (\w+)", test):
+                test = (f"conformance/test_conformance.py::test_output_is_as_expected"
+                        f"[{engine}-{short[1]}]")
+            elif short := re.fullmatch(r"installcheck ([\w/]+)", test):
+                test = f"pg/test_installcheck.py::test_output_is_as_expected[{short[1]}]"
+            witnesses[engine, layer] = f"regress/{test}"
+    return witnesses
+
+
+WITNESSES = read_witnesses()
+
+
+def layers_of(engine):
+    text = "".join((TOP / path).read_text() for path in sources.files(".cc", ".h", ".sql")
+                   if path.startswith(TREES[engine]))
+    return set(re.findall(r"(?:Layer::|-- layer: )(\w+)", text))
+
+
+def run_without(engine, layer, tests, folder):
+    """pytest's exit status and output for the tests, against the build that lacks the layer."""
+    if engine == "sqlite":
+        build = {"FENCE_EXTENSION": variant.build_unchecked(layer)}
+    else:
+        build = {"BUILD": str(variant.pg_build(layer).relative_to(TOP))}
+    return run(sys.executable, "-m", "pytest", "-c", "regress/pytest.ini", "-x", "--timeout=120",
+               f"--basetemp={folder}", *tests, env={**os.environ, **build})
+
+
+def test_every_layer_has_a_witness_on_each_engine_that_uses_it():
+    assert set(WITNESSES) == {(engine, layer) for engine in TREES for layer in layers_of(engine)}
+    declared = re.findall(r"^  (\w+), +// ", (TOP / "core/base/layer.h").read_text(), re.M)
+    assert set(declared) == {layer for _, layer in WITNESSES}
+
+
+@pytest.mark.parametrize("engine", TREES)
+def test_nothing_is_noticed_in_the_intact_build(engine, tmp_path):
+    tests = sorted({test for (its, _), test in WITNESSES.items() if its == engine})
+    status, output = run_without(engine, "", tests, tmp_path)
+    assert status == 0, output
+
+
+@pytest.mark.parametrize("engine, layer", WITNESSES)
+def test_missing_layer_is_noticed(engine, layer, tmp_path):
+    status, output = run_without(engine, layer, [WITNESSES[engine, layer]], tmp_path)
+    # Not an error in a fixture: a server that does not start would notice every mutant.
+    assert status == 1 and "\nFAILED " in output, output

@@ -1,0 +1,59 @@
+"""Puts each test in one group, which `pytest -m GROUP` selects. See ../README.md."""
+import os
+from fnmatch import fnmatch
+from typing import Any, Generator
+
+import pytest
+
+# Patterns of test ids. The first group that matches wins; a test in none of them is `quick`.
+GROUPS = {
+    "mutations": ["stress/mutations/*::test_*_is_noticed*"],
+    "tidy": ["support/test_tidy.py*"],
+    "threads": ["stress/threads/*"],
+    "fuzz": ["stress/fuzz/*"],
+    "long": [
+        # These show that another test can fail, with a build or a model that is wrong.
+        "*without_the_check*", "*without_a_check*", "*notices_a_wrong_rule*", "*two_builds*",
+        "stress/test_soak.py*", "sqlite/newest/*", "pg/base/test_headers.py*",
+        # One attempt for each allocation, step or byte. CI runs them under the sanitizers.
+        "*::RepairMemory.*", "*::DoctorMemory.*", "*/MemoryAtUpgrade.*", "*::CancelledUpgrade.*",
+        "*::CancelledInstall.*", "*::VerifyReading.finds_every*", "*::VerifyReading.survives*",
+    ],
+    "examples": ["docs/test_examples_*"],
+    "slow": [
+        # Several servers, a whole catalog or very many rows for each case.
+        "pg/citus/*", "pg/diagnose/*", "*/test_ddl_guard.py*", "*/test_many_keys.py*",
+        "*/test_protect_copy.py*", "*/test_replication.py*", "*/test_delegation_copies.py*",
+        "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
+        "pg/base/test_memory.py*", "pg/oplog/test_scale.py*", "docs/test_demo_pg.py*",
+        "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
+        # These run for a given time, or need another build, Node or a newer Python.
+        "stress/test_*stress.py*", "stress/test_kill.py*", "sqlite/admin/versions/*",
+        "sqlite/node/*", "*::test_the_node_programs_*", "*::test_mode_without_autocommit_*",
+        "docs/test_bench.py::test_a_run_*",
+    ],
+}
+
+# In CI a skip is a failure, because it means that scripts/deps has missed something. Two cannot
+# run there: no registry has Citus, and S40 needs the SQLite that `make check-long` builds.
+MAY_SKIP = ["pg/citus/*", "*S40_sql_in_a_progress_handler*"]
+
+
+def matches(item: pytest.Item, patterns: list[str]) -> bool:
+    return any(fnmatch(item.nodeid, pattern) for pattern in patterns)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for group in ("quick", *GROUPS):
+        config.addinivalue_line("markers", f"{group}: see support/groups.py")
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    item.add_marker(next((name for name in GROUPS if matches(item, GROUPS[name])), "quick"))
+
+
+@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    report = (yield).get_result()
+    if report.skipped and os.environ.get("CI") and not matches(item, MAY_SKIP):
+        report.outcome, report.longrepr = "failed", f"must not skip in CI: {report.longrepr[2]}"

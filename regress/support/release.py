@@ -1,0 +1,128 @@
+"""Writes the fixtures of a release, and compares a database with what that release read from it.
+
+usage: PYTHONPATH=scripts release.py VERSION BUILD
+
+BUILD is a build of that release, made by `make all`. See migrations/README.md.
+"""
+import contextlib
+import json
+import re
+import sqlite3
+import subprocess
+import sys
+import tarfile
+import time
+from pathlib import Path
+from typing import Any, Iterable
+
+import psycopg
+from pgserver import TOP, Server
+
+PG, SQLITE, CLIENT = (TOP / f"regress/{suite}/fixtures" for suite in ("pg", "sqlite", "client"))
+A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
+ROLES = "CREATE ROLE app; CREATE ROLE auditor"
+
+# Columns are named, so that a later release may add some. None depends on the clock.
+QUERIES = [
+    "SELECT namespace, key, epoch, writer FROM oplog_metadata",
+    "SELECT namespace, key, epoch, writer, first_idx, last_idx, length, deleted FROM oplog_status",
+    "SELECT namespace, key, idx, epoch, payload FROM oplog_entries",
+    "SELECT namespace, key, name, epoch, value FROM fenced_values",
+    "SELECT namespace, mode, identical_repeat, shard_space, floor FROM fence_namespaces",
+    "SELECT relation, namespace, key_columns, key, by, subscriber FROM fence_protected",
+    "SELECT space, shard, epoch, executor, writer, address FROM shard_assignments",
+    "SELECT space, executor, writer, address, shards FROM executors",
+    "SELECT membership_current()",
+    "SELECT id, v FROM job",
+]
+PG_QUERIES = [*QUERIES, "SELECT role, namespace, may_write FROM fence_grants"]
+
+
+def answers(connection: Any, queries: Iterable[str]) -> dict[str, list[str]]:
+    """The sorted rows of each query, as text. The connection is one of either engine."""
+    return {query: sorted(map(repr, connection.execute(query).fetchall())) for query in queries}
+
+
+def recorded(folder: Path, version: str) -> Any:
+    return json.loads((folder / f"{version}.json").read_text(encoding="utf-8"))
+
+
+def record(folder: Path, version: str, facts: Any) -> None:
+    text = json.dumps(facts, indent=1, ensure_ascii=False)
+    (folder / f"{version}.json").write_text(text + "\n", encoding="utf-8")
+
+
+def sqlite_interface(connection: sqlite3.Connection) -> set[str]:
+    """Each function with its number of arguments, and each column of a view or virtual table."""
+    return {name for name, in connection.execute(
+        "SELECT name || '/' || narg FROM pragma_function_list UNION"
+        " SELECT t.name || '.' || c.name FROM (SELECT name FROM pragma_module_list"
+        "  WHERE name GLOB 'fence*' OR name GLOB 'oplog*' OR name GLOB 'delegation*' UNION"
+        "  SELECT name FROM sqlite_schema WHERE type = 'view') t, pragma_table_xinfo(t.name) c")}
+
+
+def command_flags(fence: Path) -> dict[str, list[str]]:
+    """For each subcommand, the flags that its help lists, as `-d, --url URL`."""
+    def help_of(*words: str) -> str:
+        return subprocess.check_output([fence, *words, "--help"], text=True)
+
+    return {name: re.findall(r"^  (-\w, --\w+(?: [A-Z]+\b)?)", help_of(name), re.M)
+            for name in re.findall(r"^  ([a-z]+) ", help_of(), re.M)}
+
+
+def store_pg_state(server: Server, database: str) -> None:
+    server.output([server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", database,
+                   "-f", PG / "make-state.sql"], env=server.environment())
+
+
+def write_pg(version: str, build: Path) -> None:
+    with Server(build=build) as server:
+        server.sql(ROLES)
+        store_pg_state(server, "fence")
+        with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
+            record(PG, version, answers(connection, PG_QUERIES))
+        # Only recent minor versions of psql know \restrict.
+        dump = re.sub(r"^\\(un)?restrict .*\n", "", server.run("pg_dump"), flags=re.M)
+        (PG / f"{version}.dump").write_text(dump, encoding="utf-8")
+        server.stop()
+        with tarfile.open(PG / f"{version}-pg15.tar.xz", "w:xz") as archive:
+            for path in sorted(server.data.iterdir()):
+                if path.suffix not in (".conf", ".opts"):  # they name paths of this machine
+                    archive.add(path, path.name)
+
+
+def write_sqlite(version: str, build: Path) -> None:
+    library, path = build / "sqlite/fence.so", SQLITE / f"{version}.db"
+    shell = ["sqlite3", "-bail", "-cmd", f".load {library}", "-cmd", ".timeout 10000", str(path)]
+    subprocess.check_output([*shell, f".read {SQLITE}/make-format-4.sql"], cwd=TOP)
+    with contextlib.closing(sqlite3.connect(path, timeout=10)) as connection:
+        # Only a waiter that is killed leaves its row.
+        with subprocess.Popen([*shell, f"SELECT delegation_grant('docs', 'd2', '{B}', 100, 30000)"]
+                              ) as waiter:
+            deadline = time.monotonic() + 20
+            while not connection.execute("SELECT 1 FROM fence_waiter_v1").fetchall():
+                assert time.monotonic() < deadline, "the waiter does not wait"
+                time.sleep(0.01)
+            waiter.kill()
+        builtin = sqlite_interface(sqlite3.connect(":memory:"))
+        connection.enable_load_extension(True)
+        connection.load_extension(str(library))
+        interface = {name for name in sqlite_interface(connection) - builtin
+                     if not name.startswith("account_total.")}
+        record(SQLITE, version, {"answers": answers(connection, QUERIES),
+                                 "interface": sorted(interface)})
+    (SQLITE / f"{version}.dump").write_bytes(subprocess.check_output([*shell, ".dump"]))
+
+
+def main(version: str, build: Path) -> None:
+    if (SQLITE / f"{version}.db").exists():
+        sys.exit(f"the fixtures of {version} exist, and a release's fixtures never change")
+    write_sqlite(version, build)
+    write_pg(version, build)
+    record(CLIENT, version, command_flags(build / "client/fence"))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    main(sys.argv[1], Path(sys.argv[2]).resolve())

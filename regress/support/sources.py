@@ -1,0 +1,34 @@
+"""Finds the project's files, without git, so that the checks also work in the source archive."""
+import os
+from pathlib import Path
+
+from pgserver import TOP
+
+
+def files(*suffixes: str) -> list[str]:
+    """The files with one of the suffixes, relative to the top. `.py` includes Python scripts."""
+    found = []
+    for folder, folders, names in os.walk(TOP):
+        folders[:] = set(folders) - {".git", "build", "node_modules"}
+        for path in (Path(folder, name) for name in names):
+            script = not path.suffix and path.read_bytes().startswith(b"#!/usr/bin/python3")
+            if (".py" if script else path.suffix) in suffixes and not path.is_symlink():
+                found.append(str(path.relative_to(TOP)))
+    return sorted(found)
+
+
+def released() -> set[str]:
+    """The files that lint-exempt.txt lists."""
+    paths, folder = set(), ""
+    for line in Path(__file__).with_name("lint-exempt.txt").read_text().splitlines():
+        for word in line.partition("#")[0].split():
+            if word.endswith("/"):
+                folder = word
+            else:
+                paths.add(folder + word)
+    return paths
+
+
+def new(*suffixes: str) -> list[str]:
+    """Those of files() that are not exempt."""
+    return sorted(set(files(*suffixes)) - released())

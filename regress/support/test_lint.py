@@ -1,0 +1,99 @@
+"""Rules for the tree itself: layout, format, lint, and what the built libraries export."""
+import re
+from collections import Counter
+from pathlib import Path
+
+import pytest
+import sources
+from commands import BUILD, run, succeed
+from pgserver import TOP
+
+# A folder may include itself and those before it. The last is the root of the tree.
+ORDER = ["base", "engine", "state", "txn", "oplog", "shard", "delegation", "protect", "admin",
+         "diagnose", "."]
+# Connection holds a Transaction and the ProtectedTables by value.
+EXCEPTIONS = {("sqlite_ext/engine/connection.h", "sqlite_ext/txn/transaction.h"),
+              ("sqlite_ext/engine/connection.h", "sqlite_ext/protect/protected_tables.h")}
+TREES = ("core", "pg_ext", "sqlite_ext")
+SOURCES = [path for path in sources.files(".cc", ".h") if path.split("/")[0] in TREES]
+
+FLAKE8 = ["/usr/bin/python3", "-m", "flake8", "--isolated", "--max-line-length=100"]
+# Modules of 0.1.0 have no annotations: they are read for their names, and not judged.
+MYPY = ["env", "MYPYPATH=scripts:regress/support", "/usr/bin/python3", "-m", "mypy", "--strict",
+        "--allow-untyped-calls", "--follow-imports=silent", "--scripts-are-modules",
+        f"--cache-dir={BUILD}/mypy"]
+
+
+def place(path):
+    tree, _, rest = path.partition("/")
+    return tree, ORDER.index(str(Path(rest).parent))
+
+
+def may_include(path, header):
+    (tree, rank), (other_tree, other_rank) = place(path), place(header)
+    return other_rank <= rank if tree == other_tree else other_tree == "core"
+
+
+def test_includes_point_one_way():
+    include = re.compile(rf'^#include "((?:{"|".join(TREES)}|client|regress)/.*)"', re.M)
+    backwards = {(path, header) for path in SOURCES
+                 for header in include.findall((TOP / path).read_text())
+                 if not may_include(path, header)}
+    assert backwards == EXCEPTIONS
+
+
+def test_no_source_folder_has_more_than_40_files():
+    [(folder, count)] = Counter(Path(path).parent for path in SOURCES).most_common(1)
+    assert count <= 40, folder
+
+
+@pytest.mark.parametrize("tree", ["sql/pg", "sql/sqlite", "client/src", "regress/core",
+                                  "regress/conformance", "regress/pg", "regress/sqlite"])
+def test_sql_and_tests_use_the_folder_names_of_the_sources(tree):
+    others = {"citus", "differential", "expected", "fixtures", "newest", "node", "specs", "sql",
+              "vectors", "__pycache__"}
+    assert {path.name for path in (TOP / tree).iterdir() if path.is_dir()} - others <= set(ORDER)
+
+
+def test_make_help_fits_one_screen():
+    lines = succeed("make", "-s", "help").splitlines()
+    assert 10 < len(lines) <= 23 and max(map(len, lines)) <= 80
+
+
+def test_format():
+    succeed("clang-format", "--dry-run", "-Werror", *sources.files(".cc", ".h"))
+
+
+@pytest.mark.parametrize("kind", ["python", "shell", "text"])
+def test_text(kind):
+    succeed("regress/support/check-text", kind)
+
+
+@pytest.mark.parametrize("engine", ["sqlite", "pg"])
+def test_symbols(engine):
+    succeed("regress/support/check-symbols", engine, f"{BUILD}/{engine}")
+
+
+def test_every_exempt_file_exists():
+    """Otherwise a new file could take its name, and its exemption."""
+    assert sources.released() - set(sources.files(".py", ".cc", ".h")) == set()
+
+
+def test_new_python_passes_flake8():
+    succeed(*FLAKE8, *sources.new(".py"))
+
+
+def test_new_python_source_passes_mypy():
+    def is_source(path):
+        shared = path.startswith("regress/support/") and not Path(path).name.startswith("test_")
+        return shared or not path.startswith("regress/")
+
+    succeed(*MYPY, *filter(is_source, sources.new(".py")))
+
+
+@pytest.mark.parametrize("tool, code", [(FLAKE8, "F401"), (MYPY, "no-untyped-def")],
+                         ids=["flake8", "mypy"])
+def test_the_linter_finds_a_fault(tool, code, tmp_path):
+    (tmp_path / "faulty.py").write_text("import os\n\n\ndef twice(n):\n    return 2 * n\n")
+    status, output = run(*tool, tmp_path / "faulty.py")
+    assert status == 1 and code in output
