@@ -24,6 +24,4 @@ def test_the_cited_numbers_are_the_defined_ones():
 
 
 def test_new_tests_cite_none():
-    # groups.py selects an old test by its name.
-    new = set(paths(sources.new(".py", ".cc", ".h"))) - {"regress/support/groups.py"}
-    assert {path for path in new if cited_in(path)} == set()
+    assert [path for path in paths(sources.new(".py", ".cc", ".h")) if cited_in(path)] == []

@@ -34,9 +34,9 @@ GROUPS = {
     ],
 }
 
-# In CI a skip is a failure, because it means that scripts/deps has missed something. Two cannot
-# run there: no registry has Citus, and S40 needs the SQLite that `make check-long` builds.
-MAY_SKIP = ["pg/citus/*", "*S40_sql_in_a_progress_handler*"]
+# In CI a skip is a failure, because scripts/deps has missed something. The exceptions: no
+# registry has Citus, and some cases need a later PostgreSQL or SQLite than Debian's.
+MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler")
 
 
 def matches(item: pytest.Item, patterns: list[str]) -> bool:
@@ -53,7 +53,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_makereport() -> Generator[None, Any, None]:
     report = (yield).get_result()
-    if report.skipped and os.environ.get("CI") and not matches(item, MAY_SKIP):
-        report.outcome, report.longrepr = "failed", f"must not skip in CI: {report.longrepr[2]}"
+    reason = report.longrepr[2] if report.skipped else ""
+    if reason and os.environ.get("CI") and not any(words in reason for words in MAY_SKIP):
+        report.outcome, report.longrepr = "failed", f"must not skip in CI: {reason}"

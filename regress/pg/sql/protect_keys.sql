@@ -401,6 +401,7 @@ SELECT count(*) FROM fence_protected WHERE namespace LIKE 'pk%';
 DROP OWNED BY pk_owner, pk_admin;
 DROP ROLE pk_owner, pk_admin;
 
+\set w2 '22222222-2222-4222-8222-222222222222'
 \set VERBOSITY terse
 -- pain 70: two leaders act. The table of the leader's decisions has one key for all of it.
 CREATE TABLE decision(what text NOT NULL);
