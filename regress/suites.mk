@@ -11,7 +11,10 @@ tests: $(PROGRAMS) $(BUILD)/regress/actor
 
 # The rules are linked in; the extension is loaded at run time, as an application does it.
 $(BUILD)/regress/core: $(call objects_in,$(BUILD)/obj/test,core) $(CORE_OBJ)
-$(BUILD)/regress/sqlite: $(call objects_in,$(TEST_OBJ),sqlite) $(CORE_OBJ)
+# These two ask the compiler whether there is a sanitizer.
+OWN_TESTS := $(addprefix regress/sqlite/base/,host_test.o static_test.o)
+$(BUILD)/regress/sqlite: $(filter-out $(OWN_TESTS:%=$(TEST_OBJ)/%),$(call objects_in,$(TEST_OBJ),sqlite)) \
+  $(OWN_TESTS:%=$(BUILD)/obj/test/%) $(CORE_OBJ)
 $(BUILD)/regress/core $(BUILD)/regress/sqlite:
 	@mkdir -p $(@D)
 	$(CXX) -o $@ $^ -lsqlite3 -lgtest_main -lgtest -lpthread $(LDFLAGS) $(EXTRA_LDFLAGS)
@@ -82,10 +85,11 @@ node-modules:
 STRESS_SECONDS ?= 8
 check-slow: export STRESS_SECONDS := $(STRESS_SECONDS)
 check-slow: export PG_STRESS_SECONDS := $(STRESS_SECONDS)
-check-slow: built node-modules  ## dumps, failovers, kill -9, Node, a short stress run
-	@$(call pytest,slow) -m slow $(SUITES:%=regress/%)
+check-slow: built node-modules  ## dumps, failovers, kill -9, examples, a short stress run
+	@$(QUIETLY) examples
+	@$(call pytest,slow) -m 'slow or examples' $(SUITES:%=regress/%)
 
-check-examples: built node-modules  ## the programs of examples/ and of the guide
+check-examples: built node-modules  ## only the programs of examples/ and of the guide
 	@$(QUIETLY) examples
 	@$(call pytest,examples) -m examples regress/docs
 
@@ -161,7 +165,7 @@ check-fuzz:
 
 check-all:  ## all of these, longer stress, fuzzing and every mutant
 	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check \
-	  $(addprefix check-,sanitize tidy slow examples long threads fuzz mutations)
+	  $(addprefix check-,sanitize tidy slow long threads fuzz mutations)
 
 # ---- by hand ---------------------------------------------------------------
 
