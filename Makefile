@@ -30,8 +30,7 @@ COMMON = -std=c++17 $(CXXFLAGS) -fPIC -fstack-protector-strong -U_FORTIFY_SOURCE
   -ffile-prefix-map=$(CURDIR)=. $(WARNINGS) $(DEFINES) -I. -I$(BUILD)/obj -MMD -MP
 # What is loaded into somebody else's process uses no part of the C++ run time:
 # no exceptions to cross a C boundary, nothing to clash with the host's own copy.
-# A section for each function: pg_ext/append_path.ld orders some.
-LIBRARY = $(COMMON) -ffunction-sections -fno-plt -fno-exceptions -fno-rtti -fno-threadsafe-statics -fvisibility=hidden
+LIBRARY = $(COMMON) -fno-plt -fno-exceptions -fno-rtti -fno-threadsafe-statics -fvisibility=hidden
 # Never unloaded: SQLite lets go of a library whose entry point fails, and what it had
 # registered by then would point nowhere.
 LINK_SHARED = $(CC) -shared -Wl,-z,relro,-z,now -Wl,-z,noexecstack,-z,nodelete -Wl,--no-undefined

@@ -45,11 +45,10 @@ PG_CPPFLAGS = -isystem $(shell $(PG_CONFIG) --includedir-server) -I$(FENCE_ROOT)
 #   found; exports.map says what is shown. The compiler does not read that, and inlines
 #   only where it is told that nobody replaces a function.
 # -fno-plt: the server binds every name when it loads a library.
-# -ffunction-sections: for append_path.ld.
 PG_CXXFLAGS = -std=c++17 -fno-exceptions -fno-rtti -fno-threadsafe-statics -fno-strict-aliasing -fwrapv \
-  -fno-semantic-interposition -fno-plt -ffunction-sections \
+  -fno-semantic-interposition -fno-plt \
   -fstack-protector-strong -ffile-prefix-map=$(FENCE_ROOT)=. $(FENCE_WARNINGS) $(EXTRA_CXXFLAGS)
-SHLIB_LINK = -Wl,-z,noexecstack -Wl,--version-script=$(HERE)exports.map -Wl,-T,$(HERE)append_path.ld $(EXTRA_LDFLAGS)
+SHLIB_LINK = -Wl,-z,noexecstack -Wl,--version-script=$(HERE)exports.map $(EXTRA_LDFLAGS)
 
 .DELETE_ON_ERROR:
 include $(PGXS)
@@ -59,7 +58,7 @@ include $(PGXS)
 	@mkdir -p $(@D)
 	$(COMPILE.cc) $(OUTPUT_OPTION) $<
 
-$(shlib): $(HERE)exports.map $(HERE)append_path.ld
+$(shlib): $(HERE)exports.map
 
 # The numbered pieces in their order. The folder counts, too: a piece may have gone.
 # Without the lines of the layers that a test build leaves out (core/base/layer.h).
