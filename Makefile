@@ -64,17 +64,19 @@ $(BUILD)/obj/static/%.o: %.cc Makefile | $(SQL)
 	@mkdir -p $(@D)
 	$(CXX) $(LIBRARY) -DSQLITE_CORE $(EXTRA_CXXFLAGS) -c $< -o $@
 
-# GoogleTest takes three times as long to compile with optimization.
-TEST_FLAGS = $(COMMON) -O0 -g1 -U_FORTIFY_SOURCE -Wno-conversion $(EXTRA_CXXFLAGS) \
+# GoogleTest takes three times as long to compile with optimization, and twice as long with g++.
+# Debian's valgrind cannot read the DWARF 5 that clang writes.
+TEST_CXX := clang++
+TEST_FLAGS = $(COMMON) -O0 -gdwarf-4 -g1 -U_FORTIFY_SOURCE -Wno-conversion $(EXTRA_CXXFLAGS) \
   -DSQLITE_ENABLE_SESSION -DSQLITE_ENABLE_PREUPDATE_HOOK
 PRECOMPILED := $(BUILD)/obj/test/precompiled.h
 $(PRECOMPILED).gch: regress/support/precompiled.h Makefile
 	@mkdir -p $(@D)
-	$(CXX) $(TEST_FLAGS) -x c++-header $< -o $@
+	$(TEST_CXX) $(TEST_FLAGS) -fpch-instantiate-templates -x c++-header $< -o $@
 
 $(BUILD)/obj/test/%.o: %.cc $(PRECOMPILED).gch
 	@mkdir -p $(@D)
-	$(CXX) $(TEST_FLAGS) -include $(PRECOMPILED) -c $< -o $@
+	$(TEST_CXX) $(TEST_FLAGS) -include $(PRECOMPILED) -c $< -o $@
 
 $(SQL): $(BUILD)/obj/%.inc: %.sql scripts/embed-sql.awk
 	@mkdir -p $(@D)

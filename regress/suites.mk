@@ -32,7 +32,7 @@ CLIENT_TEST_OBJ := $(call objects_in,$(BUILD)/obj/test,client) \
   $(addprefix $(BUILD)/obj/test/regress/stress/,actor.o fuzz/error_fuzz.o)
 $(CLIENT_TEST_OBJ): $(BUILD)/obj/test/%.o: %.cc Makefile
 	@mkdir -p $(@D)
-	$(CXX) $(TEST_FLAGS) $(CLIENT_INCLUDES) -c $< -o $@
+	$(TEST_CXX) $(TEST_FLAGS) $(CLIENT_INCLUDES) -c $< -o $@
 CLIENT_TEST_INPUTS := $(call objects_in,$(TEST_OBJ),client) $(CLIENT)/libfence_client.a
 $(BUILD)/regress/client: $(CLIENT_TEST_INPUTS)
 	$(LINK_CLIENT) -lgtest_main -lgtest
@@ -89,7 +89,7 @@ check-slow: built node-modules  ## dumps, failovers, kill -9, examples, a short 
 	@$(QUIETLY) examples
 	@$(call pytest,slow) -m 'slow or examples' $(SUITES:%=regress/%)
 
-check-examples: built node-modules  ## only the programs of examples/ and of the guide
+check-examples: built node-modules
 	@$(QUIETLY) examples
 	@$(call pytest,examples) -m examples regress/docs
 

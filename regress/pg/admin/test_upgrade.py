@@ -63,10 +63,10 @@ def create(server, database, version="", partitions=1):
 
 def catalog(server, database):
     """Every definition, comment and privilege, and which tables pg_dump includes. Only this mode
-    of pg_dump shows the members of an extension; the OIDs that it also shows are left out."""
+    of pg_dump shows the members of an extension; the OIDs and counters in it are left out."""
     dump = server.run("pg_dump", "--schema-only", "--binary-upgrade", database)
     noise = (r"--|\\|SET relfrozenxid|WHERE oid = '\d+'"
-             r"|SELECT pg_catalog.binary_upgrade_(set_next|create_empty)")
+             r"|SELECT pg_catalog.(setval|binary_upgrade_(set_next|create_empty))")
     return [line for line in dump.splitlines() if not re.match(noise, line)] + server.sql(
         "SELECT extversion, relation::regclass::text, condition FROM pg_extension,"
         " unnest(extconfig, extcondition) AS dumped(relation, condition) ORDER BY 2", database
