@@ -1,4 +1,5 @@
 """A cluster and a dump that 0.1.0 wrote, under this library. See migrations/README.md."""
+import itertools
 import re
 import shutil
 import subprocess
@@ -67,7 +68,10 @@ def catalog(server, database):
     dump = server.run("pg_dump", "--schema-only", "--binary-upgrade", database)
     noise = (r"--|\\|SET relfrozenxid|WHERE oid = '\d+'"
              r"|SELECT pg_catalog.(setval|binary_upgrade_(set_next|create_empty))")
-    return [line for line in dump.splitlines() if not re.match(noise, line)] + server.sql(
+    lines = [line for line in dump.splitlines() if not re.match(noise, line)]
+    # The order in which roles were granted a privilege means nothing.
+    runs = itertools.groupby(lines, lambda line: line.startswith("GRANT "))
+    return [line for grants, run in runs for line in (sorted(run) if grants else run)] + server.sql(
         "SELECT extversion, relation::regclass::text, condition FROM pg_extension,"
         " unnest(extconfig, extcondition) AS dumped(relation, condition) ORDER BY 2", database
     ).splitlines()
