@@ -69,7 +69,7 @@ $(BUILD)/obj/static/%.o: %.cc Makefile | $(SQL)
 TEST_CXX := clang++
 TEST_FLAGS = $(COMMON) -O0 -gdwarf-4 -g1 -U_FORTIFY_SOURCE -Wno-conversion $(EXTRA_CXXFLAGS) \
   -DSQLITE_ENABLE_SESSION -DSQLITE_ENABLE_PREUPDATE_HOOK
-PRECOMPILED := $(BUILD)/obj/test/precompiled.h
+PRECOMPILED := $(BUILD)/obj/test/regress/support/precompiled.h
 $(PRECOMPILED).gch: regress/support/precompiled.h Makefile
 	@mkdir -p $(@D)
 	$(TEST_CXX) $(TEST_FLAGS) -fpch-instantiate-templates -x c++-header $< -o $@
