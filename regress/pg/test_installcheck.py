@@ -7,6 +7,7 @@ from commands import BUILD, run, succeed
 from pgserver import Server
 
 HERE = Path(__file__).parent
+INITDB = Server.initdb  # the clusters that conftest.py copies belong to postgres
 INSTALLCHECK = ["make", "-s", f"BUILD={BUILD}", "installcheck"]
 
 
@@ -32,7 +33,9 @@ def test_output_is_as_expected(path, results):
         pytest.fail("".join(difflib.unified_diff(expected, printed, "expected", "printed")))
 
 
-def test_it_passes_with_the_settings_of_a_new_cluster(tmp_path):
+def test_it_passes_with_the_settings_of_a_new_cluster_and_any_superuser(tmp_path, monkeypatch):
+    monkeypatch.setattr("pgserver.USER", "somebody")
+    monkeypatch.setattr(Server, "initdb", INITDB)
     with Server(conf={"max_prepared_transactions": 0}) as server:
         succeed(*INSTALLCHECK, "ISOLATION=late_commit",
                 f"EXTRA_REGRESS_OPTS=--outputdir={tmp_path}", env=server.environment())

@@ -28,7 +28,7 @@ a	k	3	11111111-1111-4111-8111-111111111111	5	five
 \.
 BEGIN;
 SELECT fenced_append('a', 'k', 3, :'w1', 6, 'six');
-SELECT key, role, state FROM fence_holders;
+SELECT key, role = :'USER' AS mine, state FROM fence_holders;
 COMMIT;
 SELECT fence_check('a', 'k', 3, :'w1');
 SELECT fence_drain('a', 'k', 3, :'w1', 0);
