@@ -11,10 +11,10 @@ tests: $(PROGRAMS) $(BUILD)/regress/actor
 
 # The rules are linked in; the extension is loaded at run time, as an application does it.
 $(BUILD)/regress/core: $(call objects_in,$(BUILD)/obj/test,core) $(CORE_OBJ)
-# These two ask the compiler whether there is a sanitizer.
-OWN_TESTS := $(addprefix regress/sqlite/base/,host_test.o static_test.o)
-$(BUILD)/regress/sqlite: $(filter-out $(OWN_TESTS:%=$(TEST_OBJ)/%),$(call objects_in,$(TEST_OBJ),sqlite)) \
-  $(OWN_TESTS:%=$(BUILD)/obj/test/%) $(CORE_OBJ)
+# static_test.cc asks its compiler whether the library needs a sanitizer's run time.
+STATIC_TEST := regress/sqlite/base/static_test.o
+$(BUILD)/regress/sqlite: $(filter-out %/$(STATIC_TEST),$(call objects_in,$(TEST_OBJ),sqlite)) \
+  $(BUILD)/obj/test/$(STATIC_TEST) $(CORE_OBJ)
 $(BUILD)/regress/core $(BUILD)/regress/sqlite:
 	@mkdir -p $(@D)
 	$(CXX) -o $@ $^ -lsqlite3 -lgtest_main -lgtest -lpthread $(LDFLAGS) $(EXTRA_LDFLAGS)
@@ -129,14 +129,15 @@ SANITIZE := $(UBSAN) -fsanitize=address
 ASAN := $(abspath $(BUILD))/asan
 NOT_SCALE := --deselect sqlite/oplog/scale_test.cc
 # The product is instrumented, and so are the tests of core/, whose buffers it writes to. The other
-# tests are linked from their ordinary objects.
+# tests are linked from their ordinary objects. host_test.cc needs RTLD_DEEPBIND, which ASan forbids.
 # A server that was not built for it does not start under AddressSanitizer: PostgreSQL's have UBSan alone.
 check-sanitize: built  ## the C++ tests under AddressSanitizer and UBSan
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
 	  sqlite $(addprefix $(BUILD)/asan/,client/fence regress/core regress/sqlite regress/client)
 	@$(call clang_variant,ubsan,$(UBSAN),$(SANITIZER_RUNTIME)) pg
 	@export FENCE_EXTENSION=$(ASAN)/sqlite/fence.so; \
-	  $(call pytest,asan) --programs=$(ASAN) -m gtest $(NOT_SCALE) regress/sqlite regress/client regress/core
+	  $(call pytest,asan) --programs=$(ASAN) -m gtest $(NOT_SCALE) --deselect sqlite/base/host_test.cc \
+	    regress/sqlite regress/client regress/core
 	@export BUILD=$(BUILD)/ubsan FENCE_COMMAND=$(ASAN)/client/fence; \
 	  $(call pytest,ubsan) -k 'not specs' regress/pg/test_installcheck.py regress/client/test_cli.py
 

@@ -7,17 +7,8 @@
 
 #include "regress/sqlite/harness.h"
 
-// The run time of AddressSanitizer does not let a library be loaded with its own symbols first.
-#ifdef __has_feature
-#if __has_feature(address_sanitizer)
-#define FENCE_TEST_NO_SECOND_COPY
-#endif
-#endif
-
 namespace fence::test {
 namespace {
-
-#ifndef FENCE_TEST_NO_SECOND_COPY
 
 // The library that these tests are linked with, loaded once more from a file of its own.
 class SecondSqlite {
@@ -95,8 +86,6 @@ TEST(Host, another_copy_of_sqlite_is_refused_while_the_first_has_connections) {
   EXPECT_TRUE(succeeded(plain.load()));
   EXPECT_OK(plain, "SELECT fence_install()");
 }
-
-#endif
 
 }  // namespace
 }  // namespace fence::test
