@@ -154,8 +154,9 @@ check-threads: built
 
 VALGRIND := valgrind --quiet --error-exitcode=1 --leak-check=full \
   --errors-for-leak-kinds=definite,indirect --show-leak-kinds=definite,indirect
+check-valgrind: export GTEST_UNDER := $(VALGRIND)
 check-valgrind: built
-	@$(call pytest,valgrind) --under='$(VALGRIND)' --timeout=0 -m gtest $(NOT_SCALE) regress/sqlite
+	@$(call pytest,valgrind) --timeout=0 -m gtest $(NOT_SCALE) regress/sqlite
 
 export FUZZ_SECONDS ?= 15
 check-fuzz:

@@ -1,7 +1,7 @@
 """Makes each GoogleTest case a pytest test, under the .cc file that defines it.
 
 core/, sqlite/ and client/ have one program each, in $BUILD/regress. The selected cases of a file
-run in one process.
+run in one process, under the command in $GTEST_UNDER if that is set.
 """
 import contextlib
 import functools
@@ -22,7 +22,6 @@ Cases = dict[str, dict[str, Any]]  # "Suite.name": what GoogleTest reports about
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--programs", default=os.environ.get("BUILD", "build"),
                      help="the build whose GoogleTest programs are run")
-    parser.addoption("--under", default="", help="a command that runs them, such as valgrind")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -78,7 +77,7 @@ class Source(pytest.File):
     def outcome(self) -> tuple[Cases, int, str]:
         names = ":".join(item.name for item in self.session.items if item.parent is self)
         on_server = self.program.name == "client"
-        return run([*self.config.getoption("under").split(), str(self.program),
+        return run([*os.environ.get("GTEST_UNDER", "").split(), str(self.program),
                     f"--gtest_filter={names}"],
                    client_server(self.config).environment() if on_server else dict(os.environ))
 
