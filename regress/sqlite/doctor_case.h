@@ -56,6 +56,9 @@ struct DoctorCase {
   Treatment heal;  // what the comments among the repairs say
 };
 
+// Without this GoogleTest prints the bytes, and valgrind reports the padding among them.
+inline void PrintTo(const DoctorCase& one, std::ostream* out) { *out << one.name; }
+
 // All cases; they register themselves.
 std::vector<DoctorCase>& doctor_cases();
 struct DoctorCases {
