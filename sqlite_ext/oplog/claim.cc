@@ -1,4 +1,4 @@
-// Claims of one key: oplog_metadata_upsert and its quiet form.
+// Claims: oplog_metadata_upsert, its quiet form, and many at once.
 #include <cstring>
 
 #include "core/base/argument.h"
