@@ -84,6 +84,13 @@ enum class Layer {
   fair_queue,          // who waits for a key gets it in his turn
   snapshot_check,      // PostgreSQL: nobody acts on a snapshot older than his delegation
   earlier_writers,     // PostgreSQL: the next holder waits until those before him have gone
+  row_triggers,        // PostgreSQL: writes to Fence's tables fire AFTER ROW triggers
+  swapped_table,       // PostgreSQL: a table is not read with a snapshot older than its rewrite
+  single_insert,       // PostgreSQL: logical decoding shows no row that was taken back
+  repeat_waits,        // a call that changes nothing waits for the disk and standbys too
+  adopted_subscriber,  // PostgreSQL: an adopted subscriber takes no more rows from its publisher
+  directory_sync,      // SQLite: a claim waits until the unlink of its journal is on the disk
+  late_duplicate,      // a grant whose request was answered before changes nothing
   cache_page,          // PostgreSQL: a row is not looked for on a page that is there no more
   cache_name,          // PostgreSQL: nor is another key's row at its place taken for it
   cache_version,       // PostgreSQL: nor a version that was replaced

@@ -79,6 +79,10 @@ void put_template(const char* text, const Refusal& refusal, TextSink* out) noexc
       case 'm':
         put_plain(refusal.home, out);
         break;
+      case 'u':
+        out->put(
+            "; to migrate, run fence_unprotect, the change and fence_protect in one transaction");
+        break;
       default:
         return;  // an unfinished template: nothing sensible can follow
     }

@@ -27,8 +27,9 @@ const CodeRule& rule_of(Code code) noexcept;
 // Why something is refused: one sentence, and one action for the user.
 // In text and hint %e is the asserted epoch, %s the stored one, %w the stored
 // writer's fingerprint, %n a number, %f a few words of the case, %h a shard, %a
-// where its owner is to be found (", at ADDRESS", or nothing), and %m the name of a home. Neither
-// contains a brace: a reader of SQLite's message finds the JSON at the first one.
+// where its owner is to be found (", at ADDRESS", or nothing), %m the name of a home, and %u advice
+// for migrations. Neither contains a brace: a reader of SQLite's message finds the JSON at the
+// first one.
 struct Reason {
   Code code;
   const char* text;

@@ -127,7 +127,36 @@ const Reason* judge_renewal(const Delegation& delegation, const Holding& by, boo
   return contended || delegation.recalled_ms != 0 ? &reasons::renewal_recalled : nullptr;
 }
 
+GrantReceipt receipt_for(const Delegation& delegation) noexcept {
+  return {delegation.token(), delegation.deadline_ms, delegation.recovery};
+}
+
+bool is_valid(const GrantReceipt& receipt, const Moment& moment) noexcept {
+  return receipt.token.epoch == moment.reign.epoch &&
+         receipt.token.incarnation == moment.reign.incarnation &&
+         moment.now_ms < receipt.deadline_ms;
+}
+
+RequestMark mark_request(std::string_view scope, std::string_view key, const WriterHash& holder,
+                         std::string_view id) noexcept {
+  SipHash128 hash(holder.bytes);
+  hash.add_text(scope);
+  hash.add_text(key);
+  hash.add_text(id);
+  return hash.finish();
+}
+
 namespace {
+
+// The original answer, with no time left if its tenure has ended since.
+GrantVerdict repeat_late(const Delegation& delegation, const Asking& asking,
+                         const Moment& moment) noexcept {
+  GrantReceipt answer = asking.receipt;
+  if (judge_holder(delegation, {asking.holder, answer.token}, moment) != nullptr) {
+    answer.deadline_ms = moment.now_ms;
+  }
+  return {GrantVerdict::Action::repeat, 0, answer.recovery, answer};
+}
 
 // What binds others until it has lapsed for every clock does not bind the holder himself.
 GrantVerdict judge_own(const Delegation& delegation, const Asking& asking,
@@ -154,13 +183,16 @@ int64_t due_for(const Delegation& delegation, const Asking& asking, const Moment
 GrantVerdict judge_grant(const Delegation& delegation, const Asking& asking, bool absent_is_clean,
                          const Moment& moment) noexcept {
   using Action = GrantVerdict::Action;
-  if (!delegation.exists) {
-    return {Action::take, 0, !absent_is_clean};
-  }
-  const bool of_reign = is_of(delegation, moment.reign);
+  const bool of_reign = delegation.exists && is_of(delegation, moment.reign);
   const bool own = of_reign && delegation.holder == asking.holder;
   if (own && asking.same_request && moment.now_ms < delegation.deadline_ms) {
-    return {Action::repeat, 0, delegation.recovery};
+    return {Action::repeat, 0, delegation.recovery, receipt_for(delegation)};
+  }
+  if (is_valid(asking.receipt, moment) && layer(Layer::late_duplicate)) {
+    return repeat_late(delegation, asking, moment);
+  }
+  if (!delegation.exists) {
+    return {Action::take, 0, !absent_is_clean};
   }
   if (delegation.released) {
     return {Action::take, 0, !of_reign};

@@ -8,6 +8,7 @@
 
 #include "core/base/json_text.h"
 #include "core/base/refusal.h"
+#include "core/base/siphash.h"
 #include "core/base/token.h"
 
 namespace fence {
@@ -91,6 +92,22 @@ bool may_release(const Delegation& delegation, const Holding& by, const Moment& 
 const Reason* judge_renewal(const Delegation& delegation, const Holding& by, bool contended,
                             const Moment& moment) noexcept;
 
+// The answer to a grant. It is stored if the grant had a request_id, so that a duplicate is still
+// recognized after later requests have replaced the delegation.
+struct GrantReceipt {
+  Token token;  // all zeros: there is none
+  int64_t deadline_ms = 0;
+  bool recovery = false;
+};
+GrantReceipt receipt_for(const Delegation& delegation) noexcept;
+// Whether the lease that it granted could still run. After that it may be deleted.
+bool is_valid(const GrantReceipt& receipt, const Moment& moment) noexcept;
+
+// The key under which a receipt is stored: a hash of the lock, the holder and the request_id.
+using RequestMark = Seal;
+RequestMark mark_request(std::string_view scope, std::string_view key, const WriterHash& holder,
+                         std::string_view id) noexcept;
+
 struct GrantVerdict {
   enum class Action : unsigned char {
     take,    // there is no other holder, or it is time to revoke his right
@@ -102,6 +119,7 @@ struct GrantVerdict {
   int64_t look_again_ms = 0;  // to wait: until then at most, unless something changes
   // To take: the predecessor did not release in this reign, so what he left may be half done.
   bool recovery = false;
+  GrantReceipt answer = {};  // to repeat
 };
 
 // What a grant asks for, beside its holder.
@@ -112,6 +130,7 @@ struct Asking {
   int64_t since_first = 0;
   bool same_request = false;  // the delegation was granted to the same request
   bool contended = false;     // others wait for the key, and longer than this request
+  GrantReceipt receipt;       // of an earlier request with the same mark
 };
 
 // Of several who wait for a key the caller judges the first only.

@@ -9,12 +9,12 @@ const Reason not_asserted = {Code::not_asserted,
                              "the transaction has not asserted the key of this row of %f",
                              "call fence_assert(namespace, key, epoch, writer) in the same "
                              "transaction, before the statement "
-                             "that writes; a row that moves to another key needs both keys"};
+                             "that writes; a row that moves to another key needs both keys%u"};
 const Reason delegation_not_asserted = {
     Code::not_asserted,
     "the transaction has not asserted a delegation of the key of this row of %f",
     "call delegation_assert(scope, key, holder, token) in the same transaction, with the table's "
-    "namespace as scope, before the statement that writes"};
+    "namespace as scope, before the statement that writes%u"};
 const Reason not_replicated = {
     Code::not_asserted,
     "the transaction has not asserted the key of this row of %f, which arrived "
@@ -60,9 +60,11 @@ const Reason not_protected = {Code::configuration, "%f is not protected",
                               "fence_protected lists the tables that are"};
 const Reason not_registered = {
     Code::configuration, "%f has a trigger of Fence's and is not protected",
-    "protect it by fence_protect, or drop its triggers fence_rows and fence_truncate"};
+    "in a schema-only copy, call fence_install(); otherwise call fence_protect for it, or drop "
+    "Fence's triggers"};
 const Reason lost_key = {Code::configuration, "%f, so nobody can tell whose its rows are",
-                         "fence_doctor shows what to do; fence_protect can name the columns anew"};
+                         "after a rename, call fence_protect again with the new column name; "
+                         "fence_doctor prints that call"};
 }  // namespace reasons
 
 namespace {

@@ -39,7 +39,7 @@ const Reason floor_at_ceiling = {
     "lower it by fence_reset before it is purged; a namespace where it was is bound no more"};
 const Reason shard_not_asserted = {
     Code::not_asserted, "this transaction has not asserted shard %h, whose key a row of %f has",
-    "call fence_assert_shard in the transaction before the row is changed"};
+    "call fence_assert_shard in the transaction before the row is changed%u"};
 }  // namespace reasons
 
 bool can_mint(const Shard& shard) noexcept { return shard.seen < INT64_MAX; }
@@ -53,14 +53,15 @@ bool mint(Shard* shard) noexcept {
   return true;
 }
 
-bool is_sound_evidence(int64_t epoch) noexcept { return epoch >= 0 && epoch < INT64_MAX - 1; }
+bool is_sound_evidence(int64_t epoch) noexcept { return epoch >= 0 && epoch <= int64_t{1} << 62; }
 
 bool is_news(const Shard& shard, int64_t claimed) noexcept {
   return is_sound_evidence(claimed) && claimed > shard.seen;
 }
 
 bool is_news(const Shard& shard, const Conflict& conflict) noexcept {
-  return is_sound_evidence(conflict.epoch) && can_mint(shard) &&
+  // What the shard has seen is known without the report, however high it is.
+  return (is_sound_evidence(conflict.epoch) || conflict.epoch <= shard.seen) && can_mint(shard) &&
          (conflict.epoch > shard.epoch || (conflict.epoch == shard.epoch && conflict.other_writer));
 }
 
@@ -75,7 +76,7 @@ void note_recorded(int64_t epoch, Shard* shard) noexcept {
 }
 
 const Reason* judge_floor_in_space(int64_t floor) noexcept {
-  return floor < 0 || is_sound_evidence(floor) ? nullptr : &reasons::floor_at_ceiling;
+  return floor < INT64_MAX - 1 ? nullptr : &reasons::floor_at_ceiling;
 }
 
 void note_claimed(int64_t claimed, Shard* shard) noexcept {

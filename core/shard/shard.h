@@ -46,8 +46,8 @@ bool can_mint(const Shard& shard) noexcept;
 // Raises the epoch above everything that was seen. False, nothing changed, where none is left.
 bool mint(Shard* shard) noexcept;
 
-// May an epoch that somebody reports be believed? From 0 to 2^63-3: one that leaves less than two
-// to mint is ignored, or a report could end the shard.
+// May an epoch that somebody reports be believed? From 0 to 2^62. A higher one is ignored, or one
+// report could leave the shard too few epochs to mint.
 bool is_sound_evidence(int64_t epoch) noexcept;
 
 // Does the claim of the shard's owner to hold it at that epoch say anything new?

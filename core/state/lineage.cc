@@ -18,9 +18,6 @@ const Reason parent_unknown = {
     Code::configuration,
     "the history of timeline %n is not in pg_wal: it is unknown where it branched off",
     "claim the keys anew, each at a higher epoch"};
-const Reason install_unknown = {
-    Code::corrupt, "fence_internal.install has not exactly one row",
-    "as superuser, with its triggers disabled, leave one row in it, then call fence_adopt()"};
 }  // namespace reasons
 
 namespace {

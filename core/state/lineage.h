@@ -59,7 +59,6 @@ namespace reasons {
 extern const Reason older_file;  // %n: the generation of the file
 extern const Reason foreign_database;
 extern const Reason parent_unknown;  // %n: the timeline
-extern const Reason install_unknown;
 }  // namespace reasons
 
 }  // namespace fence

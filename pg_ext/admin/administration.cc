@@ -6,7 +6,7 @@
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/shard/shard_binding.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/key_content.h"
@@ -134,8 +134,8 @@ FENCE_FUNCTION(fence_pg_purge) {
     if (!space.empty()) {
       mint_past_floor(name.ns, space, rule.floor);
     }
-    flush_with_this_transaction();
   }
+  flush_with_this_transaction();
   if (is_scope_waited_for(name.ns)) {
     end_waits();
   }
@@ -242,13 +242,6 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
 
 // What this is and how it stands: fence_version, fence_capabilities.
 
-namespace {
-
-// The layout of Fence's tables; a change needs a step in migrations/.
-constexpr int64_t format = 1;
-
-}  // namespace
-
 FENCE_FUNCTION(fence_pg_version) {
   static_cast<void>(fcinfo);
   PG_RETURN_DATUM(CStringGetTextDatum(FENCE_VERSION));
@@ -260,7 +253,7 @@ FENCE_FUNCTION(fence_pg_capabilities) {
   json.put("{\"engine\":\"postgresql\",\"engine_version\":");
   json.put_name(GetConfigOption("server_version", false, false));
   json.put(",\"fence_version\":\"" FENCE_VERSION "\",\"format\":");
-  json.put_number_or_null(format);
+  json.put_number_or_null(relations().format());
   const Reason* away = whereabouts().away;
   json.put(",\"fencing\":");
   json.put(away == nullptr ? "true,\"reason\":null" : "false,\"reason\":");

@@ -3,18 +3,18 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/protect/protected_table.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/state/subscription.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "access/timeline.h"
 #include "access/xlog.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_trigger.h"
@@ -43,7 +43,10 @@ void begin_call(const char* name) {
 }
 
 // Whoever inserts there, a restore above all, comes before it or after it.
-Relation lock_lineage() { return open_table(relations().lineage, ShareRowExclusiveLock); }
+Relation lock_lineage() {
+  flush_with_this_transaction();
+  return open_table(relations().lineage, ShareRowExclusiveLock);
+}
 
 // The rest of the call is a transaction that is flushed like a claim.
 void add_row(Relation table, const LineageRow& row) {
@@ -61,12 +64,8 @@ void add_row(Relation table, const LineageRow& row) {
       Int32GetDatum(count_entry_partitions())};
   bool nulls[lineage_columns] = {};
   nulls[lineage_columns - 2] = row.accepted_from == no_timeline;
-  HeapTuple tuple = heap_form_tuple(RelationGetDescr(table), values, nulls);
-  CatalogTupleInsert(table, tuple);
-  heap_freetuple(tuple);
   CacheInvalidateRelcache(table);
-  CommandCounterIncrement();
-  flush_with_this_transaction();
+  insert_row(table, values, nulls);
 }
 
 // What must fire in every mode of session_replication_role.
@@ -168,13 +167,14 @@ uint32_t parent_of(uint32_t timeline) {
 FENCE_FUNCTION(fence_pg_adopt) {
   static_cast<void>(fcinfo);
   begin_call("fence_adopt()");
+  check_subscription_complete();  // first: a worker that copies a table holds the lock below
   Relation table = lock_lineage();
   mend_triggers();
+  if (whereabouts().installs != 1) {
+    renew_install();
+  }
   const Whereabouts& here = whereabouts();
   check_entries_arrived(here.lineage);
-  if (here.installs != 1) {
-    raise_error(reasons::install_unknown);
-  }
   int64_t generation = here.lineage.generation;
   if (here.away == nullptr) {
     ereport(NOTICE, (errmsg("the state of Fence lives in this database already")));

@@ -3,6 +3,7 @@
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
+#include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
@@ -57,6 +58,7 @@ FENCE_FUNCTION(fence_pg_begin_access) {
   }
   table_close(table, NoLock);
   warn_of_other_nodes();
+  commit_like_a_write();
   PG_RETURN_OID(get_role_oid(NameStr(*DatumGetName(arguments.datum(0))), false));
 }
 

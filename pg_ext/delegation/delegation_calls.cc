@@ -120,13 +120,13 @@ FENCE_FUNCTION(fence_pg_accept) {
   if (reason != nullptr) {
     raise_error(floor_refusal(name, *reason, stored.floor, by));
   }
+  flush_with_this_transaction();
   if (stored.floor.exists && stored.floor.token == by.token) {
     PG_RETURN_BOOL(false);
   }
   stored.floor = {true, by.token, by.holder};
   stored.acquired = U64FromFullTransactionId(GetTopFullTransactionId());
   write_floor(name, stored);
-  flush_with_this_transaction();
   PG_RETURN_BOOL(true);
 }
 
@@ -167,6 +167,7 @@ FENCE_FUNCTION(fence_pg_scope_set) {
     wanted.incarnation = find_life().incarnation;
     write_scope(name, wanted);
   }
+  flush_with_this_transaction();
   PG_RETURN_VOID();
 }
 

@@ -8,6 +8,7 @@
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/receipt_store.h"
 
 extern "C" {
 #include "libpq/libpq-be.h"
@@ -83,6 +84,9 @@ class Waiter {
     const Life life = find_life();
     turn.moment = moment_of(request_.name.ns, life);
     asking_.same_request = !request_.id.empty() && turn.stored.request == request_.id;
+    if (!request_.id.empty()) {
+      asking_.receipt = read_receipt(request_.mark()).receipt;
+    }
     asking_.contended = !first_ && is_waited_for(request_.name);
     turn.verdict = judge_grant(turn.stored.delegation, asking_, life.clean, turn.moment);
     return turn;

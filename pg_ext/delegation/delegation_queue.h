@@ -19,6 +19,8 @@ struct GrantRequest {
   int64_t wait_ms = 0;
   std::string_view id;  // request_id; empty: none
   Requester requester;
+
+  RequestMark mark() const { return mark_request(name.ns, name.key, holder, id); }
 };
 
 // What is to be done for the request, and the locks that go with it: to take the key, or to renew

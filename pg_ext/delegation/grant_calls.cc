@@ -13,6 +13,7 @@
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/receipt_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
@@ -114,9 +115,30 @@ StoredDelegation store_renewal(const RecordName& name, int64_t lease_ms, const M
   return stored;
 }
 
-Datum answer(const Delegation& delegation, bool recovery) {
+GrantReceipt grant(const GrantRequest& request, const Turn& turn) {
+  if (turn.verdict.action == GrantVerdict::Action::repeat) {
+    if (read_receipt(request.mark()).flushed) {
+      flush_with_this_transaction();
+    }
+    return turn.verdict.answer;
+  }
+  StoredDelegation stored = turn.stored;
+  if (turn.verdict.action == GrantVerdict::Action::take) {
+    stored = store_grant(request, turn);
+  } else {
+    stored.request = request.id.empty() ? stored.request : request.id;
+    stored = store_renewal(request.name, request.lease_ms, turn.moment, stored);
+  }
+  const GrantReceipt receipt = receipt_for(stored.delegation);
+  if (!request.id.empty()) {
+    store_receipt(request.mark(), receipt, turn.moment);
+  }
+  return receipt;
+}
+
+Datum answer(const GrantReceipt& receipt) {
   JsonResult json;
-  put_grant(delegation.token(), delegation.deadline_ms - boottime_ms(), recovery, home_now().name,
+  put_grant(receipt.token, receipt.deadline_ms - boottime_ms(), receipt.recovery, home_now().name,
             &json);
   return json.as_jsonb();
 }
@@ -137,16 +159,7 @@ FENCE_FUNCTION(fence_pg_grant) {
   begin_own_transaction();
   check_quarantine(request.name, moment_of(request.name.ns, Life()));
   begin_life_if_new();
-  const Turn turn = wait_for_turn(request);
-  Delegation granted = turn.stored.delegation;
-  if (turn.verdict.action == GrantVerdict::Action::take) {
-    granted = store_grant(request, turn).delegation;
-  } else if (turn.verdict.action == GrantVerdict::Action::renew) {
-    StoredDelegation before = turn.stored;
-    before.request = request.id.empty() ? before.request : request.id;
-    granted = store_renewal(request.name, request.lease_ms, turn.moment, before).delegation;
-  }
-  PG_RETURN_DATUM(answer(granted, granted.recovery));
+  PG_RETURN_DATUM(answer(grant(request, wait_for_turn(request))));
 }
 
 // (scope, key, holder, token, lease_ms)
@@ -172,7 +185,8 @@ FENCE_FUNCTION(fence_pg_renew_delegation) {
   if (reason != nullptr) {
     raise_error(lock_refusal(name, *reason, stored.delegation, &by));
   }
-  PG_RETURN_DATUM(answer(store_renewal(name, lease_ms, moment, stored).delegation, false));
+  const Delegation renewed = store_renewal(name, lease_ms, moment, stored).delegation;
+  PG_RETURN_DATUM(answer({renewed.token(), renewed.deadline_ms, false}));
 }
 
 namespace {

@@ -65,12 +65,12 @@ Home begin_change() {
   check_home({});
   begin_own_transaction();
   lock_home();
+  flush_with_this_transaction();
   return home_now();
 }
 
 Datum finish_change(const Home& home) {
   write_home(home);
-  flush_with_this_transaction();
   return describe(home);
 }
 

@@ -24,6 +24,7 @@ constexpr uint16 tag_claim_queue = 0x4fe3;
 constexpr uint16 tag_domain = 0x4fe4;
 constexpr uint16 tag_queue = 0x4fe5;
 constexpr uint16 tag_waiter = 0x4fe6;
+constexpr uint16 tag_insert = 0x4fe7;
 
 // Of the key. AccessShare: a transaction has asserted it (blocks nobody here). Share:
 // a commit, or the end of a bare call, is under way. Exclusive: a claim is.
@@ -34,6 +35,8 @@ LOCKTAG claimant_tag(uint64_t hash, const Claimant& claimant);
 // Of who writes without an epoch. Exclusive: such a writer. Share: a writer who states one,
 // where the mode takes both; neither sees what the other has not committed.
 LOCKTAG unfenced_tag(uint64_t hash);
+// Of (key, epoch). Exclusive: an append looks for an idx and inserts it. Released within the call.
+LOCKTAG insert_tag(uint64_t hash, int64_t epoch);
 // Of the key. Exclusive: claims, and what takes their locks, one after another.
 LOCKTAG claim_queue_tag(uint64_t hash);
 // Of all keys of the database, for transactions that have asserted more of them than the lock

@@ -20,6 +20,10 @@ LOCKTAG claimant_tag(uint64_t hash, const Claimant& claimant) {
   return make_tag(claimant_hash(hash, claimant), tag_claimant);
 }
 
+LOCKTAG insert_tag(uint64_t hash, int64_t epoch) {
+  return make_tag(hash ^ static_cast<uint64_t>(epoch), tag_insert);
+}
+
 LOCKTAG claim_queue_tag(uint64_t hash) { return make_tag(hash, tag_claim_queue); }
 
 LOCKTAG domain_tag() { return make_tag(0, tag_domain); }

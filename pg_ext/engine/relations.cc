@@ -7,8 +7,6 @@
 
 extern "C" {
 #include "access/sysattr.h"
-#include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "utils/inval.h"
 #include "utils/rls.h"
@@ -36,7 +34,7 @@ const OwnTable* find_known(Oid relation) {
        {&known.record, &known.entry, &known.trim_mark, &known.value, &known.ns, &known.access,
         &known.lineage, &known.install, &known.protected_table, &known.shard_space, &known.shard,
         &known.executor, &known.home, &known.incarnation, &known.life, &known.delegation,
-        &known.external_scope, &known.token_floor}) {
+        &known.external_scope, &known.token_floor, &known.request}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -52,7 +50,7 @@ void on_relation_change(Datum, Oid relation) {
   }
 }
 
-void on_role_change(Datum, int, uint32) { ++changes; }
+void on_catalog_change(Datum, int, uint32) { ++changes; }
 
 // An index that is missing is a fault of the table, and found where that is opened.
 OwnTable find(const TableShape& shape, Oid schema) {
@@ -81,22 +79,11 @@ void find_spread(Relations* found, Oid schema) {
   }
 }
 
-// Of a new version of a row that did not find room on the page of the old one. Its key stood there
-// before, so nobody looks whether that is there already: it would be a look at all its versions, of
-// which an old snapshot keeps thousands.
-void add_index_entries(Relation table, TupleTableSlot* row, compat::IndexUpdate which) {
-  ResultRelInfo* target = CatalogOpenIndexes(table);
-  Datum values[INDEX_MAX_KEYS];
-  bool nulls[INDEX_MAX_KEYS];
-  for (int i = 0; i < target->ri_NumIndices; ++i) {
-    IndexInfo* info = target->ri_IndexRelationInfo[i];
-    if (info->ii_ReadyForInserts && compat::needs_entry(*info, which)) {
-      FormIndexDatum(info, row, nullptr, values, nulls);
-      index_insert(target->ri_IndexRelationDescs[i], values, nulls, &row->tts_tid, table,
-                   UNIQUE_CHECK_NO, true, info);
-    }
-  }
-  CatalogCloseIndexes(target);
+TransactionId find_last_alteration(Relation table) {
+  HeapTuple row = SearchSysCache1(RELOID, ObjectIdGetDatum(RelationGetRelid(table)));
+  const TransactionId writer = HeapTupleHeaderGetXmin(row->t_data);
+  ReleaseSysCache(row);
+  return writer;
 }
 
 }  // namespace
@@ -116,8 +103,9 @@ const Relations& relations() {
   static bool registered = false;
   if (!registered) {
     CacheRegisterRelcacheCallback(on_relation_change, 0);
-    CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, on_role_change, 0);
-    CacheRegisterSyscacheCallback(AUTHOID, on_role_change, 0);
+    CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, on_catalog_change, 0);
+    CacheRegisterSyscacheCallback(AUTHOID, on_catalog_change, 0);
+    CacheRegisterSyscacheCallback(SUBSCRIPTIONRELMAP, on_catalog_change, 0);
     registered = true;
   }
   if (is_current(Layer::cache_tables, looked_up)) {
@@ -148,6 +136,9 @@ const Relations& relations() {
   found.delegation = find(shapes::delegation, schema);
   found.external_scope = find(shapes::external_scope, schema);
   found.token_floor = find(shapes::token_floor, schema);
+  if (OidIsValid(get_relname_relid(shapes::request.name, schema))) {
+    found.request = find(shapes::request, schema);
+  }
   found.delegation_counter = get_relname_relid("delegation_counter", schema);
   found.life_began = get_relname_relid("life_began", schema);
   known = found;
@@ -171,6 +162,7 @@ Relation open_table(const OwnTable& own, LOCKMODE lock) {
     if (fault.refused()) {
       raise_error(fault);
     }
+    own.altered_by = find_last_alteration(table);
     own.sound = before;
   }
   return table;
@@ -213,79 +205,6 @@ char* qualified_name(Oid relation) {
   return quote_qualified_identifier(schema, get_rel_name(relation));
 }
 
-void store_row(Relation table, const ItemPointerData& replaced, Datum* values, bool* nulls) {
-  HeapTuple tuple = heap_form_tuple(RelationGetDescr(table), values, nulls);
-  ItemPointerData row = replaced;
-  // The plain functions of the catalogs: they run no trigger.
-  if (ItemPointerIsValid(&row)) {
-    CatalogTupleUpdate(table, &row, tuple);
-  } else {
-    CatalogTupleInsert(table, tuple);
-  }
-  CommandCounterIncrement();
-  heap_freetuple(tuple);
-}
-
-void insert_row(Relation table, Datum* values, bool* nulls) {
-  bool none[MaxHeapAttributeNumber] = {};
-  store_row(table, ItemPointerData(), values, nulls == nullptr ? none : nulls);
-}
-
-RowWriter::RowWriter(const OwnTable& own)
-    : table_(open_table(own, RowExclusiveLock)), indexes_(CatalogOpenIndexes(table_)) {}
-
-void RowWriter::store(const ItemPointerData& replaced, Datum* values, bool* nulls) {
-  HeapTuple tuple = heap_form_tuple(RelationGetDescr(table_), values, nulls);
-  ItemPointerData row = replaced;
-  if (ItemPointerIsValid(&row)) {
-    CatalogTupleUpdateWithInfo(table_, &row, tuple, indexes_);
-  } else {
-    CatalogTupleInsertWithInfo(table_, tuple, indexes_);
-  }
-  heap_freetuple(tuple);
-}
-
-void RowWriter::remove(const ItemPointerData& row) {
-  ItemPointerData place = row;
-  CatalogTupleDelete(table_, &place);
-}
-
-void RowWriter::end() {
-  CatalogCloseIndexes(indexes_);
-  CommandCounterIncrement();
-  table_close(table_, NoLock);
-}
-
-bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls) {
-  TupleTableSlot* slot = table_slot_create(table, nullptr);
-  const auto columns = static_cast<size_t>(RelationGetNumberOfAttributes(table));
-  ExecClearTuple(slot);
-  std::memcpy(slot->tts_values, values, columns * sizeof *values);
-  std::memcpy(slot->tts_isnull, nulls, columns * sizeof *nulls);
-  ExecStoreVirtualTuple(slot);
-  TM_FailureData failure;
-  ItemPointerData tid = row;
-  LockTupleMode lock = LockTupleNoKeyExclusive;
-  compat::IndexUpdate indexes{};
-  const TM_Result result =
-      table_tuple_update(table, &tid, slot, GetCurrentCommandId(true), SnapshotSelf,
-                         InvalidSnapshot, false, &failure, &lock, &indexes);
-  if (result == TM_Ok && indexes != compat::no_index_update) {
-    add_index_entries(table, slot, indexes);
-  }
-  CommandCounterIncrement();
-  ExecDropSingleTupleTableSlot(slot);
-  return result == TM_Ok;
-}
-
-bool remove_row(Relation table, const ItemPointerData& row) {
-  TM_FailureData failure;
-  ItemPointerData tid = row;
-  const TM_Result result = table_tuple_delete(table, &tid, GetCurrentCommandId(true), SnapshotSelf,
-                                              InvalidSnapshot, false, &failure, false);
-  return result == TM_Ok || result == TM_SelfModified || result == TM_Deleted;
-}
-
 bool is_own_row(TupleTableSlot* row) {
   bool is_null = false;
   const Datum maker = slot_getsysattr(row, MinTransactionIdAttributeNumber, &is_null);
@@ -293,12 +212,8 @@ bool is_own_row(TupleTableSlot* row) {
 }
 
 // The index only once the table is locked: it may have been built anew meanwhile.
-IndexScan::IndexScan(const OwnTable& own) : table_(open_table(own, AccessShareLock)) {
-  index_ = index_open(own.key, AccessShareLock);
-}
-
 IndexScan::IndexScan(const OwnTable& own, Oid OwnTable::*index)
-    : table_(open_table(own, AccessShareLock)) {
+    : table_(open_table(own, AccessShareLock)), altered_by_(own.altered_by) {
   index_ = index_open(own.*index, AccessShareLock);
 }
 
@@ -379,13 +294,26 @@ void IndexScan::forget_keys() {
 
 bool IndexScan::next(ScanDirection direction) { return index_getnext_slot(scan_, direction, row_); }
 
-bool IndexScan::in_snapshot() const { return is_seen_by(GetActiveSnapshot()); }
+bool IndexScan::in_snapshot() const {
+  return IsolationUsesXactSnapshot() || IsInParallelMode()
+             ? table_tuple_satisfies_snapshot(table_, row_, GetActiveSnapshot())
+             : is_seen_by(GetActiveSnapshot());
+}
 
+// pg_repack swaps in a copy whose rows it has written itself, so a snapshot from before the swap
+// misses committed rows. An ordinary statement takes its snapshot after its table locks. A function
+// gets the snapshot first, and must take another if the table was altered in between.
 bool IndexScan::is_seen_by(Snapshot snapshot) const {
-  return table_tuple_satisfies_snapshot(table_, row_, snapshot);
+  if (after_lock_ == nullptr && XidInMVCCSnapshot(altered_by_, snapshot) &&
+      !TransactionIdIsCurrentTransactionId(altered_by_) && layer(Layer::swapped_table)) {
+    after_lock_ = RegisterSnapshot(GetLatestSnapshot());
+  }
+  return table_tuple_satisfies_snapshot(table_, row_,
+                                        after_lock_ != nullptr ? after_lock_ : snapshot);
 }
 
 void IndexScan::end() {
+  UnregisterSnapshot(after_lock_);
   index_endscan(scan_);
   ExecDropSingleTupleTableSlot(row_);
   index_close(index_, AccessShareLock);

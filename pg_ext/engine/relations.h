@@ -34,10 +34,14 @@ struct Relations {
   OwnTable delegation;            // (scope, key); likewise
   OwnTable external_scope;        // (scope)
   OwnTable token_floor;           // (scope, key)
+  OwnTable request;               // (mark, incarnation, counter); not in the schema of 0.1.0
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
   Oid life_began = InvalidOid;
+
+  // The format of the schema: 1 until a database of 0.1.0 has had ALTER EXTENSION fence UPDATE.
+  int format() const { return OidIsValid(request.table) ? 2 : 1; }
 };
 
 constexpr int record_columns = 13;
@@ -58,6 +62,7 @@ constexpr int life_columns = 9;
 constexpr int delegation_columns = 15;
 constexpr int external_scope_columns = 3;
 constexpr int token_floor_columns = 7;
+constexpr int request_columns = 7;
 
 // Looked up anew after anything about them changed; always the same object. ZF012 where
 // they do not exist.
@@ -89,9 +94,7 @@ HTAB* make_table_cache(const char* name, size_t size);
 class IndexScan {
  public:
   // The first keys columns of the index must equal what add() is given.
-  explicit IndexScan(const OwnTable& own);
-  // The same by another index of the table.
-  IndexScan(const OwnTable& own, Oid OwnTable::*index);
+  explicit IndexScan(const OwnTable& own, Oid OwnTable::*index = &OwnTable::key);
   void equal(std::string_view text);
   void equal(int64_t number);
   void equal_oid(Oid oid);
@@ -121,6 +124,8 @@ class IndexScan {
   void add(StrategyNumber strategy, RegProcedure procedure, Oid collation, Datum value);
 
   Relation table_;
+  TransactionId altered_by_;
+  mutable Snapshot after_lock_ = nullptr;
   Relation index_;
   IndexScanDesc scan_ = nullptr;
   TupleTableSlot* row_ = nullptr;
@@ -154,36 +159,6 @@ Datum bytes_datum(const unsigned char (&bytes)[16]);
 
 // The name of a table or index with its schema, quoted where it must be.
 char* qualified_name(Oid relation);
-
-// Adds a row, with its index entries and without running triggers: they are against
-// others. nulls may be nullptr. What was added is seen by the next command.
-void insert_row(Relation table, Datum* values, bool* nulls);
-
-// The same, or puts it in the place of the row at replaced, where that is valid. For tables and
-// keys that the caller has locked against other writers.
-void store_row(Relation table, const ItemPointerData& replaced, Datum* values, bool* nulls);
-
-// The same for many rows of one table: its indexes are opened once. What was stored is seen after
-// end().
-class RowWriter {
- public:
-  explicit RowWriter(const OwnTable& own);
-  void store(const ItemPointerData& replaced, Datum* values, bool* nulls);
-  void remove(const ItemPointerData& row);
-  void end();
-
- private:
-  Relation table_;
-  ResultRelInfo* indexes_;
-};
-
-// Puts another row of the same key in the place of one that a scan of this transaction sees,
-// unless another transaction that is still open has touched that: then false, at once.
-bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls);
-
-// Removes a row that a scan of this transaction sees, unless another transaction that is
-// still open has touched it: then false, at once. True where it is gone already.
-bool remove_row(Relation table, const ItemPointerData& row);
 
 // Whether this very transaction has stored the row.
 bool is_own_row(TupleTableSlot* row);

@@ -1,7 +1,7 @@
 #include "pg_ext/engine/row_place.h"
 
 #include "core/base/layer.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 
 extern "C" {
 #include "storage/bufmgr.h"

@@ -58,6 +58,8 @@ constexpr ColumnShape external_scope_shape[external_scope_columns] = {
     {TEXTOID}, {INT8OID}, {INT8OID}};
 constexpr ColumnShape token_floor_shape[token_floor_columns] = {
     {TEXTOID}, {TEXTOID}, {INT8OID}, {INT8OID}, {INT8OID}, {BYTEAOID}, {INT8OID}};
+constexpr ColumnShape request_shape[request_columns] = {{BYTEAOID}, {INT8OID}, {INT8OID}, {INT8OID},
+                                                        {INT8OID},  {BOOLOID}, {BOOLOID}};
 
 const Reason versions_differ = {
     Code::configuration, "the library and the tables of Fence are of different versions",
@@ -275,6 +277,8 @@ const TableShape external_scope = {"external_scope",
                                    {}};
 const TableShape token_floor = {
     "token_floor", token_floor_shape, token_floor_columns, {"token_floor_pkey", {1, 2}}, {}};
+const TableShape request = {
+    "request", request_shape, request_columns, {"request_pkey", {1, 3, 4}}, {}};
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {

@@ -47,6 +47,7 @@ extern const TableShape life;
 extern const TableShape delegation;
 extern const TableShape external_scope;
 extern const TableShape token_floor;
+extern const TableShape request;
 }  // namespace shapes
 
 // Where the rows of a table are, if not in it.
@@ -62,10 +63,11 @@ struct OwnTable {
   uint64_t placement = 0;      // of a shard of Citus, in the upper 48 bits: another after each move
   bool is_partition = false;   // of the entries
   mutable uint64_t sound = 0;  // it was found without fault as of that many changes
+  mutable TransactionId altered_by = InvalidTransactionId;  // wrote its row in pg_class
 };
 
 // ZF012: why Fence cannot use an open table of its own, or no reason. Rules, row security and
-// triggers are no fault: Fence's functions pass them by, but see entry_writer.cc.
+// triggers are no fault: see entry_writer.cc and row_writes.h.
 Refusal find_fault(Relation table, const OwnTable& own);
 
 }  // namespace fence

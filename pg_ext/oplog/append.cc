@@ -144,8 +144,8 @@ void Append::end() {
       refuse_entry(*reason, end_.last_ever());
     }
   }
-  if (stored_ < append_.count && synchronous_commit > SYNCHRONOUS_COMMIT_OFF) {
-    flush_with_this_transaction();
+  if (stored_ == 0) {
+    commit_like_a_write();
   }
   FinalCheck check;
   if (stored_ > 0) {

@@ -95,6 +95,7 @@ FENCE_FUNCTION(fence_pg_drop_prefix) {
   write.check_owner();
   FinalCheck check;
   const int64_t removed = write.record().lives ? trim(&write, through, &check) : 0;
+  commit_like_a_write();
   write.end(check);
   PG_RETURN_INT64(removed);
 }
@@ -136,6 +137,7 @@ FENCE_FUNCTION(fence_pg_put) {
     write.give_life();
   }
   const bool changed = change(&write, value_name, &value);
+  commit_like_a_write();
   write.end({});
   PG_RETURN_BOOL(changed);
 }
@@ -149,6 +151,7 @@ FENCE_FUNCTION(fence_pg_remove) {
   OwnedWrite write(fcinfo, owner);
   write.check_owner();
   const bool changed = write.record().lives && change(&write, value_name, nullptr);
+  commit_like_a_write();
   write.end({});
   PG_RETURN_BOOL(changed);
 }

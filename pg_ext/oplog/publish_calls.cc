@@ -14,6 +14,10 @@ namespace fence {
 
 namespace {
 
+const Reason target_locked = {Code::index_conflict,
+                              "an open transaction of the same owner is writing to the key",
+                              "publish again when it has ended; fence_holders shows it"};
+
 struct PublishCall {
   OwnerCall target;
   RecordName staged;
@@ -112,6 +116,17 @@ void delete_staged(const PublishCall& call, StoredRecord* record) {
   write_record(call.staged, *record);
 }
 
+// An open append with expected_last has seen the target empty too, and holds the owner's lock until
+// it ends. The wait is short because claims of the staged key are blocked meanwhile.
+bool is_still_empty(const PublishCall& call, OwnedWrite* write) {
+  constexpr int64_t wait_ms = 100;
+  const OwnerCall& target = call.target;
+  hold_lock_or_refuse(claimant_tag(target.name.hash, target.claimant), ExclusiveLock, wait_ms,
+                      refusal_by(write->record(), target.name, target.claimant, target_locked));
+  write->check_owner();
+  return can_be_published_to(write->find_end());
+}
+
 // Under the lock of the staged key.
 bool publish(const PublishCall& call, OwnedWrite* write) {
   write->check_owner();
@@ -121,7 +136,7 @@ bool publish(const PublishCall& call, OwnedWrite* write) {
     return true;
   }
   check_staged_owner(call, staged);
-  if (!can_be_published_to(target)) {
+  if (!can_be_published_to(target) || !is_still_empty(call, write)) {
     return false;
   }
   check_whole(call, staged);

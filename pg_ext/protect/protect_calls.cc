@@ -254,7 +254,7 @@ FENCE_FUNCTION(fence_pg_protect) {
   check_has_space(table, wanted);
   relation_close(relation, NoLock);
   check_not_in_use(tree, "fence_protect");
-  make_protection_triggers(tree);
+  make_protection_triggers(tree, wanted);
   write_protection(table, wanted);
   PG_RETURN_VOID();
 }

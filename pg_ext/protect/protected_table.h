@@ -60,7 +60,7 @@ const char* find_foreign_trigger(const List* tree);
 
 // Makes those that are missing or not as they should be, and puts the others back to ENABLE
 // ALWAYS. tree: from lock_tree.
-void make_protection_triggers(const List* tree);
+void make_protection_triggers(const List* tree, const Protection& protection);
 void drop_protection_triggers(const List* tree);
 
 // Makes them where they are not right, and locks the table only then. Returns how many were not.

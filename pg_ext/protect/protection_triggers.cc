@@ -1,5 +1,6 @@
 #include "core/base/layer.h"
 #include "pg_ext/base/compat.h"
+#include "pg_ext/base/json.h"
 #include "pg_ext/base/server.h"
 #include "pg_ext/engine/owner_rights.h"
 #include "pg_ext/engine/relations.h"
@@ -48,6 +49,31 @@ Oid function_of(const TriggerShape& shape) {
 // CREATE OR REPLACE, except of a constraint trigger. That one is always AFTER a row.
 bool is_constraint(const TriggerShape& shape) { return TRIGGER_FOR_ROW(shape.type); }
 
+// The argument of fence_rows. It is not read when the trigger fires: it lets fence_install()
+// rebuild the registry in a schema-only copy.
+char* definition_of(const Protection& protection) {
+  JsonResult json;
+  json.put("{\"namespace\":");
+  json.put_name(protection.ns);
+  json.put(",\"key_columns\":[");
+  for (int i = 0; i < protection.columns; ++i) {
+    json.next_element();
+    json.put_name(NameStr(protection.column[i]));
+  }
+  json.put("],\"key\":");
+  if (protection.key.empty()) {
+    json.put("null");
+  } else {
+    json.put_name(protection.key);
+  }
+  json.put(",\"by\":");
+  json.put_name(authority_name(protection.authority));
+  json.put(",\"subscriber\":");
+  json.put_name(subscriber_name(protection.subscriber));
+  json.put("}");
+  return DatumGetCString(DirectFunctionCall1(jsonb_out, json.as_jsonb()));
+}
+
 // What a table has of that name. as_made: it does what it should whenever it fires.
 struct Found {
   Oid trigger = InvalidOid;
@@ -55,6 +81,7 @@ struct Found {
   bool as_made = false;
   bool always = false;
   bool disabled = false;
+  const char* definition = "";
 };
 
 Found find(Oid oid, const TriggerShape& shape) {
@@ -71,6 +98,7 @@ Found find(Oid oid, const TriggerShape& shape) {
                       OidIsValid(one.tgconstraint) == is_constraint(shape);
       found.always = one.tgenabled == TRIGGER_FIRES_ALWAYS;
       found.disabled = one.tgenabled == TRIGGER_DISABLED;
+      found.definition = one.tgnargs == 1 ? pstrdup(one.tgargs[0]) : "";
     }
   }
   table_close(table, NoLock);
@@ -80,9 +108,10 @@ Found find(Oid oid, const TriggerShape& shape) {
 // As CREATE TRIGGER would, with the rights of Fence's owner: the function is nobody else's. Not
 // by a statement: event triggers would see a table that is half protected. On a partitioned
 // table the server makes those of the partitions.
-void create(Oid table, const TriggerShape& shape) {
+void create(Oid table, const TriggerShape& shape, List* arguments = NIL) {
   auto* statement = makeNode(CreateTrigStmt);
   statement->trigname = pstrdup(shape.name);
+  statement->args = arguments;
   statement->isconstraint = is_constraint(shape);
   statement->row = TRIGGER_FOR_ROW(shape.type);
   statement->timing = shape.type & TRIGGER_TYPE_TIMING_MASK;
@@ -123,9 +152,13 @@ int count_weak(const List* tree, const TriggerShape& shape) {
   return weak;
 }
 
+bool is_defined_as(Oid table, const Protection& protection) {
+  return strcmp(find(table, rows).definition, definition_of(protection)) == 0;
+}
+
 // The server's own partition of a trigger goes with that of the root only.
-void make_rows(const List* tree) {
-  bool all_made = true;
+void make_rows(const List* tree, const Protection& protection) {
+  bool all_made = is_defined_as(list_nth_oid(tree, 0), protection);
   for (int i = 0; i < list_length(tree); ++i) {
     all_made = all_made && find(list_nth_oid(tree, i), rows).as_made;
   }
@@ -138,7 +171,7 @@ void make_rows(const List* tree) {
     }
   }
   if (!all_made) {
-    create(list_nth_oid(tree, 0), rows);
+    create(list_nth_oid(tree, 0), rows, list_make1(makeString(definition_of(protection))));
   }
 }
 
@@ -191,9 +224,9 @@ const char* find_foreign_trigger(const List* tree) {
   return nullptr;
 }
 
-void make_protection_triggers(const List* tree) {
+void make_protection_triggers(const List* tree, const Protection& protection) {
   as_owner_of_fence([&] {
-    make_rows(tree);
+    make_rows(tree, protection);
     for (int i = 0; i < list_length(tree); ++i) {
       make_truncate(list_nth_oid(tree, i));
     }
@@ -206,8 +239,10 @@ int mend_protection_triggers(Oid table) {
   }
   const List* tree = find_all_inheritors(table, AccessShareLock, nullptr);
   const int weak = count_weak(tree, rows) + count_weak(tree, truncates);
-  if (weak > 0) {
-    make_protection_triggers(lock_tree(table));
+  Protection protection;
+  read_protection(table, &protection);
+  if (weak > 0 || !is_defined_as(table, protection)) {
+    make_protection_triggers(lock_tree(table), protection);
   }
   return weak;
 }

@@ -12,12 +12,14 @@
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/protect/protected_table.h"
 #include "pg_ext/state/shard_store.h"
+#include "pg_ext/state/subscription.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "commands/trigger.h"
 #include "replication/logicalworker.h"
 #include "utils/datum.h"
+#include "utils/guc.h"
 #include "utils/uuid.h"
 }
 
@@ -201,12 +203,24 @@ void check_has_shard(const ProtectedTable& table, std::string_view key, int shar
   assert_owner(name, claimant, Mode::required);
 }
 
+bool is_insert_by_owner(const TriggerData* trigger) {
+  return TRIGGER_FIRED_BY_INSERT(trigger->tg_event) &&
+         compat::owns_relation(RelationGetRelid(trigger->tg_relation), GetUserId());
+}
+
+// A partition gets its trigger with the partitioned table, which a dump does not order after the
+// registry's rows or after the partition's. Every dump switches check_function_bodies off, which
+// tells its session from an application that writes to a schema-only copy.
+bool is_restore_before_registry(const TriggerData* trigger) {
+  return !check_function_bodies && is_insert_by_owner(trigger) &&
+         !find_protected(trigger->tg_relation)->is_protected;
+}
+
 // pg_restore -j makes triggers while it still loads rows. As long as nobody has adopted the copy,
 // the owner of the table, who could drop the triggers, brings back what is missing, as into Fence's
 // own tables. It changes none. fence_adopt waits for it, and no row is let in behind that.
 bool is_restore(const TriggerData* trigger, const ProtectedTable& table) {
-  return table.restored && TRIGGER_FIRED_BY_INSERT(trigger->tg_event) &&
-         compat::owns_relation(RelationGetRelid(trigger->tg_relation), GetUserId()) &&
+  return table.restored && is_insert_by_owner(trigger) &&
          look_again(trigger->tg_relation)->restored;
 }
 
@@ -281,6 +295,9 @@ FENCE_FUNCTION(fence_pg_check_row) {
     raise_error(not_this_way);
   }
   check_not_doomed();
+  if (is_mirroring() || is_restore_before_registry(trigger)) {
+    PG_RETURN_POINTER(nullptr);
+  }
   const ProtectedTable* table = protection_of(fcinfo, trigger);
   if (!is_applied(*table) && !is_restore(trigger, *table)) {
     check_row(trigger, *table);
@@ -293,6 +310,9 @@ FENCE_FUNCTION(fence_pg_refuse_truncate) {
   const TriggerData* trigger = trigger_of(fcinfo);
   if (!TRIGGER_FIRED_BY_TRUNCATE(trigger->tg_event)) {
     raise_error(not_this_way);
+  }
+  if (is_mirroring()) {
+    PG_RETURN_POINTER(nullptr);
   }
   const ProtectedTable* table = protection_of(fcinfo, trigger);
   if (!is_applied(*table) && layer(Layer::truncate_check)) {

@@ -114,14 +114,19 @@ class EntryWriter {
   Row row_of(const NewEntry& entry) const;
   bool insert(const NewEntry& entry);
   void take_back();
-  Other find_other(const NewEntry& entry);
+  Other find_other(const NewEntry& entry, int64_t last_idx);
+  Other reserve(const NewEntry& first, int64_t last_idx);
+  void end_reservation();
+  Other insert_or_take_back(const NewEntry& entry);
   Other attempt(const NewEntry& entry);
 
   const RecordName& name_;
   Datum ns_;
   Datum key_;
   int64_t epoch_;
-  bool secured_;  // by row security
+  bool secured_;           // by row security
+  bool observed_;          // by logical decoding or a trigger
+  bool reserved_ = false;  // it holds insert_tag()
   Relation table_;
   OpenIndexes indexes_;
   ItemPointerData mine_{};  // the row that was inserted last

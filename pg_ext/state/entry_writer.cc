@@ -1,9 +1,12 @@
 #include "pg_ext/base/server.h"
 #include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/entry_store.h"
 
 extern "C" {
+#include "access/xlog.h"
+#include "catalog/catalog.h"
 #include "executor/spi.h"
 #include "storage/lmgr.h"
 #include "utils/plancache.h"
@@ -115,6 +118,8 @@ EntryWriter::EntryWriter(const RecordName& name, int64_t epoch)
   }
   table_ = open_table(table_of(whole, name), RowExclusiveLock);
   secured_ = relations().entry_is_secured;
+  observed_ = (RelationIsLogicallyLogged(table_) || has_row_triggers(table_)) &&
+              layer(Layer::single_insert);
   indexes_.open(table_);
 }
 
@@ -138,8 +143,11 @@ int EntryWriter::run_length(const NewEntry* entries, int count) {
 }
 
 void EntryWriter::stage(const NewEntry* entries, int count) {
-  // A policy may run any code, which must not meet rows that no index knows.
-  if (count < 2 || secured_) {
+  // A policy or trigger may run any code, which must not meet rows that no index knows.
+  if (count < 2 || secured_ || has_row_triggers(table_)) {
+    return;
+  }
+  if (observed_ && reserve(entries[0], entries[count - 1].idx).outcome != Outcome::stored) {
     return;
   }
   // A copy is not counted among what the transaction holds: the slots go with their memory.
@@ -181,19 +189,20 @@ void EntryWriter::take_back() {
 
 // The row of the same key that counts: one that stays, else one whose transaction is
 // still open.
-EntryWriter::Other EntryWriter::find_other(const NewEntry& entry) {
+EntryWriter::Other EntryWriter::find_other(const NewEntry& entry, int64_t last_idx) {
   Other other;
   SnapshotData dirty;
   InitDirtySnapshot(dirty);
   IndexScan scan(entry_table(name_));
   scan.equal(name_.ns);
   scan.equal(name_.key);
-  scan.equal(entry.idx);
-  scan.equal(epoch_);
+  scan.at_least(entry.idx);
+  scan.at_most(last_idx);
   scan.begin(&dirty);
   while (scan.next()) {
     TupleTableSlot* row = scan.row();
-    if (ItemPointerEquals(&row->tts_tid, &mine_) || was_taken_back(row)) {
+    if (epoch_of_entry(row) != epoch_ || ItemPointerEquals(&row->tts_tid, &mine_) ||
+        (!observed_ && was_taken_back(row))) {
       continue;
     }
     other = {Outcome::open, TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax,
@@ -207,25 +216,63 @@ EntryWriter::Other EntryWriter::find_other(const NewEntry& entry) {
   return other;
 }
 
-EntryWriter::Other EntryWriter::attempt(const NewEntry& entry) {
-  if (secured_) {
-    check_policies(row_of(entry).values);
+// The cheap way is to insert first and take the row back on a conflict. But logical decoding and
+// triggers would show that row, and a mirror would apply its DELETE to the entry that stays.
+// Speculative insertion hides it, at the price of a WAL record for every entry. So where rows are
+// observed, the index is searched first, under a lock that is held until they are in it.
+EntryWriter::Other EntryWriter::reserve(const NewEntry& first, int64_t last_idx) {
+  hold_lock_in_savepoint(insert_tag(name_.hash, epoch_), ExclusiveLock);
+  reserved_ = true;
+  const Other other = find_other(first, last_idx);
+  if (other.outcome != Outcome::stored) {
+    end_reservation();
   }
+  return other;
+}
+
+void EntryWriter::end_reservation() {
+  const LOCKTAG tag = insert_tag(name_.hash, epoch_);
+  LockRelease(&tag, ExclusiveLock, false);
+  reserved_ = false;
+}
+
+EntryWriter::Other EntryWriter::insert_or_take_back(const NewEntry& entry) {
   while (insert(entry)) {
-    Other other = find_other(entry);
+    Other other = find_other(entry, entry.idx);
     if (other.outcome == Outcome::stored) {
       break;
     }
     // Not while the own row stands: two that wait so would wait for each other.
     take_back();
     if (other.outcome == Outcome::open) {
-      other = find_other(entry);
+      other = find_other(entry, entry.idx);
     }
     if (other.outcome != Outcome::stored) {
       return other;
     }
   }
   return {};
+}
+
+EntryWriter::Other EntryWriter::attempt(const NewEntry& entry) {
+  if (secured_) {
+    check_policies(row_of(entry).values);
+  }
+  if (!observed_) {
+    return insert_or_take_back(entry);
+  }
+  ItemPointerSetInvalid(&mine_);
+  Other other = reserved_ ? Other() : reserve(entry, entry.idx);
+  if (other.outcome == Outcome::stored) {
+    other = insert_or_take_back(entry);  // a session that still runs 0.1.0 reserves nothing
+  }
+  if (reserved_ && staged_done_ == staged_count_) {
+    end_reservation();
+  }
+  if (other.outcome == Outcome::stored) {
+    fire_row_triggers(table_, {}, mine_);
+  }
+  return other;
 }
 
 EntryWriter::Result EntryWriter::write(const NewEntry& entry) {

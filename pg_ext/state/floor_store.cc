@@ -1,4 +1,4 @@
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 

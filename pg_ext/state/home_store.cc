@@ -1,10 +1,11 @@
 #include "pg_ext/state/home_store.h"
 
 #include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/namespace_store.h"
 
 extern "C" {
+#include "storage/lmgr.h"
 #include "utils/inval.h"
 }
 
@@ -114,7 +115,11 @@ const Home& home_now() {
 }
 
 // The lock under which rules are settled at commit covers the membership, too.
-void lock_home() { lock_namespace_rules(); }
+void lock_home() {
+  // write_home() replaces the row at its cached place, which VACUUM FULL must not move meanwhile.
+  LockRelationOid(relations().home.table, RowExclusiveLock);
+  lock_namespace_rules();
+}
 
 void write_home(const Home& home) {
   Relation table = open_table(relations().home, RowExclusiveLock);

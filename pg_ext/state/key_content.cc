@@ -1,6 +1,7 @@
 #include "pg_ext/state/key_content.h"
 
 #include "core/base/number.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/entry_store.h"
 
 namespace fence {

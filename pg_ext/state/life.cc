@@ -5,8 +5,8 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/owner_rights.h"
-#include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/record_store.h"
 

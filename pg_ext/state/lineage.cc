@@ -3,7 +3,8 @@
 #include "core/base/layer.h"
 #include "pg_ext/engine/evidence.h"
 #include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/state/subscription.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -27,6 +28,11 @@ enum Column {
   column_count
 };
 static_assert(column_count == lineage_columns, "as many as the table has");
+
+const Reason subscriber = {
+    Code::lineage_changed, "this database is a subscriber: nothing may be written in it yet",
+    "stop the publisher's writers, wait until the subscription has caught up, then "
+    "SELECT fence.fence_adopt()"};
 
 Whereabouts known;
 uint64_t known_since = 0;  // right as of that many changes
@@ -99,11 +105,15 @@ DatabaseIdentity find_identity(int* installs) {
 
 // With several installs there is no telling which one is this database's.
 const Reason* judge(const Whereabouts& found) {
-  return found.installs == 1 ? judge_home(found.lineage, found.own) : &reasons::foreign_database;
+  const Reason* away =
+      found.installs == 1 ? judge_home(found.lineage, found.own) : &reasons::foreign_database;
+  // A new subscriber is a copy even before the publisher's lineage has arrived.
+  const bool mirror = found.subscribed && (away != nullptr || found.lineage.generation == 1);
+  return mirror ? &subscriber : away;
 }
 
 // Replaces what was known at one go: a look-up that fails leaves it as it was.
-void remember(const Rows& rows, const DatabaseIdentity& own, int installs) {
+void remember(const Rows& rows, const DatabaseIdentity& own, int installs, bool subscribed) {
   const Size size = sizeof *rows.all * static_cast<size_t>(rows.count + 1);
   auto* kept = static_cast<LineageRow*>(MemoryContextAlloc(TopMemoryContext, size));
   for (int i = 0; i < rows.count; ++i) {
@@ -115,6 +125,7 @@ void remember(const Rows& rows, const DatabaseIdentity& own, int installs) {
   known.lineage = {kept, rows.count, rows.count == 0 ? 0 : kept[0].generation};
   known.own = own;
   known.installs = installs;
+  known.subscribed = subscribed;
   known.away = judge(known);
 }
 
@@ -132,12 +143,22 @@ const Whereabouts& whereabouts() {
   scan_all(relations().lineage, [&](TupleTableSlot* slot) { rows.add(row_of(slot)); });
   int installs = 0;
   const DatabaseIdentity own = find_identity(&installs);
-  remember(rows, own, installs);
+  remember(rows, own, installs, is_subscribed(relations().record.table));
   if (rows.all != nullptr) {
     pfree(rows.all);
   }
   known_since = before;
   return known;
+}
+
+void renew_install() {
+  RowWriter table(relations().install);
+  scan_all(relations().install, [&](TupleTableSlot* row) { table.remove(row->tts_tid); });
+  Datum install = OidFunctionCall0(F_GEN_RANDOM_UUID);
+  bool is_null = false;
+  table.store({}, &install, &is_null);
+  CacheInvalidateRelcacheByRelid(relations().install.table);
+  table.end();
 }
 
 Refusal away_refusal(std::string_view ns, const Reason& reason) {

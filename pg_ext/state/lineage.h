@@ -15,9 +15,14 @@ struct Whereabouts {
   Lineage lineage;
   DatabaseIdentity own{};
   int installs = 0;              // must be one
+  bool subscribed = false;       // a subscription fills Fence's tables
   const Reason* away = nullptr;  // not at home: why nothing may be written
 };
 const Whereabouts& whereabouts();
+
+// Gives the database a new identity. A subscriber that ran 0.1.0 has the publisher's beside its
+// own.
+void renew_install();
 
 // Nothing is known of a key then; its namespace says which call it was.
 Refusal away_refusal(std::string_view ns, const Reason& reason);

@@ -7,7 +7,7 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 
 extern "C" {
 #include "storage/lmgr.h"

@@ -1,11 +1,11 @@
 #include "pg_ext/state/protection_store.h"
 
 #include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/lineage.h"
 
 extern "C" {
-#include "catalog/indexing.h"
+#include "commands/trigger.h"
 #include "utils/array.h"
 #include "utils/inval.h"
 #include "utils/uuid.h"
@@ -100,7 +100,34 @@ ArrayType* make_array(Datum* elements, int count, Oid type, int length, bool by_
   return construct_array(elements, count, type, length, by_value, align);
 }
 
+// A copy numbers the columns anew, without the gaps that dropped columns have left.
+Datum renumber_key(TupleTableSlot* row) {
+  Protection found;
+  read_columns(row, &found);
+  const Oid table = DatumGetObjectId(row->tts_values[column_relation]);
+  Datum numbers[most_key_columns];
+  for (int i = 0; i < found.columns; ++i) {
+    const AttrNumber number = get_attnum(table, NameStr(found.column[i]));
+    numbers[i] = Int16GetDatum(number != InvalidAttrNumber ? number : found.attribute[i]);
+  }
+  return PointerGetDatum(make_array(numbers, found.columns, INT2OID, 2, true, TYPALIGN_SHORT));
+}
+
 }  // namespace
+
+bool is_of_dropped_table(TupleTableSlot* row) {
+  slot_getallattrs(row);
+  const Oid table = DatumGetObjectId(row->tts_values[column_relation]);
+  if (get_rel_name(table) == nullptr) {
+    return true;
+  }
+  if (bytes_at(row, column_protected_as) == qualified_name(table)) {
+    return false;
+  }
+  Protection known;
+  read_protection(table, &known);
+  return known.exists || !OidIsValid(get_trigger_oid(table, "fence_rows", true));  // else renamed
+}
 
 void read_protection(Oid table, Protection* found) {
   IndexScan scan(relations().protected_table);
@@ -141,12 +168,10 @@ void write_protection(Oid table, const Protection& protection) {
 }
 
 void remove_protection(const Protection& protection) {
-  Relation registry = open_table(relations().protected_table, RowExclusiveLock);
-  ItemPointerData row = protection.row;
-  CatalogTupleDelete(registry, &row);
-  CommandCounterIncrement();
-  CacheInvalidateRelcache(registry);
-  table_close(registry, NoLock);
+  RowWriter registry(relations().protected_table);
+  registry.remove(protection.row);
+  registry.end();
+  CacheInvalidateRelcacheByRelid(relations().protected_table.table);
 }
 
 void adopt_protections() {
@@ -157,6 +182,7 @@ void adopt_protections() {
     slot_getallattrs(row);
     if (is_restored(row)) {  // no more, once it is stored
       row->tts_values[column_install] = own_install();
+      row->tts_values[column_key_attributes] = renumber_key(row);
       store_row(registry, row->tts_tid, row->tts_values, row->tts_isnull);
     }
   }

@@ -30,6 +30,10 @@ void read_protection(Oid table, Protection* found);
 void write_protection(Oid table, const Protection& protection);
 void remove_protection(const Protection& protection);
 
+// For a row that arrives by replication. A table is named in it, but a dropped one appears as the
+// publisher's OID, which may belong to any table here.
+bool is_of_dropped_table(TupleTableSlot* row);
+
 // What came with a dump is at home here from now on.
 void adopt_protections();
 

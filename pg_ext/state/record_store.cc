@@ -13,6 +13,8 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "access/xloginsert.h"
+#include "catalog/pg_control.h"
 #include "utils/timestamp.h"
 }
 
@@ -154,8 +156,20 @@ Record StoredRecord::ownership() const {
   return record;
 }
 
+// The server waits for the disk and for standbys only if a transaction has an ID and has written
+// WAL before its commit record.
+void commit_like_a_write() {
+  GetTopTransactionId();
+  if (XactLastRecEnd == InvalidXLogRecPtr && layer(Layer::repeat_waits)) {
+    char nothing = 0;  // a record cannot be empty
+    XLogBeginInsert();
+    XLogRegisterData(&nothing, sizeof nothing);
+    XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+  }
+}
+
 void flush_with_this_transaction() {
-  GetTopTransactionId();  // else there is no commit record, and nothing to flush
+  commit_like_a_write();
   ForceSyncCommit();
 }
 

@@ -63,6 +63,10 @@ enum class Reading : unsigned char {
   locked,    // this transaction holds Share or Exclusive on the key
 };
 
+// Makes the commit wait as synchronous_commit says, even if nothing was written. A call that finds
+// its work done confirms an earlier commit, which may not have reached the disk or a standby yet.
+void commit_like_a_write();
+
 // Flushes the log of the server up to the end of this transaction at its commit, also
 // where it wrote nothing: what it answers with may rest on commits that are not flushed.
 void flush_with_this_transaction();

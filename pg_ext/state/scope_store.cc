@@ -1,5 +1,5 @@
 #include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/record_store.h"
 

@@ -5,7 +5,7 @@
 #include "core/state/mode.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/lineage.h"
 
 extern "C" {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "core/shard/shard_space.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/shard_store.h"
 
 namespace fence {

@@ -1,6 +1,7 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/key_content.h"
 
 namespace fence {

@@ -2,7 +2,7 @@
 
 #include "core/base/name.h"
 #include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/key_content.h"
 
 namespace fence {

@@ -22,6 +22,7 @@ GROUPS = {
     "examples": ["docs/test_examples_*"],
     "slow": [
         # Several servers, a whole catalog or very many rows for each case.
+        "pg/tools/test_maintenance.py*", "pg/tools/test_subscription.py*",
         "pg/citus/*", "pg/diagnose/*", "*/test_ddl_guard.py*", "*/test_many_keys.py*",
         "*/test_protect_copy.py*", "*/test_replication.py*", "*/test_delegation_copies.py*",
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
@@ -29,6 +30,7 @@ GROUPS = {
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         # These run for a given time, or need another build, Node or a newer Python.
         "stress/test_*stress.py*", "stress/test_kill.py*", "sqlite/admin/versions/*",
+        "sqlite/tools/test_builds.py*", "*newer_iterdump*",
         "sqlite/node/*", "*::test_the_node_programs_*", "*::test_mode_without_autocommit_*",
         "docs/test_bench.py::test_a_run_*",
     ],

@@ -51,7 +51,7 @@ def test_no_source_folder_has_more_than_40_files():
                                   "regress/conformance", "regress/pg", "regress/sqlite"])
 def test_sql_and_tests_use_the_folder_names_of_the_sources(tree):
     others = {"citus", "differential", "expected", "fixtures", "newest", "node", "specs", "sql",
-              "vectors", "__pycache__"}
+              "tools", "vectors", "__pycache__"}
     assert {path.name for path in (TOP / tree).iterdir() if path.is_dir()} - others <= set(ORDER)
 
 

@@ -45,11 +45,13 @@ TEST(Mint, goes_one_above_all_that_was_seen) {
   }
 }
 
-TEST(Evidence, counts_up_to_two_below_the_ceiling) {
+constexpr int64_t believed = int64_t{1} << 62;
+
+TEST(Evidence, counts_up_to_two_to_the_62) {
   EXPECT_FALSE(is_sound_evidence(-1));
   EXPECT_TRUE(is_sound_evidence(0));
-  EXPECT_TRUE(is_sound_evidence(greatest - 2));
-  EXPECT_FALSE(is_sound_evidence(greatest - 1));
+  EXPECT_TRUE(is_sound_evidence(believed));
+  EXPECT_FALSE(is_sound_evidence(believed + 1));
   EXPECT_FALSE(is_sound_evidence(greatest));
 }
 
@@ -58,8 +60,8 @@ TEST(Evidence, that_an_owner_claims_raises_what_is_minted_next_and_not_the_epoch
                                       {5, 5},
                                       {4, 5},
                                       {-1, 5},
-                                      {greatest - 2, greatest - 2},
-                                      {greatest - 1, 5},
+                                      {believed, believed},
+                                      {believed + 1, 5},
                                       {greatest, 5}}) {
     Shard shard = at(5, 5);
     note_claimed(claimed, &shard);
@@ -84,8 +86,8 @@ TEST(Evidence, of_a_refusal_is_minted_past_at_once_and_once) {
            ConflictCase{"no conflict at all", 5, false, 5},
            ConflictCase{"a repeat", 4, true, 5},
            ConflictCase{"none", -1, true, 5},
-           ConflictCase{"the greatest that counts", greatest - 2, false, greatest - 1},
-           ConflictCase{"too great", greatest - 1, true, 5},
+           ConflictCase{"the greatest that counts", believed, false, believed + 1},
+           ConflictCase{"too great", believed + 1, true, 5},
            ConflictCase{"the greatest there is", greatest, true, 5},
        }) {
     Shard shard = at(5, 5);

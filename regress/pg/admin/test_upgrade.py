@@ -8,6 +8,7 @@ import tarfile
 import psycopg
 import pytest
 import release
+import variant
 from copies import load, outcome
 from pgserver import Server
 from release import A, B
@@ -125,9 +126,36 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, updated):
         assert [int(shard["epoch"]) > 1 for shard in lease["shards"]] == [True] * 4
 
 
+def test_the_doctor_says_that_the_update_is_outstanding(old):
+    def said():
+        command = subprocess.run([variant.built("client/fence"), "doctor", "--url", old.url()],
+                                 capture_output=True, text=True)
+        with connect(old) as db:
+            hints = []
+            db.add_notice_handler(lambda notice: hints.append(notice.message_hint))
+            db.execute("SELECT * FROM fence_doctor()")
+        return hints, UPDATE in command.stdout
+
+    assert said() == ([UPDATE], True)
+    old.sql(UPDATE)
+    assert said() == ([], False)
+
+
+def test_a_session_from_before_the_update_gets_its_fixes(old):
+    with connect(old) as db:
+        grant = f"SELECT delegation_grant('new', 'k', '{A}', 60000, 30000, '{{}}')->>'token'"
+        db.execute("SELECT membership_install(9, jsonb_build_array(membership_current()->'home'))")
+        outcome(db, grant.format("r0"))
+        old.sql(UPDATE)
+        first, _, duplicate = (outcome(db, grant.format(name)) for name in ("r1", "r2", "r1"))
+        assert duplicate == first and len(first) == 50
+
+
 def test_the_frozen_script_is_the_one_that_0_1_0_installed(shared):
     frozen = create(shared, "frozen", "VERSION '0.1.0'")
-    assert catalog(shared, frozen) == catalog(shared, "fence")
+    # This library adds an argument to the triggers that it creates.
+    made = [re.sub(r"check_row\('.*'\)", "check_row()", line) for line in catalog(shared, frozen)]
+    assert made == catalog(shared, "fence")
 
 
 def test_the_updated_catalog_equals_a_fresh_one(old):

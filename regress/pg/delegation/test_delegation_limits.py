@@ -1,7 +1,9 @@
 """What record locks do not do, as docs/locks.md says it: each as it is seen."""  # R74
+import itertools
+
 from client_process import Client
 from locks import Lock, outcome
-from scene import Background, owner
+from scene import Background, owner, wait_until
 
 
 def test_what_was_read_before_the_assertion_may_be_old(scene, lock):
@@ -64,3 +66,15 @@ def test_one_key_a_call(lock):
     assert [one["key"] for one in renewed] == sorted(key.key for key in keys)
     assert lock.ask(f"SELECT fence.delegation_release_all('{owner(holder)}')") == 20
     assert [key.holder() for key in keys] == [None] * 20
+
+
+def test_receipts_end_with_their_leases(home):
+    def grant(request, lease_ms=100):
+        return home.ask("SELECT fence.delegation_grant('s', 'k', %s, %s, 0, %s)->>'token'",
+                        owner(1), lease_ms, request)
+
+    first = grant("first")
+    numbers = itertools.count()
+    kept = "SELECT count(*) FROM fence_internal.request WHERE counter = %s"
+    wait_until(lambda: grant(f"r{next(numbers)}") and home.ask(kept, int(first[-16:], 16)) == 0)
+    assert grant("first") > first

@@ -14,6 +14,7 @@ from replica import Replica
 from scene import wait_until
 
 ENTRY = "trigger guard_rows on fence_internal.entry"
+UNGUARDED = "ALTER EVENT TRIGGER fence_triggers DISABLE; {} ALTER EVENT TRIGGER fence_triggers ENABLE ALWAYS;"
 SWALLOW = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';"
            "CREATE TRIGGER swallow BEFORE INSERT ON fence_internal.entry FOR EACH ROW EXECUTE FUNCTION shop.nothing();")
 
@@ -36,7 +37,12 @@ OWN = [
     guard(doctor.remade("fence_internal.entry", "guard_rows", "BEFORE INSERT ON fence_internal.entry FOR EACH ROW", "guard")),
     guard(doctor.remade("fence_internal.entry", "guard_rows",
                         "BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.entry FOR EACH ROW", "guard_access"), "function"),
-    guard(SWALLOW, kind="own_trigger_foreign", thing="trigger swallow on fence_internal.entry", problem="is not Fence's own"),
+    Case("own_trigger_observer", SWALLOW.replace("BEFORE", "AFTER"),
+         [("info", "trigger swallow on fence_internal.entry", "fires on Fence's writes")]),
+    Case("index_left_over", "CREATE INDEX record_hash_ccnew ON fence_internal.record(hash);"
+         "UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'fence_internal.record_hash_ccnew'::regclass;",
+         [("warning", "index fence_internal.record_hash_ccnew", "a concurrent rebuild left it behind")]),
+    guard(UNGUARDED.format(SWALLOW), kind="own_trigger_foreign", thing="trigger swallow on fence_internal.entry", problem="is not Fence's own"),
     guard("CREATE OR REPLACE FUNCTION fence_internal.guard() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';",
           kind="own_function", thing="function fence_internal.guard()"),
     guard("UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'fence_internal.record_hash'::regclass;",
@@ -48,7 +54,7 @@ OWN = [
     fault("own_fault", "CREATE UNIQUE INDEX one ON fence_internal.value(name);", "value", "have the index fence_internal.one", "index"),
     fault("own_fault", "CREATE TABLE shop.child() INHERITS (fence_internal.trim_mark);", "trim_mark",
           "have the table shop.child, which inherits from fence_internal.trim_mark", "child"),
-    guard("CREATE RULE swallow AS ON INSERT TO fence_internal.value DO INSTEAD NOTHING;", kind="own_rule",
+    guard(UNGUARDED.format("CREATE RULE swallow AS ON INSERT TO fence_internal.value DO INSTEAD NOTHING;"), kind="own_rule",
           thing="rule swallow on fence_internal.value", problem="is not Fence's own"),
     fault("own_unlogged", "ALTER TABLE fence_internal.trim_mark SET UNLOGGED;", "trim_mark", "is not logged"),
     fault("own_unlogged", "ALTER TABLE fence_internal.incarnation SET UNLOGGED;", "incarnation", "is not logged", "of a home"),
@@ -77,6 +83,8 @@ EXTENSION = [
     fault("install_dumped", "UPDATE pg_extension SET extconfig = extconfig[:3] || 'fence_internal.install'::regclass::oid || extconfig[4:],"
           " extcondition = extcondition[:3] || ARRAY['WHERE true'] || extcondition[4:] WHERE extname = 'fence';", "install",
           "would pass for the original", "between"),
+    Case("event_trigger_missing", "ALTER EXTENSION fence DROP EVENT TRIGGER fence_triggers; DROP EVENT TRIGGER fence_triggers;",
+         [("error", "event trigger fence_triggers", "is missing")], name="triggers"),
     Case("event_trigger_missing", "ALTER EXTENSION fence DROP EVENT TRIGGER fence_partitions; DROP EVENT TRIGGER fence_partitions;",
          [("error", "event trigger fence_partitions", "is missing: partitions that come later")]),
     Case("event_trigger_missing",
@@ -124,7 +132,7 @@ NAMESPACES = [
 ]
 CASES = OWN + EXTENSION + SETTINGS + NAMESPACES
 # Tests of their own, in these files.
-ALONE = {"no_synchronous_standby", "old_snapshot_threshold", "subscription", "writer_owns_extension"}
+ALONE = {"update_outstanding", "no_synchronous_standby", "old_snapshot_threshold", "subscription", "writer_owns_extension"}
 
 
 @pytest.fixture(name="healthy", scope="module")
@@ -143,6 +151,14 @@ def test_every_kind_of_row_is_tested(healthy):
 @pytest.mark.parametrize("case", CASES, ids=doctor.label)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
+
+
+def test_a_library_that_is_newer_than_the_extension_is_named(healthy):
+    with psycopg.connect(healthy.dsn()) as connection:
+        connection.execute("UPDATE pg_extension SET extversion = '0.1.9' WHERE extname = 'fence'")
+        found = connection.execute("SELECT object, repair FROM fence.fence_doctor()").fetchall()
+        assert found == [("extension fence", "ALTER EXTENSION fence UPDATE")]
+        connection.rollback()
 
 
 def test_database_without_anything_is_healthy(healthy):

@@ -41,6 +41,9 @@ ROLES = [
         undo="ALTER DATABASE fence OWNER TO postgres; ALTER SCHEMA public OWNER TO pg_database_owner; SELECT fence.fence_unprotect('public.doc');"
         "DROP TABLE public.doc;"),
     app("writer_privilege", 'GRANT TRUNCATE, TRIGGER ON shop.orders TO "doc App";', "has the privilege TRIGGER, TRUNCATE on shop.orders"),
+    Case("trigger_privilege", 'GRANT ALL ON shop.orders TO "doc other";',
+         [("warning", 'role "doc other"', "may create triggers on the protected table shop.orders")],
+         setup='CREATE ROLE "doc other";'),
     app("writer_privilege", "GRANT ALL ON shop.orders TO PUBLIC;", "TRIGGER, TRUNCATE on shop.orders", "PUBLIC"),
     app("writer_privilege", 'GRANT TRIGGER ON shop.events_eu TO "doc group";', "TRIGGER on shop.events", "group", setup=GROUP + JOIN),
     Case("write_all_data", "GRANT pg_write_all_data TO doc_other;", [("warning", "role doc_other", "is a member of pg_write_all_data")],

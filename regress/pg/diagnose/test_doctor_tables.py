@@ -107,8 +107,7 @@ TABLES = [
          [("warning", "table shop.events_eu", "still carries its trigger against TRUNCATE")], name="P22"),
     Case("unregistered", unregister('shop."Lea""der"'), [("warning", 'table shop."Lea""der"', "is not protected: no write passes")]),
     Case("unregistered", unregister("shop.events"),
-         [("warning", "table shop.events", "is not protected: no write passes"),
-          ("warning", "table shop.events_eu", "still carries"), ("warning", "table shop.events_us", "still carries")], name="partitions"),
+         [("warning", "table shop.events", "is not protected: no write passes")], name="partitions"),
 ]
 
 

@@ -1,5 +1,7 @@
 """Dumps, restores and copies of databases with protected tables: they are protected there as well,
 or something fails loudly."""
+import re
+
 import psycopg
 import pytest
 
@@ -123,12 +125,69 @@ def test_a_caught_refusal_keeps_no_lock_of_the_registry(server, prepared):
         assert outcome(copy, held) == 0
 
 
-def test_rows_without_the_registry_do_not_go_in(server, prepared):
-    source, target = prepared
+def test_every_order_that_the_dump_allows_restores(server, databases):
+    """As pg_restore -j does it: definitions first, then whatever has its dependencies done. Triggers
+    come as early as they can, and the registry's rows at each place among the other rows."""
+    source, target = databases
     file = dump(server, source, "-Fc")
-    status, printed = run(server, "pg_restore", "--exit-on-error", "--data-only", "-t", "accounts", "-d", target, file)
-    assert status != 0 and "has a trigger of Fence's and is not protected" in printed
-    assert seen(server, target, "TABLE accounts") == []
+    listed = run(server, "pg_restore", "-l", "-v", file)[1]
+    entries = re.findall(r"^((\d+); .*)\n(?:;\tdepends on:(.*))?", listed, re.MULTILINE)
+    rows = [line for line, _, _ in entries if " TABLE DATA " in line]
+    registry, = (line for line in rows if " fence_internal protected " in line)
+    rows.remove(registry)
+    own = [line for line in rows if " fence_internal " in line]
+    users = [line for line in rows if line not in own]
+    needs = {line: {other for other, number, _ in entries if number in numbers.split()}
+             for line, _, numbers in entries}
+    for line in needs:  # pg_restore makes what depends on a table wait for its rows
+        needs[line] |= {data for data in users if data != line and needs[data] & needs[line]
+                        and " TABLE DATA " not in line and " TABLE ATTACH " not in line}
+    early = False
+    for place in range(len(users) + 1):
+        order, waiting = [], [line for line in needs if " TABLE DATA " not in line]
+        for data in [*own, *users[:place], registry, *users[place:], None]:
+            while ready := [line for line in waiting if needs[line] <= set(order)]:
+                order.append(ready[0])
+                waiting.remove(ready[0])
+            order += [data] if data else []
+        assert waiting == []
+        first_trigger = next(i for i, line in enumerate(order) if " TRIGGER " in line)
+        early |= any(first_trigger < order.index(data) < order.index(registry) for data in users)
+        (server.folder / "order").write_text("\n".join(order))
+        server.sql(f"DROP DATABASE {target}")
+        server.sql(f"CREATE DATABASE {target}")
+        assert run(server, "pg_restore", "--exit-on-error", "-L", server.folder / "order",
+                   "-d", target, file) == (0, ""), order
+        for query in (REGISTRY, TRIGGERS, "TABLE accounts", 'TABLE "Odd name"'):
+            assert seen(server, target, query) == seen(server, source, query), query
+    assert early, "no order had rows between a trigger and the registry"
+
+
+def test_a_schema_only_copy_works_after_fence_install(server, prepared):
+    source, target = prepared
+    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy:
+        with pytest.raises(psycopg.Error) as refused:
+            copy.execute("INSERT INTO accounts VALUES (1, 10)")
+        assert "fence_install()" in refused.value.diag.message_hint
+        for _ in range(2):
+            assert outcome(copy, "SELECT fence.fence_install()") == 2
+        listed = "SELECT t::text FROM fence.fence_protected AS t ORDER BY 1"
+        assert seen(server, target, listed) == seen(server, source, listed)
+        assert seen(server, target, "SELECT * FROM fence_internal.protection_faults()") == []
+        assert outcome(copy, "INSERT INTO accounts VALUES (1, 10)") == "ZF005"
+        assert outcome(copy, claim_sql("1", 1)) is None
+        with copy.transaction():
+            copy.execute(assert_sql("1", 1))
+            assert outcome(copy, "INSERT INTO accounts VALUES (1, 10) RETURNING id") == 1
+
+
+def test_a_copy_finds_its_key_behind_a_dropped_column(server, databases):
+    source, target = databases
+    server.sql("CREATE TABLE gap(gone int, id int PRIMARY KEY); ALTER TABLE gap DROP gone;"
+               " SELECT fence.fence_protect('gap', 'n', '[\"id\"]')", database=source)
+    by_psql(server, source, target)
+    server.sql("SELECT fence.fence_adopt()", database=target)
+    assert seen(server, target, "SELECT * FROM fence_internal.protection_faults()") == []
 
 
 def test_disabled_triggers_come_back_weak_and_are_mended(server, prepared):

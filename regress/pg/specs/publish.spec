@@ -16,11 +16,13 @@ step a_begin { BEGIN; }
 step a_same { SELECT fence.fenced_append('n', 'k', 1, owner(1), 1, 'a'); }
 step a_last { SELECT fence.fenced_append('n', 'k', 1, owner(1), 3, 'x'); }
 step a_behind { SELECT fence.fenced_append('n', 'k', 1, owner(1), 4, 'd'); }
+step a_first { SELECT fence.fenced_append_many('n', 'k', 1, owner(1), ARRAY[7], ARRAY['g']::bytea[], expected_last => -1); }
 step a_commit { COMMIT; }
 step a_rollback { ROLLBACK; }
 
 session b
 step b_publish { SELECT fence.fenced_publish('n', 'k', 1, owner(1), 'n', 'stage', 3); }
+step b_done { }
 
 session c
 setup { SET statement_timeout = '10s'; }
@@ -35,3 +37,5 @@ permutation a_begin a_last b_publish a_rollback b_publish r_log
 permutation a_begin a_last b_publish a_commit b_publish r_log
 permutation a_begin a_behind b_publish a_commit r_log
 permutation a_begin a_same c_claim b_publish a_commit r_log
+# An append that expects an empty log, and a publish, which needs one: only one succeeds.
+permutation a_begin a_first b_publish(*) b_done a_commit b_publish r_log

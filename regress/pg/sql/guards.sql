@@ -192,6 +192,7 @@ BEGIN
   RETURN NEW;
 END
 $$;
+ALTER EVENT TRIGGER fence_triggers DISABLE;
 CREATE TRIGGER change BEFORE INSERT ON entry FOR EACH ROW EXECUTE FUNCTION public.guards_change();
 SELECT fence.fenced_append('guards', 'k', 5, :'w1', 3, 'three');
 DROP TRIGGER change ON entry;
@@ -200,6 +201,7 @@ CREATE TRIGGER skip BEFORE INSERT OR UPDATE ON entry FOR EACH ROW EXECUTE FUNCTI
 CREATE TRIGGER skip BEFORE INSERT OR UPDATE ON record FOR EACH ROW EXECUTE FUNCTION public.guards_skip();
 SELECT fence.oplog_metadata_upsert('guards', 'k', 6, :'w2');
 SELECT fence.fenced_append('guards', 'k', 6, :'w2', 4, 'four');
+ALTER EVENT TRIGGER fence_triggers ENABLE ALWAYS;
 DROP TRIGGER skip ON entry;
 DROP TRIGGER skip ON record;
 SELECT idx, epoch, convert_from(payload, 'UTF8') FROM fence.oplog_read('guards', 'k');

@@ -105,6 +105,16 @@ SELECT tgenabled, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgrelid = 'job'::
 UPDATE job SET v = 9;
 TRUNCATE job;
 
+-- The TRIGGER privilege is not enough to replace fence_truncate.
+CREATE ROLE bypass_stranger;
+GRANT ALL ON job TO bypass_stranger;
+SET ROLE bypass_stranger;
+CREATE OR REPLACE TRIGGER fence_truncate BEFORE TRUNCATE ON job EXECUTE FUNCTION nothing();
+TRUNCATE job;
+RESET ROLE;
+DROP OWNED BY bypass_stranger;
+DROP ROLE bypass_stranger;
+
 -- Other triggers: before ours or after it, of the row or the statement, that revert the change,
 -- swallow an error or raise one.
 CREATE FUNCTION revert() RETURNS trigger LANGUAGE plpgsql AS $$

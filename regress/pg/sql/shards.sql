@@ -103,9 +103,9 @@ SELECT * FROM shown(executor_register('l53', :'e2', :'w2', 'b:1'));
 SELECT * FROM shown(executor_renew('l53', :'e2', '[{"shard": 0, "epoch": 1000}]', '[{"shard": 1, "epoch": 1000}]'));
 SELECT shard, epoch, seen FROM fence_internal.shard WHERE space = 'l53' ORDER BY shard;
 -- A shard whose epoch cannot rise stays where it is while the others move.
-SELECT * FROM shown(executor_renew('l53', :'e1', '[{"shard": 0, "epoch": "9223372036854775805"}]'));
-SELECT * FROM shown(executor_renew('l53', :'e1', '[]', '[{"shard": 0, "epoch": "9223372036854775805"}]'));
-SELECT * FROM shown(executor_renew('l53', :'e1', '[]', '[{"shard": 0, "epoch": "9223372036854775805", "other_writer": true}]'));
+SELECT * FROM shown(executor_renew('l53', :'e1', '[{"shard": 0, "epoch": "4611686018427387904"}]'));
+SELECT * FROM shown(executor_renew('l53', :'e1', '[]', '[{"shard": 0, "epoch": "4611686018427387904"}]'));
+SELECT * FROM shown(executor_renew('l53', :'e1', '[]', '[{"shard": 0, "epoch": "4611686018427387904", "other_writer": true}]'));
 \set VERBOSITY terse
 ALTER TABLE fence_internal.shard DISABLE TRIGGER guard_rows;
 UPDATE fence_internal.shard SET seen = 9223372036854775807 WHERE space = 'l53' AND shard = 0;

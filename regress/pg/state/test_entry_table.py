@@ -50,7 +50,7 @@ def test_partition_that_is_not_as_made_is_not_taken_for_a_log(home, change):
 
 @pytest.mark.parametrize("change", ["ALTER TABLE fence_internal.entry ADD CHECK (idx < 2)",
                                     "CREATE INDEX ON fence_internal.entry((idx + 1))",
-                                    "CREATE TRIGGER more BEFORE UPDATE ON fence_internal.entry FOR EACH ROW"
+                                    "CREATE TRIGGER more AFTER UPDATE ON fence_internal.entry FOR EACH ROW"
                                     " EXECUTE FUNCTION suppress_redundant_updates_trigger()"])
 def test_what_partitions_have_from_their_table_is_repaired_there(home, change):
     fill(home, 2)
@@ -153,6 +153,7 @@ def test_owner_who_was_frozen_under_a_policy_holds_nobody_up_and_is_refused(home
 
 
 def test_rule_is_no_way_round_a_policy(home, bound):
+    home.observer.execute("ALTER EVENT TRIGGER fence_triggers DISABLE")
     home.observer.execute("CREATE RULE swallow AS ON INSERT TO fence_internal.entry DO INSTEAD NOTHING")
     assert outcome(home.append, 1, 1, "long", by=bound) == "ZF012"
 

@@ -49,7 +49,7 @@ BEGIN ATOMIC
         ('A'::"char", wanted.type::smallint, own.function::regproc::oid, '', true)
   ) AS f
   UNION ALL
-  SELECT 'own_trigger_foreign', format('trigger %I on fence_internal.%I', t.tgname, c.relname), NULL,
+  SELECT CASE WHEN fence_internal.is_fired(t.oid) THEN 'own_trigger_observer' ELSE 'own_trigger_foreign' END, format('trigger %I on fence_internal.%I', t.tgname, c.relname), NULL,
     format('DROP TRIGGER %I ON fence_internal.%I', t.tgname, c.relname)
   FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_trigger AS t ON t.tgrelid = c.oid
   WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
@@ -87,6 +87,10 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.foreign_part_repair(regclass, text) IS 'The SQL that takes away what fence_internal.table_fault says that Fence did not make; NULL: it says something else';
 
+CREATE FUNCTION fence_internal.is_rebuilt_index(index oid) RETURNS boolean STABLE LANGUAGE sql
+RETURN (SELECT c.relname ~ '_cc(new|old)[0-9]*$|^index_[0-9]+$' FROM pg_catalog.pg_class AS c WHERE c.oid = index);
+COMMENT ON FUNCTION fence_internal.is_rebuilt_index(oid) IS 'Whether an index has a working name of REINDEX CONCURRENTLY or pg_repack';
+
 CREATE FUNCTION fence_internal.own_table_faults()
 RETURNS TABLE(kind text, severity text, object text, problem text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
@@ -97,7 +101,7 @@ BEGIN ATOMIC
     -- But for those that REINDEX CONCURRENTLY makes or leaves behind.
     SELECT 'own_index', format('index fence_internal.%I', c.relname), NULL, format('REINDEX INDEX fence_internal.%I', c.relname)
     FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
-    WHERE c.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND c.relname !~ '_cc(new|old)[0-9]*$'
+    WHERE c.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND NOT fence_internal.is_rebuilt_index(c.oid)
     UNION ALL
     SELECT 'own_fault', format('table fence_internal.%I', c.relname), f.fault, fence_internal.foreign_part_repair(c.oid, f.fault)
     FROM pg_catalog.pg_class AS c, fence_internal.table_fault(c.oid) AS f(fault)
@@ -113,7 +117,7 @@ BEGIN ATOMIC
       format('ALTER TABLE fence_internal.%I SET %s', c.relname, CASE c.relpersistence WHEN 'p' THEN 'UNLOGGED' ELSE 'LOGGED' END)
     FROM pg_catalog.pg_class AS c
     WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
-      AND (c.relpersistence = 'p') = (c.relname IN ('life', 'delegation'))
+      AND (c.relpersistence = 'p') = (c.relname IN ('life', 'delegation', 'request'))
     UNION ALL
     -- Also what a crash has not taken from there.
     SELECT 'own_logged', format('sequence fence_internal.%I', c.relname), NULL, format('ALTER SEQUENCE fence_internal.%I SET UNLOGGED', c.relname)

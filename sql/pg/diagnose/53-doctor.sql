@@ -48,11 +48,14 @@ BEGIN ATOMIC
     WHERE e.extname = 'fence' AND c.oid = 'fence_internal.install'::regclass
   ) AS f
   UNION ALL
-  SELECT 'event_trigger_missing', 'event trigger fence_partitions', 'partitions that come later do not refuse TRUNCATE',
-    'CREATE EVENT TRIGGER fence_partitions ON ddl_command_end WHEN TAG IN (''CREATE TABLE'', ''ALTER TABLE'', ''CREATE SCHEMA'')'
-    ' EXECUTE FUNCTION fence_internal.guard_partitions(); ALTER EVENT TRIGGER fence_partitions ENABLE ALWAYS;'
-    ' ALTER EXTENSION fence ADD EVENT TRIGGER fence_partitions'
-  WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_event_trigger AS t WHERE t.evtname = 'fence_partitions')
+  SELECT 'event_trigger_missing', format('event trigger %s', g.name), g.harm,
+    format('CREATE EVENT TRIGGER %1$s ON ddl_command_end WHEN TAG IN (%2$s) EXECUTE FUNCTION fence_internal.%3$s();'
+      ' ALTER EVENT TRIGGER %1$s ENABLE ALWAYS; ALTER EXTENSION fence ADD EVENT TRIGGER %1$s', g.name, g.tags, g.function)
+  FROM (VALUES
+    ('fence_partitions', '''CREATE TABLE'', ''ALTER TABLE'', ''CREATE SCHEMA''', 'guard_partitions', 'partitions that come later do not refuse TRUNCATE'),
+    ('fence_triggers', '''CREATE TRIGGER'', ''CREATE RULE''', 'guard_triggers', 'the TRIGGER privilege is enough to replace fence_truncate')
+  ) AS g(name, tags, function, harm)
+  WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_event_trigger AS t WHERE t.evtname = g.name)
   UNION ALL
   -- Those of fence_guard_ddl are all or none.
   SELECT 'event_trigger_missing', format('event trigger %s', g.name), 'DDL that it refuses passes', 'SELECT fence.fence_guard_ddl(true)'
@@ -62,7 +65,7 @@ BEGIN ATOMIC
   UNION ALL
   SELECT 'event_trigger_weak', format('event trigger %s', t.evtname), NULL, format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', t.evtname)
   FROM pg_catalog.pg_event_trigger AS t
-  WHERE t.evtname IN ('fence_partitions', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A'
+  WHERE t.evtname IN ('fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A'
   UNION ALL
   SELECT 'other_owner', format('%s %s', i.type, i.identity), quote_ident(pg_get_userbyid(o.owner)),
     format('ALTER %s %s OWNER TO %I', i.type, i.identity, pg_get_userbyid(e.extowner))
@@ -137,7 +140,9 @@ BEGIN ATOMIC
   SELECT 'subscription', format('table %s', t.name), quote_ident(s.subname), fence_internal.protect_call(p.relation, NULL, 'apply')
   FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation
   JOIN pg_catalog.pg_subscription_rel AS r ON r.srrelid = t.part JOIN pg_catalog.pg_subscription AS s ON s.oid = r.srsubid
-  WHERE p.subscriber = 'refuse';
+  WHERE p.subscriber = 'refuse' AND NOT (
+    EXISTS (SELECT FROM pg_catalog.pg_subscription_rel AS own WHERE own.srrelid = 'fence_internal.record'::regclass)
+    AND fence.fence_capabilities()->'fencing' = 'false');
 END;
 COMMENT ON FUNCTION fence_internal.namespace_faults() IS 'What fence_doctor finds of namespaces and of what arrives by replication';
 

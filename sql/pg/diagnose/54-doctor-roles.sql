@@ -131,6 +131,14 @@ BEGIN ATOMIC
   WHERE w.is_bound AND a.privilege_type IN ('TRUNCATE', 'TRIGGER') AND a.grantee <> c.relowner
   GROUP BY w.name, t.protected_name
   UNION ALL
+  -- Whoever owns the table can do more, and writers are named above.
+  SELECT 'trigger_privilege', CASE a.grantee WHEN 0 THEN 'role PUBLIC' ELSE format('role %I', pg_get_userbyid(a.grantee)) END, t.protected_name,
+    string_agg(format('REVOKE TRIGGER ON %s FROM %s', t.name, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ' ORDER BY t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part CROSS JOIN aclexplode(c.relacl) AS a
+  WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner AND a.grantee NOT IN (
+    SELECT m.grantee FROM fence_internal.grantee AS m JOIN fence_internal.writer AS w ON w.oid = m.role WHERE w.is_bound)
+  GROUP BY a.grantee, t.protected_name
+  UNION ALL
   SELECT 'parameter', format('role %I', r.rolname), p.parname, string_agg(DISTINCT format('REVOKE ALL ON PARAMETER %s FROM %s', p.parname,
     CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ')
   FROM pg_catalog.pg_parameter_acl AS p CROSS JOIN aclexplode(p.paracl) AS a
@@ -208,6 +216,7 @@ BEGIN ATOMIC
       UNION ALL SELECT * FROM fence_internal.namespace_faults()
       UNION ALL SELECT * FROM fence_internal.shard_faults()
       UNION ALL SELECT * FROM fence_internal.home_faults()
+      UNION ALL SELECT * FROM fence_internal.tool_faults()
       UNION ALL SELECT * FROM fence_internal.writer_faults()
       UNION ALL SELECT * FROM fence_internal.privilege_faults()
       UNION ALL SELECT * FROM fence_internal.role_setting_faults()

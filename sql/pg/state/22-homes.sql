@@ -27,7 +27,7 @@ CREATE TABLE fence_internal.incarnation(
 );
 COMMENT ON TABLE fence_internal.incarnation IS 'Highest incarnation that tokens were granted under in this database';
 
--- The four that follow come and go together: a crash, a failover and a base backup empty them. So a
+-- The five that follow come and go together: a crash, a failover and a base backup empty them. So a
 -- grant writes no WAL but its commit record, and nobody waits for a flush.
 CREATE UNLOGGED TABLE fence_internal.life(
   incarnation bigint NOT NULL PRIMARY KEY,
@@ -73,6 +73,20 @@ COMMENT ON COLUMN fence_internal.delegation.recovery IS 'What its holder was tol
 COMMENT ON COLUMN fence_internal.delegation.acquired IS 'Full number of the transaction that granted it; a snapshot that does not see that is too old to write by it';
 COMMENT ON COLUMN fence_internal.delegation.flush_to IS 'Position of the WAL up to which its holder may have committed without a flush (0: nothing); the next grant sees to it that this is flushed';
 COMMENT ON COLUMN fence_internal.delegation.request IS 'request_id of the grant';
+
+CREATE UNLOGGED TABLE fence_internal.request(
+  mark bytea NOT NULL,
+  epoch bigint NOT NULL,
+  incarnation bigint NOT NULL,
+  counter bigint NOT NULL,
+  deadline_ms bigint NOT NULL,
+  recovery boolean NOT NULL,
+  flushed boolean NOT NULL,
+  PRIMARY KEY (mark, incarnation, counter)
+);
+COMMENT ON TABLE fence_internal.request IS 'The answers to grants that had a request_id, kept until their leases end';
+COMMENT ON COLUMN fence_internal.request.mark IS 'Hash of scope, key, holder and request_id';
+COMMENT ON COLUMN fence_internal.request.flushed IS 'The grant waited for the disk and for standbys, so a duplicate does too';
 
 -- Outside transactions: what they have given or noted stays also where a grant is refused.
 CREATE UNLOGGED SEQUENCE fence_internal.delegation_counter CACHE 1;

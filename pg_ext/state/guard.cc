@@ -4,6 +4,7 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/relations.h"
+#include "pg_ext/state/subscription.h"
 
 extern "C" {
 #include "commands/trigger.h"
@@ -63,7 +64,11 @@ Datum row_of(const TriggerData* trigger) {
 // BEFORE each row and before TRUNCATE.
 FENCE_FUNCTION(fence_pg_guard) {
   const TriggerData* trigger = own_trigger(fcinfo);
-  if (layer(Layer::guard) && !is_restore(trigger) && !is_move(trigger)) {
+  if (IsLogicalWorker() && !is_move(trigger)) {
+    if (!admit_replicated(trigger)) {
+      PG_RETURN_POINTER(nullptr);
+    }
+  } else if (layer(Layer::guard) && !is_restore(trigger) && !is_move(trigger)) {
     raise_error(direct_write);
   }
   const Oid table = RelationGetRelid(trigger->tg_relation);
@@ -77,7 +82,9 @@ FENCE_FUNCTION(fence_pg_guard) {
 // The table of who may do what: sessions take notice of what its owner adds and removes.
 FENCE_FUNCTION(fence_pg_guard_access) {
   const TriggerData* trigger = own_trigger(fcinfo);
-  if (layer(Layer::guard) && !is_grant_or_revoke(trigger)) {
+  if (IsLogicalWorker()) {
+    admit_replicated(trigger);
+  } else if (layer(Layer::guard) && !is_grant_or_revoke(trigger)) {
     raise_error(direct_write);
   }
   CacheInvalidateRelcache(trigger->tg_relation);

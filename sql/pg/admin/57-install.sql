@@ -1,0 +1,19 @@
+-- A schema-only copy has the triggers of protected tables, but not the registry's rows. fence_protect
+-- leaves each table's settings in the argument of its trigger for this purpose.
+CREATE FUNCTION fence.fence_install() RETURNS integer
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+  INSERT INTO fence_internal.protected
+  SELECT g.tgrelid, d.namespace, d.key_columns, d.key, d.by, d.subscriber, format('%I.%I', n.nspname, c.relname),
+    ARRAY(SELECT coalesce(a.attnum, 0::smallint) FROM unnest(d.key_columns) WITH ORDINALITY AS k(name, place)
+      LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = g.tgrelid AND a.attname = k.name ORDER BY k.place),
+    i.install
+  FROM fence_internal.install AS i, pg_catalog.pg_trigger AS g JOIN pg_catalog.pg_class AS c ON c.oid = g.tgrelid
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace,
+    jsonb_to_record(convert_from(rtrim(g.tgargs, '\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
+  WHERE g.tgfoid = 'fence_internal.check_row()'::regprocedure AND g.tgparentid = 0 AND g.tgnargs = 1
+  ON CONFLICT DO NOTHING;
+  SELECT (fence.fence_capabilities()->>'format')::integer;
+END;
+COMMENT ON FUNCTION fence.fence_install() IS
+'Completes a schema-only copy: registers each table that has the triggers of fence_protect with the settings it had. Changes nothing elsewhere. Returns the format of Fence''s tables. For administrators';
