@@ -6,6 +6,7 @@
 #include "sqlite_ext/base/host.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/defensive.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/protect/protected_tables.h"
@@ -14,9 +15,13 @@ namespace fence {
 
 namespace {
 
+// SQLITE_RESULT_SUBTYPE of 3.45, which older versions ignore. A JSON result has a subtype, and a
+// build with SQLITE_STRICT_SUBTYPE fails an undeclared one after the call has committed.
+constexpr int result_subtype = 0x001000000;
 // Not from triggers, views or any other part of a schema: a file from elsewhere
 // must not be able to call them.
-constexpr int direct = SQLITE_UTF8 | (layer(Layer::directonly) ? SQLITE_DIRECTONLY : 0);
+constexpr int direct =
+    SQLITE_UTF8 | result_subtype | (layer(Layer::directonly) ? SQLITE_DIRECTONLY : 0);
 // The same result for the same arguments, and no effect.
 constexpr int pure = SQLITE_UTF8 | SQLITE_INNOCUOUS | SQLITE_DETERMINISTIC;
 
@@ -163,22 +168,6 @@ bool read_schema_again(sqlite3* db) noexcept {
   return sqlite3_exec(db, "PRAGMA writable_schema = RESET", nullptr, nullptr, nullptr) == SQLITE_OK;
 }
 
-// From 3.41 on SQLite refuses, under DEFENSIVE, to read a schema with a trigger of
-// a shadow table behind the marker (a reloaded dump): nothing in the file could be
-// used any more, fence_install() neither, which puts the marker where it belongs.
-bool marker_misplaced(sqlite3* db) noexcept {
-  sqlite3_stmt* statement = nullptr;
-  const bool misplaced =
-      sqlite3_prepare_v2(db,
-                         "SELECT 1 FROM main.sqlite_schema f JOIN main.sqlite_schema t"
-                         " ON t.rowid > f.rowid WHERE f.type = 'table' AND f.name = 'fence'"
-                         " AND t.type = 'trigger' AND t.tbl_name LIKE 'fence!_%' ESCAPE '!'",
-                         -1, &statement, nullptr) == SQLITE_OK &&
-      sqlite3_step(statement) == SQLITE_ROW;
-  sqlite3_finalize(statement);
-  return misplaced;
-}
-
 int register_all(Connection* connection) noexcept {
   // The first object that fails to register ends it; those before it go with the
   // connection.
@@ -233,10 +222,7 @@ int load_joined(sqlite3* db, char** message) noexcept {
   const int rc = register_all(connection);
   const bool read_again = rc == SQLITE_OK && read_schema_again(db);
   if (read_again) {
-    connection->defensive_withheld = marker_misplaced(db);
-    if (layer(Layer::defensive) && !connection->defensive_withheld) {
-      sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
-    }
+    begin_defensive(connection);
   }
   release_connection(connection);
   if (rc != SQLITE_OK) {

@@ -11,10 +11,13 @@ DATABASES = {
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     "not_upgraded": (Postgresql(version="0.1.0"), ""),
 }
+NEEDS_UPGRADE = {"delegations_late"}
 
 
-@pytest.mark.parametrize("path", run.find_files(run.HERE, []), ids=lambda path: path.stem)
-@pytest.mark.parametrize("database", DATABASES)
+@pytest.mark.parametrize("database, path", [
+    pytest.param(database, path, id=f"{database}-{path.stem}")
+    for database in DATABASES for path in run.find_files(run.HERE, [])
+    if database != "not_upgraded" or path.stem not in NEEDS_UPGRADE])
 def test_output_is_as_expected(database, path, request, monkeypatch):
     engine, options = DATABASES[database]
     if database != "sqlite":

@@ -1,6 +1,7 @@
 #include "regress/sqlite/counting_vfs.h"
 
 #include <cstring>
+#include <utility>
 
 namespace fence::test {
 
@@ -9,6 +10,8 @@ struct CountingVfs::File {
   sqlite3_file base;
   CountingVfs* vfs;
   const char* name;  // SQLite keeps it as long as the file is open
+  bool
+      syncs_directory;  // the unix VFS does at the first sync of a journal that it may have created
 
   sqlite3_file* real() { return reinterpret_cast<sqlite3_file*>(this + 1); }
 };
@@ -38,12 +41,35 @@ int CountingVfs::truncate(sqlite3_file* file, sqlite3_int64 size) {
 
 int CountingVfs::sync(sqlite3_file* file, int flags) {
   auto* counted = reinterpret_cast<File*>(file);
-  const int rc = counted->real()->pMethods->xSync(counted->real(), flags);
-  if (rc == SQLITE_OK) {
-    ++counted->vfs->syncs_;
-    counted->vfs->unflushed_.erase(base_name(counted->name));
+  CountingVfs* self = counted->vfs;
+  if (self->skips_syncs) {
+    return SQLITE_OK;
   }
+  sqlite3_file* real = counted->real();
+  const int rc = real->pMethods->xSync(real, flags);
+  if (rc != SQLITE_OK) {
+    return rc;
+  }
+  ++self->syncs_;
+  self->unflushed_.erase(base_name(counted->name));
+  sqlite3_int64 size = 0;
+  real->pMethods->xFileSize(real, &size);
+  std::string& bytes = *self->directory_.at(base_name(counted->name));
+  bytes.resize(static_cast<size_t>(size));
+  real->pMethods->xRead(real, bytes.data(), static_cast<int>(size), 0);
+  if (std::exchange(counted->syncs_directory, false)) {
+    self->synced_directory_ = self->directory_;
+  }
+  self->disks_.push_back(self->disk());
   return rc;
+}
+
+CountingVfs::Disk CountingVfs::disk() const {
+  Disk left;
+  for (const auto& [name, bytes] : synced_directory_) {
+    left[name] = *bytes;
+  }
+  return left;
 }
 
 // Passes a method on to the file of SQLite's own VFS.
@@ -104,6 +130,9 @@ int CountingVfs::open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, in
   counted->base.pMethods = nullptr;
   counted->vfs = self;
   counted->name = name;
+  counted->syncs_directory = (flags & SQLITE_OPEN_CREATE) != 0 &&
+                             (flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_WAL)) != 0;
+  self->directory_.emplace(base_name(name), std::make_shared<std::string>());
   const int rc = real->xOpen(real, name, counted->real(), flags, out);
   if (counted->real()->pMethods != nullptr) {
     counted->base.pMethods = &methods();
@@ -112,7 +141,13 @@ int CountingVfs::open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, in
 }
 
 int CountingVfs::remove(sqlite3_vfs* vfs, const char* name, int sync_directory) {
-  static_cast<CountingVfs*>(vfs->pAppData)->unflushed_.erase(base_name(name));
+  auto* self = static_cast<CountingVfs*>(vfs->pAppData);
+  self->unflushed_.erase(base_name(name));
+  self->directory_.erase(base_name(name));
+  if (sync_directory != 0 && !self->skips_syncs) {
+    self->synced_directory_ = self->directory_;
+    self->disks_.push_back(self->disk());
+  }
   sqlite3_vfs* real = sqlite3_vfs_find(nullptr);
   return real->xDelete(real, name, sync_directory);
 }

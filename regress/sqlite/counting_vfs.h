@@ -5,8 +5,11 @@
 
 #include <sqlite3.h>
 
+#include <map>
+#include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 namespace fence::test {
 
@@ -22,13 +25,25 @@ class CountingVfs {
 
   // Flushes of any file since the last call of reset().
   int syncs() const { return syncs_; }
-  void reset() { syncs_ = 0; }
+  void reset() {
+    syncs_ = 0;
+    disks_.clear();
+  }
   // The files (without their directory) that hold bytes written after their last
   // flush, joined by a blank. The file -shm is not flushed, ever.
   std::string unflushed() const;
 
+  // What a power cut leaves: the files of the last directory sync, each as of its own last sync.
+  using Disk = std::map<std::string, std::string>;
+  Disk disk() const;
+  // What it would have left after each sync since reset().
+  const std::vector<Disk>& disks() const { return disks_; }
+  // As if the process were killed just before each sync: the writes stay in the system's cache.
+  bool skips_syncs = false;
+
  private:
   struct File;
+  using Directory = std::map<std::string, std::shared_ptr<std::string>>;
   static const sqlite3_io_methods& methods();
   static CountingVfs* of(sqlite3_file* file);
   static int open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, int flags, int* out);
@@ -40,6 +55,9 @@ class CountingVfs {
   sqlite3_vfs vfs_;
   int syncs_ = 0;
   std::set<std::string> unflushed_;
+  Directory directory_;
+  Directory synced_directory_;
+  std::vector<Disk> disks_;
 };
 
 }  // namespace fence::test

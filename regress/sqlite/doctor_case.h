@@ -35,7 +35,10 @@ class Patient {
   void restore();
 
   // "severity|object|problem|repair", in the order in which they come.
-  Rows rows() { return db().rows("SELECT * FROM fence_doctor"); }
+  // Without the row that only another version of SQLite takes away.
+  Rows rows() {
+    return db().rows("SELECT * FROM fence_doctor WHERE problem NOT LIKE '%WAL-reset%'");
+  }
 
   TemporaryDirectory directory;
   std::string path = directory.file("fence.db");

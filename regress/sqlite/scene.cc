@@ -189,6 +189,7 @@ void Attack::expect_owner_alarmed() {
 
 void Loaded::SetUp() {
   Attack::SetUp();
+  ASSERT_OK(zombie, check("own", 1, w1));  // it was opened while the file was empty
   set_switches(zombie, GetParam());
 }
 

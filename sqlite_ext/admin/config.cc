@@ -47,7 +47,9 @@ bool switch_defensive(Connection* connection, const int64_t* value, int64_t* now
   int state = 0;
   sqlite3_db_config(connection->db, SQLITE_DBCONFIG_DEFENSIVE,
                     value == nullptr ? -1 : static_cast<int>(*value), &state);
-  connection->defensive_withheld = connection->defensive_withheld && value == nullptr;
+  if (value != nullptr) {
+    connection->defensive = Defensive::settled;
+  }
   *now = state;
   return true;
 }
@@ -141,7 +143,7 @@ void put_reason(const Reason& reason, int64_t number, Capabilities* found) noexc
 bool read_capabilities(Connection* connection, Capabilities* found, Failure* failure) noexcept {
   int defensive = 0;
   sqlite3_db_config(connection->db, SQLITE_DBCONFIG_DEFENSIVE, -1, &defensive);
-  found->defensive = defensive != 0;
+  found->defensive = defensive != 0 && has_shadow_tables();
   Installed installed = Installed::no;
   if (!read_journal_mode(connection, &found->journal, failure) ||
       !find_installed(connection, &installed, failure)) {

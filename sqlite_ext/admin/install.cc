@@ -7,6 +7,7 @@
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/protect/protect_calls.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/home_store.h"
 #include "sqlite_ext/state/schema_check.h"
@@ -36,33 +37,54 @@ bool run_script(Connection* connection, const char* script, Failure* failure) no
   return true;
 }
 
+bool check_may_change_schema(Connection* connection, Failure* failure) noexcept {
+  return sqlite3_get_autocommit(connection->db) == 0 || check_alone(connection, failure);
+}
+
 bool make_marker(Connection* connection, Failure* failure) noexcept {
   return run_script(connection, drop_marker_sql, failure) &&
          run_script(connection, marker_sql, failure);
 }
 
-void return_defensive(Connection* connection) noexcept {
-  if (connection->defensive_withheld) {
-    connection->defensive_withheld = false;
-    sqlite3_db_config(connection->db, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
-  }
-}
-
 namespace {
 
-bool store_new_rows(Connection* connection, Failure* failure) noexcept {
+bool store_new_rows(Connection* connection, int64_t format, Failure* failure) noexcept {
   Control control;
+  control.format = format;
   sqlite3_randomness(sizeof control.seal_key.bytes, control.seal_key.bytes);
   return store_control(connection, control, false, failure) &&
-         insert_home(connection, control.seal_key, failure);
+         (format < delegations_format || insert_home(connection, control.seal_key, failure));
+}
+
+// *format: that of a schema-only copy, which has the tables of one format and no row in any of
+// them. It stays 0 for every other file.
+bool find_empty_copy(Connection* connection, int64_t* format, Failure* failure) noexcept {
+  constexpr int tables_of_format[file_format] = {6, 7, 10, 16, 17};
+  int tables = 0;
+  for (const char* table : own_tables) {
+    OwnRows rows(connection);
+    if (!rows.start("SELECT 1 FROM main.sqlite_schema WHERE name = %.*Q", table, failure) ||
+        !rows.step(failure)) {
+      continue;
+    }
+    if (!rows.start("SELECT 1 FROM main.\"%.*w\"", table, failure) || rows.step(failure)) {
+      return !failure->failed();
+    }
+    ++tables;
+  }
+  for (int i = 0; i < file_format; ++i) {
+    *format = tables == tables_of_format[i] ? i + 1 : *format;
+  }
+  return !failure->failed();
 }
 
 // Reloading a dump puts the triggers behind the marker; some tools leave it out.
-bool mend_marker(Connection* connection, Failure* failure) noexcept {
+bool mend_marker(Connection* connection, WriteProgress* progress, Failure* failure) noexcept {
   bool stands = false;
   if (!marker_stands(connection, &stands, failure)) {
     return false;
   }
+  progress->partial |= !stands;
   return stands || make_marker(connection, failure);
 }
 
@@ -90,7 +112,7 @@ bool check_replaced(Connection* connection, Failure* failure) noexcept {
 }
 
 // The marker goes first: a trigger on what it makes a shadow table would not be read again.
-bool upgrade(Connection* connection, Failure* failure) noexcept {
+bool upgrade(Connection* connection, WriteProgress* progress, Failure* failure) noexcept {
   Control control;
   if (!look_at_control(connection, &control, failure)) {
     return false;
@@ -100,7 +122,11 @@ bool upgrade(Connection* connection, Failure* failure) noexcept {
     return true;
   }
   control.format = file_format;
-  if (!check_replaced(connection, failure) || !run_script(connection, drop_marker_sql, failure)) {
+  if (!check_replaced(connection, failure)) {
+    return false;
+  }
+  progress->partial = true;
+  if (!run_script(connection, drop_marker_sql, failure)) {
     return false;
   }
   FENCE_FAILPOINT("upgrade.marker_dropped");
@@ -111,28 +137,58 @@ bool upgrade(Connection* connection, Failure* failure) noexcept {
   }
   FENCE_FAILPOINT("upgrade.tables_made");
   return store_control(connection, control, true, failure) &&
-         (before >= delegations_format || insert_home(connection, control.seal_key, failure));
+         (before >= delegations_format || insert_home(connection, control.seal_key, failure)) &&
+         write_protect_calls(connection, failure);
 }
 
-bool make_or_upgrade(Connection* connection, Failure* failure) noexcept {
+bool complete_or_upgrade(Connection* connection, WriteProgress* progress,
+                         Failure* failure) noexcept {
+  int64_t copied_format = 0;
+  if (!find_empty_copy(connection, &copied_format, failure)) {
+    return false;
+  }
+  if (copied_format != 0) {
+    progress->partial = true;
+    int repaired = 0;  // the shell's .schema adds a comment to each view
+    if (!store_new_rows(connection, copied_format, failure) ||
+        !repair_locked(connection, &repaired, progress, failure) ||
+        !replay_protect_calls(connection, progress, failure)) {
+      return false;
+    }
+  }
+  const OpenReader way_out(connection->db);  // not before: SQLite drops no index beside a reader
+  return upgrade(connection, progress, failure) && mend_marker(connection, progress, failure) &&
+         prepare_end(connection, failure);
+}
+
+bool install_locked(Connection* connection, WriteProgress* progress, Failure* failure) noexcept {
   Installed installed = Installed::no;
   if (!find_installed(connection, &installed, failure)) {
     return false;
   }
   if (installed == Installed::yes) {
-    return upgrade(connection, failure) && mend_marker(connection, failure);
+    return complete_or_upgrade(connection, progress, failure);
   }
   if (installed == Installed::partly) {
     failure->refuse(reasons::partly_installed);
     return false;
   }
+  progress->partial = true;
+  const OpenReader way_out(connection->db);
   return run_script(connection, scripts::current, failure) &&
-         run_script(connection, marker_sql, failure) && store_new_rows(connection, failure);
+         run_script(connection, marker_sql, failure) &&
+         store_new_rows(connection, file_format, failure) && prepare_end(connection, failure);
 }
 
-bool install_locked(Connection* connection, Failure* failure) noexcept {
-  const OpenReader way_out(connection->db);
-  return make_or_upgrade(connection, failure) && prepare_end(connection, failure);
+// run_write would take the write lock through a table that may not exist yet.
+bool install_in_transaction(Connection* connection, Failure* failure) noexcept {
+  WriteProgress progress;
+  const bool done = check_storage(connection, failure) && enlist(connection, failure) &&
+                    install_locked(connection, &progress, failure);
+  if (!done) {
+    settle_joined(connection, progress, *failure);
+  }
+  return done;
 }
 
 }  // namespace
@@ -142,13 +198,14 @@ void fence_install(sqlite3_context* context, int, sqlite3_value**) {
   Failure failure;
   const CallScope scope(connection, &failure);
   const auto judge = [](Failure*) { return true; };
-  const auto write = [&](WriteProgress*, Failure* failed) {
-    const bool done = install_locked(connection, failed);
+  const auto write = [&](WriteProgress* progress, Failure* failed) {
+    const bool done = install_locked(connection, progress, failed);
     FENCE_FAILPOINT("install.before_commit");
     return done;
   };
-  if (!scope.entered() || !check_alone(connection, &failure) ||
-      !run_write(connection, judge, write, &failure)) {
+  if (!scope.entered() || !check_may_change_schema(connection, &failure) ||
+      !(in_transaction(connection->db) ? install_in_transaction(connection, &failure)
+                                       : run_write(connection, judge, write, &failure))) {
     failure.raise(context);
     return;
   }
@@ -171,8 +228,12 @@ struct MarkerTable : VirtualTable {
   static constexpr const char* columns = "CREATE TABLE x(unused)";
   static constexpr bool eponymous = false;
 
+  // A dump creates main.fence with a plain statement.
+  static bool may_create(Connection* connection, int count, const char* const* names) noexcept {
+    return connection->armed || (count == 3 && std::strcmp(names[1], "main") == 0 &&
+                                 std::strcmp(names[2], "fence") == 0);
+  }
   // Fence itself may, to put it back in its place.
-  static bool may_create(Connection* connection) noexcept { return connection->armed; }
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     if (connection->armed || !layer(Layer::marker_destroy)) {
       return true;

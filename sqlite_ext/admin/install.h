@@ -7,16 +7,21 @@
 namespace fence {
 
 struct Connection;
+struct WriteProgress;
 class Failure;
 
 // Runs SQL as Fence's own.
 bool run_script(Connection* connection, const char* script, Failure* failure) noexcept;
 
+// ZF012 inside a statement that writes in autocommit, where nothing could undo a half-made schema.
+bool check_may_change_schema(Connection* connection, Failure* failure) noexcept;
+
 // The marker, made anew behind the triggers.
 bool make_marker(Connection* connection, Failure* failure) noexcept;
 
-// Switches DEFENSIVE on where loading withheld it because the marker stood wrong.
-void return_defensive(Connection* connection) noexcept;
+// What fence_repair does under main's write lock. Adds the objects that it made to *count.
+bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
+                   Failure* failure) noexcept;
 
 }  // namespace fence
 

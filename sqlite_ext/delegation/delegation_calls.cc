@@ -75,7 +75,7 @@ void delegation_grant(sqlite3_context* context, int count, sqlite3_value** value
     failure.raise(context);
     return;
   }
-  answer_grant(context, grant.state());
+  answer_grant(context, grant.state(), grant.answer());
 }
 
 // (scope, key): is it held? Its holder then has the grace time to finish.

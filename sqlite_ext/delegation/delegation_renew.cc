@@ -101,7 +101,7 @@ void delegation_renew(sqlite3_context* context, int, sqlite3_value** values) {
   }
   note_life(connection, renewal.state.home.life);
   renewal.state.delegation.state.recovery = false;  // that was said with the grant
-  answer_grant(context, renewal.state);
+  answer_grant(context, renewal.state, receipt_for(renewal.state.delegation.state));
 }
 
 namespace {

@@ -9,6 +9,7 @@
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/receipt_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -40,6 +41,8 @@ bool Grant::look(Failure* failure) noexcept {
   if (!check_home(state_, name, call_.requester, failure) ||
       !read_lock(connection_, name, &state_, failure) ||
       !check_generation(connection_, state_.home.control.generation, failure) ||
+      (!call_.request.empty() &&
+       !read_receipt(connection_, state_.home.control, call_.mark(), &earlier_, failure)) ||
       !read_queue(connection_, seal_key_, name, seq_, state_.moment.now_ms,
                   connection_->lock_watch.free_from_ms(), &queue_, failure)) {
     return false;
@@ -72,6 +75,7 @@ GrantVerdict Grant::judge() noexcept {
   asking.same_request = !call_.request.empty() && stored.request.known &&
                         stored.request.value == hash_request(seal_key_, call_.request);
   asking.contended = queue_.others > 0;
+  asking.receipt = earlier_;
   GrantVerdict verdict = judge_grant(stored.state, asking, state_.home.life.clean, state_.moment);
   if (verdict.action == GrantVerdict::Action::take && queue_.ahead > 0 &&
       layer(Layer::fair_queue)) {
@@ -219,14 +223,17 @@ bool Grant::act(Failure* failure) noexcept {
       !leave_queue(connection_, seal_key_, call_.lock.name, queue_.own, failure)) {
     return false;
   }
-  switch (verdict.action) {
-    case GrantVerdict::Action::take:
-      return take_over(verdict, failure);
-    case GrantVerdict::Action::renew:
-      return renew_own(failure);
-    default:
-      return true;  // a repeat: it is stored already
+  if (verdict.action == GrantVerdict::Action::repeat) {
+    answer_ = verdict.answer;
+    return true;
   }
+  if (!(verdict.action == GrantVerdict::Action::take ? take_over(verdict, failure)
+                                                     : renew_own(failure))) {
+    return false;
+  }
+  answer_ = receipt_for(state_.delegation.state);
+  return call_.request.empty() || store_receipt(connection_, state_.home.control, call_.mark(),
+                                                answer_, state_.moment, failure);
 }
 
 // A new life, and a lease that is longer than any before it where that must be waited out later:

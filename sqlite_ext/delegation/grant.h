@@ -17,6 +17,10 @@ struct GrantCall {
   int64_t wait_ms = 0;
   std::string_view request;  // empty: not named
   Requester requester;
+
+  RequestMark mark() const noexcept {
+    return mark_request(lock.name.scope, lock.name.key, lock.by.holder, request);
+  }
 };
 
 class Grant {
@@ -30,6 +34,7 @@ class Grant {
   bool run(Failure* failure) noexcept;
   // As it was granted.
   const LockState& state() const noexcept { return state_; }
+  const GrantReceipt& answer() const noexcept { return answer_; }
 
  private:
   enum class Outcome : unsigned char {
@@ -66,6 +71,8 @@ class Grant {
   Arena arena_;
   LockState state_;
   Queue queue_;
+  GrantReceipt earlier_;  // of the same request
+  GrantReceipt answer_;
   Outcome outcome_ = Outcome::failed;
 
   int64_t epoch_ = 0;        // of the membership under which it began; 0: not yet known

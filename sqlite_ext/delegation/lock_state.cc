@@ -1,5 +1,7 @@
 #include "sqlite_ext/delegation/lock_state.h"
 
+#include <algorithm>
+
 #include "core/base/argument.h"
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/engine/arguments.h"
@@ -174,11 +176,12 @@ bool store_lock(Connection* connection, const LockName& name, const LockState& s
          store_delegation(connection, state.seal_key(), name, state.delegation, there, failure);
 }
 
-void answer_grant(sqlite3_context* context, const LockState& state) noexcept {
-  const Delegation& granted = state.delegation.state;
-  const int64_t left = end_of(granted, state.moment) - state.moment.now_ms;
+void answer_grant(sqlite3_context* context, const LockState& state,
+                  const GrantReceipt& answer) noexcept {
+  const int64_t end_ms = std::min(answer.deadline_ms, end_of(state.delegation.state, state.moment));
   JsonResult json(context);
-  put_grant(granted.token(), left, granted.recovery, state.home.stored.name, &json);
+  put_grant(answer.token, end_ms - state.moment.now_ms, answer.recovery, state.home.stored.name,
+            &json);
   json.finish();
 }
 

@@ -68,7 +68,8 @@ bool store_lock(Connection* connection, const LockName& name, const LockState& s
                 Failure* failure) noexcept;
 
 // {"token":…,"remaining_ms":…,"recovery":…,"home":…}
-void answer_grant(sqlite3_context* context, const LockState& state) noexcept;
+void answer_grant(sqlite3_context* context, const LockState& state,
+                  const GrantReceipt& answer) noexcept;
 
 // The transactions of calls about record locks. Their effect may end with the machine, so in WAL
 // mode they are not flushed, but for what a later life of the home must know.

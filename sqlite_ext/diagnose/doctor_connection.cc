@@ -29,9 +29,12 @@ void find_switches(Connection* connection, Diagnosis* diagnosis) noexcept {
   if (!is_on(connection, SQLITE_DBCONFIG_DEFENSIVE)) {
     // Where loading withheld it, it would make the schema unreadable as it is.
     add(Weakness::defensive_off,
-        connection->defensive_withheld ? "SELECT fence_repair()"
-                                       : "SELECT fence_config('defensive', 1)",
+        connection->defensive != Defensive::settled ? "SELECT fence_repair()"
+                                                    : "SELECT fence_config('defensive', 1)",
         diagnosis);
+  }
+  if (!has_shadow_tables() && !connection->authorizer) {
+    add(Weakness::defensive_blind, "SELECT fence_config('authorizer', 1)", diagnosis);
   }
   if (connection->authorizer && !authorizer_reached(connection)) {
     add(Weakness::authorizer_lost, "SELECT fence_config('authorizer', 1)", diagnosis);

@@ -20,6 +20,15 @@ void add(Weakness kind, const char* object, const char* repair, Diagnosis* diagn
   diagnosis->repair("%s", repair);
 }
 
+// https://sqlite.org/wal.html#walresetbug. Fixed in 3.51.3, and backported to two branches.
+bool has_wal_reset_bug() noexcept {
+  const int version = sqlite3_libversion_number();
+  const auto is_backport = [&](int fixed) {
+    return version >= fixed && version / 1000 == fixed / 1000;
+  };
+  return version < 3051003 && !is_backport(3044006) && !is_backport(3050007);
+}
+
 bool find_journal(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept {
   JournalMode mode;
   if (!read_journal_mode(connection, &mode, failure)) {
@@ -33,6 +42,8 @@ bool find_journal(Connection* connection, Diagnosis* diagnosis, Failure* failure
   } else if (std::strcmp(mode.name, "wal") != 0) {
     add(Weakness::journal_rollback, object, make_wal, diagnosis);
     diagnosis->detail("%s", mode.name);
+  } else if (has_wal_reset_bug()) {
+    add(Weakness::wal_reset, object, "-- use SQLite 3.51.3 or later, 3.50.7 or 3.44.6", diagnosis);
   }
   return true;
 }

@@ -59,6 +59,7 @@ enum class Weakness : unsigned char {
   membership_idle,
   // The connection (doctor_connection.cc).
   defensive_off,
+  defensive_blind,
   authorizer_lost,
   triggers_off,
   writable_schema,
@@ -74,6 +75,7 @@ enum class Weakness : unsigned char {
   journal_off,
   journal_memory,
   journal_rollback,
+  wal_reset,
   synchronous_off,
   synchronous_normal,
   exclusive_locking,
@@ -97,7 +99,9 @@ struct WeaknessRule {
 inline constexpr WeaknessRule weakness_rules[] = {
     {Weakness::not_installed, "error", "Fence is not installed in it"},
     {Weakness::control_row, "error", "its control row is not as Fence wrote it: no call is served"},
-    {Weakness::format_older, "info", "has Fence's format %s, an older one: new calls are refused"},
+    {Weakness::format_older, "info",
+     "has Fence's format %s, an older one: newer calls are refused, and some fixes need the "
+     "upgrade"},
     {Weakness::format_newer, "error", "has Fence's format %s, a newer one: no call is served"},
     {Weakness::generation, "error", "is an older copy: its generation is %s"},
     {Weakness::own_table_missing, "error", "is missing"},
@@ -163,6 +167,8 @@ inline constexpr WeaknessRule weakness_rules[] = {
      "no membership is in force, so that nobody is granted a record lock"},
     {Weakness::defensive_off, "warning",
      "DEFENSIVE is off: only the triggers keep writes away from Fence's tables"},
+    {Weakness::defensive_blind, "warning",
+     "DEFENSIVE does not cover Fence's tables before SQLite 3.37: DROP TABLE can remove them"},
     {Weakness::authorizer_lost, "warning",
      "Fence's authorizer was switched on, and another one or none has its place now"},
     {Weakness::triggers_off, "error", "triggers are switched off, so writes pass unchecked"},
@@ -189,6 +195,9 @@ inline constexpr WeaknessRule weakness_rules[] = {
     {Weakness::journal_memory, "error", "is MEMORY: a crash in a commit can destroy the file"},
     {Weakness::journal_rollback, "info",
      "is %s: whoever reads holds up who commits, and the reverse"},
+    {Weakness::wal_reset, "info",
+     "is WAL, and this SQLite has the WAL-reset bug: if one connection writes while another "
+     "checkpoints, commits can rarely be lost"},
     {Weakness::synchronous_off, "error",
      "is OFF: a power cut can destroy the file, claims and all"},
     {Weakness::synchronous_normal, "info",

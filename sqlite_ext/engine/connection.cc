@@ -94,6 +94,7 @@ CallScope::CallScope(Connection* connection, Failure* failure, WhenDoomed when_d
   }
   connection->in_call = true;
   return_synchronous(connection);
+  settle_defensive(connection);
   entered_ = when_doomed == WhenDoomed::answered || check_not_doomed(connection, failure);
 }
 

@@ -8,6 +8,7 @@
 #include "sqlite_ext/base/seal.h"
 #include "sqlite_ext/base/sqlite.h"
 #include "sqlite_ext/engine/clock.h"
+#include "sqlite_ext/engine/defensive.h"
 #include "sqlite_ext/engine/delegation_seal.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/guard.h"
@@ -79,8 +80,7 @@ struct Connection {
   // Fence's own SQL is running or being prepared (for the authorizer).
   bool armed = false;
   bool authorizer = false;
-  // Loading did not switch DEFENSIVE on, since the marker stands in the wrong place.
-  bool defensive_withheld = false;
+  Defensive defensive = Defensive::settled;
   Probe probe;
   // A call of Fence is under way: another one from inside it (a function of the
   // application in a trigger, a progress handler) would share its statements.

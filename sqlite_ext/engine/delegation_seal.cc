@@ -69,6 +69,7 @@ constexpr uint64_t delegation_kind = 12;
 constexpr uint64_t waiter_kind = 13;
 constexpr uint64_t token_floor_kind = 14;
 constexpr uint64_t request_kind = 15;
+constexpr uint64_t receipt_kind = 16;
 
 class Sealing {
  public:
@@ -173,6 +174,18 @@ Seal seal_token_floor(const SealKey& seal_key, const LockName& name,
       .add(floor.token.incarnation)
       .add(floor.token.counter)
       .add(floor.holder.bytes)
+      .finish();
+}
+
+Seal seal_receipt(const SealKey& seal_key, const RequestMark& mark,
+                  const GrantReceipt& receipt) noexcept {
+  return Sealing(seal_key, receipt_kind)
+      .add(mark.bytes)
+      .add(receipt.token.epoch)
+      .add(receipt.token.incarnation)
+      .add(receipt.token.counter)
+      .add(receipt.deadline_ms)
+      .add(number_of(receipt.recovery))
       .finish();
 }
 

@@ -87,6 +87,8 @@ Seal seal_delegation(const SealKey& seal_key, const LockName& name,
 Seal seal_waiter(const SealKey& seal_key, const LockName& name, const Waiter& waiter) noexcept;
 Seal seal_token_floor(const SealKey& seal_key, const LockName& name,
                       const TokenFloor& floor) noexcept;
+Seal seal_receipt(const SealKey& seal_key, const RequestMark& mark,
+                  const GrantReceipt& receipt) noexcept;
 
 // Stands for the text of a request.
 Seal hash_request(const SealKey& seal_key, std::string_view request) noexcept;

@@ -17,6 +17,10 @@ namespace {
   "SELECT scope, key, holder, epoch, incarnation, first, counter, deadline_ms, " \
   "recalled_ms, released, recovery, request, seal FROM main.fence_delegation_v1"
 
+#define RECEIPT_ROWS                                                            \
+  "SELECT counter, mark, epoch, incarnation, deadline_ms, recovery, seal FROM " \
+  "main.fence_request_v1"
+
 #define FOUR(row) row "," row "," row "," row
 static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 
@@ -44,7 +48,7 @@ constexpr const char* texts[] = {
     "'fence_oplog_v1',"
     " 'fence_value_v1', 'fence_protected_v1', 'fence_shard_space_v1', 'fence_shard_v1',"
     " 'fence_executor_v1', 'fence_home_v1', 'fence_life_v1', 'fence_scope_v1',"
-    " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1'))",
+    " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1', 'fence_request_v1'))",
     "SELECT format FROM main.fence_control_v1",
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal"
@@ -202,6 +206,14 @@ constexpr const char* texts[] = {
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     "UPDATE main.fence_token_floor_v1 SET epoch = ?3, incarnation = ?4, counter = ?5, holder = ?6,"
     " seal = ?7 WHERE scope = +?1 AND key = +?2",
+    RECEIPT_ROWS " WHERE mark = +?1 ORDER BY counter DESC LIMIT 1",
+    RECEIPT_ROWS " ORDER BY counter LIMIT 1",
+    "INSERT INTO main.fence_request_v1(counter, mark, epoch, incarnation, deadline_ms, recovery,"
+    " seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
+    "UPDATE main.fence_request_v1 SET mark = ?2, epoch = ?3, incarnation = ?4, deadline_ms = ?5,"
+    " recovery = ?6, seal = ?7 WHERE counter = +?1",
+    "DELETE FROM main.fence_request_v1 WHERE counter = +?1",
+    "PRAGMA main.user_version",
     "PRAGMA main.data_version",
     "PRAGMA main.wal_autocheckpoint",
     "PRAGMA main.schema_version",

@@ -4,20 +4,22 @@
 
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/own_rows.h"
 
 namespace fence {
 
-static_assert(oldest_format == 1 && file_format == 4, "as other_format says");
+static_assert(oldest_format == 1 && file_format == 5, "as other_format says");
 
 namespace reasons {
 const Reason not_installed = {Code::configuration, "Fence is not installed in this file",
-                              "SELECT fence_install() once, outside a transaction"};
+                              "SELECT fence_install() once"};
 const Reason partly_installed = {
-    Code::guard_broken, "some of Fence's tables are missing from this file",
-    "restore the file from a backup: what the missing tables held cannot be made up"};
+    Code::guard_broken,
+    "some of Fence's tables are missing from this file, or have lost their rows",
+    "in a schema-only copy, SELECT fence_install(); otherwise restore the file from a backup"};
 const Reason other_format = {
     Code::configuration,
-    "the file has Fence's format %n, which this build does not know: it knows formats 1 to 4",
+    "the file has Fence's format %n, which this build does not know: it knows formats 1 to 5",
     "load the version of Fence that the file was made for, or a newer one"};
 const Reason marker_missing = {Code::configuration,
                                "the table fence is missing or stands before Fence's triggers",
@@ -219,12 +221,13 @@ bool check_installed(Connection* connection, Failure* failure) noexcept {
 namespace {
 
 const Reason not_flushed = {Code::configuration,
-                            "PRAGMA synchronous cannot be raised to FULL, which this call needs",
+                            "PRAGMA synchronous cannot be raised to %f, which this call needs",
                             "let the application's authorizer allow it, or set it before the call"};
 
 // PRAGMA synchronous: 0 OFF, 1 NORMAL, 2 FULL, 3 EXTRA.
 constexpr int normal = 1;
 constexpr int full = 2;
+constexpr int extra = 3;
 
 bool read_number(Connection* connection, Sql sql, int* number, Failure* failure) noexcept {
   Use use(connection, sql);
@@ -275,21 +278,45 @@ DurableCommit::DurableCommit(Connection* connection, Failure* failure) noexcept
     return;
   }
   int level = 0;
-  ready_ = read_number(connection, Sql::synchronous, &level, failure);
-  if (ready_ && level < full) {
+  JournalMode mode;
+  ready_ = read_number(connection, Sql::synchronous, &level, failure) &&
+           read_journal_mode(connection, &mode, failure);
+  // In mode DELETE the unlink of the journal is the commit, and only EXTRA syncs its directory.
+  needed_ = std::strcmp(mode.name, "delete") == 0 && layer(Layer::directory_sync) ? extra : full;
+  if (ready_ && level < needed_) {
     restore_ = level;
-    try_synchronous(connection, full);
-    ready_ = read_number(connection, Sql::synchronous, &level, failure) && level >= full;
+    try_synchronous(connection, needed_);
+    ready_ = read_number(connection, Sql::synchronous, &level, failure) && level >= needed_;
     if (!ready_ && !failure->failed()) {
-      failure->refuse(not_flushed);
+      Refusal refusal;
+      refusal.reason = &not_flushed;
+      refusal.fault = needed_ == extra ? "EXTRA" : "FULL";
+      failure->refuse(refusal);
     }
   }
 }
 
 DurableCommit::~DurableCommit() {
   if (restore_ >= 0) {
-    give_back(connection_, restore_, full);
+    give_back(connection_, restore_, needed_);
   }
+}
+
+bool force_flush(Connection* connection, Failure* failure) noexcept {
+  int version = 0;
+  Failure refused;
+  if (layer(Layer::repeat_waits) &&
+      read_number(connection, Sql::user_version, &version, &refused)) {
+    char number[sizeof "-2147483648"];
+    sqlite3_snprintf(sizeof number, number, "%d", version);
+    run_own(connection, "PRAGMA main.user_version = %.*s", number, &refused);
+  }
+  // A repeated call still works under an authorizer that forbids the pragma.
+  if (!refused.failed() || refused.rc() == SQLITE_AUTH) {
+    return true;
+  }
+  *failure = refused;
+  return false;
 }
 
 QuickCommit::QuickCommit(Connection* connection) noexcept : connection_(connection) {

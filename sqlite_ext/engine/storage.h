@@ -10,7 +10,7 @@ struct Connection;
 
 // The file format of new files, and the oldest that this build reads and writes. What a format
 // adds to the one before it is in a script of its own (migrations/sqlite).
-constexpr int64_t file_format = 4;
+constexpr int64_t file_format = 5;
 constexpr int64_t oldest_format = 1;
 // The first that knows tables of the application.
 constexpr int64_t protected_format = 2;
@@ -18,6 +18,8 @@ constexpr int64_t protected_format = 2;
 constexpr int64_t shards_format = 3;
 // And record locks.
 constexpr int64_t delegations_format = 4;
+// And the receipts of grants.
+constexpr int64_t receipts_format = 5;
 
 // Longest name of a journal mode ("truncate"), and room to spare.
 struct JournalMode {
@@ -114,8 +116,13 @@ class DurableCommit {
  private:
   Connection* connection_;
   int restore_ = -1;  // the application's; -1 if it need not be restored
+  int needed_ = 0;
   bool ready_ = true;
 };
+
+// Rewrites the file's first page unchanged, so that the commit is flushed. A call that finds its
+// work done confirms an earlier commit, whose process may have been killed just before the flush.
+bool force_flush(Connection* connection, Failure* failure) noexcept;
 
 // While it exists, commits to main wait for no flush in WAL mode, whatever PRAGMA synchronous says:
 // for what a power cut may take back, since it ends with the machine. In other journal modes the

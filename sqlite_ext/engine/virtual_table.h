@@ -60,7 +60,10 @@ struct VirtualTable {
     return SQLITE_OK;
   }
   // May CREATE VIRTUAL TABLE make one? Only asked of tables that are not eponymous.
-  static bool may_create(Connection*) noexcept { return true; }
+  // names: of the module, the schema and the table, then the arguments.
+  static bool may_create(Connection*, int /*count*/, const char* const* /*names*/) noexcept {
+    return true;
+  }
   // May DROP TABLE remove it? Only asked of tables that are not eponymous.
   static bool may_drop(Connection*, sqlite3_vtab*) noexcept { return true; }
   // Leaves the methods for writes and transactions out, or fills them in.
@@ -102,7 +105,7 @@ int plan_table(sqlite3_vtab* table, sqlite3_index_info* info) noexcept {
 template <typename Table>
 int create_table(sqlite3* db, void* connection, int count, const char* const* arguments,
                  sqlite3_vtab** table, char** error) noexcept {
-  if (!Table::may_create(static_cast<Connection*>(connection))) {
+  if (!Table::may_create(static_cast<Connection*>(connection), count, arguments)) {
     *error = sqlite3_mprintf("ZF012 configuration: only Fence itself makes tables of this module");
     return SQLITE_ERROR;
   }

@@ -1,4 +1,6 @@
 // fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
+#include "sqlite_ext/protect/protect_calls.h"
+
 #include "core/base/argument.h"
 #include "core/base/name.h"
 #include "sqlite_ext/base/arena.h"
@@ -22,6 +24,7 @@ struct ProtectCall {
   StoredProtection wanted;
   TextList columns;
   Arena arena;
+  bool replayed = false;  // in a schema-only copy, which has no shard spaces yet
 };
 
 bool refuse(const Reason& reason, const char* fault, Failure* failure) noexcept {
@@ -207,7 +210,7 @@ bool forget_renamed(Connection* connection, const ProtectionRow* rows, const Sch
 // format knows none.
 bool check_has_space(Connection* connection, ProtectCall* call, const char* table,
                      Failure* failure) noexcept {
-  if (call->wanted.authority == Authority::epoch) {
+  if (call->wanted.authority == Authority::epoch || call->replayed) {
     return true;
   }
   NamespaceState state;
@@ -243,7 +246,9 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
     return false;
   }
   if (sql.fault() != nullptr) {
-    return refuse_about(reasons::cannot_protect, sql.fault(), &call->arena, failure);
+    // The original was broken too. The table refuses writes, and fence_doctor says why.
+    return call->replayed ||
+           refuse_about(reasons::cannot_protect, sql.fault(), &call->arena, failure);
   }
   if (!check_has_space(connection, call, shape.name(), failure)) {
     return false;
@@ -262,6 +267,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   const OpenReader way_out(connection->db);  // not before: with one SQLite drops no index
   return make_parts(connection, sql, failure) &&
          store_protection(connection, control.seal_key, stored, before != nullptr, failure) &&
+         (call->replayed || write_protect_calls(connection, failure)) &&
          prepare_end(connection, failure);
 }
 
@@ -283,7 +289,8 @@ bool unprotect_locked(Connection* connection, std::string_view relation, Arena* 
     failure->out_of_memory();
   }
   return table != nullptr && drop_parts(connection, parts_on_and_of, table, failure) &&
-         remove_protections(connection, rows, table, nullptr, failure);
+         remove_protections(connection, rows, table, nullptr, failure) &&
+         write_protect_calls(connection, failure);
 }
 
 template <typename Write>
@@ -294,7 +301,79 @@ bool change_protection(Connection* connection, Write write, Failure* failure) no
   return done;
 }
 
+// *found: the view has a row of that number. No statement stays open, since it would keep
+// protect_locked from dropping an index.
+bool read_listed(Connection* connection, int number, ProtectCall* call, bool* found,
+                 Failure* failure) noexcept {
+  char offset[sizeof "2147483647"];
+  sqlite3_snprintf(sizeof offset, offset, "%d", number);
+  OwnRows rows(connection);
+  *found =
+      rows.start("SELECT * FROM main.fence_protect_calls LIMIT 1 OFFSET %.*s", offset, failure) &&
+      rows.step(failure);
+  if (!*found) {
+    return !failure->failed();
+  }
+  const auto kept = [&](int column) {
+    const char* copy = call->arena.copy(rows.text(column));
+    return copy == nullptr ? std::string_view() : std::string_view(copy);
+  };
+  StoredProtection* wanted = &call->wanted;
+  wanted->relation = kept(0);
+  wanted->ns = kept(1);
+  wanted->key_columns = kept(2);
+  if (!rows.is_null(3)) {
+    wanted->key = kept(3);
+  }
+  call->replayed = true;
+  if (call->arena.failed()) {
+    failure->out_of_memory();
+    return false;
+  }
+  return parse_authority(rows.text(4), &wanted->authority) ||
+         refuse(reasons::bad_authority, "", failure);
+}
+
 }  // namespace
+
+bool write_protect_calls(Connection* connection, Failure* failure) noexcept {
+  OwnRows rows(connection);
+  if (!rows.start("SELECT group_concat(printf('(%%Q, %%Q, %%Q, %%Q, %%Q)', relation, namespace,"
+                  " key_columns, key, authority), ', ')"
+                  " FROM (SELECT * FROM main.fence_protected_v1 ORDER BY relation)",
+                  {}, failure) ||
+      !rows.step(failure)) {
+    return false;
+  }
+  return run_own(connection, "DROP VIEW IF EXISTS main.fence_protect_calls", {}, failure) &&
+         (rows.is_null(0) ||
+          run_own(connection,
+                  "CREATE VIEW main.fence_protect_calls(relation, namespace, key_columns, key,"
+                  " \"by\") AS VALUES %.*s",
+                  rows.text(0), failure));
+}
+
+bool replay_protect_calls(Connection* connection, WriteProgress* progress,
+                          Failure* failure) noexcept {
+  bool found = false;
+  {
+    OwnRows view(connection);
+    found = view.start("SELECT 1 FROM main.sqlite_schema WHERE name = %.*Q", "fence_protect_calls",
+                       failure) &&
+            view.step(failure);
+  }
+  for (int number = 0; found; ++number) {
+    ProtectCall call;
+    if (!read_listed(connection, number, &call, &found, failure)) {
+      return false;
+    }
+    if (found && !protect_locked(connection, &call, progress, failure)) {
+      return false;
+    }
+  }
+  connection->protected_tables.forget();
+  return !failure->failed();
+}
 
 void fence_protect(sqlite3_context* context, int count, sqlite3_value** values) {
   Connection* connection = connection_of(context);

@@ -109,7 +109,8 @@ const Reason other_file = {
     Code::configuration,
     "the table belongs to another file than main, or this transaction holds the lock of a copy of "
     "main that is attached: nothing can be asserted there",
-    "DETACH the copy; write to each file on a connection that has it as main"};
+    "DETACH the copy; write to each file on a connection that has it as main; in a "
+    "schema-only copy, call fence_protect for the table again"};
 
 const Reason not_registered = {Code::configuration,
                                "the table has a trigger of Fence's and is not protected",

@@ -289,8 +289,45 @@ bool take_next_life(Connection* connection, Life* life, Failure* failure) noexce
   return true;
 }
 
+namespace {
+
+const Reason other_container = {
+    Code::configuration,
+    "record locks in this file are held by a container that has another boot id",
+    "give all containers that share the file the same /proc/sys/kernel/random/boot_id, or wait "
+    "until those locks have ended"};
+
+// A new boot id normally means a reboot, which has ended every holder. But if the life began after
+// this kernel started, and has deadlines that fit this kernel's clock, its holders are still there.
+bool check_holders_gone(Connection* connection, const Home& home, Failure* failure) noexcept {
+  BootId here;
+  if (!read_boot_id(connection, &here, failure)) {
+    return false;
+  }
+  const Life& life = home.life;
+  const int64_t uptime_ms = boot_ms();
+  if (life.boot == here || !(life.file == mark_of_main(connection)) ||
+      life.incarnation < now_ms() - uptime_ms) {
+    return true;
+  }
+  int64_t live = 0;
+  int64_t too_far = 0;
+  if (!count_live(connection, home, nullptr, uptime_ms, &live, failure) ||
+      !count_live(connection, home, nullptr, uptime_ms + most_delegation_ms, &too_far, failure)) {
+    return false;
+  }
+  if (live > 0 && too_far == 0) {
+    failure->refuse(other_container);
+    return false;
+  }
+  return true;
+}
+
+}  // namespace
+
 bool begin_life(Connection* connection, Home* home, Failure* failure) noexcept {
-  if (!take_next_life(connection, &home->life, failure)) {
+  if (!check_holders_gone(connection, *home, failure) ||
+      !take_next_life(connection, &home->life, failure)) {
     return false;
   }
   FENCE_FAILPOINT("life.before_store");

@@ -12,6 +12,7 @@ const char* const current =
 #include "sql/sqlite/protect/protected.inc"
 #include "sql/sqlite/shard/shards.inc"
 #include "sql/sqlite/delegation/delegations.inc"
+#include "sql/sqlite/delegation/requests.inc"
     ;
 
 const char* const steps[] = {

@@ -123,6 +123,18 @@ bool load_shards(Connection* connection, Arena* arena, LoadedSpace* loaded,
          (space->shard_count == wanted || refuse_corrupt(failure));
 }
 
+// Containers with boot ids of their own share the machine's clock. If each change of the id renewed
+// all leases, that of a dead executor would never lapse while the others take turns.
+bool runs_on_this_clock(const ShardSpace& space, int64_t now_ms) noexcept {
+  int64_t latest_ms = 0;
+  for (int i = 0; i < space.executor_count; ++i) {
+    const Executor& one = space.executors[i];
+    latest_ms =
+        one.tenure == Tenure::live && one.deadline_ms > latest_ms ? one.deadline_ms : latest_ms;
+  }
+  return latest_ms > now_ms && latest_ms <= now_ms + space.lease_ms;
+}
+
 }  // namespace
 
 bool load_space(Connection* connection, const SealKey& seal_key, std::string_view name,
@@ -146,7 +158,9 @@ bool load_space(Connection* connection, const SealKey& seal_key, std::string_vie
   loaded->now_ms = boot_ms();
   if (stored->boot != here) {
     stored->boot = here;
-    restart_clock(loaded->now_ms, space);
+    if (!runs_on_this_clock(*space, loaded->now_ms)) {
+      restart_clock(loaded->now_ms, space);
+    }
   }
   return true;
 }

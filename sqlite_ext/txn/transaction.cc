@@ -47,7 +47,9 @@ struct TransactionTable : VirtualTable {
   // Were it eponymous as well, temp.fence_transaction would resolve to main's.
   static constexpr bool eponymous = false;
 
-  static bool may_create(Connection* connection) noexcept { return connection->armed; }
+  static bool may_create(Connection* connection, int, const char* const*) noexcept {
+    return connection->armed;
+  }
 
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     Transaction& transaction = connection->transaction;

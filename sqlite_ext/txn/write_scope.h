@@ -118,7 +118,12 @@ bool run_alone(Connection* connection, Judge judge, Write write, Failure* failur
     return false;
   }
   const DurableCommit durable(connection, failure);
-  return durable.ready() && run_write(connection, judge, write, failure);
+  const auto write_and_flush = [&](WriteProgress* progress, Failure* refused) {
+    const int before = sqlite3_total_changes(connection->db);
+    return write(progress, refused) &&
+           (sqlite3_total_changes(connection->db) != before || force_flush(connection, refused));
+  };
+  return durable.ready() && run_write(connection, judge, write_and_flush, failure);
 }
 
 // For what is decided under the lock alone.

@@ -126,8 +126,10 @@ SELECT executor_renew('S', :e3, '[]', '[]');
 -- A shard at the last epoch there is stays where it is, while others move. Two steps below it
 -- a report counts no more.
 SELECT shard_space_create('end', 2);
-SELECT executor_register('end', :e1, :w1, 'host-1:80', '[{"shard": 1, "epoch": "9223372036854775805"}]');
-SELECT executor_renew('end', :e1, '[]', '[{"shard": 1, "epoch": "9223372036854775806", "other_writer": true}]');
+SELECT oplog_metadata_upsert('end', 'a', 9223372036854775805, :w1);
+SELECT fence_namespace_set('end', 'required', false, 'end');
+SELECT executor_register('end', :e1, :w1, 'host-1:80');
+SELECT executor_renew('end', :e1, '[]', '[{"shard": 1, "epoch": "9223372036854775807", "other_writer": true}]');
 SELECT executor_register('end', :e2, :w2, 'host-1:80');
 SELECT executor_renew('end', :e2);
 SELECT executor_register('end', :e3, :w3, 'host-3:80');
@@ -136,6 +138,13 @@ SELECT executor_renew('end', :e3);
 SELECT executor_renew('end', :e2);
 SELECT executor_deregister('end', :e2);
 SELECT shard, epoch, address, CASE WHEN remaining_ms > 0 THEN 'alive' ELSE 'over' END, ownerless_ms FROM shard_assignments WHERE space = 'end' ORDER BY shard;
+-- A report above 2^62 is ignored, so that one report cannot use up a space.
+SELECT shard_space_create('high', 2);
+SELECT executor_register('high', :e1, :w1, 'host-1:80', '[{"shard": 0, "epoch": "4611686018427387904"}, {"shard": 1, "epoch": "9223372036854775805"}]');
+SELECT executor_deregister('high', :e1);
+SELECT executor_register('high', :e2, :w2, 'host-1:80');
+SELECT executor_deregister('high', :e2);
+SELECT executor_register('high', :e3, :w3, 'host-1:80');
 -- Given up where nobody else lives, a shard has no owner, until its executor registers again.
 SELECT shard_space_create('alone', 1);
 SELECT executor_register('alone', :e1, :w1, 'host-1:80');

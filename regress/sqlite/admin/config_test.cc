@@ -161,7 +161,7 @@ TEST_F(Config, capabilities_of_a_file_that_cannot_fence_say_why) {
   ASSERT_OK(db, "PRAGMA journal_mode = MEMORY");
   EXPECT_EQ(capability(db, "fencing"), "0");
   EXPECT_NE(capability(db, "reason").find("journal_mode MEMORY"), std::string::npos);
-  EXPECT_EQ(capability(db, "format"), "4") << "it is installed all the same";
+  EXPECT_EQ(capability(db, "format"), "5") << "it is installed all the same";
   ASSERT_OK(db, "PRAGMA journal_mode = DELETE");
   EXPECT_EQ(capability(db, "fencing"), "1");
 }
@@ -175,12 +175,12 @@ TEST(Version, is_three_numbers_and_needs_no_installed_file) {
 TEST(InstallCall, returns_the_format_and_is_harmless_when_repeated_by_anybody) {
   TemporaryDirectory directory;
   Database db(directory.file("fence.db"), Setup::loaded);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   ASSERT_OK(db, claim("k", 7, w1));
   const std::vector<std::string> before = contents(db);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   Database other(directory.file("fence.db"), Setup::loaded);
-  EXPECT_EQ(other.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(other.value("SELECT fence_install()"), "5");
   EXPECT_EQ(contents(db), before);
 }
 

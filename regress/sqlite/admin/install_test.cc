@@ -35,11 +35,11 @@ class Install : public FileTest {
 
 TEST_F(Install, answers_the_format_and_is_harmless_when_repeated) {
   Database db(path, Setup::loaded);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   make_log(db);
   const std::vector<std::string> before = db.rows(schema);
   const std::string seal_key = db.value("SELECT seal_key FROM fence_control_v1");
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   EXPECT_EQ(db.rows(schema), before);
   EXPECT_EQ(db.value("SELECT seal_key FROM fence_control_v1"), seal_key);
   expect_whole(db);
@@ -61,7 +61,7 @@ TEST_F(Install, does_not_change_the_journal_mode_and_leaves_the_rest_of_the_file
     ASSERT_OK(db,
               "CREATE TABLE note(text); INSERT INTO note VALUES ('mine');"
               "PRAGMA user_version = 7; PRAGMA application_id = 9");
-    EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+    EXPECT_EQ(db.value("SELECT fence_install()"), "5");
     EXPECT_EQ(db.value("PRAGMA journal_mode"), mode);
     EXPECT_EQ(db.value("PRAGMA user_version"), "7");
     EXPECT_EQ(db.value("PRAGMA application_id"), "9");
@@ -69,15 +69,33 @@ TEST_F(Install, does_not_change_the_journal_mode_and_leaves_the_rest_of_the_file
   }
 }
 
-TEST_F(Install, inside_a_transaction_is_refused_and_makes_nothing) {
+TEST_F(Install, commits_and_rolls_back_with_the_transaction_of_a_migration) {
+  const std::string migration =
+      "; CREATE TABLE job(id INTEGER PRIMARY KEY); SELECT fence_install();"
+      " SELECT fence_protect('job', 'n', '[\"id\"]');";
   Database db(path, Setup::loaded);
   for (const char* begin : {"BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT a"}) {
     SCOPED_TRACE(begin);
-    ASSERT_OK(db, begin);
-    EXPECT_REFUSED(db, "SELECT fence_install()", "ZF012", plain_error);
-    EXPECT_OK(db, "COMMIT");
+    ASSERT_OK(db, begin + migration + "ROLLBACK");
     EXPECT_EQ(db.value("SELECT count(*) FROM sqlite_schema"), "0");
+    EXPECT_REFUSED(db, claim("1", 1, w1), "ZF012", plain_error);
   }
+  ASSERT_OK(db, "BEGIN; SAVEPOINT a" + migration + "ROLLBACK TO a" + migration + "COMMIT");
+  EXPECT_OK(db, claim("1", 1, w1));
+  EXPECT_REFUSED(db, "INSERT INTO job VALUES (1)", "ZF005", auth);
+  EXPECT_EQ(db.value("SELECT count(*) FROM fence_verify"), "0");
+}
+
+TEST_F(Install, that_fails_half_way_in_a_transaction_cannot_be_committed) {
+  Database db(path, Setup::loaded);
+  ASSERT_OK(db, "CREATE VIEW oplog_status AS SELECT 1; BEGIN");
+  EXPECT_FALSE(db.exec("SELECT fence_install()").ok());
+  EXPECT_FALSE(db.exec("COMMIT").ok());
+  EXPECT_EQ(db.value("SELECT count(*) FROM sqlite_schema"), "1");
+}
+
+TEST_F(Install, inside_a_statement_that_writes_is_refused_and_makes_nothing) {
+  Database db(path, Setup::loaded);
   ASSERT_OK(db, "CREATE TABLE note(text)");
   EXPECT_REFUSED(db, "INSERT INTO note SELECT fence_install()", "ZF012", plain_error);
   EXPECT_EQ(db.rows("SELECT name FROM sqlite_schema"), (std::vector<std::string>{"note"}));
@@ -106,8 +124,8 @@ TEST_F(Install, waits_for_a_writer_and_finds_what_another_connection_installed) 
   ASSERT_OK(first, "BEGIN IMMEDIATE; CREATE TABLE note(text)");
   EXPECT_EQ(second.exec("SELECT fence_install()").rc, SQLITE_BUSY);
   ASSERT_OK(first, "COMMIT");
-  EXPECT_EQ(first.value("SELECT fence_install()"), "4");
-  EXPECT_EQ(second.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(first.value("SELECT fence_install()"), "5");
+  EXPECT_EQ(second.value("SELECT fence_install()"), "5");
   EXPECT_OK(second, claim("k", 1, w1));
   EXPECT_OK(first, append("k", 1, w1, 1, "a"));
   EXPECT_EQ(entries(second), (std::vector<std::string>{"k|1|1|a"}));

@@ -43,7 +43,7 @@ TEST_P(LocksOfOldFile, are_ZF012_before_its_upgrade_and_work_after_it) {
   EXPECT_EQ(db.rows("SELECT rowid, name, sql FROM sqlite_schema"), before);
   EXPECT_OK(db, "SELECT fence_purge('orders', 0)") << "which has no waits to end there";
 
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   EXPECT_EQ(errors(db), Rows{});
   EXPECT_OK(db, grant('a'));
   EXPECT_EQ(db.value("SELECT count(*) FROM delegations"), "1");
@@ -71,15 +71,16 @@ TEST_F(FileOfFormat3, keeps_its_shards_and_gets_the_schema_of_a_new_file) {
     return all;
   };
   const Rows rows = rows_of();
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   EXPECT_EQ(rows_of(), rows);
   EXPECT_EQ(errors(db), Rows{});
   EXPECT_REFUSED(db, "INSERT INTO task VALUES ('t', 1)", "ZF005", auth);
   EXPECT_OK(db, "SELECT shard_rebalance('fleet')");
   Database fresh;
   const char schema[] =
-      "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE tbl_name GLOB 'fence*' OR"
-      " type = 'view' AND name <> 'account_total' ORDER BY type, name";
+      "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE (tbl_name GLOB 'fence*' OR"
+      " type = 'view') AND name NOT IN ('account_total', 'fence_protect_calls') ORDER BY type, "
+      "name";
   EXPECT_EQ(db.rows(schema), fresh.rows(schema));
 }
 

@@ -105,7 +105,7 @@ def test_an_attached_file_can_be_read_and_not_written(open_file, path):
     assert connection.execute("SELECT idx FROM a.oplog_entries").fetchall() == [(1,)]
     for sql in ("DELETE FROM a.fence_oplog_v1", "UPDATE a.fence_meta_v1 SET epoch = 0",
                 "INSERT INTO a.fence_oplog_v1 SELECT * FROM a.fence_oplog_v1"):
-        with pytest.raises(sqlite3.OperationalError, match="may not be modified"):
+        with pytest.raises(sqlite3.DatabaseError, match="^ZF005"):
             connection.execute(sql)
     connection.close()
 

@@ -197,9 +197,10 @@ def test_dump_is_the_same_with_and_without_the_extension(full):
     assert with_fence.stdout.count("INSERT INTO fence_oplog_v1 VALUES") == 2
 
 
-def test_restored_dump_still_fences(full, tmp_path):
+@pytest.mark.parametrize("options", [[], ["-cmd", LOAD]], ids=["plain", "loaded"])
+def test_restored_dump_still_fences(full, tmp_path, options):
     restored = tmp_path / "restored.db"
-    done = run([restored], run([full, ".dump"]).stdout)
+    done = run([*options, restored], run([full, ".dump"]).stdout)
     assert (done.returncode, done.stderr) == (0, "")
 
     assert look(restored, stored) == [1, 2]
@@ -210,14 +211,6 @@ def test_restored_dump_still_fences(full, tmp_path):
     owner = command(restored, append_sql(EPOCH + 1, 3, OTHER))
     assert (owner.returncode, owner.stderr) == (0, "")
     assert look(restored, stored) == [1, 2, 3]
-
-
-def test_restoring_with_fence_loaded_fails_and_says_so(full, tmp_path):
-    restored = tmp_path / "restored.db"
-    done = run(["-bail", "-cmd", LOAD, restored], run([full, ".dump"]).stdout)
-    assert done.returncode != 0
-    assert "may not be modified" in done.stderr
-    assert run([restored, "SELECT count(*) FROM sqlite_schema"]).stdout == "0\n"
 
 
 @pytest.mark.parametrize(

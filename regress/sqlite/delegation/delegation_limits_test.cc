@@ -170,5 +170,17 @@ TEST_F(DelegationLimits, of_a_membership_are_1024_names) {
   EXPECT_REFUSED(db, install(3, 1025), "ZF010", plain_error);
 }
 
+using Receipts = LockTest;
+
+TEST_F(Receipts, end_with_their_leases) {
+  const std::string first = token(grant('a', "k", 1000, "0, 'first'"));
+  ASSERT_OK(db, grant('a', "k", 1000, "0, 'second'"));
+  clock_ahead_ms += 999;
+  EXPECT_EQ(token(grant('a', "k", 1000, "0, 'first'")), first);
+  clock_ahead_ms += 1;
+  EXPECT_GT(token(grant('a', "k", 1000, "0, 'first'")), first);
+  EXPECT_EQ(db.value("SELECT count(*) FROM fence_request_v1"), "1");
+}
+
 }  // namespace
 }  // namespace fence::test

@@ -57,7 +57,7 @@ TEST_F(DoctorCall, of_a_file_without_fence_still_looks_at_the_rest) {
 
 TEST_F(DoctorCall, takes_no_lock_that_a_writer_would_meet) {
   patient.plain("DROP VIEW oplog_status; DROP VIEW oplog_entries");
-  Statement statement(patient.db(), "SELECT * FROM fence_doctor");
+  Statement statement(patient.db(), "SELECT * FROM fence_doctor WHERE object LIKE 'view%'");
   ASSERT_EQ(statement.step(), SQLITE_ROW);
   EXPECT_NE(sqlite3_txn_state(patient.db().get(), "main"), SQLITE_TXN_WRITE);
   Database writer(patient.path, Setup::plain);
@@ -124,10 +124,11 @@ TEST_F(DoctorCall, is_not_for_views_and_triggers) {
 }
 
 TEST_F(DoctorCall, answers_a_question_about_some_rows_and_twice_in_a_statement) {
-  ASSERT_OK(patient.db(), "PRAGMA trusted_schema = ON; PRAGMA synchronous = OFF");
+  ASSERT_OK(patient.db(),
+            "PRAGMA trusted_schema = ON; PRAGMA synchronous = OFF; PRAGMA journal_mode = DELETE");
   EXPECT_EQ(patient.db().rows("SELECT problem FROM fence_doctor WHERE severity = 'error'"),
             Rows{"is OFF: a power cut can destroy the file, claims and all"});
-  EXPECT_EQ(patient.db().value("SELECT count(*) FROM fence_doctor a, fence_doctor b"), "4");
+  EXPECT_EQ(patient.db().value("SELECT count(*) FROM fence_doctor a, fence_doctor b"), "9");
 }
 
 TEST_F(DoctorCall, finds_a_guard_that_a_file_of_utf16_prefers) {

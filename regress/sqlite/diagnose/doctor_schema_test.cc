@@ -101,17 +101,18 @@ const DoctorCases whole = {
     {Weakness::format_older,
      "format_older",
      make_format_1,
-     {"info|file|has Fence's format 1, an older one: new calls are refused|SELECT fence_install()"},
+     {"info|file|has Fence's format 1, an older one: newer calls are refused, and some fixes need "
+      "the upgrade|SELECT fence_install()"},
      {}},
     {Weakness::format_newer,
      "format_newer",
-     edited("UPDATE fence_control_v1 SET format = 5; DROP VIEW oplog_status"),
-     {"error|file|has Fence's format 5, a newer one: no call is served|-- load the version of "
+     edited("UPDATE fence_control_v1 SET format = 6; DROP VIEW oplog_status"),
+     {"error|file|has Fence's format 6, a newer one: no call is served|-- load the version of "
       "Fence "
       "that the file was made for"},
      // As nearly as this version can do it.
      [](Patient& patient) {
-       patient.edit("UPDATE fence_control_v1 SET format = 4");
+       patient.edit("UPDATE fence_control_v1 SET format = 5");
        ASSERT_OK(patient.db(), "SELECT fence_repair()");
      }},
     {Weakness::generation,

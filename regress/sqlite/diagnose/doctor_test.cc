@@ -107,7 +107,8 @@ INSTANTIATE_TEST_SUITE_P(Case, DoctorUnderAuthorizer, ::testing::ValuesIn(repair
                          [](const auto& tested) { return tested.param.name; });
 
 TEST(DoctorCoverage, every_kind_has_a_case) {
-  std::set<Weakness> met;
+  // These depend on the version of SQLite: see tools/test_builds.py.
+  std::set<Weakness> met = {Weakness::wal_reset, Weakness::defensive_blind};
   for (const DoctorCase& one : doctor_cases()) met.insert(one.kind);
   for (const WeaknessRule& rule : weakness_rules) {
     EXPECT_EQ(met.count(rule.kind), 1u) << rule.problem;

@@ -55,12 +55,12 @@ TEST_F(Repair, of_the_marker_alone_counts_it) {
             "table fence_setting_v1 may not be modified");
 }
 
-TEST_F(Repair, is_a_transaction_of_its_own) {
+TEST_F(Repair, is_rolled_back_with_its_transaction_and_needs_the_write_lock) {
   patient.plain("DROP VIEW oplog_status");
   for (const char* open : {"BEGIN", "SAVEPOINT s", "BEGIN IMMEDIATE"}) {
     ASSERT_OK(patient.db(), open);
-    EXPECT_REFUSED(patient.db(), call, "ZF012", plain_error);
-    ASSERT_OK(patient.db(), std::string(open) == "SAVEPOINT s" ? "RELEASE s" : "COMMIT");
+    EXPECT_EQ(patient.db().value(call), "1");
+    ASSERT_OK(patient.db(), "ROLLBACK");
   }
   Database other(patient.path, Setup::plain);
   ASSERT_OK(other, "BEGIN IMMEDIATE");
@@ -72,9 +72,9 @@ TEST_F(Repair, is_a_transaction_of_its_own) {
 TEST_F(Repair, needs_an_installed_file_of_a_format_that_it_knows) {
   Database bare(patient.directory.file("bare.db"), Setup::loaded);
   EXPECT_REFUSED(bare, call, "ZF012", plain_error);
-  patient.edit("UPDATE fence_control_v1 SET format = 5");
+  patient.edit("UPDATE fence_control_v1 SET format = 6");
   EXPECT_REFUSED(patient.db(), call, "ZF012", plain_error);
-  patient.edit("UPDATE fence_control_v1 SET format = 4");
+  patient.edit("UPDATE fence_control_v1 SET format = 5");
   patient.plain("DROP TABLE fence_setting_v1");
   EXPECT_REFUSED(patient.db(), call, "ZF020", auth);
 }

@@ -181,7 +181,7 @@ TEST_F(Verify, names_a_changed_control_row) {
   expect("DELETE FROM fence_control_v1", of_control("is missing"));
   expect("INSERT INTO fence_control_v1 SELECT 2, format, seal_key, 0 FROM fence_control_v1",
          of_control("there is more than one"));
-  expect("UPDATE fence_control_v1 SET format = 5",
+  expect("UPDATE fence_control_v1 SET format = 6",
          of_control("its format is not one that this build knows: entries, values and seals were "
                     "not looked at"));
   expect("UPDATE fence_control_v1 SET seal_key = x'00'",

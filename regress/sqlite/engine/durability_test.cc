@@ -1,6 +1,8 @@
 // A claim is on the disk when it returns, whatever PRAGMA synchronous says: one
 // that a power cut takes back would let the old owner write again. Everything
 // else keeps the application's setting.
+#include <fstream>
+
 #include "regress/sqlite/counting_vfs.h"
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/lock_calls.h"
@@ -36,6 +38,7 @@ INSTANTIATE_TEST_SUITE_P(Level, Durability,
                                            Level{"wal", "FULL"}, Level{"wal", "EXTRA"},
                                            Level{"delete", "OFF"}, Level{"delete", "NORMAL"},
                                            Level{"delete", "FULL"}, Level{"truncate", "OFF"},
+                                           Level{"truncate", "FULL"}, Level{"persist", "FULL"},
                                            Level{"persist", "OFF"}, Level{"persist", "NORMAL"}),
                          [](const auto& parameter) {
                            return std::string(parameter.param.journal_mode) + "_" +
@@ -83,6 +86,57 @@ TEST_P(Durability, calls_that_are_a_transaction_of_their_own_are_flushed_as_a_cl
     EXPECT_EQ(vfs.unflushed(), "");
     EXPECT_EQ(db.value("PRAGMA synchronous"), level) << "the application's setting is back";
   }
+}
+
+Rows ownership(Database& db) {
+  return db.rows(
+      "SELECT key, epoch, writer, deleted FROM oplog_status UNION ALL"
+      " SELECT shard, epoch, hex(owner), hex(next) FROM fence_shard_v1 UNION ALL"
+      " SELECT address, tenure, 0, 0 FROM fence_executor_v1");
+}
+
+Rows ownership_after_power_cut(const CountingVfs::Disk& disk) {
+  const TemporaryDirectory directory;
+  for (const auto& [name, bytes] : disk) {
+    std::ofstream(directory.file(name), std::ios::binary) << bytes;
+  }
+  Database db(directory.file("fence.db"), Setup::loaded);
+  EXPECT_EQ(db.value("PRAGMA integrity_check"), "ok");
+  EXPECT_EQ(errors(db), Rows{});
+  return ownership(db);
+}
+
+TEST_P(Durability, a_power_cut_undoes_no_answered_change_of_ownership) {
+  ASSERT_OK(db, create_space(2));
+  const std::string calls[] = {
+      claim("mine", 2, w2), "SELECT fenced_delete('n', 'mine', 2, " + quoted(w2) + ")",
+      register_executor(1), register_executor(2),
+      release(1, "[0, 1]"), deregister(2)};
+  for (const std::string& call : calls) {
+    SCOPED_TRACE(call);
+    const Rows before = ownership(db);
+    vfs.reset();
+    ASSERT_OK(db, call);
+    const Rows after = ownership(db);
+    ASSERT_NE(after, before);
+    EXPECT_EQ(ownership_after_power_cut(vfs.disk()), after);
+    ASSERT_OK(db, "INSERT INTO note VALUES ('at the level of the application')");
+    bool done = false;
+    for (const CountingVfs::Disk& disk : vfs.disks()) {
+      const Rows found = ownership_after_power_cut(disk);
+      done = done || found == after;
+      EXPECT_EQ(found, done ? after : before);
+    }
+  }
+}
+
+TEST_P(Durability, a_repeated_claim_flushes_what_a_killed_process_did_not) {
+  vfs.skips_syncs = true;
+  ASSERT_OK(db, claim("mine", 2, w2));
+  vfs.skips_syncs = false;
+  ASSERT_NE(ownership_after_power_cut(vfs.disk()), ownership(db));
+  ASSERT_OK(db, claim("mine", 2, w2));
+  EXPECT_EQ(ownership_after_power_cut(vfs.disk()), ownership(db));
 }
 
 int cancel_once(void* steps_left) { return --*static_cast<int*>(steps_left) == 0 ? 1 : 0; }
@@ -145,8 +199,9 @@ TEST_P(Durability, the_setting_comes_back_with_the_next_call_where_it_could_not_
     sqlite3_set_authorizer(db.get(), allow_some, &left);
     EXPECT_OK(db, call);
     sqlite3_set_authorizer(db.get(), nullptr, nullptr);
-    ASSERT_OK(db, "PRAGMA synchronous = EXTRA; SELECT fence_config('max_waiters')");
-    EXPECT_EQ(db.value("PRAGMA synchronous"), "3") << "what the application sets meanwhile stays";
+    const std::string other = std::string(GetParam().journal_mode) == "delete" ? "2" : "3";
+    ASSERT_OK(db, "PRAGMA synchronous = " + other + "; SELECT fence_config('max_waiters')");
+    EXPECT_EQ(db.value("PRAGMA synchronous"), other) << "what the application sets meanwhile stays";
     ASSERT_OK(db, "PRAGMA synchronous = " + level);
   }
 }

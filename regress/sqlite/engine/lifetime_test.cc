@@ -92,12 +92,25 @@ TEST_F(Lifetime, another_version_beside_a_loaded_one_is_refused) {
   EXPECT_EQ(db.value("SELECT fence_install()"), "error: no such function: fence_install");
 }
 
-TEST_F(Lifetime, loading_switches_defensive_on_and_touches_no_file) {
-  Database db(path, Setup::plain);
+int is_defensive(Database& db) {
   int defensive = -1;
-  ASSERT_TRUE(succeeded(db.load()));
   sqlite3_db_config(db.get(), SQLITE_DBCONFIG_DEFENSIVE, -1, &defensive);
-  EXPECT_EQ(defensive, 1);
+  return defensive;
+}
+
+TEST_F(Lifetime, defensive_is_on_from_loading_or_in_an_empty_file_from_the_first_call) {
+  Database early(path, Setup::loaded);
+  EXPECT_EQ(is_defensive(early), 0) << "a dump could be loaded";
+  Database installer(path);
+  EXPECT_EQ(is_defensive(installer), 1);
+  Database late(path, Setup::loaded);
+  EXPECT_EQ(is_defensive(late), 1);
+  EXPECT_OK(early, claim("k", 1, w1));
+  EXPECT_EQ(is_defensive(early), 1);
+}
+
+TEST_F(Lifetime, loading_touches_no_file) {
+  Database db(path, Setup::loaded);
   EXPECT_EQ(db.value("SELECT count(*) FROM sqlite_schema"), "0");
   EXPECT_EQ(db.value("PRAGMA page_count"), "0") << "the file is still empty";
   EXPECT_EQ(db.value("SELECT count(*) FROM temp.sqlite_schema"), "0");

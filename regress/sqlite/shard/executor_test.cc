@@ -278,6 +278,17 @@ TEST_F(ExecutorCalls, leases_begin_again_after_a_start_of_the_machine) {
   EXPECT_EQ(errors(db), Rows{});
 }
 
+TEST_F(ExecutorCalls, a_dead_one_lapses_while_containers_with_other_boot_ids_take_turns) {
+  ASSERT_OK(db, register_executor(1));
+  ASSERT_OK(db, register_executor(2));
+  for (int turn = 0; turn < 4; ++turn) {
+    clock_ahead_ms += 20000;
+    put_into_another_life();
+    ASSERT_OK(db, renew(2));
+  }
+  EXPECT_EQ(db.rows("SELECT DISTINCT address FROM shard_assignments"), Rows{"h2"});
+}
+
 TEST_F(ExecutorCalls, a_row_that_was_changed_unseen_is_ZF019) {
   ASSERT_OK(db, register_executor(1));
   const std::string changes[] = {"UPDATE fence_shard_v1 SET epoch = epoch + 1 WHERE shard = 0",

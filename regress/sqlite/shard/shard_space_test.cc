@@ -94,7 +94,7 @@ TEST_P(ShardsOfOldFile, are_ZF012_before_its_upgrade_and_work_after_it) {
   EXPECT_EQ(db.rows("SELECT rowid, name, sql FROM sqlite_schema"), before);
   EXPECT_EQ(db.rows("SELECT * FROM fence_control_v1"), control);
 
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   EXPECT_EQ(errors(db), Rows{});
   EXPECT_EQ(findings(db).front(), found);
   ASSERT_OK(db, create_space(8) + ";" + register_executor(1));
@@ -131,14 +131,15 @@ TEST_F(FileOfFormat2, keeps_its_protected_tables_and_gets_the_schema_of_a_new_fi
   };
   use_tables();
   const Rows rows = rows_of(db);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   EXPECT_EQ(rows_of(db), rows);
   EXPECT_EQ(errors(db), Rows{});
   use_tables();
   Database fresh;
   const char schema[] =
-      "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE tbl_name GLOB 'fence*' OR"
-      " type = 'view' AND name <> 'account_total' ORDER BY type, name";
+      "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE (tbl_name GLOB 'fence*' OR"
+      " type = 'view') AND name NOT IN ('account_total', 'fence_protect_calls') ORDER BY type, "
+      "name";
   EXPECT_EQ(db.rows(schema), fresh.rows(schema));
 }
 
@@ -152,7 +153,7 @@ TEST(ShardViews, leave_an_applications_executors_alone) {
     const std::string path = directory.file("log.db");
     Database db(path, Setup::loaded);
     ASSERT_OK(db, made);
-    EXPECT_EQ(db.value("SELECT fence_install()"), "4");
+    EXPECT_EQ(db.value("SELECT fence_install()"), "5");
     EXPECT_OK(db, "SELECT shard_space_create('s', 1)");
     const std::string named =
         "SELECT object FROM fence_doctor WHERE object GLOB '*xecutors*' OR object GLOB '*its_own*'";

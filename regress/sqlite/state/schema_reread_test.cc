@@ -193,8 +193,10 @@ TEST_F(SchemaReread, a_refused_transaction_leaves_two_files_usable_and_shut) {
 TEST_F(SchemaReread, a_fenced_file_beside_a_main_without_fence_is_usable_and_shut) {
   for (const Reason& reason : reasons) {
     SCOPED_TRACE(reason.name);
-    Database db(directory.file("plain.db"), Setup::loaded);
-    ASSERT_OK(db, "CREATE TABLE IF NOT EXISTS app(x); ATTACH " + test::quoted(path) + " AS aux");
+    Database db(directory.file("plain.db"), Setup::plain);
+    ASSERT_OK(db, "CREATE TABLE IF NOT EXISTS app(x)");
+    ASSERT_TRUE(succeeded(db.load()));
+    ASSERT_OK(db, "ATTACH " + test::quoted(path) + " AS aux");
     happen(db, reason, "aux", path);
     expect_whole(db, "aux");
     happen(db, reason, "main", directory.file("plain.db"));

@@ -1,4 +1,4 @@
-"""The file, format 4, is what docs/internals.md says: read here without any help of Fence."""
+"""The file, format 5, is what docs/internals.md says: read here without any help of Fence."""
 import hashlib
 import sqlite3
 import struct

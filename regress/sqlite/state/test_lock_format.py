@@ -22,6 +22,7 @@ COLUMNS = {  # in the order in which they are sealed, behind the number of the k
                        " released recovery"),
     "waiter": (13, "seq scope key holder since_ms seen_ms until_ms"),
     "token_floor": (14, "scope key epoch incarnation counter holder"),
+    "request": (16, "mark epoch incarnation counter deadline_ms recovery"),
 }
 
 
@@ -70,7 +71,8 @@ def test_rows_are_sealed_as_the_document_says(path):
     with contextlib.closing(sqlite3.connect(path)) as file:
         file.row_factory = sqlite3.Row
         seal_key, = file.execute("SELECT seal_key FROM fence_control_v1").fetchone()
-        for table, count in (("life", 1), ("scope", 1), ("delegation", 2), ("token_floor", 1)):
+        for table, count in (("life", 1), ("scope", 1), ("delegation", 2), ("token_floor", 1),
+                             ("request", 1)):
             rows = file.execute(f"SELECT * FROM fence_{table}_v1").fetchall()
             assert len(rows) == count
             for row in rows:
@@ -123,15 +125,31 @@ def test_homes_that_hash_otherwise_do_not_work_together(path):
         assert json.loads(db.execute("SELECT membership_current()").fetchone()[0])["epoch"] == "2"
 
 
-def test_a_file_that_comes_to_another_machine_waits_out_what_was_granted_there(path):
+def forge_life(path, **columns):
     with contextlib.closing(sqlite3.connect(path)) as file:
         file.row_factory = sqlite3.Row
         file.create_function("fence_guard_v1", -1, lambda *_: 1)
         seal_key, = file.execute("SELECT seal_key FROM fence_control_v1").fetchone()
-        row = dict(file.execute("SELECT * FROM fence_life_v1").fetchone(), boot=bytes(range(16)))
-        file.execute("UPDATE fence_life_v1 SET boot = ?, seal = ?",
-                     (row["boot"], seal_of("life", seal_key, row)))
+        row = dict(file.execute("SELECT * FROM fence_life_v1").fetchone(), **columns)
+        file.execute("UPDATE fence_life_v1 SET boot = ?, file = ?, seal = ?",
+                     (row["boot"], row["file"], seal_of("life", seal_key, row)))
         file.commit()
+
+
+def test_a_second_container_cannot_void_the_locks_of_the_first(tmp_path):
+    path = tmp_path / "shared.db"
+    grant = "SELECT delegation_grant('s', ?, ?, ?, 0)"
+    with contextlib.closing(connect(path, isolation_level=None)) as db:
+        db.execute("SELECT fence_install()")
+        db.execute(grant, ("first", HOLDER, 60000))
+        forge_life(path, boot=bytes(range(16)))
+        with pytest.raises(sqlite3.OperationalError, match="^ZF012 .* another boot id"):
+            db.execute(grant, ("second", HOLDER, 60000))
+        assert db.execute("SELECT boot FROM fence_life_v1").fetchone() == (bytes(range(16)),)
+
+
+def test_a_file_that_comes_to_another_machine_waits_out_what_was_granted_there(path):
+    forge_life(path, boot=bytes(range(16)), file=bytes(range(16)))
     with contextlib.closing(connect(path, isolation_level=None)) as db:
         db.execute("SELECT membership_install(3, '[\"local\"]')").fetchone()
         with pytest.raises(sqlite3.OperationalError, match="ZF017"):

@@ -17,7 +17,6 @@ class OwnTransaction : public TransactionTest {
         "try_oplog_metadata_upsert('n', 'mine', 2, " + quoted(w1) + ")",
         "oplog_metadata_upsert_many('n', '[{\"key\":\"mine\",\"epoch\":2}]', " + quoted(w1) + ")",
         "oplog_metadata_upsert_many('n', '[]', " + quoted(w1) + ")",
-        "fence_install()",
     };
   }
   std::vector<std::string> records() {

@@ -106,7 +106,10 @@ bool make_anew(Connection* connection, const SchemaCheck& schema, Failure* failu
          make_marker(connection, failure) && prepare_end(connection, failure);
 }
 
-bool repair_locked(Connection* connection, int* count, Failure* failure) noexcept {
+}  // namespace
+
+bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
+                   Failure* failure) noexcept {
   Installed installed = Installed::no;
   if (!find_installed(connection, &installed, failure)) {
     return false;
@@ -128,10 +131,9 @@ bool repair_locked(Connection* connection, int* count, Failure* failure) noexcep
     *count += is_repairable(object) ? 1 : 0;
   }
   *count += stands ? 0 : 1;
+  progress->partial = *count > 0;
   return *count == 0 || make_anew(connection, schema, failure);
 }
-
-}  // namespace
 
 void fence_repair(sqlite3_context* context, int, sqlite3_value**) {
   Connection* connection = connection_of(context);
@@ -139,10 +141,10 @@ void fence_repair(sqlite3_context* context, int, sqlite3_value**) {
   int count = 0;
   const CallScope scope(connection, &failure);
   const auto judge = [](Failure*) { return true; };
-  const auto write = [&](WriteProgress*, Failure* failed) {
-    return repair_locked(connection, &count, failed);
+  const auto write = [&](WriteProgress* progress, Failure* failed) {
+    return repair_locked(connection, &count, progress, failed);
   };
-  if (!scope.entered() || !check_alone(connection, &failure) ||
+  if (!scope.entered() || !check_may_change_schema(connection, &failure) ||
       !run_write(connection, judge, write, &failure)) {
     failure.raise(context);
     return;

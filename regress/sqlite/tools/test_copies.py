@@ -1,0 +1,130 @@
+"""Each way to copy a file gives a whole copy that is fenced, or one that says what to do."""
+import contextlib
+import os
+import shutil
+import sqlite3
+import subprocess
+from pathlib import Path
+
+import pytest
+import release
+import variant
+from commands import succeed
+from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, append_by_select, claim, connect, stored
+
+SET_UP = f"""
+CREATE TABLE job(id TEXT PRIMARY KEY, state TEXT);
+CREATE TABLE "odd name"(a, b);
+CREATE TABLE sharded(id TEXT PRIMARY KEY);
+INSERT INTO job VALUES ('k', 'new');
+SELECT fence_protect('job', 'n', '["id"]');
+SELECT fence_protect('odd name', 'locks', '[]', 'the ''one''', 'delegation');
+SELECT shard_space_create('s', 2);
+SELECT fence_namespace_set('bound', 'required', 0, 's');
+SELECT fence_protect('sharded', 'bound', '["id"]', NULL, 'shard');
+SELECT fenced_append('n', 'k', {EPOCH}, '{OWNER}', 1, x'00ff');
+SELECT delegation_grant('locks', 'k', '{OWNER}', 60000, 0, 'request');
+"""
+ITERDUMP = """
+import sys
+from fenced_file import connect
+connect(sys.argv[2]).executescript("\\n".join(connect(sys.argv[1]).iterdump()))
+"""
+
+
+def opened(path):
+    return contextlib.closing(connect(path, isolation_level=None))
+
+
+def by_iterdump(source, target):
+    with opened(target) as copy:
+        copy.executescript("\n".join(source.iterdump()))
+
+
+def by_newer_iterdump(source, target):
+    """Since Python 3.12 it writes virtual tables into sqlite_master itself."""
+    python = variant.built("python/bin/python3")
+    if not python.exists():
+        pytest.skip("`scripts/deps ci` installs a newer Python")
+    path = source.execute("PRAGMA database_list").fetchone()[2]
+    succeed(python, "-c", ITERDUMP, path, target,
+            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})
+
+
+def by_backup(source, target):
+    with contextlib.closing(sqlite3.connect(target)) as copy:
+        source.backup(copy)
+
+
+def by_vacuum_into(source, target):
+    source.execute("VACUUM INTO ?", (str(target),))
+
+
+def assert_refused(db, code, sql):
+    with pytest.raises(sqlite3.Error, match=f"^{code}"):
+        db.execute(sql)
+
+
+def assert_protects(copy, epoch, writer):
+    assert copy.execute("SELECT * FROM fence_verify").fetchall() == []
+    assert_refused(copy, "ZF005", "INSERT INTO job VALUES ('other', 'new')")
+    copy.executescript(f"BEGIN; SELECT fence_assert('n', 'k', {epoch}, '{writer}');"
+                       " REPLACE INTO job VALUES ('k', 'done'); COMMIT")
+
+
+@pytest.fixture(name="source")
+def filled(path):
+    with opened(path) as source:
+        source.executescript(SET_UP)
+        yield source
+
+
+@pytest.mark.parametrize("way", [by_iterdump, by_newer_iterdump, by_backup, by_vacuum_into])
+def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
+    way(source, tmp_path / "copy.db")
+    with opened(tmp_path / "copy.db") as copy:
+        for table, in source.execute("SELECT name FROM sqlite_schema WHERE type = 'table'"):
+            everything = f'SELECT * FROM "{table}"'
+            assert copy.execute(everything).fetchall() == source.execute(everything).fetchall()
+        assert claim(copy, EPOCH + 1, OTHER) == 1
+        assert_refused(copy, "ZF001", f"SELECT fenced_append('n', 'k', {EPOCH}, '{OWNER}', 2, 'x')")
+        with pytest.raises(sqlite3.Error):
+            copy.execute("DELETE FROM fence_oplog_v1")
+        assert stored(copy) == [1]
+        copy.execute("SELECT fence_install()")
+        assert_protects(copy, EPOCH + 1, OTHER)
+
+
+def copy_schema(path, target, *options):
+    schema = succeed("sqlite3", path, ".schema")
+    subprocess.run(["sqlite3", *options, target], input=schema, text=True, capture_output=True)
+
+
+@pytest.mark.parametrize("options", [[], ["-cmd", f".load {EXTENSION}"]], ids=["plain", "loaded"])
+def test_a_schema_only_copy_works_after_fence_install(source, path, tmp_path, options):
+    copy_schema(path, tmp_path / "copy.db", *options)
+    with opened(tmp_path / "copy.db") as copy:
+        with pytest.raises(sqlite3.Error, match=r"schema-only copy, SELECT fence_install\(\)"):
+            claim(copy, 1)
+        copy.execute("SELECT fence_install()")
+        listed = "SELECT * FROM fence_protected ORDER BY 1"
+        assert copy.execute(listed).fetchall() == source.execute(listed).fetchall()
+        assert claim(copy, 1) is None
+        append_by_select(copy, 1, 1)
+        assert_protects(copy, 1, OWNER)
+
+
+def test_so_does_one_of_0_1_0_whose_tables_are_protected_again(tmp_path):
+    copy_schema(shutil.copy(release.SQLITE / "0.1.0.db", tmp_path), tmp_path / "copy.db")
+    with opened(tmp_path / "copy.db") as copy:
+        assert copy.execute("SELECT fence_install()").fetchone() == (5,)
+        assert claim(copy, 1) is None
+        left = "SELECT count(*) FROM fence_doctor WHERE problem LIKE '%no protected table%'"
+        assert copy.execute(left).fetchone()[0] > 0
+
+
+def test_a_file_that_lost_only_its_control_row_is_not_taken_for_a_copy(source, path, tmp_path):
+    damaged = shutil.copy(path, tmp_path / "damaged.db")
+    succeed("sqlite3", damaged, "DROP TRIGGER fence_control_delete; DELETE FROM fence_control_v1")
+    with opened(damaged) as db:
+        assert_refused(db, "ZF020", "SELECT fence_install()")
