@@ -58,7 +58,15 @@ Exit verify(const Arguments& arguments) {
 
 Exit doctor(const Arguments& arguments) {
   const Database database = arguments.open_to_read();
-  const std::string sql = "SELECT * FROM " + database.qualified("fence_doctor()");
+  std::string sql = "SELECT * FROM " + database.qualified("fence_doctor()");
+  if (database.engine() == Engine::postgresql) {
+    // The function of 0.1.0 cannot report that it is out of date.
+    sql +=
+        " UNION ALL SELECT 'warning', 'extension fence',"
+        " 'is at version 0.1.0, and the library is at another: some fixes need the update',"
+        " 'ALTER EXTENSION fence UPDATE' FROM pg_catalog.pg_extension"
+        " WHERE extname = 'fence' AND extversion = '0.1.0' AND extversion <> fence.fence_version()";
+  }
   return show_findings(with_progress("examining", {}, [&] { return database.read(sql); }),
                        arguments);
 }

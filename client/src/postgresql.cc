@@ -4,7 +4,9 @@
 #include <poll.h>
 
 #include <cerrno>
+#include <future>
 #include <sstream>
+#include <thread>
 
 #include "client/src/connection.h"
 
@@ -90,6 +92,7 @@ class Postgresql final : public Connection {
                           Instant deadline) override {
     effect_ = effect;
     deadline_ = deadline;
+    cancel_wait_ = std::clamp(left_until(deadline) / 4, Duration(250), Duration(1000));
     in_step_ = false;
     for (const Statement& statement : statements) {
       send(statement);
@@ -167,6 +170,23 @@ class Postgresql final : public Connection {
                               types.data(), values.data(), sizes.data(), formats.data(), 0) == 1);
   }
 
+  // Closing the socket does not stop a statement that waits for a lock: it would commit later.
+  // PQcancel has no timeout and the server may be unreachable, so it gets a thread of its own.
+  void cancel() const noexcept {
+    run_reported(
+        [&] {
+          const std::shared_ptr<PGcancel> target(PQgetCancel(pq()), PQfreeCancel);
+          std::packaged_task<void()> request([target] {
+            char unused[256];
+            PQcancel(target.get(), unused, sizeof unused);
+          });
+          const std::future<void> delivered = request.get_future();
+          std::thread(std::move(request)).detach();
+          delivered.wait_for(cancel_wait_);
+        },
+        nullptr);
+  }
+
   // The socket is looked at before the clock: a process that was paused finds its answer there.
   Answer next_answer() {
     while (PQisBusy(pq()) != 0) {
@@ -180,6 +200,7 @@ class Postgresql final : public Connection {
       if (poll(&socket, 1, static_cast<int>(nap_until(deadline_).count())) > 0) {
         require(PQconsumeInput(pq()) == 1);
       } else if (overdue) {
+        cancel();
         lose("the server did not answer in time");
       }
     }
@@ -235,6 +256,7 @@ class Postgresql final : public Connection {
   std::unique_ptr<PGconn, decltype(&PQfinish)> connection_;
   Effect effect_ = Effect::none;  // of the batch under way
   Instant deadline_;
+  Duration cancel_wait_{};
   bool in_step_ = true;  // all that was sent is answered
   bool ended_ = false;
 };

@@ -15,6 +15,7 @@ namespace {
 using Prepared = std::unique_ptr<sqlite3_stmt, decltype(&sqlite3_finalize)>;
 
 constexpr size_t most_prepared = 64;
+constexpr int steps_between_checks = 10000;  // of SQLite's virtual machine; well under 1 ms
 
 // The child of a fork() inherits SQLite's belief that it has the locks of files that were open, and
 // not the locks: a new connection there could destroy such a file.
@@ -91,13 +92,16 @@ class Sqlite final : public Connection {
     sqlite3_busy_handler(db(), wait_for_file, this);
     sqlite3_db_config(db(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
     load(options.sqlite_extension);
-    execute({"PRAGMA synchronous = FULL", {}});  // a receipt outlasts a power cut
+    // A receipt outlasts a power cut. In journal mode DELETE, FULL is not enough for that.
+    execute({"PRAGMA synchronous = EXTRA", {}});
+    sqlite3_progress_handler(db(), steps_between_checks, is_overdue, this);
   }
 
   std::vector<Result> run(const std::vector<Statement>& statements, Effect effect,
                           Instant deadline) override {
     effect_ = effect;
     deadline_ = deadline;
+    gave_up_waiting_ = false;
     // After a failure the pool rolls back.
     const bool wrapped = effect == Effect::commits && statements.size() > 1;
     if (wrapped) {
@@ -123,10 +127,18 @@ class Sqlite final : public Connection {
   // SQLite's own handler pauses for up to 100 ms, so that busy writers starve a renewal.
   static int wait_for_file(void* self, int /*times*/) noexcept {
     if (now() >= static_cast<Sqlite*>(self)->deadline_) {
+      static_cast<Sqlite*>(self)->gave_up_waiting_ = true;
       return 0;
     }
     std::this_thread::sleep_for(Duration(1));
     return 1;
+  }
+
+  // A call that did not get the lock still reads whether its caller is stale. That is not cut
+  // short.
+  static int is_overdue(void* self) noexcept {
+    const auto* connection = static_cast<Sqlite*>(self);
+    return now() >= connection->deadline_ && !connection->gave_up_waiting_ ? 1 : 0;
   }
 
   void load(const std::string& extension) {
@@ -142,7 +154,19 @@ class Sqlite final : public Connection {
     }
   }
 
+  // The interrupt may have come just after the commit.
+  [[noreturn]] void time_out() const {
+    const std::string why = "the statement did not end in time, and was interrupted";
+    if (effect_ == Effect::commits) {
+      throw UnknownOutcome("it is unknown whether it was committed: " + why);
+    }
+    throw ConnectionError(why);
+  }
+
   void require(bool done) const {
+    if (!done && sqlite3_errcode(db()) == SQLITE_INTERRUPT) {
+      time_out();
+    }
     if (!done) {
       sqlite_error(sqlite3_extended_errcode(db()), sqlite3_errmsg(db()), effect_ == Effect::commits)
           .raise();
@@ -208,6 +232,7 @@ class Sqlite final : public Connection {
   OpenFile counted_;
   Effect effect_ = Effect::none;  // of the batch under way
   Instant deadline_;
+  bool gave_up_waiting_ = false;
   std::unique_ptr<sqlite3, decltype(&sqlite3_close_v2)> db_{nullptr, sqlite3_close_v2};
   std::map<std::string, Prepared> prepared_;
 };

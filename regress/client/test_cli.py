@@ -147,6 +147,19 @@ def test_only_a_change_has_an_unknown_outcome(owned):
     owned.rows("LOCK fence_internal.record")
     fence("status --timeout 500", status=4)
     fence("claim n k 2 --timeout 2000", status=6)
+    # Left waiting, the claim would depose the owner as soon as the lock is released.
+    wait_until(lambda: owned.rows("SELECT 1 FROM pg_locks WHERE NOT granted") == [])
+    owned.rows("COMMIT")
+    append(owned, 13, b"still the owner")
+
+
+@ON_SQLITE
+def test_a_timeout_interrupts_the_statement(owned):
+    owned.rows("WITH RECURSIVE n(i) AS (SELECT 13 UNION ALL SELECT i + 1 FROM n WHERE i < 50000)"
+               " INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)"
+               " SELECT 'n', 'k', 1, ?, i, 'entry' FROM n", WRITER)
+    assert "did not end in time" in fence("verify --timeout 2", status=4)
+    fence("verify")
 
 
 def test_tail(owned, start):
