@@ -29,7 +29,7 @@ def test_make_sqlite_shell_opens_a_shell_with_fence_loaded():
                           input="SELECT fence_install();", cwd=transcript.TOP, text=True,
                           capture_output=True, timeout=transcript.LONGEST, check=False)
 
-    assert (done.returncode, done.stdout, done.stderr) == (0, "4\n", "")
+    assert (done.returncode, done.stdout, done.stderr) == (0, "5\n", "")
 
 
 def test_every_link_leads_somewhere():
