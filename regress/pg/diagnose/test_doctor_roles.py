@@ -122,7 +122,7 @@ def test_timeouts_of_who_asks_count_for_nobody_else(healthy):
 
 def test_readers_and_roles_that_cannot_log_in_are_nobody_to_look_at(healthy):
     doctor.run_sql(healthy, doctor.WORLD + OTHER + GROUP + "SELECT fence.fence_grant_reader('doc_other'), fence.fence_grant_writer('doc group');"
-                   'GRANT TRIGGER ON shop.orders TO doc_other, "doc group"; ALTER ROLE "doc group" SUPERUSER;')
+                   'GRANT TRUNCATE ON shop.orders TO doc_other, "doc group"; ALTER ROLE "doc group" SUPERUSER;')
     assert doctor.doctor(healthy) == []
     doctor.run_sql(healthy, "SELECT fence.fence_revoke_reader('doc_other');" + OTHER_GONE + doctor.AFTER_WORLD)
 

@@ -306,5 +306,7 @@ def test_database_that_does_not_know_its_install(server, databases, change):
             connection.execute("ALTER TABLE fence_internal.install DISABLE TRIGGER USER")
             connection.execute(change)
         assert Log(connection, "k").append(5, 4) == "ZF007"
-        assert outcome(connection, "SELECT fence.fence_adopt()") == "ZF019"
-        assert outcome(connection, WEAK_GUARDS) == 2  # nothing of it is kept
+        assert outcome(connection, "SELECT fence.fence_adopt()") == 2
+        assert outcome(connection, WEAK_GUARDS) == 0
+        assert Log(connection, "k").append(5, 4) == "ZF007"
+        assert Log(connection, "k").claim(6) == 3

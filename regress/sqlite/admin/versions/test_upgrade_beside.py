@@ -1,5 +1,5 @@
-"""This version upgrades a file of format 1 while 0.1.0 has it open. 0.1.0 knows the new format, so
-it goes on and stays fenced, whatever it had begun or prepared."""
+"""This version upgrades a file of format 1 while 0.1.0 has it open. 0.1.0 does not know the new
+format, so it is refused from then on, whatever it had begun or prepared."""
 
 import contextlib
 
@@ -29,10 +29,9 @@ def log_of(path):
         return connection.execute("SELECT idx, epoch FROM oplog_read('n', 'k')").fetchall()
 
 
-def assert_goes_on(old):
-    assert old.ask(f"check {EPOCH}") == "ok 1"
-    assert old.ask(f"append {EPOCH} 50") == "ok 50"
-    assert old.ask(f"insert {EPOCH} 51") == "ok 51"
+def assert_refused(old):
+    for call in (f"check {EPOCH}", f"append {EPOCH} 50", f"insert {EPOCH} 51"):
+        assert "ZF012 configuration: the file has Fence's format 5" in old.ask(call)
 
 
 @pytest.fixture(name="fixture")
@@ -51,11 +50,11 @@ def fixture_pair(versions):
     return old, new
 
 
-def test_the_old_version_without_a_transaction_goes_on(pair, path):
+def test_the_old_version_without_a_transaction_is_refused(pair, path):
     old, new = pair
     assert new.ask(UPGRADE) == "ok 5"
-    assert_goes_on(old)
-    assert log_of(path) == [(1, 5), (2, 5), (50, 5), (51, 5)]
+    assert_refused(old)
+    assert log_of(path) == [(1, 5), (2, 5)]
 
 
 def test_it_still_writes_to_tables_that_are_not_protected(pair, path):
@@ -66,7 +65,7 @@ def test_it_still_writes_to_tables_that_are_not_protected(pair, path):
     assert cents_of(path) == before + 1
 
 
-def test_with_an_open_read_transaction_it_reads_on_and_writes_once_that_has_ended(pair, path, request):
+def test_with_an_open_read_transaction_it_reads_on_and_is_refused_once_that_has_ended(pair, path, request):
     old, new = pair
     wal = "wal" in request.node.name
     assert old.ask("sql BEGIN") == "ok None"
@@ -84,7 +83,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_writes_once_that_has_ende
         assert old.ask(READ) == count
         assert old.ask("sql COMMIT") == "ok None"
         assert new.answer() == "ok 5"
-    assert_goes_on(old)
+    assert_refused(old)
 
 
 def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair, path):
@@ -96,7 +95,7 @@ def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair,
     assert old.ask("sql COMMIT") == "ok None"
     assert new.answer() == "ok 5"
     assert log_of(path) == [(1, 5), (2, 5), (3, 5), (4, 5)]
-    assert_goes_on(old)
+    assert_refused(old)
 
 
 def test_an_open_write_transaction_is_busy_to_whoever_does_not_wait(pair, path, versions):
@@ -108,14 +107,14 @@ def test_an_open_write_transaction_is_busy_to_whoever_does_not_wait(pair, path, 
     assert format_of(path) == 1
     assert old.ask("sql COMMIT") == "ok None"
     assert impatient.ask(UPGRADE) == "ok 5"
-    assert_goes_on(old)
+    assert_refused(old)
 
 
-def test_a_transaction_that_has_only_begun_goes_on(pair):
+def test_a_transaction_that_has_only_begun_is_refused(pair):
     old, new = pair
     assert old.ask("sql BEGIN") == "ok None"
     assert new.ask(UPGRADE) == "ok 5"
-    assert_goes_on(old)
+    assert_refused(old)
     assert old.ask("sql COMMIT") == "ok None"
 
 
@@ -126,8 +125,7 @@ def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_refused(pair, p
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
     old.thaw()
-    for form in ("append", "insert"):
-        assert_superseded(old.ask(f"{form} {EPOCH} 50"))
+    assert_refused(old)
     assert log_of(path) == [(1, 5), (2, 5), (3, 6)]
 
 
