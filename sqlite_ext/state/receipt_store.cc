@@ -73,6 +73,8 @@ bool delete_expired(Connection* connection, const SealKey& seal_key, const Momen
     Row row;
     row.kind = "request gone";
     row.add(integer_field(oldest.token.counter));
+    // The DELETE trigger accepts only a row with an empty seal, so that a plain DELETE is refused
+    // even if fence_guard_v1 has been replaced.
     if (!write_receipt(connection, Sql::update_receipt, {}, oldest, blob_field("", 0), failure) ||
         !write_row(connection, Sql::delete_receipt, row, failure)) {
       return false;

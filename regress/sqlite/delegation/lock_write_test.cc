@@ -20,7 +20,7 @@ class LockAttack : public Attack {
                       "SELECT delegation_accept('s', 'k', " + quoted(holder_uuid('a')) +
                       ", '0000000000000002-0000000000000007-0000000000000005');"
                       "SELECT membership_install(3, '[\"local\"]');" +
-                      grant('a') + ";" + grant('b', "l"));
+                      grant('a') + ";" + grant('b', "l", 30000, "0, 'request'"));
     accept_changes();
   }
 
@@ -74,6 +74,9 @@ const std::vector<std::string>& writes_of_a_thief() {
       "UPDATE fence_token_floor_v1 SET key = 'l'",
       "DELETE FROM fence_token_floor_v1",
       "REPLACE INTO fence_token_floor_v1 SELECT * FROM fence_token_floor_v1",
+      "UPDATE fence_request_v1 SET deadline_ms = 0",
+      "DELETE FROM fence_request_v1",
+      "REPLACE INTO fence_request_v1 SELECT * FROM fence_request_v1",
   };
   return writes;
 }
