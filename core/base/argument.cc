@@ -6,7 +6,7 @@ namespace reasons {
 const Reason bad_namespace = {Code::out_of_range, "the namespace %f",
                               "a namespace is text of 1 to 255 bytes of UTF-8 without NUL"};
 const Reason bad_key = {Code::out_of_range, "the key %f",
-                        "a key is text of 1 to 255 bytes of UTF-8 without NUL"};
+                        "a key is text of 1 to 1024 bytes of UTF-8 without NUL"};
 const Reason bad_epoch = {Code::out_of_range, "the epoch is not a number in range",
                           "an epoch is a whole number from 0 to 9223372036854775807, as an integer "
                           "or as plain decimal text"};
@@ -63,13 +63,13 @@ const Reason bad_value = {Code::out_of_range, "the value is not a sequence of by
 const Reason bad_staged_namespace = {Code::out_of_range, "the staged namespace %f",
                                      "a namespace is text of 1 to 255 bytes of UTF-8 without NUL"};
 const Reason bad_staged_key = {Code::out_of_range, "the staged key %f",
-                               "a key is text of 1 to 255 bytes of UTF-8 without NUL"};
+                               "a key is text of 1 to 1024 bytes of UTF-8 without NUL"};
 const Reason bad_published_last = {Code::out_of_range, "expected_last is not a number in range",
                                    "pass the last idx of the staged log, which begins with 1"};
 const Reason same_key = {Code::out_of_range, "the staged key is the key itself",
                          "stage the log under another key, then publish it"};
 const Reason bad_prefix = {Code::out_of_range, "the prefix %f",
-                           "a prefix is text of at most 255 bytes of UTF-8 without NUL"};
+                           "a prefix is text of at most 1024 bytes of UTF-8 without NUL"};
 const Reason bad_after = {Code::out_of_range, "the text after which to go on %f",
                           "pass the last key that was returned, or NULL to begin"};
 const Reason bad_mode = {Code::out_of_range, "there is no such mode",
@@ -83,10 +83,10 @@ const Reason bad_key_column = {
     Code::out_of_range, "column %n of the key %f",
     "a column of a key is a whole number or text of UTF-8 without NUL, on PostgreSQL also uuid or "
     "boolean, and never NULL"};
-const Reason bad_composite_key = {
-    Code::out_of_range, "the key of these columns %f",
-    "a key is text of 1 to 255 bytes; the slashes between columns and the backslashes before those "
-    "inside them count"};
+const Reason bad_composite_key = {Code::out_of_range, "the key of these columns %f",
+                                  "a key is text of 1 to 1024 bytes; the slashes between columns "
+                                  "and the backslashes before those "
+                                  "inside them count"};
 const Reason no_key_column = {Code::out_of_range, "the key has no column",
                               "pass the columns of the key, one or more, in their order"};
 const Reason bad_key_array = {Code::out_of_range,

@@ -17,7 +17,7 @@ class JsonText {
   void put(std::string_view json) noexcept;
   // Call before each element of an array: writes the comma that all but the first need.
   void next_element() noexcept;
-  // A string of at most 255 bytes, with quotes.
+  // A string of at most 1024 bytes, with quotes.
   void put_name(std::string_view name) noexcept;
   // Unquoted: of a number that a double holds.
   void put_integer(int64_t number) noexcept;

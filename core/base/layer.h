@@ -91,6 +91,11 @@ enum class Layer {
   adopted_subscriber,  // PostgreSQL: an adopted subscriber takes no more rows from its publisher
   directory_sync,      // SQLite: a claim waits until the unlink of its journal is on the disk
   late_duplicate,      // a grant whose request was answered before changes nothing
+  lease_holds,         // a key is not acquired while its owner's lease runs
+  lease_restart,       // and a lease of before a restart runs its full length again
+  claim_rechecks,      // a claim in a transaction checks the assertion that it replaces
+  claim_restores,      // ROLLBACK TO of a claim brings that assertion back
+  claim_dooms,         // a refusal on a claimed key dooms until the claim is rolled back
   cache_page,          // PostgreSQL: a row is not looked for on a page that is there no more
   cache_name,          // PostgreSQL: nor is another key's row at its place taken for it
   cache_version,       // PostgreSQL: nor a version that was replaced

@@ -55,17 +55,21 @@ bool is_utf8(std::string_view text) noexcept {
 }
 
 NameFault check_name(std::string_view name) noexcept {
-  if (name.empty()) return NameFault::empty;
-  if (name.size() > longest_name) return NameFault::too_long;
+  return name.size() > longest_name ? NameFault::too_long : check_key(name);
+}
+
+NameFault check_key(std::string_view key) noexcept {
+  if (key.empty()) return NameFault::empty;
+  if (key.size() > longest_key) return NameFault::key_too_long;
   const auto is_ascii = [](char byte) { return in_range(byte, 0x01, 0x7f); };
-  if (std::all_of(name.begin(), name.end(), is_ascii)) return NameFault::none;  // as most are
-  if (memchr(name.data(), '\0', name.size()) != nullptr) return NameFault::nul;
-  if (!is_utf8(name)) return NameFault::not_utf8;
+  if (std::all_of(key.begin(), key.end(), is_ascii)) return NameFault::none;  // as most are
+  if (memchr(key.data(), '\0', key.size()) != nullptr) return NameFault::nul;
+  if (!is_utf8(key)) return NameFault::not_utf8;
   return NameFault::none;
 }
 
 NameFault check_name_prefix(std::string_view prefix) noexcept {
-  return prefix.empty() ? NameFault::none : check_name(prefix);
+  return prefix.empty() ? NameFault::none : check_key(prefix);
 }
 
 const char* describe(NameFault fault) noexcept {
@@ -76,6 +80,8 @@ const char* describe(NameFault fault) noexcept {
       return "is empty";
     case NameFault::too_long:
       return "is longer than 255 bytes";
+    case NameFault::key_too_long:
+      return "is longer than 1024 bytes";
     case NameFault::nul:
       return "contains a NUL byte";
     case NameFault::not_utf8:

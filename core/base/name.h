@@ -9,9 +9,11 @@ namespace fence {
 
 // The greatest length of a name, in bytes.
 inline constexpr size_t longest_name = 255;
+// Keys may be longer: applications compose them from several identifiers.
+inline constexpr size_t longest_key = 1024;
 
 // Why a text is no name (ZF010), in the order in which faults are looked for.
-enum class NameFault { none, empty, too_long, nul, not_utf8 };
+enum class NameFault { none, empty, too_long, key_too_long, nul, not_utf8 };
 
 // Is it well-formed UTF-8 (RFC 3629)?
 bool is_utf8(std::string_view text) noexcept;
@@ -20,7 +22,10 @@ bool is_utf8(std::string_view text) noexcept;
 // form, no surrogates, at most U+10FFFF) without NUL.
 NameFault check_name(std::string_view name) noexcept;
 
-// The same for the beginning of a name, which may be empty.
+// The same for a key, of 1..1024 bytes.
+NameFault check_key(std::string_view key) noexcept;
+
+// The same for the beginning of a key, which may be empty.
 NameFault check_name_prefix(std::string_view prefix) noexcept;
 
 // The fault as the rest of a sentence that begins with what was named: "is empty". Never null.

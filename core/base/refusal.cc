@@ -150,7 +150,8 @@ void put_code(Code code, TextSink* out) noexcept {
   out->put(rule_of(code).name);
 }
 
-std::string_view copy_name(std::string_view from, char (&to)[255]) noexcept {
+template <size_t capacity>
+std::string_view copy_name(std::string_view from, char (&to)[capacity]) noexcept {
   const size_t size = from.size() <= sizeof to ? from.size() : sizeof to;
   if (size > 0) {
     std::memcpy(to, from.data(), size);
@@ -205,6 +206,10 @@ void render_detail_members(const Refusal& refusal, TextSink* out) noexcept {
   }
   if (refusal.of_delegation) {
     put_delegation(refusal, out);
+  }
+  if (refusal.remaining_ms.known) {
+    out->put(",\"remaining_ms\":");
+    out->put_number(refusal.remaining_ms.value);
   }
 }
 

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "core/base/code.h"
+#include "core/base/name.h"
 #include "core/base/text_sink.h"
 #include "core/base/token.h"
 #include "core/base/writer.h"
@@ -71,6 +72,8 @@ struct Refusal {
   Maybe<Token> asserted_token;
   Maybe<Token> stored_token;
   std::string_view home;  // of the key, where that is another database
+  // Of a key that could not be acquired only, likewise.
+  Maybe<int64_t> remaining_ms;
 
   bool refused() const noexcept { return reason != nullptr; }
   Code code() const noexcept { return reason == nullptr ? Code::none : reason->code; }
@@ -91,16 +94,16 @@ class KeptRefusal {
  private:
   Refusal refusal_;
   char ns_[255];
-  char key_[255];
+  char key_[longest_key];
   char space_[255];
   char address_[255];
   char home_[255];
   char fault_[512];  // a longer one is cut
 };
 
-// Holds any message: four names of 255 bytes grow to at most 6,120 when each
+// Holds any message: a key and three names of 255 bytes grow to at most 10,734 when each
 // byte is escaped, and no refusal has more of them; the rest stays under 1,300.
-constexpr size_t message_capacity = 8192;
+constexpr size_t message_capacity = 12288;
 
 // "the record is at epoch 8, …": the sentence without code and name.
 void render_text(const Refusal& refusal, TextSink* out) noexcept;

@@ -66,14 +66,20 @@ bool parse_writer(std::string_view text, WriterHash* hash) noexcept {
 bool spell_uuid(std::string_view text, UuidText* spelled) noexcept {
   unsigned char uuid[uuid_size];
   if (!parse_uuid(text, uuid)) return false;
-  char* at = spelled->text;
+  *spelled = spell_uuid(uuid);
+  return true;
+}
+
+UuidText spell_uuid(const unsigned char (&uuid)[uuid_size]) noexcept {
+  UuidText spelled;
+  char* at = spelled.text;
   for (size_t i = 0; i < uuid_size; ++i) {
     if (i == 4 || i == 6 || i == 8 || i == 10) *at++ = '-';
     *at++ = digits[uuid[i] >> 4];
     *at++ = digits[uuid[i] & 15];
   }
   *at = '\0';
-  return true;
+  return spelled;
 }
 
 Fingerprint fingerprint(const WriterHash& hash) noexcept {

@@ -32,6 +32,7 @@ struct UuidText {
 
 // Spells a UUID given in any of these ways. False, *spelled untouched, where it is none.
 bool spell_uuid(std::string_view text, UuidText* spelled) noexcept;
+UuidText spell_uuid(const unsigned char (&uuid)[16]) noexcept;
 
 // The first 4 bytes of the hash.
 Fingerprint fingerprint(const WriterHash& hash) noexcept;

@@ -371,7 +371,7 @@ const Reason too_many_waiters = {Code::capacity, "%n others wait for this key al
                                  "try again later, or raise max_waiters"};
 const Reason grant_in_transaction = {
     Code::configuration, "a call about delegations is a transaction of its own, and one is open",
-    "call it in autocommit: frozen in here, this session would hold up the key for ever"};
+    "call it in autocommit; to own a key from inside a transaction, use fence_acquire"};
 const Reason wait_ended = {Code::contended, "the wait was ended by fence_purge", "try again"};
 
 }  // namespace reasons

@@ -26,13 +26,13 @@ const Reason no_truncate = {Code::not_asserted,
                             "DELETE the rows whose keys the transaction has asserted"};
 const Reason bad_row_key = {
     Code::out_of_range, "the key of the row %f",
-    "a row of a protected table needs a key of 1 to 255 bytes, which somebody can own"};
+    "a row of a protected table needs a key of 1 to 1024 bytes, which somebody can own"};
 const Reason assert_outside = {
     Code::configuration, "an assertion holds for one transaction, and none is open",
     "BEGIN first, also where a function asserts and writes: then assert, write, COMMIT"};
 const Reason bad_keys = {
     Code::out_of_range, "element %n of the keys is not a key",
-    "pass a JSON array of texts of 1 to 255 bytes; a number is written as a text there"};
+    "pass an array of texts of 1 to 1024 bytes; fence_assert_keys also takes integers"};
 const Reason relation_not_utf8 = {Code::out_of_range, "the name of the table is not valid UTF-8",
                                   "pass the name of a table"};
 const Reason bad_relation = {Code::out_of_range, "the table is NULL", "pass the name of a table"};
@@ -40,7 +40,7 @@ const Reason bad_key_columns = {Code::out_of_range,
                                 "key_columns is not a JSON array of different column names",
                                 "pass for example [\"id\"], or [] with a constant key"};
 const Reason bad_constant_key = {Code::out_of_range, "the constant key %f",
-                                 "a key is text of 1 to 255 bytes of UTF-8 without NUL"};
+                                 "a key is text of 1 to 1024 bytes of UTF-8 without NUL"};
 const Reason no_key = {
     Code::out_of_range, "neither key columns nor a constant key is given",
     "name the columns that hold each row's key, or one key that the whole table belongs to"};
@@ -141,7 +141,7 @@ void CompositeKey::add_integer(int64_t number) noexcept {
 void CompositeKey::add_boolean(bool value) noexcept { add(value ? "true" : "false"); }
 
 NameFault CompositeKey::fault() const noexcept {
-  if (!fits_) return NameFault::too_long;
+  if (!fits_) return NameFault::key_too_long;
   return size_ == 0 ? NameFault::empty : NameFault::none;
 }
 

@@ -68,13 +68,13 @@ extern const Reason lost_key;        // %f: what happened to a key column
 // '7' are the same column.
 class CompositeKey {
  public:
-  // Adds one column. Whether its bytes may stand in a name is for check_name to say.
+  // Adds one column. Whether its bytes may stand in a name is for check_key to say.
   void add(std::string_view text) noexcept;
   void add_integer(int64_t number) noexcept;
   // As true or false.
   void add_boolean(bool value) noexcept;
 
-  // Whether all of it so far has at most longest_name bytes.
+  // Whether all of it so far has at most longest_key bytes.
   bool fits() const noexcept { return fits_; }
   // Valid while this object lives; cut where it does not fit.
   std::string_view text() const noexcept { return {text_, size_}; }
@@ -85,7 +85,7 @@ class CompositeKey {
  private:
   void put(char c) noexcept;
 
-  char text_[longest_name];
+  char text_[longest_key];
   size_t size_ = 0;
   bool begun_ = false;
   bool fits_ = true;
