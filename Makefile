@@ -163,8 +163,10 @@ uninstall-pg:
 
 # A throw-away server with the extension in database fence; nothing is written to
 # the system. scripts/pg says more.
-pg-start: pg  ## start a throw-away PostgreSQL server
-	@scripts/pg start
+# PORT is set here so that a PORT in the environment, which many hosts export, opens nothing.
+PORT :=
+pg-start: pg  ## start a throw-away PostgreSQL server; PORT=5544 adds TCP
+	@scripts/pg $(if $(PORT),--port='$(PORT)') start
 
 pg-stop:  ## stop and remove it
 	@scripts/pg stop

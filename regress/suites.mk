@@ -66,7 +66,7 @@ built:
 	@$(QUIETLY) sqlite pg client-built tests $(BUILD)/bench/load
 
 # The longest first, so that no worker ends with one of them alone.
-SUITES := pg client sqlite conformance docs support stress core
+SUITES := pg client sqlite conformance docs drivers support stress core
 GROUP := quick
 
 check: built  ## build and run the quick tests of every suite

@@ -7,14 +7,17 @@ A server lies in one temporary folder: a private copy of the server's tree with 
 extension added, the data, the log and the socket. So nothing is written to the system,
 and several servers run beside each other. It listens on the socket alone, and the
 folder is closed to others, since everybody who reaches the socket is a superuser.
+With tcp_port it also listens on 127.0.0.1, where every role needs a password.
 
 PostgreSQL does not run as root: there it runs as user postgres, or else nobody.
 """
 import os
 import pwd
+import secrets
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -25,6 +28,7 @@ PREFIX = "fence-pg-"
 DATABASE = "fence"
 USER = "postgres"
 PORT = "5432"
+LOOPBACK = "127.0.0.1"
 
 # What an application could depend on stays as the server has it; these are for tests.
 SETTINGS = {
@@ -62,6 +66,23 @@ def identity():
     raise ServerError("there is neither a user postgres nor a user nobody")
 
 
+def require_free(port: int) -> None:
+    with socket.socket() as probe:
+        # As the server does: connections that have just closed do not make a port busy.
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((LOOPBACK, port))
+        except OSError as error:
+            raise ServerError(f"cannot listen on {LOOPBACK}:{port}: {error.strerror};"
+                              " choose another port") from error
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind((LOOPBACK, 0))
+        return int(probe.getsockname()[1])
+
+
 def is_running(pid):
     """A process that nobody has waited for yet does not count."""
     try:
@@ -88,10 +109,14 @@ class Server:
     this process is killed."""
 
     def __init__(self, build=None, conf=None, extension=True, pg_config=None, within=None,
-                 variables=None):
+                 variables=None, tcp_port=None):
         self.within, self.own_variables = within, variables or {}
         self.build = TOP / (build or os.environ.get("BUILD", "build"))
         self.settings = {**SETTINGS, **(conf or {})}
+        self.port, self.password = str(tcp_port or PORT), None
+        if tcp_port:
+            self.settings["listen_addresses"] = LOOPBACK
+            self.password = secrets.token_hex(16)
         self.extension = extension
         self.pg_config = pg_config or os.environ.get("PG_CONFIG", "pg_config")
         self.identity = identity()
@@ -102,6 +127,8 @@ class Server:
         """A server that another process has made."""
         server = cls(**options)
         server.place(Path(folder))
+        if server.tcp_file.exists():
+            server.port, server.password = server.tcp_file.read_text().split()
         return server
 
     def __enter__(self):
@@ -110,6 +137,8 @@ class Server:
             self.watch()
             self.start()
             self.create_database()
+            if self.password:
+                self.set_password()
         except BaseException:
             self.remove()
             raise
@@ -126,6 +155,7 @@ class Server:
         self.folder = folder
         self.data = folder / "data"
         self.log_file = folder / "log"
+        self.tcp_file = folder / "tcp"  # the port and the superuser's password
         self.real = {}
         for name in ("bindir", "pkglibdir", "sharedir"):
             self.real[name] = Path(self.output([self.pg_config, f"--{name}"]).strip())
@@ -135,6 +165,8 @@ class Server:
 
     def make(self):
         """The tree and an empty cluster."""
+        if self.password:
+            require_free(int(self.port))
         self.place(Path(tempfile.mkdtemp(prefix=PREFIX, dir=self.within)))
         self.copy_tree()
         self.copy_extension()
@@ -143,7 +175,11 @@ class Server:
                 os.chown(folder, self.identity["user"], self.identity["group"])
         self.initdb()
         self.write_conf("postgresql.conf", {**self.settings, "unix_socket_directories": self.folder,
-                                            "port": PORT})
+                                            "port": self.port})
+        if self.password:
+            self.tcp_file.write_text(f"{self.port} {self.password}")
+            (self.data / "pg_hba.conf").write_text(
+                f"local all all trust\nhost all all {LOOPBACK}/32 scram-sha-256\n")
 
     def initdb(self):
         self.run("initdb", "-D", self.data, "-U", USER, "--auth=trust", "--encoding=UTF8",
@@ -252,8 +288,14 @@ class Server:
 
     def variables(self):
         """What clients need to find the server."""
-        return {"PGHOST": str(self.folder), "PGPORT": PORT, "PGUSER": USER,
+        return {"PGHOST": str(self.folder), "PGPORT": self.port, "PGUSER": USER,
                 "PGDATABASE": DATABASE}
+
+    def tcp_variables(self, user: str = USER) -> dict[str, str]:
+        """The same over TCP. JDBC reads no PG variable, so it gets a URL."""
+        return {**self.variables(), "PGHOST": LOOPBACK, "PGUSER": user, "PGPASSWORD": self.password,
+                "JDBC_URL": f"jdbc:postgresql://{LOOPBACK}:{self.port}/{DATABASE}"
+                            f"?user={user}&password={self.password}"}
 
     def environment(self):
         """A whole environment: of PG... only what leads to this server."""
@@ -262,7 +304,7 @@ class Server:
                 "PATH": f"{self.bindir}:{os.environ.get('PATH', os.defpath)}"}
 
     def dsn(self, **more):
-        values = {"host": self.folder, "port": PORT, "user": USER, "dbname": DATABASE, **more}
+        values = {"host": self.folder, "port": self.port, "user": USER, "dbname": DATABASE, **more}
         return " ".join(f"{name}={value}" for name, value in values.items())
 
     def url(self, **more):
@@ -274,6 +316,11 @@ class Server:
         self.sql(f"CREATE DATABASE {DATABASE}", database="postgres")
         if self.extension:
             self.sql("CREATE EXTENSION fence")
+
+    def set_password(self, role: str = USER) -> None:
+        """Sent on standard input, because other users can read a command line."""
+        subprocess.run([self.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1"], check=True, text=True,
+                       input=f"ALTER ROLE {role} PASSWORD '{self.password}'", env=self.environment())
 
     def start(self, seconds=60, under=()):
         """Returns when it accepts connections. A child of this process and not of a
