@@ -96,6 +96,16 @@ enum class Layer {
   claim_rechecks,      // a claim in a transaction checks the assertion that it replaces
   claim_restores,      // ROLLBACK TO of a claim brings that assertion back
   claim_dooms,         // a refusal on a claimed key dooms until the claim is rolled back
+  ends_idle,           // PostgreSQL: whoever waits for an open claim ends it if it stays idle
+  ends_blocked,        // PostgreSQL: a rival also ends one that stays blocked on a lock
+  stale_first,         // PostgreSQL: a stale session is refused before it waits for a claim
+  early_deadlock,      // PostgreSQL: in a deadlock with an open claim the old owner loses, and soon
+  only_its_key,        // PostgreSQL: an open claim blocks nothing but its key
+  gate_probe,          // PostgreSQL: a commit of very many keys waits for their open claims
+  claim_rule,          // PostgreSQL: the shard space of an open claim is checked again at commit
+  takeover_snapshot,   // PostgreSQL: no takeover with a snapshot older than its lock
+  reopen_asserts,      // PostgreSQL: a re-open inside a transaction takes no exclusive lock
+  acquire_evicts,      // PostgreSQL: an acquire ends the frozen transactions of earlier owners
   cache_page,          // PostgreSQL: a row is not looked for on a page that is there no more
   cache_name,          // PostgreSQL: nor is another key's row at its place taken for it
   cache_version,       // PostgreSQL: nor a version that was replaced

@@ -27,8 +27,83 @@ UPDATE pg_catalog.pg_trigger AS g SET tgnargs = 1, tgargs = convert_to(jsonb_bui
 FROM fence_internal.protected_part AS t JOIN fence_internal.protected AS p ON p.relation = t.protected
 WHERE g.tgrelid = t.part AND g.tgfoid = 'fence_internal.check_row()'::regprocedure;
 
+CREATE TABLE fence_internal.lease(
+  namespace text COLLATE "C" NOT NULL,
+  key text COLLATE "C" NOT NULL,
+  epoch bigint NOT NULL,
+  writer bytea NOT NULL,
+  run bigint NOT NULL,
+  deadline_ms bigint NOT NULL,
+  length_ms bigint NOT NULL,
+  PRIMARY KEY (namespace, key)
+) WITH (fillfactor = 70);
+COMMENT ON TABLE fence_internal.lease IS 'The latest lease of each key';
+COMMENT ON COLUMN fence_internal.lease.run IS 'Value of life_began when it was stored; under another value deadline_ms means nothing';
+COMMENT ON COLUMN fence_internal.lease.deadline_ms IS 'When it expires, in milliseconds of CLOCK_BOOTTIME';
+COMMENT ON COLUMN fence_internal.lease.length_ms IS 'How long it runs again after a crash, reboot, promotion or restore';
+SELECT pg_catalog.pg_extension_config_dump('fence_internal.lease', ''); -- layer: dumped
+CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.lease FOR EACH ROW EXECUTE FUNCTION fence_internal.guard();
+CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.lease FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
+ALTER TABLE fence_internal.lease ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
+
+-- For the grants at the end.
+SELECT set_config('fence_update.old_functions', array_agg(oid)::text, true)
+FROM pg_catalog.pg_proc WHERE pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace);
+
+COMMENT ON FUNCTION fence.oplog_metadata_upsert(text, text, bigint, text) IS
+'Claims the key: epoch (0..2^63-1) must exceed the stored one, or equal it with the same writer (a UUID of this process; only its hash is kept). Returns the greatest idx ever stored, NULL if none, read after ownership was taken. Locks the key until the commit, waits for commits in progress, and is durable whatever synchronous_commit says. Inside a transaction it also asserts the key; commit promptly. ZF001 lower, ZF002 other writer, ZF012 an existing key is taken over in a block above READ COMMITTED';
+
+CREATE FUNCTION fence.fenced_append_text(namespace text, key text, epoch bigint, writer text, idx bigint, payload text)
+RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append';
+COMMENT ON FUNCTION fence.fenced_append_text(text, text, bigint, text, bigint, text) IS
+'As fenced_append; stores the UTF-8 bytes of the text. A string passed to fenced_append would have its backslashes read as escapes';
+
+COMMENT ON FUNCTION fence.fenced_delete(text, text, bigint, text) IS
+'Deletes the key with its entries and values; its epoch stays as the floor above which it can be claimed anew. Returns how many entries went; 0 where this owner has deleted it already. Locks and flushes as a claim does. ZF001 to ZF004 as fenced_append';
+
+CREATE FUNCTION fence.fenced_put_text(namespace text, key text, epoch bigint, writer text, name text, value text)
+RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_put';
+COMMENT ON FUNCTION fence.fenced_put_text(text, text, bigint, text, text, text) IS
+'As fenced_put; stores the UTF-8 bytes of the text';
+
+COMMENT ON FUNCTION fence.fence_key("any") IS
+'The key that these columns make together: their texts with / between them, and a \ before each / and \ inside one. No two lists of columns make the same key. Takes smallint, integer, bigint, text, varchar, uuid, boolean and domains over them; anything else, NULL, and a key of more than 1024 bytes or none are ZF010';
+
+CREATE FUNCTION fence.fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_acquire';
+COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
+'Takes the key for lease_ms (0, or 100 to 86400000), waiting up to wait_ms (0 to 86400000) for another owner''s lease. Returns {"epoch", "writer", "last", "remaining_ms"}. Inside a transaction it also asserts the key; commit promptly. ZF016 the key is still leased; ZF012 the namespace is unfenced or bound to shards, or an existing key is taken over in a block above READ COMMITTED; ZF010';
+
+CREATE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_acquire';
+COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
+'As fence_acquire, with "owned": true. Instead of raising ZF016 it returns "owned": false and the members of the error detail';
+
+CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
+COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
+'Makes the owner''s lease last at least lease_ms (0, or 100 to 86400000) from the commit. Returns {"remaining_ms"}. Errors as fenced_append';
+
+CREATE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writer text)
+RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_release_key';
+COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
+'Gives the key up when the transaction commits, and wakes the first waiter. Entries and values stay; later writes under the epoch are refused. Returns false if the caller is not the owner';
+
+CREATE FUNCTION fence_internal.leases()
+RETURNS TABLE(namespace text, key text, epoch bigint, writer text, remaining_ms bigint, waiters bigint)
+LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_leases';
+COMMENT ON FUNCTION fence_internal.leases() IS 'The rows of fence_leases that the caller may read';
+
+CREATE VIEW fence.fence_leases AS SELECT * FROM fence_internal.leases();
+COMMENT ON VIEW fence.fence_leases IS
+'Running leases: the owner''s epoch and fingerprint, the time left, and how many sessions wait in fence_acquire';
+
 COMMENT ON FUNCTION fence.fence_adopt() IS
 'The state lives in this database from now on: ends the ZF007 of every write in a restored, copied or upgraded database, or in a subscriber. No claim of before counts: each key has to be claimed at a higher epoch. Returns the generation in force; where the state lives here already that is all it does (NOTICE). Puts triggers of Fence that a restore has weakened back to ALWAYS, also those on protected tables. A transaction of its own (ZF012), flushed. Call it only when nobody writes to the original any more, or when the two may part';
+
+CREATE FUNCTION fence.fence_assert_keys(namespace text, keys text[], epoch bigint, writer text)
+RETURNS void LANGUAGE sql RETURN fence.fence_assert_many(namespace, pg_catalog.to_jsonb(keys), epoch, writer);
+COMMENT ON FUNCTION fence.fence_assert_keys(text, text[], bigint, text) IS 'As fence_assert_many, with an array of keys';
 
 CREATE OR REPLACE VIEW fence_internal.weakness(kind, severity, problem) AS
 VALUES
@@ -266,6 +341,52 @@ BEGIN ATOMIC
   ) AS f JOIN fence_internal.weakness AS w ON w.kind = f.kind;
 END;
 
+CREATE OR REPLACE FUNCTION fence_internal.verify_records(of_namespace text, of_key text)
+RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_custom_plan AS $$
+BEGIN
+  RETURN QUERY
+  SELECT 'error', 'record', p.problem, r.namespace, r.key, NULL::bigint
+  FROM fence_internal.record AS r, LATERAL (VALUES
+    ('its epoch cannot be', r.epoch < -1 OR (r.epoch = -1 AND r.writer <> '\x00000000000000000000000000000000')),
+    ('its writer cannot be', octet_length(r.writer) <> 16),
+    ('a mark of its log cannot be', least(r.tail_at_claim, r.trimmed, r.reset_last) < -1),
+    ('its hash is not that of its name', r.hash <> fence_internal.record_hash(r.namespace, r.key))
+  ) AS p(problem, holds)
+  WHERE p.holds AND ($1 IS NULL OR r.namespace = $1) AND ($2 IS NULL OR r.key = $2);
+  RETURN QUERY
+  SELECT 'error', 'record', 'the log ends before the idx that the record says it reached', r.namespace, r.key, r.tail_at_claim
+  FROM fence_internal.live_record AS r
+  WHERE ($1 IS NULL OR r.namespace = $1) AND ($2 IS NULL OR r.key = $2)
+    AND r.tail_at_claim > r.trimmed AND NOT EXISTS (
+      SELECT FROM fence_internal.entry AS e
+      WHERE e.namespace = r.namespace AND e.key = r.key AND e.idx >= r.tail_at_claim AND (e.epoch = -1 OR e.epoch >= r.born));
+  RETURN QUERY
+  SELECT 'error', 'namespace', CASE WHEN n.floor < -1 THEN 'its floor cannot be' ELSE 'its mode cannot be' END, n.namespace, NULL::text, NULL::bigint
+  FROM fence_internal.namespace AS n
+  WHERE ($1 IS NULL OR n.namespace = $1) AND $2 IS NULL
+    AND (n.floor < -1 OR n.mode NOT IN ('required', 'unfenced', 'optional'));
+  RETURN QUERY
+  SELECT 'error', 'lease', 'its epoch, writer or length is out of range', l.namespace, l.key, NULL::bigint
+  FROM fence_internal.lease AS l
+  WHERE ($1 IS NULL OR l.namespace = $1) AND ($2 IS NULL OR l.key = $2)
+    AND (l.epoch < 0 OR octet_length(l.writer) <> 16 OR l.length_ms NOT BETWEEN 100 AND 86400000);
+  RETURN QUERY
+  SELECT 'error', o.object, 'has no record', o.namespace, o.key, o.idx
+  FROM (
+    SELECT 'entry' AS object, e.namespace, e.key, min(e.idx) AS idx FROM fence_internal.entry AS e
+    WHERE ($1 IS NULL OR e.namespace = $1) AND ($2 IS NULL OR e.key = $2) GROUP BY e.namespace, e.key
+    UNION ALL SELECT DISTINCT 'value', v.namespace, v.key, NULL::bigint FROM fence_internal.value AS v
+    WHERE ($1 IS NULL OR v.namespace = $1) AND ($2 IS NULL OR v.key = $2)
+    UNION ALL SELECT DISTINCT 'trim mark', m.namespace, m.key, NULL::bigint FROM fence_internal.trim_mark AS m
+    WHERE ($1 IS NULL OR m.namespace = $1) AND ($2 IS NULL OR m.key = $2)
+    UNION ALL SELECT 'lease', l.namespace, l.key, NULL::bigint FROM fence_internal.lease AS l
+    WHERE ($1 IS NULL OR l.namespace = $1) AND ($2 IS NULL OR l.key = $2)
+  ) AS o
+  WHERE NOT EXISTS (SELECT FROM fence_internal.record AS r WHERE r.namespace = o.namespace AND r.key = o.key);
+END
+$$;
+
 CREATE FUNCTION fence_internal.tool_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
@@ -279,6 +400,17 @@ BEGIN ATOMIC
       WHERE p.datname = current_database() AND p.relid IN (own.oid, own.reltoastrelid));
 END;
 COMMENT ON FUNCTION fence_internal.tool_faults() IS 'What fence_doctor finds left undone by an upgrade or an index rebuild';
+
+CREATE OR REPLACE VIEW fence_internal.dumped(relation, condition) AS
+VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
+  ('shard_space', ''), ('shard', ''), ('executor', ''),
+  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''),
+  ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
+  ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
+UNION ALL
+SELECT c.relname::text COLLATE "default", '' FROM pg_catalog.pg_class AS c
+WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r' AND c.relname ~ '^entry(_[0-9]+)?$'
+  AND fence_internal.shard_suffix(c.relname) = '';
 
 CREATE OR REPLACE FUNCTION fence_internal.extension_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -435,6 +567,13 @@ BEGIN ATOMIC
   ORDER BY array_position('{error,warning,info}', f.severity), f.object COLLATE "C", f.problem COLLATE "C";
 END;
 
+CREATE OR REPLACE FUNCTION fence_internal.key_functions() RETURNS SETOF regprocedure STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT p.oid::regprocedure FROM pg_catalog.pg_proc AS p
+  WHERE p.pronamespace = 'fence'::regnamespace AND p.proargnames[1:2] = '{namespace,key}' AND p.probin IS NOT NULL
+    AND p.proname NOT IN ('fence_assert', 'fence_verify');
+END;
+
 CREATE FUNCTION fence.fence_install() RETURNS integer
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 BEGIN ATOMIC
@@ -453,14 +592,120 @@ END;
 COMMENT ON FUNCTION fence.fence_install() IS
 'Completes a schema-only copy: registers each table that has the triggers of fence_protect with the settings it had. Changes nothing elsewhere. Returns the format of Fence''s tables. For administrators';
 
+CREATE OR REPLACE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET citus.enable_ddl_propagation = off AS $$
+DECLARE
+  grantee regrole := fence_internal.begin_access(role, namespace);
+  -- By name, with every overload.
+  reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
+    may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
+    delegations, leases}';
+  writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
+    oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
+    fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
+    fenced_put, fenced_put_text, fenced_remove, fenced_publish, fence_drain, fence_evict,
+    fence_assert, fence_assert_many, fence_assert_keys, fence_assert_shard,
+    executor_register, executor_renew, executor_deregister, shard_release, shard_rebalance,
+    delegation_grant, delegation_renew, delegation_renew_all, delegation_release, delegation_release_all,
+    delegation_recall, delegation_assert, delegation_accept, delegation_pending}';
+BEGIN
+  INSERT INTO fence_internal.access(role, namespace, may_write)
+  SELECT grantee, grant_access.namespace, grant_access.may_write
+  WHERE NOT EXISTS (
+    SELECT FROM fence_internal.access AS a
+    WHERE a.role = grantee AND a.namespace IS NOT DISTINCT FROM grant_access.namespace
+      AND a.may_write = grant_access.may_write);
+  EXECUTE format('GRANT USAGE ON SCHEMA fence TO %I', role);
+  EXECUTE (SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I', string_agg(p.oid::regprocedure::text, ', '), role)
+    FROM pg_proc AS p
+    WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
+      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END));
+  EXECUTE format('GRANT SELECT ON fence.oplog_metadata, fence.oplog_entries, fence.oplog_status,'
+    ' fence.fenced_values, fence.fence_namespaces, fence.fence_protected, fence.fence_holders, fence.fence_refusals,'
+    ' fence.fence_stat, fence.shard_assignments, fence.executors, fence.delegations, fence.delegation_waiters,'
+    ' fence.fence_leases TO %I', role);
+  IF may_write THEN
+    -- SELECT for RETURNING; it shows nothing.
+    EXECUTE format('GRANT INSERT, SELECT ON fence.fenced_append TO %I', role);
+  END IF;
+END
+$$;
+
 CREATE EVENT TRIGGER fence_triggers ON ddl_command_end WHEN TAG IN ('CREATE TRIGGER', 'CREATE RULE')
 EXECUTE FUNCTION fence_internal.guard_triggers();
 ALTER EVENT TRIGGER fence_triggers ENABLE ALWAYS;
 COMMENT ON EVENT TRIGGER fence_triggers IS 'Refuses triggers and rules that Fence would bypass, and the replacement of fence_truncate';
 
-REVOKE ALL ON fence_internal.request FROM PUBLIC;
-REVOKE ALL ON FUNCTION fence_internal.is_fired(oid),
-  fence_internal.guard_triggers(),
-  fence_internal.is_rebuilt_index(oid),
-  fence_internal.tool_faults(),
-  fence.fence_install() FROM PUBLIC;
+DO $$
+DECLARE
+  one record;
+BEGIN
+  FOR one IN
+    SELECT p.proname, p.proretset, p.provolatile, p.oid::regprocedure AS base, pg_get_function_result(p.oid) AS result,
+      a.arguments, (SELECT string_agg(format('$%s::%s', t.place, t.type::regtype), ', ' ORDER BY t.place)
+        FROM unnest(p.proargtypes::oid[]) WITH ORDINALITY AS t(type, place)) AS call
+    FROM pg_proc AS p,
+      LATERAL (
+        SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(pg_get_function_arguments(p.oid),
+          '\m(keys?) text\M', '\1 ' || k.type), '\m(writer|holder) text\M', '\1 ' || w.type),
+          '^namespace text(?=, keys (bigint|uuid))', 'namespace varchar')
+        FROM unnest('{text,bigint,uuid}'::text[]) AS k(type), unnest('{text,uuid}'::text[]) AS w(type)
+      ) AS a(arguments)
+    WHERE p.pronamespace = 'fence'::regnamespace AND a.arguments <> pg_get_function_arguments(p.oid) AND p.proname IN (
+      'fence_acquire', 'try_fence_acquire', 'fence_renew', 'fence_release',
+      'oplog_metadata_upsert', 'try_oplog_metadata_upsert', 'oplog_metadata_upsert_many',
+      'fence_assert', 'fence_assert_many', 'fence_assert_keys', 'fence_check', 'fence_fingerprint', 'fence_drain', 'fence_evict',
+      'fenced_append', 'fenced_append_text', 'fenced_append_many', 'oplog_read',
+      'fenced_put', 'fenced_put_text', 'fenced_remove', 'fenced_drop_prefix', 'fenced_delete',
+      'delegation_grant', 'delegation_renew', 'delegation_renew_all', 'delegation_release', 'delegation_release_all',
+      'delegation_recall', 'delegation_assert', 'delegation_accept', 'delegation_pending')
+  LOOP
+    EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s fence.%1$I(%6$s); END',
+      one.proname, one.arguments, one.result, CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE' WHEN 's' THEN 'STABLE' END,
+      CASE WHEN one.proretset THEN '* FROM' END, one.call);
+    EXECUTE format('COMMENT ON FUNCTION fence.%I(%s) IS %L', one.proname,
+      regexp_replace(one.arguments, ' DEFAULT [^,]*', '', 'g'), format('As %s', one.base));
+  END LOOP;
+END
+$$;
+
+DO $$
+BEGIN
+  EXECUTE (SELECT pg_catalog.string_agg(pg_catalog.format('ALTER FUNCTION %s SUPPORT fence_internal.plan_key_call', one), ';')
+    FROM fence_internal.key_functions() AS one);
+END
+$$;
+
+-- Whoever may use a function or view of 0.1.0 may use its new forms.
+DO $$
+DECLARE
+  one record;
+BEGIN
+  FOR one IN
+    SELECT 'pg_proc'::regclass AS class, p.oid, format('FUNCTION %s', p.oid::regprocedure) AS object, p.proowner AS owner, (
+      SELECT old.proacl FROM pg_proc AS old
+      WHERE old.pronamespace = p.pronamespace AND old.probin IS NOT NULL AND old.proname = CASE
+        WHEN p.proname IN ('fence_acquire', 'try_fence_acquire', 'fence_renew', 'fence_release') THEN 'oplog_metadata_upsert'
+        WHEN p.proname = 'fence_assert_keys' THEN 'fence_assert_many'
+        WHEN p.proname = 'leases' THEN 'extent'
+        ELSE regexp_replace(p.proname, '_text$', '') END AND old.oid <> p.oid) AS model
+    FROM pg_proc AS p
+    WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.oid <> ALL (current_setting('fence_update.old_functions')::oid[])
+    UNION ALL
+    SELECT 'pg_class', c.oid, format('TABLE %s', c.oid::regclass), c.relowner,
+      (SELECT old.relacl FROM pg_class AS old WHERE old.oid = 'fence.oplog_status'::regclass AND c.relkind = 'v')
+    FROM pg_class AS c WHERE c.oid IN ('fence.fence_leases'::regclass, 'fence_internal.lease'::regclass, 'fence_internal.request'::regclass)
+  LOOP
+    EXECUTE format('REVOKE ALL ON %s FROM PUBLIC', one.object);
+    DECLARE
+      initial aclitem[] := (SELECT initprivs FROM pg_init_privs WHERE (classoid, objoid, objsubid) = (one.class, one.oid, 0));
+    BEGIN
+      EXECUTE coalesce((SELECT string_agg(format('GRANT %s ON %s TO %s', a.privilege_type, one.object,
+          CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END), ';')
+        FROM aclexplode(one.model) AS a WHERE a.grantee <> one.owner AND a.privilege_type IN ('EXECUTE', 'SELECT')), '');
+      -- A grant in this script counts as the extension's own, and pg_dump would leave it out.
+      UPDATE pg_init_privs SET initprivs = initial WHERE (classoid, objoid, objsubid) = (one.class, one.oid, 0);
+    END;
+  END LOOP;
+END
+$$;

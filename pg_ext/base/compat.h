@@ -60,24 +60,31 @@ struct SessionState {
   bool is_idle = false;
 };
 
-inline SessionState find_state(int pid) {
-  SessionState state;
-  pgstat_clear_backend_activity_snapshot();
-  for (int i = 1; i <= pgstat_fetch_stat_numbackends(); ++i) {
-#if PG_VERSION_NUM >= 160000
-    const LocalPgBackendStatus* one = pgstat_get_local_beentry_by_index(i);
+inline VirtualTransactionId own_transaction() {
+  VirtualTransactionId id;
+  GET_VXID_FROM_PGPROC(id, *MyProc);
+  return id;
+}
+
+inline int session_number(const VirtualTransactionId& id) {
+#if PG_VERSION_NUM >= 170000
+  return id.procNumber;
 #else
-    const LocalPgBackendStatus* one = pgstat_fetch_stat_local_beentry(i);
+  return id.backendId;
 #endif
-    if (one != nullptr && one->backendStatus.st_procpid == pid) {
-      const auto tracked = one->backendStatus.st_state;
-      state.began = one->backendStatus.st_state_start_timestamp;
-      state.is_idle = tracked == STATE_IDLE || tracked == STATE_IDLEINTRANSACTION ||
-                      tracked == STATE_IDLEINTRANSACTION_ABORTED;
-      break;
-    }
-  }
-  return state;
+}
+
+// Reads the session's slot of the shared status array, which is indexed by session number. The
+// server's own accessors allocate, and this is also called from a signal handler. A read that
+// overlaps the next statement's start yields a new time, so the session does not count as idle.
+inline SessionState find_state(const VirtualTransactionId& id) {
+  const volatile PgBackendStatus* status =
+      MyBEEntry + (session_number(id) - session_number(own_transaction()));
+  const BackendState tracked = status->st_state;
+  pg_read_barrier();
+  return {status->st_state_start_timestamp, tracked == STATE_IDLE ||
+                                                tracked == STATE_IDLEINTRANSACTION ||
+                                                tracked == STATE_IDLEINTRANSACTION_ABORTED};
 }
 
 inline LocalTransactionId transaction_of(const PGPROC* process) {
@@ -85,6 +92,14 @@ inline LocalTransactionId transaction_of(const PGPROC* process) {
   return process->vxid.lxid;
 #else
   return process->lxid;
+#endif
+}
+
+inline bool holds_lock(const LOCKTAG& tag, LOCKMODE mode) {
+#if PG_VERSION_NUM >= 170000
+  return LockHeldByMe(&tag, mode, false);
+#else
+  return LockHeldByMe(&tag, mode);
 #endif
 }
 

@@ -155,7 +155,7 @@ FENCE_FUNCTION(fence_pg_membership_current) {
 FENCE_FUNCTION(fence_pg_home_of) {
   const Arguments arguments(fcinfo);
   const std::string_view scope = arguments.name(0, reasons::bad_scope);
-  const std::string_view key = arguments.name(1, reasons::bad_key);
+  const std::string_view key = arguments.key(1, reasons::bad_key);
   const Home& home = home_now();
   if (home.fault != nullptr) {
     raise_error(*home.fault);

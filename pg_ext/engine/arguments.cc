@@ -29,8 +29,17 @@ Refusal about(const RecordName& name, const Reason& reason, int64_t number) {
 }
 
 std::string_view Arguments::name(int argument, const Reason& fault) const {
+  return text(argument, fault, check_name);
+}
+
+std::string_view Arguments::key(int argument, const Reason& fault) const {
+  return text(argument, fault, check_key);
+}
+
+std::string_view Arguments::text(int argument, const Reason& fault,
+                                 NameFault (*check)(std::string_view) noexcept) const {
   const std::string_view text = is_null(argument) ? std::string_view() : bytes_of(datum(argument));
-  const NameFault found = check_name(text);
+  const NameFault found = check(text);
   if (found == NameFault::none) {
     return text;
   }
@@ -43,7 +52,7 @@ std::string_view Arguments::name_prefix(int argument, const Reason& fault) const
   if (is_null(argument) || bytes_of(datum(argument)).empty()) {
     return {};
   }
-  return name(argument, fault);
+  return key(argument, fault);
 }
 
 const std::string_view& Arguments::ns() {
@@ -53,14 +62,14 @@ const std::string_view& Arguments::ns() {
 
 const RecordName& Arguments::record_name() {
   ns();
-  name_.key = name(1, reasons::bad_key);
+  name_.key = key(1, reasons::bad_key);
   name_.hash = record_hash(name_.ns, name_.key);
   return name_;
 }
 
 const RecordName& Arguments::lock_name() {
   name_.ns = name(0, reasons::bad_scope);
-  name_.key = name(1, reasons::bad_key);
+  name_.key = key(1, reasons::bad_key);
   name_ = delegation_name(name_.ns, name_.key);
   return name_;
 }
@@ -79,6 +88,14 @@ int64_t Arguments::bounded(int argument, int64_t least, int64_t most, const Reas
   const int64_t value = number(argument, fault);
   if (value < least || value > most) {
     refuse(fault);
+  }
+  return value;
+}
+
+int64_t Arguments::judged(int argument, const Reason* (*judge)(int64_t) noexcept) const {
+  const int64_t value = is_null(argument) ? -1 : DatumGetInt64(datum(argument));
+  if (const Reason* fault = judge(value)) {
+    refuse(*fault);
   }
   return value;
 }

@@ -76,12 +76,16 @@ class Arguments {
 
   // Text that names something; errors do not name it.
   std::string_view name(int argument, const Reason& fault) const;
-  // The same for what may be empty; NULL is empty.
+  // The same for a key, which may be longer.
+  std::string_view key(int argument, const Reason& fault) const;
+  // The same for a part of a key, which may be empty; NULL is empty.
   std::string_view name_prefix(int argument, const Reason& fault) const;
 
   int64_t number(int argument, const Reason& fault) const;
   // In its range, which the reason says.
   int64_t bounded(int argument, int64_t least, int64_t most, const Reason& fault) const;
+  // A number that `judge` takes; it must refuse -1, which stands for NULL.
+  int64_t judged(int argument, const Reason* (*judge)(int64_t) noexcept) const;
   int64_t number_or(int argument, const Reason& fault, int64_t fallback) const;
   WriterHash writer(int argument) const;
   WriterHash writer(int argument, const Reason& fault) const;
@@ -100,6 +104,8 @@ class Arguments {
       refuse_missing_epoch();
     }
   }
+  std::string_view text(int argument, const Reason& fault,
+                        NameFault (*check)(std::string_view) noexcept) const;
   int64_t epoch(int argument) const;
   [[noreturn]] void refuse_missing_epoch() const;
 

@@ -21,14 +21,15 @@ namespace fence {
 
 namespace {
 
-constexpr char magic[16] = "fence evidence1";
+constexpr char magic[16] = "fence evidence2";
 constexpr char prefix[] = "fence_";
 
 EvidenceFile* mapped = nullptr;
 bool given_up = false;
 
-// This life of the server: files of earlier ones are left over.
-uint64_t this_life() { return static_cast<uint64_t>(PgStartTime); }
+// This life of the server: files of earlier ones are left over. The file's size is part of it, so
+// that a library with another layout, installed without a restart, makes a file of its own.
+uint64_t this_life() { return static_cast<uint64_t>(PgStartTime) + sizeof(EvidenceFile); }
 
 struct Path {
   char text[MAXPGPATH];
@@ -200,12 +201,13 @@ Seal checksum_of(const Evidence& evidence) {
   return sum.finish();
 }
 
-uint8_t copy_name(std::string_view from, char* to) {
-  const size_t size = from.size() <= 255 ? from.size() : 0;  // longer ones cannot be
+template <size_t capacity>
+size_t copy_name(std::string_view from, char (&to)[capacity]) {
+  const size_t size = from.size() <= capacity ? from.size() : 0;  // longer ones cannot be
   if (size > 0) {
     std::memcpy(to, from.data(), size);
   }
-  return static_cast<uint8_t>(size);
+  return size;
 }
 
 void copy_fingerprint(const Maybe<WriterHash>& writer, char* to) {
@@ -229,8 +231,8 @@ void fill(const Refusal& refusal, uint64_t ticket, Evidence* evidence) {
   evidence->stored_epoch = refusal.stored_epoch.value;
   copy_fingerprint(refusal.asserted_writer, evidence->asserted_writer);
   copy_fingerprint(refusal.stored_writer, evidence->stored_writer);
-  evidence->namespace_size = copy_name(refusal.ns, evidence->ns);
-  evidence->key_size = copy_name(refusal.key, evidence->key);
+  evidence->namespace_size = static_cast<uint8_t>(copy_name(refusal.ns, evidence->ns));
+  evidence->key_size = static_cast<uint16_t>(copy_name(refusal.key, evidence->key));
   if (application_name != nullptr) {
     std::memcpy(evidence->application_name, application_name,
                 strnlen(application_name, sizeof evidence->application_name));
@@ -255,7 +257,7 @@ EvidenceSlot* slot_of(EvidenceFile* file, uint64_t ticket) {
   return &file->slots[ticket % evidence_slots];
 }
 
-bool is_text(const char* bytes, uint8_t size) {
+bool is_text(const char* bytes, int size) {
   return pg_verify_mbstr(PG_UTF8, bytes, size, true);
 }
 
@@ -301,7 +303,7 @@ bool read_evidence(EvidenceFile* file, uint64_t ticket, Evidence* evidence) {
   return pg_atomic_read_u64(&slot->state) == done_state(ticket) &&
          checksum == checksum_of(*evidence) && evidence->ticket == ticket && evidence->code > 0 &&
          evidence->code < evidence_codes && is_text(evidence->ns, evidence->namespace_size) &&
-         is_text(evidence->key, evidence->key_size);
+         evidence->key_size <= longest_key && is_text(evidence->key, evidence->key_size);
 }
 
 }  // namespace fence

@@ -33,12 +33,12 @@ struct Evidence {
   bool asserted_epoch_known;
   bool stored_epoch_known;
   uint8_t namespace_size;
-  uint8_t key_size;
+  uint16_t key_size;
   char asserted_writer[9];  // fingerprints, or empty
   char stored_writer[9];
   char application_name[NAMEDATALEN];
   char ns[255];
-  char key[255];
+  char key[longest_key];
 };
 
 struct EvidenceSlot {

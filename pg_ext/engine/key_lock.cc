@@ -6,6 +6,7 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
+#include "pg_ext/engine/claim_wait.h"
 #include "pg_ext/engine/failure.h"
 
 extern "C" {
@@ -106,6 +107,39 @@ void hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
   with_timeout(timeout_ms, {explain_wait, nullptr}, [&] { acquire(tag, mode, false); });
 }
 
+// A lock wait can only time out by an error, which needs a subtransaction to be caught.
+bool try_hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
+  const bool ours = LockTimeout == 0 || timeout_ms < LockTimeout;
+  MemoryContext memory = CurrentMemoryContext;
+  ResourceOwner owner = CurrentResourceOwner;
+  ErrorData* volatile error = nullptr;
+  BeginInternalSubTransaction(nullptr);
+  PG_TRY();
+  {
+    hold_lock_for(tag, mode, Max(timeout_ms, 1));
+    CHECK_FOR_INTERRUPTS();  // the timer may have fired just as the lock was granted
+    ReleaseCurrentSubTransaction();
+  }
+  PG_CATCH();
+  {
+    MemoryContextSwitchTo(memory);
+    error = CopyErrorData();
+    FlushErrorState();
+    RollbackAndReleaseCurrentSubTransaction();
+  }
+  PG_END_TRY();
+  MemoryContextSwitchTo(memory);
+  CurrentResourceOwner = owner;
+  const bool held = compat::holds_lock(tag, mode);
+  if (error != nullptr && !(ours && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)) {
+    if (held) {
+      let_go(tag, mode);
+    }
+    ReThrowError(error);
+  }
+  return held;
+}
+
 void hold_lock_or_refuse(const LOCKTAG& tag, LOCKMODE mode, int64_t timeout_ms,
                          const Refusal& refusal) {
   if (try_hold_lock(tag, mode)) {
@@ -129,7 +163,24 @@ void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms) {
 }
 
 void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode) {
+  ResourceOwner outer = CurrentResourceOwner;
+  CurrentResourceOwner = CurTransactionResourceOwner;
   LockAcquire(&tag, mode, false, false);
+  CurrentResourceOwner = outer;
+}
+
+void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode) {
+  if (CurTransactionResourceOwner != TopTransactionResourceOwner) {
+    hold_lock_in_savepoint(tag, mode);
+    let_go(tag, mode);
+  }
+}
+
+void let_go_in_savepoint(const LOCKTAG& tag, LOCKMODE mode) {
+  ResourceOwner outer = CurrentResourceOwner;
+  CurrentResourceOwner = CurTransactionResourceOwner;
+  LockRelease(&tag, mode, false);
+  CurrentResourceOwner = outer;
 }
 
 void let_go(const LOCKTAG& tag, LOCKMODE mode) {
@@ -145,57 +196,21 @@ void nap() {
   CHECK_FOR_INTERRUPTS();
 }
 
-namespace {
-
-// Nobody sees who waits here for whom: a circle ends by this.
-[[noreturn]] void raise_claim_busy() {
-  ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-                  errmsg("another session's call did not end within %d ms",
-                         settings.evict_after + settings.commit_wait),
-                  errhint("Try again; pg_stat_activity shows what the other session does.")));
-  pg_unreachable();
-}
-
-// In the server's words: it bounds this wait as any other.
-[[noreturn]] void raise_lock_timeout() {
+void raise_claim_busy(int64_t waited_ms) {
   ereport(ERROR,
-          (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg("canceling statement due to lock timeout"),
-           errcontext("waiting for another claim of the key to end")));
+          (errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+           errmsg("another session's call did not end within %d ms", static_cast<int>(waited_ms)),
+           errhint("Try again; pg_stat_activity shows what the other session does."),
+           errhidestmt(true)));
   pg_unreachable();
-}
-
-void check_wait_for_claim(int64_t waited_ms) {
-  if (LockTimeout > 0 && waited_ms >= LockTimeout) {
-    raise_lock_timeout();
-  }
-  if (waited_ms > settings.evict_after + settings.commit_wait) {
-    raise_claim_busy();
-  }
 }
 
 // Who may be idle while it holds the key up is another claim only (its client has
 // not read the answer, say): a commit does not wait for a client. So claims queue up
 // on a lock of their own, where each looks at who is before it, and the one that is
 // through stands in the server's fair queue, behind at most the commits under way.
-void wait_for_claims(uint64_t hash) {
-  const LOCKTAG queue = claim_queue_tag(hash);
-  const int64_t begin = monotonic_ms();
-  IdleWatch watch;
-  while (!try_hold_lock(queue, ExclusiveLock)) {
-    check_wait_for_claim(monotonic_ms() - begin);
-    const Holders holders = find_holders(queue, ExclusiveLock);
-    if (holders.count > 0 && watch.is_due(holders.ids[0])) {
-      end_idle_holder(holders.ids[0]);
-    }
-    pfree(holders.ids);
-    nap();
-  }
-}
-
-}  // namespace
-
 void lock_key_for_claim(uint64_t hash) {
-  wait_for_claims(hash);
+  enter_claim_queue(hash, Waiting::claim, claim_deadline());
   hold_lock(key_tag(hash), ExclusiveLock);
 }
 
@@ -249,6 +264,7 @@ void end_lasting_holder(uint64_t hash) {
 // at its commit for that.
 void lock_for_unfenced(uint64_t hash) {
   hold_lock_for(unfenced_tag(hash), ExclusiveLock, settings.commit_wait);
+  wait_for_open_claims(hash, monotonic_ms() + settings.commit_wait);
   hold_lock_for(claim_queue_tag(hash), ExclusiveLock, settings.commit_wait);
   hold_lock_for(key_tag(hash), ExclusiveLock, settings.commit_wait);
 }
@@ -321,12 +337,12 @@ void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode) {
 
 void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline) {
   if (!try_hold_lock(tag, mode) && !hold_beside_lasting(tag, mode, deadline)) {
-    raise_claim_busy();
+    raise_claim_busy(settings.evict_after + settings.commit_wait);
   }
 }
 
 void lock_shared_key_for_claim(uint64_t hash) {
-  wait_for_claims(hash);
+  enter_claim_queue(hash, Waiting::claim, claim_deadline());
   hold_lock_past_idle(key_tag(hash), ExclusiveLock);
 }
 
@@ -352,13 +368,14 @@ bool is_superusers(const VirtualTransactionId& id) {
   return process != nullptr && superuser_arg(process->roleId);
 }
 
-bool IdleWatch::is_due(const VirtualTransactionId& id) {
-  const PGPROC* process = find_process(id);
+bool IdleWatch::is_due(const VirtualTransactionId& id) { return is_due(id, find_process(id)); }
+
+bool IdleWatch::is_due(const VirtualTransactionId& id, const PGPROC* process) {
   if (process == nullptr || !in_client_wait(process)) {
     since_ = 0;
     return false;
   }
-  const compat::SessionState state = compat::find_state(process->pid);
+  const compat::SessionState state = compat::find_state(id);
   if (since_ == 0 || !VirtualTransactionIdEquals(id, id_) || state.began != state_began_) {
     id_ = id;
     state_began_ = state.began;

@@ -25,6 +25,9 @@ constexpr uint16 tag_domain = 0x4fe4;
 constexpr uint16 tag_queue = 0x4fe5;
 constexpr uint16 tag_waiter = 0x4fe6;
 constexpr uint16 tag_insert = 0x4fe7;
+constexpr uint16 tag_gate = 0x4fe8;
+constexpr uint16 tag_opener = 0x4fe9;
+constexpr uint16 tag_lease = 0x4fea;
 
 // Of the key. AccessShare: a transaction has asserted it (blocks nobody here). Share:
 // a commit, or the end of a bare call, is under way. Exclusive: a claim is.
@@ -39,6 +42,14 @@ LOCKTAG unfenced_tag(uint64_t hash);
 LOCKTAG insert_tag(uint64_t hash, int64_t epoch);
 // Of the key. Exclusive: claims, and what takes their locks, one after another.
 LOCKTAG claim_queue_tag(uint64_t hash);
+// Of the key. Exclusive: an open claim. Share: a commit that waits for the key's lock.
+LOCKTAG gate_tag(uint64_t hash);
+// Of (key, transaction). Exclusive: that transaction has claimed the key and may go on.
+LOCKTAG opener_tag(uint64_t hash, const VirtualTransactionId& id);
+// RowShare: a transaction has an open claim, of whatever key.
+LOCKTAG any_open_claim_tag();
+// Of the key. Exclusive: a commit stores a renewal of its lease.
+LOCKTAG lease_tag(uint64_t hash);
 // Of all keys of the database, for transactions that have asserted more of them than the lock
 // table should hold. Share: Share on every key, against claims. RowExclusive: a claim, or what
 // takes its locks, of some key.
@@ -59,11 +70,13 @@ LOCKTAG renewals_tag();
 LOCKTAG leases_tag();
 // Of all delegations of a holder. Exclusive: they are renewed, or very many of them given back.
 LOCKTAG holder_tag(const WriterHash& holder);
-// Of a record lock. Exclusive: the first of those who ask for it; the server serves the others in
-// the order in which they came.
+// Of a record lock or a key. Exclusive: the first of those who ask for it; the server serves the
+// others in the order in which they came.
 LOCKTAG queue_tag(uint64_t hash);
-// Of a record lock. AccessShare: somebody waits for it.
+// Of a record lock or a key. AccessShare: somebody waits for it.
 LOCKTAG waiter_tag(uint64_t hash);
+// The hash that a tag was made of.
+uint64_t hash_of(const LOCKTAG& tag);
 // The hash that stands in the claimant's tag.
 uint64_t claimant_hash(uint64_t hash, const Claimant& claimant);
 
@@ -74,7 +87,9 @@ void hold_lock(const LOCKTAG& tag, LOCKMODE mode);
 bool try_hold_lock(const LOCKTAG& tag, LOCKMODE mode);
 // Waits at most timeout_ms, then 55P03.
 void hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms);
-// The same, and then it is the refusal that is raised.
+// Returns false instead. The session's own lock_timeout is still an error.
+bool try_hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms);
+// As hold_lock_for, and then it is the refusal that is raised.
 void hold_lock_or_refuse(const LOCKTAG& tag, LOCKMODE mode, int64_t timeout_ms,
                          const Refusal& refusal);
 // Share of the domain, after the claims that are under way; then 55P03.
@@ -87,6 +102,9 @@ void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline);
 void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms);
 // To the end of the transaction or of the savepoint that it is taken under.
 void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);
+// Makes a lock of the whole transaction such a one.
+void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode);
+void let_go_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);
 // Before the end of the transaction.
 void let_go(const LOCKTAG& tag, LOCKMODE mode);
 
@@ -133,6 +151,8 @@ class IdleWatch {
  public:
   // Whether the holder waits now and has waited for all of fence.evict_after.
   bool is_due(const VirtualTransactionId& id);
+  // The same where its process is known. Safe in a signal handler.
+  bool is_due(const VirtualTransactionId& id, const PGPROC* process);
   // Since when (see clock.h), or 0: it was at work when last looked at.
   int64_t since() const { return since_; }
 
@@ -142,10 +162,13 @@ class IdleWatch {
   int64_t since_ = 0;
 };
 
+// 55P03.
+[[noreturn]] void raise_claim_busy(int64_t waited_ms);
+
 // Sleeps for a few milliseconds; ends early, and by an error, when cancelled.
 void nap();
 
-// A delegation was given back, which others see by now: the first who waits looks again.
+// A delegation or key was given back, which others see by now: the first who waits looks again.
 void wake_first(const RecordName& name);
 
 }  // namespace fence

@@ -1,4 +1,5 @@
 #include "core/base/siphash.h"
+#include "pg_ext/base/compat.h"
 #include "pg_ext/engine/key_lock.h"
 
 namespace fence {
@@ -14,6 +15,10 @@ LOCKTAG make_tag(uint64_t hash, uint16 kind) {
 
 }  // namespace
 
+uint64_t hash_of(const LOCKTAG& tag) {
+  return uint64_t{tag.locktag_field2} << 32 | tag.locktag_field3;
+}
+
 LOCKTAG key_tag(uint64_t hash) { return make_tag(hash, tag_key); }
 
 LOCKTAG claimant_tag(uint64_t hash, const Claimant& claimant) {
@@ -25,6 +30,17 @@ LOCKTAG insert_tag(uint64_t hash, int64_t epoch) {
 }
 
 LOCKTAG claim_queue_tag(uint64_t hash) { return make_tag(hash, tag_claim_queue); }
+
+LOCKTAG gate_tag(uint64_t hash) { return make_tag(hash, tag_gate); }
+
+LOCKTAG opener_tag(uint64_t hash, const VirtualTransactionId& id) {
+  const auto session = static_cast<uint64_t>(compat::session_number(id));
+  return make_tag(hash ^ (session << 32 | id.localTransactionId), tag_opener);
+}
+
+LOCKTAG any_open_claim_tag() { return make_tag(7, tag_domain); }
+
+LOCKTAG lease_tag(uint64_t hash) { return make_tag(hash, tag_lease); }
 
 LOCKTAG domain_tag() { return make_tag(0, tag_domain); }
 

@@ -30,11 +30,26 @@ bool looking_up = false;  // what changes now may be one of them that is not kno
 
 // Whose table or key a relation is; nullptr: nobody's here.
 const OwnTable* find_known(Oid relation) {
-  for (const OwnTable* own :
-       {&known.record, &known.entry, &known.trim_mark, &known.value, &known.ns, &known.access,
-        &known.lineage, &known.install, &known.protected_table, &known.shard_space, &known.shard,
-        &known.executor, &known.home, &known.incarnation, &known.life, &known.delegation,
-        &known.external_scope, &known.token_floor, &known.request}) {
+  for (const OwnTable* own : {&known.record,
+                              &known.entry,
+                              &known.trim_mark,
+                              &known.value,
+                              &known.ns,
+                              &known.access,
+                              &known.lineage,
+                              &known.install,
+                              &known.protected_table,
+                              &known.shard_space,
+                              &known.shard,
+                              &known.executor,
+                              &known.home,
+                              &known.incarnation,
+                              &known.life,
+                              &known.delegation,
+                              &known.external_scope,
+                              &known.token_floor,
+                              &known.request,
+                              &known.lease}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -138,6 +153,7 @@ const Relations& relations() {
   found.token_floor = find(shapes::token_floor, schema);
   if (OidIsValid(get_relname_relid(shapes::request.name, schema))) {
     found.request = find(shapes::request, schema);
+    found.lease = find(shapes::lease, schema);
   }
   found.delegation_counter = get_relname_relid("delegation_counter", schema);
   found.life_began = get_relname_relid("life_began", schema);

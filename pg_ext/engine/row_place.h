@@ -51,7 +51,7 @@ class RowImage {
   Buffer buffer_ = InvalidBuffer;
   ItemPointerData place_{};
   size_t size_ = 0;       // 0: nothing is kept
-  char bytes_[768] = {};  // a record with the longest names has 660
+  char bytes_[768] = {};  // a record with names of 255 bytes has 660; a longer one is not kept
 };
 
 }  // namespace fence

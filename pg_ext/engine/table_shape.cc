@@ -60,6 +60,8 @@ constexpr ColumnShape token_floor_shape[token_floor_columns] = {
     {TEXTOID}, {TEXTOID}, {INT8OID}, {INT8OID}, {INT8OID}, {BYTEAOID}, {INT8OID}};
 constexpr ColumnShape request_shape[request_columns] = {{BYTEAOID}, {INT8OID}, {INT8OID}, {INT8OID},
                                                         {INT8OID},  {BOOLOID}, {BOOLOID}};
+constexpr ColumnShape lease_shape[lease_columns] = {{TEXTOID}, {TEXTOID}, {INT8OID}, {BYTEAOID},
+                                                    {INT8OID}, {INT8OID}, {INT8OID}};
 
 const Reason versions_differ = {
     Code::configuration, "the library and the tables of Fence are of different versions",
@@ -279,6 +281,7 @@ const TableShape token_floor = {
     "token_floor", token_floor_shape, token_floor_columns, {"token_floor_pkey", {1, 2}}, {}};
 const TableShape request = {
     "request", request_shape, request_columns, {"request_pkey", {1, 3, 4}}, {}};
+const TableShape lease = {"lease", lease_shape, lease_columns, {"lease_pkey", {1, 2}}, {}};
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {

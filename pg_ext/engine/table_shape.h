@@ -48,6 +48,7 @@ extern const TableShape delegation;
 extern const TableShape external_scope;
 extern const TableShape token_floor;
 extern const TableShape request;
+extern const TableShape lease;
 }  // namespace shapes
 
 // Where the rows of a table are, if not in it.

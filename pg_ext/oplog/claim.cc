@@ -1,6 +1,8 @@
 // A claim: a look without a lock (a stale one must not queue before the owner), the
 // key locked, the record read and judged again, written, and the end of the log read.
-#include <cstdlib>
+#include "pg_ext/oplog/claim.h"
+
+#include <algorithm>
 
 #include "core/base/argument.h"
 #include "core/base/failpoint.h"
@@ -20,6 +22,7 @@
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/assertions.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/owned_write.h"
 #include "pg_ext/txn/transaction.h"
 
@@ -77,8 +80,163 @@ bool judge(const OwnerCall& call, const NamespaceRule& rule, const StoredRecord&
   return answer_refused(call, refusal);
 }
 
+LastIdx last_of(const LogEnd& end) {
+  return end.last_ever() >= 0 ? LastIdx(end.last_ever()) : LastIdx();
+}
+
+// The shard may move before the transaction commits, so the commit checks it again.
+void assert_shard(const OwnerCall& call, const Space& space) {
+  if (!space.name.empty() && layer(Layer::bound_claim)) {
+    RecordName shard = shard_name(space.name, shard_of(call.name.key, space.shards));
+    shard.kind = Kind::shard_of_key;
+    assert_owner(shard, call.claimant, Mode::required);
+  }
+}
+
+// It may have been bound to another one while the locks were waited for.
+void check_same_space(const RecordName& name, const NamespaceRule& rule, const Space& space) {
+  if (space_of(name.ns, rule).name != space.name) {
+    raise_error(about(name, reasons::mode_changed));
+  }
+}
+
+// Claims all keys or none; they are of one namespace. The commit is flushed whatever
+// synchronous_commit says.
+class Claims {
+ public:
+  // last: filled in the order of the calls.
+  Claims(FunctionCallInfo call, const OwnerCall* calls, int count, LastIdx* last)
+      : scope_(call, count),
+        calls_(calls),
+        count_(count),
+        last_(last),
+        to_lock_(static_cast<int*>(palloc(sizeof(int) * static_cast<size_t>(count + 1)))) {}
+
+  // False, with refusal(), if somebody else owns a key. Everything else is raised.
+  bool run() {
+    if (count_ > 0) {
+      check_home_for_claim(calls_[0].name.ns);
+      rule_ = check_owner_mode(calls_[0]);
+      space_ = space_of(calls_[0].name.ns, rule_);
+    }
+    for (int i = 0; i < count_; ++i) {
+      if (!look_unlocked(i)) {
+        return false;
+      }
+    }
+    if (!lock_all() || !take_all()) {
+      for (int i = 0; i < locked_; ++i) {
+        scope_.unlock_key(calls_[to_lock_[i]].name);
+      }
+      return false;
+    }
+    FENCE_FAILPOINT("claim.stored");
+    if (layer(Layer::durable_claim)) {
+      flush_with_this_transaction();
+    }
+    return true;
+  }
+
+  const Refusal& refusal() const { return refusal_; }
+
+ private:
+  bool look(const OwnerCall& call, Reading reading) {
+    if (!judge_in_space(call, space_, &refusal_)) {
+      return false;
+    }
+    record_ = read_record(call.name, reading);
+    return judge(call, rule_, record_, &verdict_, &refusal_);
+  }
+
+  // A re-open inside a transaction ends here: an exclusive lock would block the owner's other
+  // connections until the commit.
+  bool look_unlocked(int i) {
+    const OwnerCall& call = calls_[i];
+    if (!look(call, Reading::glance)) {
+      return false;
+    }
+    if (verdict_.action == ClaimAction::take) {
+      scope_.check_takeover(call.name, record_);
+    } else if (scope_.is_open() && layer(Layer::reopen_asserts)) {
+      check_earlier_assertion(call.name);
+      assert_owner(call.name, call.claimant, rule_.mode);
+      commit_before_report();
+      last_[i] = last_of(find_log_end(call.name, record_));
+      return true;
+    }
+    to_lock_[lock_count_++] = i;
+    return true;
+  }
+
+  // In one order, so that two claims of the same keys do not wait in a circle; and last, since who
+  // moves shards waits for this, Share of the space, in which no shard moves then.
+  bool lock_all() {
+    if (scope_.is_open() && lock_count_ > 0) {
+      check_room_for_keys(calls_[0].name, lock_count_);
+    }
+    std::sort(to_lock_, to_lock_ + lock_count_,
+              [&](int a, int b) { return calls_[a].name.hash < calls_[b].name.hash; });
+    for (; locked_ < lock_count_; ++locked_) {
+      const OwnerCall& call = calls_[to_lock_[locked_]];
+      if (!scope_.lock_key(call.name, Waiting::rival, claim_deadline(),
+                           [&] { return look(call, Reading::glance); })) {
+        return false;
+      }
+    }
+    if (!space_.name.empty() && !scope_.is_open() && layer(Layer::claim_lock)) {
+      hold_lock_for(key_tag(space_hash(space_.name)), ShareLock, settings.commit_wait);
+    }
+    return true;
+  }
+
+  // Nothing of an older epoch can become visible any more, so the end that is read now is the end.
+  bool take_all() {
+    if (lock_count_ == 0) {
+      return true;
+    }
+    scope_.lock_domain();
+    scope_.settle_rule(calls_[0].name.ns);
+    rule_ = check_owner_mode(calls_[0]);
+    check_same_space(calls_[0].name, rule_, space_);
+    std::sort(to_lock_, to_lock_ + lock_count_);
+    for (int n = 0; n < lock_count_; ++n) {
+      const OwnerCall& call = calls_[to_lock_[n]];
+      if (!look(call, Reading::locked)) {
+        return false;
+      }
+      if (verdict_.action == ClaimAction::take) {
+        scope_.check_takeover(call.name, record_);
+        last_[to_lock_[n]] = begin_epoch(call.name, call.claimant, &record_);
+      } else {
+        last_[to_lock_[n]] = last_of(find_log_end(call.name, record_));
+      }
+      scope_.own(call.name, call.claimant, rule_.mode);
+      if (scope_.is_open()) {
+        assert_shard(call, space_);
+      }
+    }
+    return true;
+  }
+
+  ClaimScope scope_;
+  const OwnerCall* calls_;
+  int count_;
+  LastIdx* last_;
+  int* to_lock_;  // indexes into calls_
+  int lock_count_ = 0;
+  int locked_ = 0;
+  NamespaceRule rule_;
+  Space space_;
+  StoredRecord record_;  // of the last look
+  ClaimVerdict verdict_;
+  Refusal refusal_;
+};
+
+}  // namespace
+
 // A deleted key begins a new life: what is left of the earlier one is not shown.
-void begin_epoch(const Claimant& claimant, const LogEnd& end, StoredRecord* record) {
+LastIdx begin_epoch(const RecordName& name, const Claimant& claimant, StoredRecord* record) {
+  const LogEnd end = find_log_end(name, *record);
   if (record->exists && !record->lives) {
     begin_life(claimant.epoch, record);
   }
@@ -89,97 +247,8 @@ void begin_epoch(const Claimant& claimant, const LogEnd& end, StoredRecord* reco
   record->writer = claimant.writer;
   record->trimmed = end.trimmed;
   record->tail_at_claim = end.last_ever();
-}
-
-// Under the key's lock. Nothing of an older epoch can become visible any more, so the
-// end that is read now is the end.
-bool take(const OwnerCall& call, const NamespaceRule& rule, LastIdx* last, Refusal* refusal) {
-  StoredRecord record = read_record(call.name, Reading::locked);
-  ClaimVerdict verdict;
-  if (!judge(call, rule, record, &verdict, refusal)) {
-    return false;
-  }
-  const LogEnd end = find_log_end(call.name, record);
-  if (verdict.action == ClaimAction::take) {
-    begin_epoch(call.claimant, end, &record);
-    write_record(call.name, record);
-  }
-  *last = end.last_ever() >= 0 ? LastIdx(end.last_ever()) : LastIdx();
-  return true;
-}
-
-// It may have been bound to another one while the locks were waited for.
-void check_same_space(const RecordName& name, const NamespaceRule& rule, const Space& space) {
-  if (space_of(name.ns, rule).name != space.name) {
-    raise_error(about(name, reasons::mode_changed));
-  }
-}
-
-int compare_hash(const void* left, const void* right) {
-  const uint64_t a = *static_cast<const uint64_t*>(left);
-  const uint64_t b = *static_cast<const uint64_t*>(right);
-  return a < b ? -1 : a > b ? 1 : 0;
-}
-
-// In one order, so that two claims of the same keys do not wait in a circle; and last, since who
-// moves shards waits for this, Share of the space, in which no shard moves then.
-void lock_all(const OwnerCall* calls, int count, const Space& space) {
-  auto* hashes = static_cast<uint64_t*>(palloc(sizeof(uint64_t) * static_cast<size_t>(count)));
-  for (int i = 0; i < count; ++i) {
-    hashes[i] = calls[i].name.hash;
-  }
-  qsort(hashes, static_cast<size_t>(count), sizeof *hashes, compare_hash);
-  for (int i = 0; i < count; ++i) {
-    if (i == 0 || hashes[i] != hashes[i - 1]) {
-      lock_key_for_claim(hashes[i]);
-    }
-  }
-  if (!space.name.empty()) {
-    hold_lock_for(key_tag(space_hash(space.name)), ShareLock, settings.commit_wait);
-  }
-  lock_domain_for_claim();
-  pfree(hashes);
-}
-
-}  // namespace
-
-// Claims all keys or none, in a transaction that consists of it and is flushed whatever
-// synchronous_commit says. Fills last in the order of the calls. A key that is owned by
-// somebody else is the answer false with *refusal; everything else that goes wrong is
-// raised.
-bool run_claims(const OwnerCall* calls, int count, LastIdx* last, Refusal* refusal) {
-  if (count > 0) {
-    check_home_for_claim(calls[0].name.ns);
-  }
-  Space space;  // all of them are of one namespace
-  for (int i = 0; i < count; ++i) {
-    ClaimVerdict verdict;
-    const NamespaceRule rule = check_owner_mode(calls[i]);
-    space = i == 0 ? space_of(calls[i].name.ns, rule) : space;
-    if (!judge_in_space(calls[i], space, refusal) ||
-        !judge(calls[i], rule, read_record(calls[i].name, Reading::glance), &verdict, refusal)) {
-      return false;
-    }
-  }
-  begin_own_transaction();
-  if (layer(Layer::claim_lock)) {
-    lock_all(calls, count, space);
-  }
-  NamespaceRule rule;
-  if (count > 0) {
-    rule = settle_owner_mode(calls[0]);
-    check_same_space(calls[0].name, rule, space);
-  }
-  for (int i = 0; i < count; ++i) {
-    if (!judge_in_space(calls[i], space, refusal) || !take(calls[i], rule, &last[i], refusal)) {
-      return false;
-    }
-  }
-  FENCE_FAILPOINT("claim.stored");
-  if (layer(Layer::durable_claim)) {
-    flush_with_this_transaction();
-  }
-  return true;
+  write_record(name, *record);
+  return last_of(end);
 }
 
 // The forms of a claim: oplog_metadata_upsert, its quiet form, and many at once.
@@ -191,15 +260,17 @@ bool claim_one(FunctionCallInfo fcinfo, LastIdx* last, Refusal* refusal) {
   Arguments arguments(fcinfo);
   const OwnerCall call = arguments.owner_call();
   check_rights_to_write(call.name.ns);
-  check_alone(call.name);
-  return run_claims(&call, 1, last, refusal);
+  Claims claims(fcinfo, &call, 1, last);
+  const bool owned = claims.run();
+  *refusal = claims.refusal();
+  return owned;
 }
 
 // One {"key", "epoch"}.
 bool read_claim(const JsonbValue& element, OwnerCall* call) {
   const JsonbValue* key = json_member(element, "key");
   const JsonbValue* epoch = json_member(element, "epoch");
-  if (key == nullptr || key->type != jbvString || check_name(json_text(*key)) != NameFault::none ||
+  if (key == nullptr || key->type != jbvString || check_key(json_text(*key)) != NameFault::none ||
       epoch == nullptr || !is_json_number(*epoch)) {
     return false;
   }
@@ -282,13 +353,12 @@ FENCE_FUNCTION(fence_pg_claim_many) {
   check_rights_to_write(common.name.ns);
   RecordName in_namespace;
   in_namespace.ns = common.name.ns;
-  check_alone(in_namespace);
   if (list.count == 0) {
     check_owner_mode({in_namespace, {}});
   }
-  Refusal refusal;
-  if (!run_claims(list.calls, list.count, list.last, &refusal)) {
-    raise_error(refusal);
+  Claims claims(fcinfo, list.calls, list.count, list.last);
+  if (!claims.run()) {
+    raise_error(claims.refusal());
   }
   JsonResult json;
   json.put("[");

@@ -6,6 +6,7 @@
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/owned_write.h"
 
 namespace fence {
@@ -23,9 +24,12 @@ DeleteAction judge(const OwnerCall& call, const StoredRecord& record) {
 }
 
 // Under the key's lock.
-int64_t remove(const OwnerCall& call) {
+int64_t remove(const OwnerCall& call, const ClaimScope& scope) {
+  scope.settle_rule(call.name.ns);
+  const Mode mode = check_mode(call).mode;
   StoredRecord record = read_record(call.name, Reading::locked);
   if (judge(call, record) == DeleteAction::nothing) {
+    scope.unlock_key(call.name);
     return 0;
   }
   const RemovedContent removed = remove_content(call.name, record);
@@ -34,6 +38,7 @@ int64_t remove(const OwnerCall& call) {
   }
   record.lives = false;
   write_record(call.name, record);
+  scope.own(call.name, call.claimant, mode);
   return removed.entries;
 }
 
@@ -46,14 +51,17 @@ FENCE_FUNCTION(fence_pg_delete) {
   const OwnerCall call = arguments.write_call();
   check_may_write(call.name.ns);
   check_writer(call);
-  check_alone(call.name);
   check_mode(call);
+  check_room_for_keys(call.name, 1);
   // One that is stale must not queue before the owner.
   judge(call, read_record(call.name, Reading::unlocked));
-  begin_own_transaction();
-  lock_for_claim(call.name.hash);
-  settle_mode(call);
-  const int64_t removed = remove(call);
+  ClaimScope scope(fcinfo, 1);
+  scope.lock_key(call.name, Waiting::claim, claim_deadline(), [&] {
+    judge(call, read_record(call.name, Reading::glance));
+    return true;
+  });
+  scope.lock_domain();
+  const int64_t removed = remove(call, scope);
   flush_with_this_transaction();  // the floor must not be lost
   PG_RETURN_INT64(removed);
 }

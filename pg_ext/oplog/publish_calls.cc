@@ -32,7 +32,7 @@ PublishCall read_call(Arguments* arguments) {
   PublishCall call;
   call.target = arguments->write_call();
   call.staged.ns = arguments->name(4, reasons::bad_staged_namespace);
-  call.staged.key = arguments->name(5, reasons::bad_staged_key);
+  call.staged.key = arguments->key(5, reasons::bad_staged_key);
   call.staged.hash = record_hash(call.staged.ns, call.staged.key);
   call.expected_last = arguments->number(6, reasons::bad_published_last);
   if (same_record(call.staged, call.target.name)) {

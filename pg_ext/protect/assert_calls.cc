@@ -35,18 +35,6 @@ void check_in_block(const RecordName& name) {
   }
 }
 
-void check_ownership(const OwnerCall& call, Mode mode) {
-  const StoredRecord record = read_record(call.name, Reading::unlocked);
-  const Reason* reason = judge_owner(record.ownership(), call.claimant);
-  if (reason != nullptr) {
-    refuse(refusal_by(record, call.name, call.claimant, *reason));
-  }
-  FinalCheck check;
-  check.mode = mode;
-  check.row = record.row;
-  check_at_commit_too(call.name, check);
-}
-
 struct KeyList {
   RecordName* names = nullptr;
   int count = 0;
@@ -66,7 +54,7 @@ KeyList read_keys(const Arguments& arguments, std::string_view ns) {
   for (; list.count < keys.count(); ++list.count) {
     RecordName name;
     name.ns = ns;
-    if (!keys.text_at(list.count, &name.key) || check_name(name.key) != NameFault::none) {
+    if (!keys.text_at(list.count, &name.key) || check_key(name.key) != NameFault::none) {
       arguments.refuse(reasons::bad_keys, list.count + 1);
     }
     name.hash = record_hash(name.ns, name.key);
@@ -139,8 +127,7 @@ FENCE_FUNCTION(fence_pg_assert) {
   check_in_block(call.name);
   const Mode mode = check_owner_mode(call).mode;
   check_home_for_write(call.name.ns);
-  assert_owner(call.name, call.claimant, mode);
-  check_ownership(call, mode);
+  assert_and_check(call, mode);
   PG_RETURN_VOID();
 }
 
@@ -185,7 +172,7 @@ FENCE_FUNCTION(fence_pg_assert_many) {
   }
   for (int i = 0; i < keys.count; ++i) {
     call.name = keys.names[i];
-    check_ownership(call, mode);
+    assert_and_check(call, mode);
   }
   PG_RETURN_VOID();
 }

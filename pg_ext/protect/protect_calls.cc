@@ -178,7 +178,7 @@ Protection read_wanted(Arguments* arguments) {
   read_key_columns(*arguments, 1, &wanted);
   const bool constant = !arguments->is_null(2);
   if (constant) {
-    wanted.key = arguments->name(2, reasons::bad_constant_key);
+    wanted.key = arguments->key(2, reasons::bad_constant_key);
   }
   const Reason* reason = judge_key_choice(constant, wanted.columns);
   if (reason != nullptr) {

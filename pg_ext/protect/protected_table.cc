@@ -67,7 +67,8 @@ void take_columns(Relation table, const Protection& protection, ProtectedTable* 
   entry->columns = protection.columns;
 }
 
-void take_text(std::string_view text, char (&into)[longest_name], size_t* size) {
+template <size_t capacity>
+void take_text(std::string_view text, char (&into)[capacity], size_t* size) {
   *size = text.size() < sizeof into ? text.size() : sizeof into;
   if (*size > 0) {  // no text has no bytes to point to
     std::memcpy(into, text.data(), *size);

@@ -24,7 +24,7 @@ struct ProtectedTable {
   size_t ns_size;
   size_t key_size;
   char ns_text[longest_name];
-  char key_text[longest_name];  // the constant one
+  char key_text[longest_key];  // the constant one
   // Of the namespace; 0 shards: it is bound to no space.
   int shards;
   size_t space_size;

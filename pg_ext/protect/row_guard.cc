@@ -101,8 +101,8 @@ std::string_view RowKey::of(const ProtectedTable& table, TupleTableSlot* row) {
   }
   if (table.columns == 1) {
     const std::string_view text = part(table, 0, row);
-    if (text.empty() || text.size() > longest_name) {
-      refuse(table, describe(text.empty() ? NameFault::empty : NameFault::too_long));
+    if (text.empty() || text.size() > longest_key) {
+      refuse(table, describe(text.empty() ? NameFault::empty : NameFault::key_too_long));
     }
     return text;
   }

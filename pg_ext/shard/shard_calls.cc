@@ -79,7 +79,7 @@ FENCE_FUNCTION(fence_pg_space_create) {
 FENCE_FUNCTION(fence_pg_shard_of) {
   const Arguments arguments(fcinfo);
   const std::string_view space = read_space_name(arguments);
-  const std::string_view key = arguments.name(1, reasons::bad_key);
+  const std::string_view key = arguments.key(1, reasons::bad_key);
   check_may_see_space(space);
   PG_RETURN_INT32(shard_of(key, find_space(space).shards));
 }

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "core/delegation/membership.h"
+#include "core/state/lease.h"
 
 namespace fence {
 
@@ -49,6 +50,11 @@ Life begin_life_if_new();
 
 // Since when this home may have forgotten something, also where no grant has succeeded since.
 int64_t note_life_began();
+
+// The clock of leases on keys. Its run is this life, since a crash or failover may lose renewals.
+LeaseClock begin_lease_clock();
+// The same for readers: if nobody has noted the beginning yet, it is now.
+LeaseClock find_lease_clock();
 
 // Nobody else begins a life, or notes what is forgotten, to the end of the transaction. False:
 // somebody does right now.

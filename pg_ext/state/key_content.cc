@@ -3,6 +3,7 @@
 #include "core/base/number.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/entry_store.h"
+#include "pg_ext/state/lease_store.h"
 
 namespace fence {
 
@@ -37,6 +38,7 @@ RemovedContent remove_content(const RecordName& name, const StoredRecord& record
   removed.removal.add(entries.removal);
   removed.removal.add(remove_trim_marks(name, record));
   removed.removal.add(remove_values(name, record));
+  remove_lease(name);
   removed.entries = record.lives ? entries.counted : 0;
   return removed;
 }

@@ -240,6 +240,23 @@ int64_t note_life_began() {
   return began_ms;
 }
 
+LeaseClock find_lease_clock() {
+  const int64_t note =
+      RecoveryInProgress() || !can_be_trusted() ? 0 : last_value_of(relations().life_began);
+  const int64_t now_ms = boottime_ms();
+  const bool noted = note != 0 && note == note_of(note & time_mask);
+  return noted ? LeaseClock{note, note & time_mask, now_ms} : LeaseClock{0, now_ms, now_ms};
+}
+
+LeaseClock begin_lease_clock() {
+  const LeaseClock found = find_lease_clock();
+  if (found.run != 0) {
+    return found;
+  }
+  const int64_t began_ms = note_life_began();
+  return {note_of(began_ms), began_ms, boottime_ms()};
+}
+
 bool try_lock_life() { return try_hold_lock(life_tag(), ExclusiveLock); }
 
 // Each session reads that row in each of its transactions: it changes as rarely as it can. So

@@ -3,8 +3,7 @@
 #include <cstring>
 
 #include "core/base/layer.h"
-#include "pg_ext/base/settings.h"
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/claim_wait.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"
@@ -194,11 +193,10 @@ StoredRecord read_record(const RecordName& name, Reading reading) {
   if (record.exists || reading != Reading::unlocked) {
     return record;
   }
-  // The first claim of the key may be about to commit.
-  const LOCKTAG tag = key_tag(name.hash);
-  hold_lock_for(tag, ShareLock, settings.commit_wait);
-  record = find_current(name);
-  let_go(tag, ShareLock);
+  // The first claim of the key may be about to commit. An open one is not waited for.
+  if (wait_for_lone_claim(name.hash)) {
+    record = find_current(name);
+  }
   return record;
 }
 

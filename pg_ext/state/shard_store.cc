@@ -7,6 +7,7 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -60,6 +61,10 @@ uint64_t space_hash(std::string_view space) noexcept {
   SipHash128 hash(space_hash_key);
   hash.add_text(space);
   return first_word(hash.finish());
+}
+
+uint64_t bound_space_hash(std::string_view ns) {
+  return namespace_rule(ns).in_space ? space_hash(shard_space_of(ns)) : 0;
 }
 
 uint64_t executor_hash(std::string_view space, const WriterHash& executor) noexcept {

@@ -17,6 +17,8 @@ namespace fence {
 // record's, but by accident. Exclusive: the shards of the space may move. Share: they stay.
 uint64_t space_hash(std::string_view space) noexcept;
 
+// That of the space which the namespace is bound to; 0 if none.
+uint64_t bound_space_hash(std::string_view ns);
 // The same of one executor of a space, for its lease.
 uint64_t executor_hash(std::string_view space, const WriterHash& executor) noexcept;
 

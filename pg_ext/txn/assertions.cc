@@ -2,6 +2,7 @@
 
 #include <cstring>
 
+#include "core/base/layer.h"
 #include "pg_ext/state/shard_store.h"
 
 namespace fence {
@@ -33,8 +34,23 @@ Assertion* copy(const RecordName& name, const Claimant& claimant, int level) {
   ItemPointerSetInvalid(&made->row);
   made->token = Token();
   made->judged_at = InvalidCommandId;
+  made->replaced = false;
+  made->claim = -1;
+  made->space = 0;
+  made->renew_ms = 0;
+  made->counted = false;
   made->next_of_hash = nullptr;
   return made;
+}
+
+void mark_replaced(const Assertion& later, bool replaced) {
+  Assertion* one = later.next_of_hash;
+  while (one != nullptr && !same_record(one->name, later.name)) {
+    one = one->next_of_hash;
+  }
+  if (one != nullptr) {
+    one->replaced = replaced;
+  }
 }
 
 HTAB* make_table() {
@@ -62,7 +78,7 @@ Assertion* Assertions::find(const RecordName& name) const {
 }
 
 bool Assertions::stands_at(int i, const RecordName& name) const {
-  return i < count_ && same_record(all_[i]->name, name);
+  return i < count_ && !all_[i]->replaced && same_record(all_[i]->name, name);
 }
 
 Assertion* Assertions::find_key(std::string_view ns, std::string_view key) {
@@ -115,8 +131,20 @@ Assertion* Assertions::add(const RecordName& name, const Claimant& claimant, int
   auto* bucket = static_cast<Bucket*>(hash_search(by_hash_, &name.hash, HASH_ENTER, &found));
   made->next_of_hash = found ? bucket->first : nullptr;
   bucket->first = made;
+  mark_replaced(*made, true);
   made->place = count_;
   all_[count_++] = made;
+  return made;
+}
+
+Assertion* Assertions::add_copy(const Assertion& earlier, int level) {
+  Assertion* made = add(earlier.name, earlier.claimant, level);
+  const Assertion added = *made;
+  *made = earlier;
+  made->level = level;
+  made->place = added.place;
+  made->next_of_hash = added.next_of_hash;
+  made->replaced = made->marked = made->counted = false;
   return made;
 }
 
@@ -131,6 +159,7 @@ void Assertions::drop_last() {
   const Assertion* gone = all_[--count_];
   auto* bucket = static_cast<Bucket*>(hash_search(by_hash_, &gone->name.hash, HASH_FIND, nullptr));
   bucket->first = gone->next_of_hash;  // the newest of a bucket stands first
+  mark_replaced(*gone, !layer(Layer::claim_restores));
   pfree(all_[count_]);
 }
 

@@ -21,8 +21,16 @@ struct Assertion {
   ItemPointerData row;  // where its record was read last
   Token token;          // of a delegation, asserted or given back
   CommandId judged_at;  // of a delegation: for which command it was judged last
-  int place;            // among all of them
+  // A later assertion of the same name counts instead, until its savepoint is rolled back.
+  bool replaced;
+  int claim;  // place of the assertion by which this transaction claimed the key; -1: it has not
+  uint64_t space;    // of a claim: space_hash() of the namespace's shard space, 0 if none
+  int64_t renew_ms;  // the commit extends the lease by this; 0: not
+  bool counted;      // toward the keys that the transaction may lock
+  int place;         // among all of them
   Assertion* next_of_hash;
+
+  bool is_claimed() const { return claim >= 0; }
 };
 
 // Lives in the transaction's memory: at its end nothing has to be freed.
@@ -38,7 +46,11 @@ class Assertions {
   Assertion* find_key(std::string_view ns, std::string_view key);
   Assertion* find_lock(std::string_view scope, std::string_view key);
   bool contains_shard(std::string_view space, int shard);
+  // Replaces an earlier one of that name.
   Assertion* add(const RecordName& name, const Claimant& claimant, int level);
+  // Replaces one by a copy that a savepoint can change and roll back. The locks stay with the
+  // first.
+  Assertion* add_copy(const Assertion& earlier, int level);
   // A savepoint of that level was released, or rolled back.
   void release_level(int level);
   // gone: called with each assertion that is dropped.

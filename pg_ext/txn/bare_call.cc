@@ -100,9 +100,10 @@ void commit_before_report() {
 
 void commit_at_once() { MyXactFlags |= XACT_FLAGS_NEEDIMMEDIATECOMMIT; }
 
+bool is_alone() { return in_autocommit() && !in_pipeline() && !has_assertions() && !has_claimed(); }
+
 void check_alone(const RecordName& name, const Reason& reason) {
-  if (layer(Layer::claim_alone) &&
-      (!in_autocommit() || in_pipeline() || has_assertions() || has_claimed())) {
+  if (layer(Layer::claim_alone) && !is_alone()) {
     raise_error(about(name, reason));
   }
 }

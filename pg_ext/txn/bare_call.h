@@ -30,7 +30,10 @@ void commit_before_report();
 // The same whatever comes next: for calls that are a transaction of their own.
 void commit_at_once();
 
-// Calls that are a transaction of their own: claims, deletes, and what administrators do.
+// Calls that are a transaction of their own: publish, grants, and what administrators do.
+
+// Whether this is an autocommit statement in which Fence has done nothing yet.
+bool is_alone();
 
 // ZF012 where a transaction is open: frozen inside, such a call would hold up every other
 // writer of the key.

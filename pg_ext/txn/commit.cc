@@ -13,6 +13,7 @@
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/shard_store.h"
+#include "pg_ext/txn/lease_changes.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -29,7 +30,13 @@ bool CommitLocks::try_hold(int i) const { return try_hold_lock(all_[i].tag, all_
 
 void CommitLocks::let_go(int i) const { fence::let_go(all_[i].tag, all_[i].mode); }
 
-void CommitLocks::wait_for(int i, int64_t deadline) const {
+void CommitLocks::let_go_all() const {
+  for (int i = 0; i < count_; ++i) {
+    let_go(i);
+  }
+}
+
+void CommitLocks::wait_for(int i, int64_t deadline, const Recheck& recheck) const {
   const LOCKTAG& tag = all_[i].tag;
   if (tag.locktag_field4 == tag_domain && all_[i].mode == ShareLock) {
     hold_domain_until(deadline);
@@ -39,11 +46,15 @@ void CommitLocks::wait_for(int i, int64_t deadline) const {
     hold_lock_past_idle(tag, all_[i].mode, deadline);
     return;
   }
+  if (tag.locktag_field4 == tag_key) {
+    hold_key_for_commit(hash_of(tag), all_[i].mode, deadline, recheck);
+    return;
+  }
   const int64_t left = deadline - monotonic_ms();
   hold_lock_for(tag, all_[i].mode, static_cast<int>(left > 1 ? left : 1));
 }
 
-void CommitLocks::hold_all(int64_t deadline) {
+void CommitLocks::hold_all(int64_t deadline, const Recheck& recheck) {
   int held_out_of_order = -1;  // the one that was waited for
   for (int i = 0; i < count_; ++i) {
     if (i == held_out_of_order || try_hold(i)) {
@@ -54,7 +65,7 @@ void CommitLocks::hold_all(int64_t deadline) {
         let_go(j);
       }
     }
-    wait_for(i, deadline);
+    wait_for(i, deadline, recheck);
     held_out_of_order = i;
     i = -1;
   }
@@ -156,31 +167,82 @@ FinalCheck check_of(const Assertion& assertion) {
 // many those who commit are not waited for; see give_back().
 void add_released(const Assertions& released, CommitLocks* locks) {
   const bool many = released.count() > most_marked;
+  const Assertion* last_lock = nullptr;
+  bool any_key = false;
   for (int i = 0; i < released.count(); ++i) {
     const Assertion& one = released[i];
+    if (one.name.kind == Kind::key) {
+      if (is_still_owned(one)) {
+        locks->add(key_tag(one.name.hash), ExclusiveLock);
+        any_key = true;
+      }
+      continue;
+    }
     if (!many) {
       locks->add_past_idle(key_tag(one.name.hash), ExclusiveLock);
-    } else if (i == 0 || !(one.claimant.writer == released[i - 1].claimant.writer)) {
+    } else if (last_lock == nullptr || !(one.claimant.writer == last_lock->claimant.writer)) {
       locks->add_past_idle(holder_tag(one.claimant.writer), ExclusiveLock);
     }
+    last_lock = &one;
   }
-  if (released.count() > 0) {
+  if (any_key) {
+    locks->add(domain_tag(), RowExclusiveLock);
+  }
+  if (last_lock != nullptr) {
     locks->add(domain_tag(), many ? ShareLock : RowExclusiveLock);
     locks->add_past_idle(renewals_tag(), RowExclusiveLock);
   }
 }
 
+// A key that the transaction has claimed is locked already, and nobody else has changed it.
+bool needs_check(const Assertion& assertion) {
+  return !assertion.replaced && !assertion.is_claimed();
+}
+
+// Without the locks: it spares a stale transaction the wait, and finds where each record is.
+void judge_all(const Assertions& asserted) {
+  CommitCheck check;
+  for (int i = 0; i < asserted.count(); ++i) {
+    CHECK_FOR_INTERRUPTS();
+    Assertion& one = asserted[i];
+    if (needs_check(one)) {
+      check_mode_now(one.name, one.mode, one.outside_space);
+      one.row = check.judge(one.name, one.claimant, check_of(one)).row;
+    }
+  }
+  check.end();
+}
+
+// Under Share of the domain, which open claims do not hold but must pass.
+const Assertion* find_claimed_elsewhere(const Assertions& asserted) {
+  const bool any = find_holders(any_open_claim_tag(), ExclusiveLock).count > 0;
+  for (int i = 0; any && layer(Layer::gate_probe) && i < asserted.count(); ++i) {
+    const Assertion& one = asserted[i];
+    if (needs_check(one) && one.name.kind == Kind::key && has_open_claim(one.name.hash)) {
+      return &one;
+    }
+  }
+  return nullptr;
+}
+
 // Share on all asserted keys (see commit_lock).
 void lock_all(const Assertions& asserted, const Assertions& released, bool many, int64_t deadline) {
   bool any_trims = false;
-  CommitLocks locks(asserted.count() + released.count() + 3);
+  CommitLocks locks(2 * asserted.count() + released.count() + 4);
   for (int i = 0; i < asserted.count(); ++i) {
-    const bool trims = shuts_out_appends(asserted[i].trims);
+    const Assertion& one = asserted[i];
+    if (!needs_check(one)) {
+      continue;
+    }
+    const bool trims = shuts_out_appends(one.trims);
     any_trims = any_trims || trims;
-    if (asserted[i].name.kind == Kind::delegation && !many) {
-      locks.add_past_idle(key_tag(asserted[i].name.hash), ShareLock);
+    if (one.name.kind == Kind::delegation && !many) {
+      locks.add_past_idle(key_tag(one.name.hash), ShareLock);
     } else if (!many || trims) {
-      locks.add(key_tag(asserted[i].name.hash), commit_lock(trims));
+      locks.add(key_tag(one.name.hash), commit_lock(trims));
+    }
+    if (one.renew_ms > 0) {
+      locks.add(lease_tag(one.name.hash), ExclusiveLock);
     }
   }
   add_released(released, &locks);
@@ -189,7 +251,16 @@ void lock_all(const Assertions& asserted, const Assertions& released, bool many,
   } else if (any_trims) {
     locks.add(trims_tag(), RowExclusiveLock);
   }
-  locks.hold_all(deadline);
+  const auto recheck = [&] {
+    judge_all(asserted);
+    return true;
+  };
+  locks.hold_all(deadline, recheck);
+  while (const Assertion* claimed = many ? find_claimed_elsewhere(asserted) : nullptr) {
+    locks.let_go_all();
+    wait_for_open_claims(claimed->name.hash, deadline, recheck);
+    locks.hold_all(deadline, recheck);
+  }
 }
 
 // While this is held nothing else is waited for but the locks of lock_all, and nobody
@@ -211,16 +282,20 @@ void lock_out_trims(const Assertions& asserted) {
 // that only its place has to be looked at again, and what was written is flushed.
 void prepare_for_domain_lock(const Assertions& asserted) {
   lock_out_trims(asserted);
-  CommitCheck check;
-  for (int i = 0; i < asserted.count(); ++i) {
-    CHECK_FOR_INTERRUPTS();
-    Assertion& one = asserted[i];
-    check_mode_now(one.name, one.mode, one.outside_space);
-    one.row = check.judge(one.name, one.claimant, check_of(one)).row;
-  }
-  check.end();
+  judge_all(asserted);
   if (synchronous_commit > SYNCHRONOUS_COMMIT_OFF && XactLastRecEnd != InvalidXLogRecPtr) {
     XLogFlush(XactLastRecEnd);
+  }
+}
+
+// An open claim holds no lock on the rules of its namespace.
+void settle_claimed(const Assertion& claimed) {
+  check_mode_now(claimed.name, claimed.mode);
+  if (bound_space_hash(claimed.name.ns) != claimed.space && layer(Layer::claim_rule)) {
+    raise_error(about(claimed.name, reasons::mode_changed));
+  }
+  if (claimed.trims) {
+    fold_trim_marks(claimed.name, read_record(claimed.name, Reading::locked));
   }
 }
 
@@ -229,10 +304,15 @@ void check_assertions(const Assertions& asserted, bool modes_known) {
   CommitCheck check;
   for (int i = 0; i < asserted.count(); ++i) {
     const Assertion& one = asserted[i];
-    if (!modes_known) {
-      check_mode_now(one.name, one.mode, one.outside_space);
+    if (needs_check(one)) {
+      if (!modes_known) {
+        check_mode_now(one.name, one.mode, one.outside_space);
+      }
+      check.settle(one.name, one.claimant, check_of(one));
+    } else if (!one.replaced) {
+      check.end();
+      settle_claimed(one);
     }
-    check.settle(one.name, one.claimant, check_of(one));
   }
   check.end();
 }
@@ -244,7 +324,11 @@ bool lock_and_check(const Assertions& asserted, const Assertions& released) {
     return false;
   }
   mute_chatter();
-  const bool many = asserted.count() > most_marked;
+  int to_lock = 0;
+  for (int i = 0; i < asserted.count(); ++i) {
+    to_lock += needs_check(asserted[i]) ? 1 : 0;
+  }
+  const bool many = to_lock > most_marked;
   const uint64_t before = settings_generation();
   const int64_t deadline = monotonic_ms() + settings.commit_wait;
   if (many) {

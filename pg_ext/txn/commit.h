@@ -6,6 +6,7 @@
 #include "core/state/mode.h"
 #include "core/state/ownership.h"
 #include "pg_ext/base/server.h"
+#include "pg_ext/engine/claim_wait.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/assertions.h"
 
@@ -23,7 +24,8 @@ class CommitLocks {
   void add_past_idle(const LOCKTAG& tag, LOCKMODE mode) { all_[count_++] = {tag, mode, true}; }
   // None is held while another is waited for, so that two commits and two claims of the same
   // keys cannot wait for each other in a circle. deadline: see clock.h; then 55P03.
-  void hold_all(int64_t deadline);
+  void hold_all(int64_t deadline, const Recheck& recheck);
+  void let_go_all() const;
 
  private:
   struct Wanted {
@@ -34,7 +36,7 @@ class CommitLocks {
 
   bool try_hold(int i) const;
   void let_go(int i) const;
-  void wait_for(int i, int64_t deadline) const;
+  void wait_for(int i, int64_t deadline, const Recheck& recheck) const;
 
   Wanted* all_;
   int count_ = 0;

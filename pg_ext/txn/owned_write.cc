@@ -40,8 +40,18 @@ NamespaceRule settle_mode(const OwnerCall& call) {
   return judge_rule(call, settle_namespace_rule(call.name.ns), judge_mode);
 }
 
-NamespaceRule settle_owner_mode(const OwnerCall& call) {
-  return judge_rule(call, settle_namespace_rule(call.name.ns), judge_owner_mode);
+StoredRecord assert_and_check(const OwnerCall& call, Mode mode) {
+  assert_owner(call.name, call.claimant, mode);
+  const StoredRecord record = read_record(call.name, Reading::unlocked);
+  const Reason* reason = judge_owner(record.ownership(), call.claimant);
+  if (reason != nullptr) {
+    refuse(refusal_by(record, call.name, call.claimant, *reason));
+  }
+  FinalCheck check;
+  check.mode = mode;
+  check.row = record.row;
+  check_at_commit_too(call.name, check);
+  return record;
 }
 
 OwnedWrite::OwnedWrite(FunctionCallInfo call, const OwnerCall& owner) : owner_(owner) {

@@ -4,6 +4,7 @@
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/txn/commit.h"
+#include "pg_ext/txn/lease_changes.h"
 
 extern "C" {
 #include "access/xact.h"
@@ -41,9 +42,13 @@ void give_back(const Assertions& released, const Assertions& asserted) {
     return;
   }
   make_room_to_wake();
-  const Life life = find_life();
   for (int i = 0; i < released.count(); ++i) {
     const Assertion& one = released[i];
+    if (one.name.kind == Kind::key) {
+      store_release(one);
+      continue;
+    }
+    const Life life = find_life();
     StoredDelegation stored = read_delegation(one.name);
     const Holding by = {one.claimant.writer, one.token};
     // It was the newest token when he was told that he gives it back: a renewal since, by another

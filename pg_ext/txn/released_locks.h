@@ -1,4 +1,4 @@
-// Delegations that a transaction gives back.
+// Delegations and keys that a transaction gives back.
 #ifndef FENCE_PG_EXT_RELEASED_LOCKS_H
 #define FENCE_PG_EXT_RELEASED_LOCKS_H
 

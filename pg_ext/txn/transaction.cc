@@ -11,6 +11,7 @@
 #include "pg_ext/txn/assertions.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/commit.h"
+#include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/released_locks.h"
 
 namespace fence {
@@ -22,19 +23,26 @@ const Reason not_prepared = {Code::cannot_prepare,
                              "it was rolled back: do it again and end it with COMMIT, since nobody "
                              "can check what is prepared"};
 
+const Reason too_many_keys = {
+    Code::capacity, "one transaction can claim, renew or release at most %n keys",
+    "commit more often, call oplog_metadata_upsert_many in autocommit, or raise "
+    "max_locks_per_transaction"};
+
 // Of the transaction that is open; forgotten at its end.
 struct State {
   bool watched = false;     // ours is first among the callbacks
   bool committing = false;  // its check at commit is done
   bool claimed = false;
   bool doomed = false;
+  int doomed_claim = -1;  // the doom ends when the claim at this place is rolled back; -1: never
+  int locked_keys = 0;    // see check_room_for_keys()
   bool trims = false;
   bool shuts_out = false;        // holds locks against writes without an epoch
   bool marked_many = false;      // holds many_tag()
   bool covers_all_keys = false;  // holds Share of the domain
   Assertions assertions;
   Assertions unfenced;  // keys that were written to without an epoch
-  Assertions released;  // delegations that are given back with the commit
+  Assertions released;  // delegations and keys that are given back with the commit
 };
 State state;
 KeptRefusal first_refusal;
@@ -79,13 +87,20 @@ void on_transaction_end(XactEvent event, void*) {
 void on_savepoint_end(SubXactEvent event, SubTransactionId, SubTransactionId, void*) {
   if (event == SUBXACT_EVENT_ABORT_SUB) {
     state.assertions.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion& gone) {
+      state.locked_keys -= gone.counted ? 1 : 0;
+      if (gone.place == state.doomed_claim && layer(Layer::claim_dooms)) {
+        state.doomed = false;
+        state.doomed_claim = -1;
+      }
       if (gone.marked) {
         const uint64_t mark = mark_hash(gone.name);
         let_go(key_tag(mark), AccessShareLock);
         let_go(claimant_tag(mark, gone.claimant), AccessShareLock);
       }
     });
-    state.released.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion&) {});
+    state.released.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion& gone) {
+      state.locked_keys -= gone.counted ? 1 : 0;
+    });
   } else if (event == SUBXACT_EVENT_COMMIT_SUB) {
     state.assertions.release_level(GetCurrentTransactionNestLevel());
     state.released.release_level(GetCurrentTransactionNestLevel());
@@ -105,6 +120,21 @@ void mark_many() {
     hold_lock(many_tag(), AccessShareLock);
     state.marked_many = true;
   }
+}
+
+void mark(const RecordName& name, const Claimant& claimant, bool by_name) {
+  if (by_name) {
+    const uint64_t hash = mark_hash(name);
+    hold_lock(claimant_tag(hash, claimant), AccessShareLock);
+    hold_lock(key_tag(hash), AccessShareLock);
+  } else {
+    mark_many();
+  }
+}
+
+void count_key(Assertion* assertion) {
+  assertion->counted = true;
+  ++state.locked_keys;
 }
 
 // A library that runs SQL in its own callback at commit may be the first to use ours in
@@ -138,21 +168,40 @@ void check_at_commit() {
     }
   }
   note_unflushed(state.assertions);
+  for (int i = 0; i < state.assertions.count(); ++i) {
+    if (state.assertions[i].renew_ms > 0 && !state.assertions[i].replaced) {
+      store_renewal(state.assertions[i]);
+    }
+  }
   give_back(state.released, state.assertions);
   state.committing = true;
+}
+
+void give_back_if_committing() {
+  if (state.committing || may_be_unwatched_commit()) {
+    state.covers_all_keys = lock_and_check({}, state.released) || state.covers_all_keys;
+    give_back(state.released, state.assertions);
+  }
 }
 
 // The same for one key alone, after or without the check at commit.
 void check_owner_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check,
                      CommitCheck* last) {
+  const auto recheck = [&] {
+    last->judge(name, claimant, check);
+    last->end();
+    return true;
+  };
   if (shuts_out_appends(check.trims)) {
     CommitLocks locks(2);
     locks.add(key_tag(name.hash), ExclusiveLock);
     locks.add(trims_tag(), RowExclusiveLock);
-    locks.hold_all(monotonic_ms() + settings.commit_wait);
-  } else if (!state.covers_all_keys && !try_hold_lock(key_tag(name.hash), ShareLock)) {
+    locks.hold_all(monotonic_ms() + settings.commit_wait, recheck);
+  } else if (state.covers_all_keys) {
+    wait_for_open_claims(name.hash, monotonic_ms() + settings.commit_wait, recheck);
+  } else if (!try_hold_lock(key_tag(name.hash), ShareLock)) {
     last->end();  // the claim wants to prune the page
-    hold_lock_for(key_tag(name.hash), ShareLock, settings.commit_wait);
+    hold_key_for_commit(name.hash, ShareLock, monotonic_ms() + settings.commit_wait, recheck);
   }
   settle_rules();
   check_mode_now(name, check.mode);
@@ -178,6 +227,9 @@ void check_not_doomed() {
 void refuse(const Refusal& refusal) {
   if (refusal.dooms()) {
     watch_transaction();
+    const Assertion* about =
+        refusal.of_delegation ? nullptr : state.assertions.find_key(refusal.ns, refusal.key);
+    state.doomed_claim = about != nullptr && !state.doomed ? about->claim : -1;
     state.doomed = true;
     first_refusal.keep(refusal);
     log_refusal(refusal);  // last: it may end in the error of a cancel
@@ -189,7 +241,7 @@ bool has_assertions() { return !state.assertions.empty(); }
 
 const Claimant* find_asserted(std::string_view ns, std::string_view key, bool outside_space) {
   Assertion* found = state.assertions.find_key(ns, key);
-  if (found == nullptr) {
+  if (found == nullptr || found->claimant.unfenced()) {  // a delete without an epoch opens no row
     return nullptr;
   }
   found->outside_space = found->outside_space || outside_space;
@@ -233,6 +285,9 @@ void note_claim() {
 
 void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode, const Token& token) {
   const Assertion* earlier = state.assertions.find(name);
+  if (earlier != nullptr && earlier->is_claimed()) {
+    return;  // the record cannot change, and the caller checks the claimant against it next
+  }
   if (earlier != nullptr) {
     const Reason* reason = judge_same_epoch(earlier->claimant.epoch, claimant.epoch);
     // Of two tenures the first is lost, and refused as that by the next write or the commit.
@@ -248,13 +303,7 @@ void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode, c
   }
   watch_transaction();
   const bool marked = earlier != nullptr ? earlier->marked : state.assertions.count() < most_marked;
-  if (marked) {
-    const uint64_t mark = mark_hash(name);
-    hold_lock(claimant_tag(mark, claimant), AccessShareLock);
-    hold_lock(key_tag(mark), AccessShareLock);
-  } else {
-    mark_many();
-  }
+  mark(name, claimant, marked);
   if (earlier == nullptr) {
     Assertion* made = state.assertions.add(name, claimant, GetCurrentTransactionNestLevel());
     made->mode = mode;
@@ -270,6 +319,86 @@ void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode, c
   }
 }
 
+void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode) {
+  watch_transaction();
+  const bool again = is_claimed_here(name);
+  const bool marked = state.assertions.count() < most_marked;
+  mark(name, claimant, marked);
+  Assertion* made = state.assertions.add(name, claimant, GetCurrentTransactionNestLevel());
+  made->mode = mode;
+  made->marked = marked;
+  made->claim = made->place;
+  made->space = bound_space_hash(name.ns);
+  if (!again) {
+    count_key(made);
+  }
+  if (state.committing || may_be_unwatched_commit()) {
+    settle_rules();
+    check_mode_now(name, mode);
+  }
+}
+
+bool is_claimed_here(const RecordName& name) {
+  const Assertion* found = state.assertions.find(name);
+  return found != nullptr && found->is_claimed();
+}
+
+void check_earlier_assertion(const RecordName& name) {
+  const Assertion* earlier = state.assertions.find(name);
+  if (earlier == nullptr || earlier->is_claimed() || !layer(Layer::claim_rechecks)) {
+    return;
+  }
+  const StoredRecord record = read_record(name, Reading::glance);
+  if (const Reason* reason = judge_owner(record.ownership(), earlier->claimant)) {
+    refuse(refusal_by(record, name, earlier->claimant, *reason));
+  }
+  check_not_trimmed(name, record, earlier->claimant, earlier->lowest_stored);
+  check_mode_now(name, earlier->mode, earlier->outside_space);
+}
+
+// An open claim takes four entries of the shared lock table. The table has spare capacity beyond
+// its nominal size, which is left to the other sessions.
+void check_room_for_keys(const RecordName& name, int keys) {
+  const int64_t most = int64_t{max_locks_per_xact} * MaxBackends / 4;
+  if (int64_t{state.locked_keys} + keys > most) {
+    raise_error(about(name, too_many_keys, most));
+  }
+}
+
+void renew_with_commit(const RecordName& name, int64_t lease_ms) {
+  Assertion* found = state.assertions.find(name);
+  const bool needs_lock = found->renew_ms == 0 && !found->is_claimed();
+  check_room_for_keys(name, needs_lock ? 1 : 0);
+  if (found->level < GetCurrentTransactionNestLevel()) {
+    found = state.assertions.add_copy(*found, GetCurrentTransactionNestLevel());
+  }
+  if (needs_lock) {
+    count_key(found);
+  }
+  found->renew_ms = Max(found->renew_ms, lease_ms);
+  if (state.committing || may_be_unwatched_commit()) {
+    hold_lock_for(lease_tag(name.hash), ExclusiveLock, settings.commit_wait);
+    store_renewal(*found);
+  }
+}
+
+const Assertion* find_release(const RecordName& name) { return state.released.find(name); }
+
+void release_with_commit(const RecordName& name, const Claimant& owner) {
+  const Assertion* earlier = find_release(name);
+  if (earlier != nullptr && earlier->claimant.epoch == owner.epoch) {
+    return;
+  }
+  const bool needs_lock = !is_claimed_here(name);
+  check_room_for_keys(name, needs_lock ? 1 : 0);
+  watch_transaction();
+  Assertion* made = state.released.add(name, owner, GetCurrentTransactionNestLevel());
+  if (needs_lock) {
+    count_key(made);
+  }
+  give_back_if_committing();
+}
+
 void give_back_with_commit(const RecordName& name, const Holding& by) {
   if (state.released.find(name) != nullptr) {
     return;
@@ -277,10 +406,7 @@ void give_back_with_commit(const RecordName& name, const Holding& by) {
   watch_transaction();
   const Claimant holder = {0, by.holder};
   state.released.add(name, holder, GetCurrentTransactionNestLevel())->token = by.token;
-  if (state.committing || may_be_unwatched_commit()) {
-    state.covers_all_keys = lock_and_check({}, state.released) || state.covers_all_keys;
-    give_back(state.released, state.assertions);
-  }
+  give_back_if_committing();
 }
 
 void check_at_commit_too(const RecordName& name, const FinalCheck& check) {

@@ -52,7 +52,7 @@ COMMENT ON FUNCTION fence_internal.check_unused() IS 'ZF012 where a node has com
 CREATE FUNCTION fence_internal.key_functions() RETURNS SETOF regprocedure STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT p.oid::regprocedure FROM pg_catalog.pg_proc AS p
-  WHERE p.pronamespace = 'fence'::regnamespace AND p.proargnames[1:2] = '{namespace,key}'
+  WHERE p.pronamespace = 'fence'::regnamespace AND p.proargnames[1:2] = '{namespace,key}' AND p.probin IS NOT NULL
     AND p.proname NOT IN ('fence_assert', 'fence_verify');
 END;
 COMMENT ON FUNCTION fence_internal.key_functions() IS 'The functions that Citus passes on to the node of their key';

@@ -10,32 +10,18 @@ CREATE FUNCTION fence_internal.grant_access(role name, namespace text, may_write
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET citus.enable_ddl_propagation = off AS $$
 DECLARE
   grantee regrole := fence_internal.begin_access(role, namespace);
-  reads text := 'fence.oplog_read(text, text, bigint, bigint, bigint), fence.fence_check(text, text, bigint, text),'
-    ' fence.fence_fingerprint(text), fence.fence_key("any"), fence.fence_version(), fence.fence_capabilities(),'
-    ' fence.oplog_keys(text, text, text, bigint), fence_internal.may_read(text), fence.shard_of(text, text),'
-    ' fence_internal.assignments(), fence_internal.executors(),'
-    ' fence_internal.entries(text, text), fence_internal.extent(text, text),'
-    ' fence_internal."values"(text, text),'
-    ' fence_internal.refusals(), fence_internal.stat(),'
-    ' fence.home_of(text, text), fence.membership_current(), fence_internal.delegations()';
-  writes text := 'fence.oplog_metadata_upsert(text, text, bigint, text),'
-    ' fence.try_oplog_metadata_upsert(text, text, bigint, text),'
-    ' fence.oplog_metadata_upsert_many(text, jsonb, text),'
-    ' fence.fenced_append(text, text, bigint, text, bigint, bytea),'
-    ' fence.fenced_append_many(text, text, bigint, text, bigint[], bytea[], bigint),'
-    ' fence.fenced_drop_prefix(text, text, bigint, text, bigint), fence.fenced_delete(text, text, bigint, text),'
-    ' fence.fenced_put(text, text, bigint, text, text, bytea), fence.fenced_remove(text, text, bigint, text, text),'
-    ' fence.fenced_publish(text, text, bigint, text, text, text, bigint),'
-    ' fence.fence_drain(text, text, bigint, text, bigint), fence.fence_evict(text, text, bigint, text),'
-    ' fence.fence_assert(text, text, bigint, text), fence.fence_assert_many(text, jsonb, bigint, text),'
-    ' fence.fence_assert_shard(text, integer, bigint, text),'
-    ' fence.executor_register(text, text, text, text, jsonb), fence.executor_renew(text, text, jsonb, jsonb),'
-    ' fence.executor_deregister(text, text), fence.shard_release(text, text, jsonb), fence.shard_rebalance(text),'
-    ' fence.delegation_grant(text, text, text, bigint, bigint, text, text, bigint),'
-    ' fence.delegation_renew(text, text, text, text, bigint), fence.delegation_renew_all(text, bigint),'
-    ' fence.delegation_release(text, text, text, text), fence.delegation_release_all(text),'
-    ' fence.delegation_recall(text, text), fence.delegation_assert(text, text, text, text),'
-    ' fence.delegation_accept(text, text, text, text), fence.delegation_pending(text)';
+  -- By name, with every overload.
+  reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
+    may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
+    delegations, leases}';
+  writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
+    oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
+    fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
+    fenced_put, fenced_put_text, fenced_remove, fenced_publish, fence_drain, fence_evict,
+    fence_assert, fence_assert_many, fence_assert_keys, fence_assert_shard,
+    executor_register, executor_renew, executor_deregister, shard_release, shard_rebalance,
+    delegation_grant, delegation_renew, delegation_renew_all, delegation_release, delegation_release_all,
+    delegation_recall, delegation_assert, delegation_accept, delegation_pending}';
 BEGIN
   INSERT INTO fence_internal.access(role, namespace, may_write)
   SELECT grantee, grant_access.namespace, grant_access.may_write
@@ -44,12 +30,15 @@ BEGIN
     WHERE a.role = grantee AND a.namespace IS NOT DISTINCT FROM grant_access.namespace
       AND a.may_write = grant_access.may_write);
   EXECUTE format('GRANT USAGE ON SCHEMA fence TO %I', role);
-  EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', reads, role);
+  EXECUTE (SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I', string_agg(p.oid::regprocedure::text, ', '), role)
+    FROM pg_proc AS p
+    WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
+      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END));
   EXECUTE format('GRANT SELECT ON fence.oplog_metadata, fence.oplog_entries, fence.oplog_status,'
     ' fence.fenced_values, fence.fence_namespaces, fence.fence_protected, fence.fence_holders, fence.fence_refusals,'
-    ' fence.fence_stat, fence.shard_assignments, fence.executors, fence.delegations, fence.delegation_waiters TO %I', role);
+    ' fence.fence_stat, fence.shard_assignments, fence.executors, fence.delegations, fence.delegation_waiters,'
+    ' fence.fence_leases TO %I', role);
   IF may_write THEN
-    EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', writes, role);
     -- SELECT for RETURNING; it shows nothing.
     EXECUTE format('GRANT INSERT, SELECT ON fence.fenced_append TO %I', role);
   END IF;

@@ -156,6 +156,11 @@ BEGIN
   WHERE ($1 IS NULL OR n.namespace = $1) AND $2 IS NULL
     AND (n.floor < -1 OR n.mode NOT IN ('required', 'unfenced', 'optional'));
   RETURN QUERY
+  SELECT 'error', 'lease', 'its epoch, writer or length is out of range', l.namespace, l.key, NULL::bigint
+  FROM fence_internal.lease AS l
+  WHERE ($1 IS NULL OR l.namespace = $1) AND ($2 IS NULL OR l.key = $2)
+    AND (l.epoch < 0 OR octet_length(l.writer) <> 16 OR l.length_ms NOT BETWEEN 100 AND 86400000);
+  RETURN QUERY
   SELECT 'error', o.object, 'has no record', o.namespace, o.key, o.idx
   FROM (
     SELECT 'entry' AS object, e.namespace, e.key, min(e.idx) AS idx FROM fence_internal.entry AS e
@@ -164,6 +169,8 @@ BEGIN
     WHERE ($1 IS NULL OR v.namespace = $1) AND ($2 IS NULL OR v.key = $2)
     UNION ALL SELECT DISTINCT 'trim mark', m.namespace, m.key, NULL::bigint FROM fence_internal.trim_mark AS m
     WHERE ($1 IS NULL OR m.namespace = $1) AND ($2 IS NULL OR m.key = $2)
+    UNION ALL SELECT 'lease', l.namespace, l.key, NULL::bigint FROM fence_internal.lease AS l
+    WHERE ($1 IS NULL OR l.namespace = $1) AND ($2 IS NULL OR l.key = $2)
   ) AS o
   WHERE NOT EXISTS (SELECT FROM fence_internal.record AS r WHERE r.namespace = o.namespace AND r.key = o.key);
 END

@@ -3,7 +3,7 @@
 CREATE FUNCTION fence.oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_claim';
 COMMENT ON FUNCTION fence.oplog_metadata_upsert(text, text, bigint, text) IS
-'Claims the key: epoch (0..2^63-1) must exceed the stored one, or equal it with the same writer (a UUID of this process; only its hash is kept). Returns the greatest idx ever stored, NULL if none, read after ownership was taken. Holds an exclusive lock of the key to its end, waits for commits under way, and is durable whatever synchronous_commit says. ZF001 lower, ZF002 other writer, ZF012 inside a transaction';
+'Claims the key: epoch (0..2^63-1) must exceed the stored one, or equal it with the same writer (a UUID of this process; only its hash is kept). Returns the greatest idx ever stored, NULL if none, read after ownership was taken. Locks the key until the commit, waits for commits in progress, and is durable whatever synchronous_commit says. Inside a transaction it also asserts the key; commit promptly. ZF001 lower, ZF002 other writer, ZF012 an existing key is taken over in a block above READ COMMITTED';
 
 CREATE FUNCTION fence.try_oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_claim';
@@ -19,6 +19,12 @@ CREATE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writ
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append';
 COMMENT ON FUNCTION fence.fenced_append(text, text, bigint, text, bigint, bytea) IS
 'Stores one entry at idx (0..2^63-1) if (epoch, writer) equals the record of the key, now and again when the transaction commits; returns idx. The same idx, bytes and epoch again is a success. Judges by what is committed, whatever the snapshot; waits for no claim and for no other owner. ZF001 stale epoch, ZF002 other writer, ZF003 never claimed, ZF004 epoch above the record, ZF013 idx taken';
+
+-- The database's encoding is UTF8, and a text is stored like a bytea, so one C function serves both.
+CREATE FUNCTION fence.fenced_append_text(namespace text, key text, epoch bigint, writer text, idx bigint, payload text)
+RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append';
+COMMENT ON FUNCTION fence.fenced_append_text(text, text, bigint, text, bigint, text) IS
+'As fenced_append; stores the UTF-8 bytes of the text. A string passed to fenced_append would have its backslashes read as escapes';
 
 CREATE FUNCTION fence.fenced_append_many(namespace text, key text, epoch bigint, writer text, idxs bigint[], payloads bytea[], expected_last bigint DEFAULT NULL)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append_many';

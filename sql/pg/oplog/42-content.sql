@@ -9,12 +9,17 @@ COMMENT ON FUNCTION fence.fenced_drop_prefix(text, text, bigint, text, bigint) I
 CREATE FUNCTION fence.fenced_delete(namespace text, key text, epoch bigint, writer text)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_delete';
 COMMENT ON FUNCTION fence.fenced_delete(text, text, bigint, text) IS
-'Deletes the key with its entries and values; its epoch stays as the floor above which it can be claimed anew. Returns how many entries went; 0 where this owner has deleted it already. A transaction of its own, flushed, under the lock of a claim. ZF001 to ZF004 as fenced_append, ZF012 inside a transaction';
+'Deletes the key with its entries and values; its epoch stays as the floor above which it can be claimed anew. Returns how many entries went; 0 where this owner has deleted it already. Locks and flushes as a claim does. ZF001 to ZF004 as fenced_append';
 
 CREATE FUNCTION fence.fenced_put(namespace text, key text, epoch bigint, writer text, name text, value bytea)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_put';
 COMMENT ON FUNCTION fence.fenced_put(text, text, bigint, text, text, bytea) IS
 'Stores a small value of the key under a name (1 to 255 bytes), in place of an earlier one. False: this epoch has stored that very value already. Errors as fenced_append; another change by the same owner is waited for';
+
+CREATE FUNCTION fence.fenced_put_text(namespace text, key text, epoch bigint, writer text, name text, value text)
+RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_put';
+COMMENT ON FUNCTION fence.fenced_put_text(text, text, bigint, text, text, text) IS
+'As fenced_put; stores the UTF-8 bytes of the text';
 
 CREATE FUNCTION fence.fenced_remove(namespace text, key text, epoch bigint, writer text, name text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_remove';

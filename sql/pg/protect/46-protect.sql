@@ -30,6 +30,10 @@ RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assert_many';
 COMMENT ON FUNCTION fence.fence_assert_many(text, jsonb, bigint, text) IS
 'The same for many keys (a JSON array of texts) that are owned at one epoch by one writer: all or none';
 
+CREATE FUNCTION fence.fence_assert_keys(namespace text, keys text[], epoch bigint, writer text)
+RETURNS void LANGUAGE sql RETURN fence.fence_assert_many(namespace, pg_catalog.to_jsonb(keys), epoch, writer);
+COMMENT ON FUNCTION fence.fence_assert_keys(text, text[], bigint, text) IS 'As fence_assert_many, with an array of keys';
+
 CREATE FUNCTION fence.fence_assert_shard(space text, shard integer, epoch bigint, writer text)
 RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assert_shard';
 COMMENT ON FUNCTION fence.fence_assert_shard(text, integer, bigint, text) IS

@@ -1,0 +1,226 @@
+// fence_acquire and try_fence_acquire. Callers queue on the lock that delegation_grant queues on.
+// The first of them sleeps until the lease ends, and then claims the key.
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/json.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/oplog/claim.h"
+#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lease_store.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/claim_scope.h"
+#include "pg_ext/txn/transaction.h"
+
+extern "C" {
+#include "libpq/libpq.h"
+#include "storage/latch.h"
+#include "utils/wait_event.h"
+}
+
+namespace fence {
+
+namespace {
+
+// A release wakes the first waiter; a delete, a higher claim and a lost client do not.
+constexpr int64_t longest_sleep_ms = 250;
+// Time for a session to exit once it has been idle for fence.evict_after.
+constexpr int64_t eviction_margin_ms = 300;
+
+int64_t eviction_deadline() { return monotonic_ms() + settings.evict_after + eviction_margin_ms; }
+
+class Acquisition {
+ public:
+  Acquisition(FunctionCallInfo call, const RecordName& name, int64_t wait_ms)
+      : name_(name), scope_(call, 1), deadline_(monotonic_ms() + wait_ms) {}
+
+  // True: the key is locked and no lease runs. False: nothing is locked; see refusal().
+  bool wait() {
+    check_rule(namespace_rule(name_.ns));
+    if (look() || left() > 0) {
+      scope_.check_takeover(name_, record_);
+    }
+    // Others in the queue are waiting for this very transaction.
+    if (is_claimed_here(name_) || find_release(name_) != nullptr) {
+      return look() && wait_as_first();
+    }
+    const bool queued = enter_queue();
+    const bool free = queued && wait_as_first();
+    if (queued && layer(Layer::fair_queue)) {
+      let_go_in_savepoint(queue_tag(name_.hash), ExclusiveLock);
+    }
+    if (shown_) {
+      let_go_in_savepoint(waiter_tag(name_.hash), AccessShareLock);
+    }
+    return free;
+  }
+
+  Refusal refusal() const {
+    Refusal refusal = lease_refusal(record_.ownership(), remaining_ms_);
+    refusal.ns = name_.ns;
+    refusal.key = name_.key;
+    return refusal;
+  }
+
+  void take(int64_t lease_ms, bool tried, JsonText* json) {
+    scope_.check_takeover(name_, record_);
+    const NamespaceRule rule = check_rule(scope_.settle_rule(name_.ns));
+    unsigned char random[16];
+    if (!pg_strong_random(random, sizeof random)) {
+      ereport(ERROR, (errmsg("could not generate a random writer")));
+    }
+    const MintedWriter writer = mint_writer(random);
+    Claimant owner = {0, writer.hash};
+    if (const Reason* reason = mint_epoch(record_.ownership(), rule.floor, &owner.epoch)) {
+      raise_error(refusal_by(record_, name_, nobody, *reason));
+    }
+    const LastIdx last = begin_epoch(name_, owner, &record_);
+    if (lease_ms > 0) {
+      const Record owned = {RecordState::live, owner.epoch, owner.writer};
+      stored_.lease = extend_lease(owned, {}, lease_ms, begin_lease_clock());
+      write_lease(name_, stored_);
+    }
+    scope_.own(name_, owner, rule.mode);
+    FENCE_FAILPOINT("claim.stored");
+    if (layer(Layer::durable_claim)) {
+      flush_with_this_transaction();
+    }
+    put_acquired(tried, owner.epoch, writer.text, last, lease_ms, json);
+  }
+
+ private:
+  int64_t left() const { return deadline_ - monotonic_ms(); }
+
+  NamespaceRule check_rule(const NamespaceRule& rule) const {
+    if (const Reason* reason = judge_acquire_rule(rule)) {
+      raise_error(about(name_, *reason));
+    }
+    return rule;
+  }
+
+  // Whether the key is free. Without the locks this is a hint only. The record is read first, so a
+  // takeover between the two reads shows a free key, which is then looked at under the locks.
+  bool look() {
+    record_ = read_record(name_, Reading::glance);
+    stored_ = read_lease(name_);
+    const Assertion* release = find_release(name_);
+    const bool released = release != nullptr && release->claimant.epoch == record_.epoch;
+    remaining_ms_ =
+        released ? 0 : lease_remaining_ms(record_.ownership(), stored_.lease, begin_lease_clock());
+    return remaining_ms_ == 0;
+  }
+
+  void show() {
+    if (!shown_) {
+      hold_lock_in_savepoint(waiter_tag(name_.hash), AccessShareLock);
+      shown_ = true;
+    }
+  }
+
+  // The lock manager grants the queue in order of arrival. Nobody keeps it beyond the call, so a
+  // frozen client cannot block it. wait_ms bounds the wait for a lease; while none runs, a claim in
+  // progress is waited for until a frozen one would have been ended.
+  bool enter_queue() {
+    if (!layer(Layer::fair_queue)) {
+      return true;
+    }
+    const LOCKTAG queue = queue_tag(name_.hash);
+    const int64_t patience = eviction_deadline();
+    bool first = try_hold_lock(queue, ExclusiveLock);
+    if (!first && left() > 0) {
+      show();
+      first = try_hold_lock_for(queue, ExclusiveLock, static_cast<int>(left()));
+    }
+    while (!first && look() && monotonic_ms() < patience) {
+      nap();
+      first = try_hold_lock(queue, ExclusiveLock);
+    }
+    if (first) {
+      hand_to_savepoint(queue, ExclusiveLock);
+    }
+    return first;
+  }
+
+  bool wait_as_first() {
+    for (;;) {
+      ResetLatch(MyLatch);
+      CHECK_FOR_INTERRUPTS();
+      if (shown_ && MyProcPort != nullptr && !pq_check_connection()) {
+        ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
+                        errmsg("the client that waited for a key has disconnected")));
+      }
+      if (look() && lock_if_free()) {
+        return true;
+      }
+      if (left() <= 0) {
+        return false;
+      }
+      show();
+      const int64_t sleep_ms = Max(Min(Min(remaining_ms_, left()), longest_sleep_ms), 0);
+      WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+                static_cast<long>(sleep_ms), PG_WAIT_EXTENSION);
+    }
+  }
+
+  bool lock_if_free() {
+    if (!scope_.lock_key(name_, Waiting::acquire, Max(deadline_, eviction_deadline()),
+                         [&] { return look(); })) {
+      return false;
+    }
+    if (look()) {
+      // Under the key's lock, so the owner cannot renew after its session was ended. Before the
+      // domain's, which would stall commits of other keys meanwhile.
+      if (record_.exists && layer(Layer::acquire_evicts)) {
+        end_earlier_writers(name_, nobody, eviction_deadline());
+      }
+      scope_.lock_domain();
+      if (look()) {
+        return true;
+      }
+      scope_.unlock_domain();
+    }
+    scope_.unlock_key(name_);
+    return false;
+  }
+
+  const RecordName& name_;
+  ClaimScope scope_;
+  int64_t deadline_;
+  bool shown_ = false;
+  StoredRecord record_;
+  StoredLease stored_;
+  int64_t remaining_ms_ = 0;
+};
+
+// (namespace, key, lease_ms, wait_ms)
+Datum acquire(FunctionCallInfo call, bool tried) {
+  check_not_doomed();
+  Arguments arguments(call);
+  const RecordName name = arguments.record_name();
+  const int64_t lease_ms = arguments.judged(2, judge_lease_ms);
+  const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
+  check_rights_to_write(name.ns);
+  check_home_for_claim(name.ns);
+  check_room_for_keys(name, 1);
+  Acquisition acquisition(call, name, wait_ms);
+  JsonResult json;
+  if (acquisition.wait()) {
+    acquisition.take(lease_ms, tried, &json);
+  } else if (tried) {
+    put_not_owned(acquisition.refusal(), &json);
+  } else {
+    raise_error(acquisition.refusal());
+  }
+  return json.as_jsonb();
+}
+
+}  // namespace
+
+FENCE_FUNCTION(fence_pg_acquire) { return acquire(fcinfo, false); }
+
+FENCE_FUNCTION(fence_pg_try_acquire) { return acquire(fcinfo, true); }
+
+}  // namespace fence

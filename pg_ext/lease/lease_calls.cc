@@ -1,0 +1,101 @@
+// fence_renew, fence_release and the view fence_leases. A renewal or release is stored by the
+// commit (txn/lease_changes.h), so a client that freezes after the call holds no row.
+#include "pg_ext/base/json.h"
+#include "pg_ext/base/rows.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lease_store.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/owned_write.h"
+
+extern "C" {
+#include "utils/guc.h"
+}
+
+namespace fence {
+
+// (namespace, key, epoch, writer, lease_ms)
+FENCE_FUNCTION(fence_pg_renew_lease) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  int64_t lease_ms = 0;
+  const OwnerCall call =
+      arguments.owner_call([&] { lease_ms = arguments.judged(4, judge_lease_ms); });
+  check_may_write(call.name.ns);
+  const Mode mode = check_owner_mode(call).mode;
+  const bool bare = is_bare_call(fcinfo);
+  const Record record = assert_and_check(call, mode).ownership();
+  const KeyLease before = read_lease(call.name).lease;
+  const KeyLease extended = extend_lease(record, before, lease_ms, begin_lease_clock());
+  if (lease_ms > 0) {
+    renew_with_commit(call.name, lease_ms);
+  }
+  if (bare && !must_flush_lease(before, extended)) {
+    set_config_option("synchronous_commit", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
+                      true, 0, false);
+  }
+  commit_before_report();
+  JsonResult json;
+  put_lease_renewed(extended.length_ms, &json);
+  PG_RETURN_DATUM(json.as_jsonb());
+}
+
+// (namespace, key, epoch, writer)
+FENCE_FUNCTION(fence_pg_release_key) {
+  check_not_doomed();
+  const OwnerCall call = Arguments(fcinfo).owner_call();
+  check_rights_to_write(call.name.ns);
+  check_owner_mode(call);
+  check_home(call.name.ns);
+  if (judge_owner(read_record(call.name, Reading::glance).ownership(), call.claimant) != nullptr) {
+    PG_RETURN_BOOL(false);
+  }
+  release_with_commit(call.name, call.claimant);
+  commit_before_report();
+  PG_RETURN_BOOL(true);
+}
+
+// () -> (namespace, key, epoch, writer, remaining_ms, waiters)
+FENCE_FUNCTION(fence_pg_leases) {
+  Rows rows(fcinfo);
+  const LeaseClock clock = find_lease_clock();
+  RowMemory memory;
+  FreshSnapshot fresh;
+  IndexScan scan(relations().lease);
+  scan.begin(SnapshotAny);
+  const auto add_if_running = [&] {
+    const RecordName name = lease_name_of(scan.row());
+    const KeyLease lease = lease_of(scan.row()).lease;
+    const int64_t remaining_ms =
+        may_read(name.ns)
+            ? lease_remaining_ms(read_record(name, Reading::glance).ownership(), lease, clock)
+            : 0;
+    if (remaining_ms > 0) {
+      Datum values[] = {
+          text_datum(name.ns),
+          text_datum(name.key),
+          Int64GetDatum(lease.owner.epoch),
+          CStringGetTextDatum(fingerprint(lease.owner.writer).text),
+          Int64GetDatum(remaining_ms),
+          Int64GetDatum(find_holders(waiter_tag(name.hash), AccessExclusiveLock).count)};
+      bool nulls[lengthof(values)] = {};
+      rows.add(values, nulls);
+    }
+    return true;
+  };
+  while (scan.next()) {
+    CHECK_FOR_INTERRUPTS();
+    if (scan.is_seen_by(fresh.get())) {
+      memory.run(add_if_running);
+    }
+  }
+  scan.end();
+  fresh.end();
+  memory.end();
+  return 0;
+}
+
+}  // namespace fence

@@ -1,0 +1,94 @@
+#include "pg_ext/state/lease_store.h"
+
+#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/row_place.h"
+#include "pg_ext/engine/row_writes.h"
+
+namespace fence {
+
+namespace {
+
+// In the order of sql/pg/state/23-leases.sql.
+enum Column {
+  column_namespace,
+  column_key,
+  column_epoch,
+  column_writer,
+  column_run,
+  column_deadline_ms,
+  column_length_ms,
+  column_count
+};
+static_assert(column_count == lease_columns, "as many as the table has");
+
+// The key's record has a place of its own in the cache.
+RecordName cached_as(const RecordName& name) { return {name.ns, name.key, name.hash + 1}; }
+
+}  // namespace
+
+StoredLease lease_of(TupleTableSlot* row) {
+  StoredLease stored;
+  stored.lease.owner.epoch = number_at(row, column_epoch);
+  read_16_bytes(row, column_writer, stored.lease.owner.writer.bytes);
+  stored.lease.run = number_at(row, column_run);
+  stored.lease.deadline_ms = number_at(row, column_deadline_ms);
+  stored.lease.length_ms = number_at(row, column_length_ms);
+  stored.row = row->tts_tid;
+  return stored;
+}
+
+RecordName lease_name_of(TupleTableSlot* row) {
+  const std::string_view ns = bytes_at(row, column_namespace);
+  const std::string_view key = bytes_at(row, column_key);
+  return {ns, key, record_hash(ns, key)};
+}
+
+StoredLease read_lease(const RecordName& name) {
+  StoredLease stored;
+  const auto take = [&](TupleTableSlot* row) {
+    stored = lease_of(row);
+    remember_place(cached_as(name), stored.row);
+  };
+  Relation table = open_table(relations().lease, AccessShareLock);
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  if (fetch_from_place(table, name, recall_place(cached_as(name)), row)) {
+    take(row);
+  } else {
+    find_current_row(
+        relations().lease,
+        [&](IndexScan* scan) {
+          scan->equal(name.ns);
+          scan->equal(name.key);
+        },
+        take, BackwardScanDirection);
+  }
+  ExecDropSingleTupleTableSlot(row);
+  table_close(table, NoLock);
+  return stored;
+}
+
+void write_lease(const RecordName& name, const StoredLease& stored) {
+  const KeyLease& lease = stored.lease;
+  Relation table = open_table(relations().lease, RowExclusiveLock);
+  Datum values[column_count] = {text_datum(name.ns),
+                                text_datum(name.key),
+                                Int64GetDatum(lease.owner.epoch),
+                                bytes_datum(lease.owner.writer.bytes),
+                                Int64GetDatum(lease.run),
+                                Int64GetDatum(lease.deadline_ms),
+                                Int64GetDatum(lease.length_ms)};
+  bool nulls[column_count] = {};
+  store_at_place(table, stored.row, values, nulls);
+  table_close(table, NoLock);
+}
+
+void remove_lease(const RecordName& name) {
+  const StoredLease stored = relations().format() == 1 ? StoredLease() : read_lease(name);
+  if (ItemPointerIsValid(&stored.row)) {
+    RowWriter table(relations().lease);
+    table.remove(stored.row);
+    table.end();
+  }
+}
+
+}  // namespace fence

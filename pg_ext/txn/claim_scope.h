@@ -1,0 +1,47 @@
+// How a call that changes the owner of keys holds them. The first claim of an autocommit statement
+// is alone: it commits at once and keeps every lock until then. Any other is open: it keeps only
+// the locks of its keys, under the current savepoint, and the commit checks the rest again.
+#ifndef FENCE_PG_EXT_CLAIM_SCOPE_H
+#define FENCE_PG_EXT_CLAIM_SCOPE_H
+
+#include "core/state/mode.h"
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/claim_wait.h"
+#include "pg_ext/state/record_store.h"
+
+namespace fence {
+
+class ClaimScope {
+ public:
+  // keys: how many the call names.
+  ClaimScope(FunctionCallInfo call, int keys);
+
+  bool is_open() const { return open_; }
+
+  // ZF012 if the transaction's snapshot would hide what the key's previous owner commits before the
+  // lock is granted.
+  void check_takeover(const RecordName& name, const StoredRecord& record) const;
+
+  // Takes Exclusive on the key, after every commit in progress. False, with nothing locked, as for
+  // enter_claim_queue(). Raises a refusal if the transaction has asserted the key and lost it.
+  bool lock_key(const RecordName& name, Waiting waiting, int64_t deadline, const Recheck& recheck);
+  void unlock_key(const RecordName& name) const;
+
+  // After the last lock_key(): waits for commits of very many keys, which lock no single key.
+  void lock_domain() const;
+  void unlock_domain() const;
+
+  // After lock_domain(): the rule that the claim goes by.
+  NamespaceRule settle_rule(std::string_view ns) const;
+
+  // After the record is written: asserts the key for the rest of the transaction.
+  void own(const RecordName& name, const Claimant& claimant, Mode mode) const;
+
+ private:
+  bool open_;
+  bool goes_on_;  // the transaction may do more than this call
+};
+
+}  // namespace fence
+
+#endif

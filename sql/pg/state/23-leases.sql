@@ -1,0 +1,17 @@
+-- Leases on keys (core/state/lease.h). Logged, so that a promoted standby waits them out. A row is
+-- valid while the key's record names its epoch and writer; the next owner updates it in place.
+CREATE TABLE fence_internal.lease(
+  namespace text COLLATE "C" NOT NULL,
+  key text COLLATE "C" NOT NULL,
+  epoch bigint NOT NULL,
+  writer bytea NOT NULL,
+  run bigint NOT NULL,
+  deadline_ms bigint NOT NULL,
+  length_ms bigint NOT NULL,
+  PRIMARY KEY (namespace, key)
+) WITH (fillfactor = 70);
+COMMENT ON TABLE fence_internal.lease IS 'The latest lease of each key';
+COMMENT ON COLUMN fence_internal.lease.run IS 'Value of life_began when it was stored; under another value deadline_ms means nothing';
+COMMENT ON COLUMN fence_internal.lease.deadline_ms IS 'When it expires, in milliseconds of CLOCK_BOOTTIME';
+COMMENT ON COLUMN fence_internal.lease.length_ms IS 'How long it runs again after a crash, reboot, promotion or restore';
+SELECT pg_catalog.pg_extension_config_dump('fence_internal.lease', ''); -- layer: dumped
