@@ -50,6 +50,9 @@ constexpr struct {
     {"fenced_drop_prefix", 5, direct, fenced_drop_prefix},
     {"fenced_delete", 4, direct, fenced_delete},
     {"fenced_put", 6, direct, fenced_put},
+    // These two store a TEXT as its UTF-8 bytes anyway.
+    {"fenced_append_text", 6, direct, fenced_append},
+    {"fenced_put_text", 6, direct, fenced_put},
     {"fenced_remove", 5, direct, fenced_remove},
     {"fenced_publish", 7, direct, fenced_publish},
     {"fence_namespace_set", 2, direct, fence_namespace_set},
@@ -66,6 +69,7 @@ constexpr struct {
     {"fence_unprotect", 1, direct, fence_unprotect},
     {"fence_assert", 4, direct, fence_assert},
     {"fence_assert_many", 4, direct, fence_assert_many},
+    {"fence_assert_keys", 4, direct, fence_assert_keys},
     {"fence_assert_shard", 4, direct, fence_assert_shard},
     {"shard_space_create", 2, direct, shard_space_create},
     {"shard_space_create", 3, direct, shard_space_create},
@@ -102,6 +106,15 @@ constexpr struct {
     {"delegation_accept", 4, direct, delegation_accept},
     {"delegation_scope_set", 1, direct, delegation_scope_set},
     {"delegation_scope_set", 2, direct, delegation_scope_set},
+    {"fence_acquire", 2, direct, fence_acquire},
+    {"fence_acquire", 3, direct, fence_acquire},
+    {"fence_acquire", 4, direct, fence_acquire},
+    {"try_fence_acquire", 2, direct, try_fence_acquire},
+    {"try_fence_acquire", 3, direct, try_fence_acquire},
+    {"try_fence_acquire", 4, direct, try_fence_acquire},
+    {"fence_renew", 4, direct, fence_renew},
+    {"fence_renew", 5, direct, fence_renew},
+    {"fence_release", 4, direct, fence_release},
 };
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/delegation_store.h"
+#include "sqlite_ext/state/lease_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
@@ -24,8 +25,8 @@ namespace {
 struct PurgeCall {
   std::string_view ns;
   int64_t age = 0;
-  int64_t before = 0;                   // keys deleted after that time stay
-  char refused_key[longest_name] = {};  // for a failure, which outlives the row it is from
+  int64_t before = 0;                  // keys deleted after that time stay
+  char refused_key[longest_key] = {};  // for a failure, which outlives the row it is from
 };
 
 // Does something with each key that may be purged.
@@ -79,14 +80,15 @@ bool merge_floors(Connection* connection, PurgeCall* call, NamespaceState* state
 bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
                   Failure* failure) noexcept {
   call->before = purge_cutoff(now_ms(), call->age);
+  NamespaceState state;
   const auto remove = [&](const LogName& name) {
     Row row;
     row.kind = "record gone";
     row.add(text_field(name.ns));
     row.add(text_field(name.key));
-    return write_row(connection, Sql::delete_record, row, failure);
+    return write_row(connection, Sql::delete_record, row, failure) &&
+           (state.format < leases_format || purge_key_lease(connection, name, failure));
   };
-  NamespaceState state;
   if (!merge_floors(connection, call, &state, count, failure)) {
     return false;
   }
@@ -114,9 +116,7 @@ bool reset_locked(Connection* connection, const LogName& name, int64_t epoch, in
     return false;
   }
   *before = log.record.epoch;
-  note_tail(&log);
-  log.record.epoch = epoch;
-  log.record.writer = nobody.writer;
+  set_owner({epoch, nobody.writer}, &log);
   log.record.reset_last = log.end.last_ever();
   return store_record(connection, name, &log, failure);
 }
@@ -164,7 +164,7 @@ void fence_reset(sqlite3_context* context, int, sqlite3_value** values) {
     return reset_locked(connection, name, epoch, &before, refused);
   };
   if (!scope.entered() || !read_name(values[0], reasons::bad_namespace, &name.ns, &failure) ||
-      !read_name(values[1], reasons::bad_key, &name.key, &failure) ||
+      !read_text_key(values[1], reasons::bad_key, &name.key, &failure) ||
       !read_number(values[2], reasons::bad_epoch, &epoch, &failure) ||
       !run_alone(connection, write, &failure)) {
     failure.name_key(name.ns, name.key);

@@ -59,7 +59,7 @@ bool store_new_rows(Connection* connection, int64_t format, Failure* failure) no
 // *format: that of a schema-only copy, which has the tables of one format and no row in any of
 // them. It stays 0 for every other file.
 bool find_empty_copy(Connection* connection, int64_t* format, Failure* failure) noexcept {
-  constexpr int tables_of_format[file_format] = {6, 7, 10, 16, 17};
+  constexpr int tables_of_format[file_format] = {6, 7, 10, 16, 18};
   int tables = 0;
   for (const char* table : own_tables) {
     OwnRows rows(connection);
@@ -88,11 +88,10 @@ bool mend_marker(Connection* connection, WriteProgress* progress, Failure* failu
   return stands || make_marker(connection, failure);
 }
 
-// The one object that an upgrade replaces.
-constexpr std::string_view replaced = "fence_control_update";
+// The triggers that an upgrade replaces.
+constexpr const char* replaced[] = {"fence_control_update", "fence_meta_update"};
 const Reason replaced_is_changed = {
-    Code::guard_broken,
-    "the trigger fence_control_update is missing or was changed, and an upgrade would hide that",
+    Code::guard_broken, "the trigger %f is missing or was changed, and an upgrade would hide that",
     "find out who changes triggers on Fence's tables, and by fence_verify what else they did; then "
     "SELECT fence_repair() makes it anew"};
 
@@ -103,9 +102,14 @@ bool check_replaced(Connection* connection, Failure* failure) noexcept {
   Difference found;
   VerifyStep step = check.start(connection, failure) ? VerifyStep::found : VerifyStep::failed;
   while (step == VerifyStep::found && (step = check.next(&found, failure)) == VerifyStep::found) {
-    if (!found.temporary && same_name(found.type, "trigger") && same_name(found.name, replaced)) {
-      failure->refuse(replaced_is_changed);
-      return false;
+    for (const char* name : replaced) {
+      if (!found.temporary && same_name(found.type, "trigger") && same_name(found.name, name)) {
+        Refusal refusal;
+        refusal.reason = &replaced_is_changed;
+        refusal.fault = name;
+        failure->refuse(refusal);
+        return false;
+      }
     }
   }
   return step == VerifyStep::done;

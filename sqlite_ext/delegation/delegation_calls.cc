@@ -32,8 +32,9 @@ bool read_optional(int count, sqlite3_value** values, int at, const Reason& faul
 }
 
 // (scope, key, holder, lease_ms, wait_ms[, request_id[, node[, membership_epoch]]])
-bool read_grant(int count, sqlite3_value** values, GrantCall* call, Failure* failure) noexcept {
-  if (!read_lock_name(values, &call->lock.name, failure) ||
+bool read_grant(Connection* connection, int count, sqlite3_value** values, GrantCall* call,
+                Failure* failure) noexcept {
+  if (!read_lock_name(connection, values, &call->lock.name, failure) ||
       !read_holder(values[2], &call->lock.by.holder, failure) ||
       !read_lease(values[3], &call->lease_ms, failure) ||
       !read_number(values[4], reasons::bad_wait_ms, &call->wait_ms, failure) ||
@@ -68,9 +69,9 @@ void delegation_grant(sqlite3_context* context, int count, sqlite3_value** value
   Grant grant(connection, call);
   Failure failure;
   const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_grant(count, values, &call, &failure) ||
+  if (!scope.entered() || !read_grant(connection, count, values, &call, &failure) ||
       !check_no_transaction(connection, &failure) || !check_can_wait(connection, call, &failure) ||
-      !grant.run(&failure)) {
+      !check_key_fits(connection, call.lock.name.key, &failure) || !grant.run(&failure)) {
     name_lock(call.lock.name, &failure);
     failure.raise(context);
     return;
@@ -101,7 +102,7 @@ void delegation_recall(sqlite3_context* context, int, sqlite3_value** values) {
     stored->recalled_ms = state.moment.now_ms;
     return store_delegation(connection, state.seal_key(), name, state.delegation, true, refused);
   };
-  if (!scope.entered() || !read_lock_name(values, &name, &failure) ||
+  if (!scope.entered() || !read_lock_name(connection, values, &name, &failure) ||
       !check_no_transaction(connection, &failure) || !run_quickly(connection, recall, &failure)) {
     name_lock(name, &failure);
     failure.raise(context);
@@ -147,7 +148,8 @@ struct PendingTable : RowsTable<PendingTable> {
                       " AND effects = 'external')"
                       " OR recalled_ms = 0 AND EXISTS ("
                       "SELECT 1 FROM main.fence_waiter_v1 w WHERE w.scope = d.scope"
-                      " AND w.key = d.key AND until_ms >= ?5 AND seen_ms > ?5 - ?7))"
+                      " AND w.key = d.key AND until_ms >= ?5 AND seen_ms > ?5 - ?7"
+                      " AND since_ms <= seen_ms))"
                       " ORDER BY scope, key",
                       &cursor->rows, failure)) {
       return false;
@@ -232,7 +234,7 @@ void delegation_assert(sqlite3_context* context, int, sqlite3_value** values) {
   Failure failure;
   const CallScope scope(connection, &failure);
   read_token(values[3], &call.by);
-  if (!scope.entered() || !read_lock_name(values, &call.name, &failure) ||
+  if (!scope.entered() || !read_lock_name(connection, values, &call.name, &failure) ||
       !read_holder(values[2], &call.by.holder, &failure) ||
       !assert_lock(connection, call, &arena, &failure)) {
     name_lock(call.name, &failure);
@@ -286,7 +288,7 @@ void delegation_release(sqlite3_context* context, int, sqlite3_value** values) {
            release_stored(connection, call, &state, progress, &released, refused);
   };
   read_token(values[3], &call.by);
-  if (!scope.entered() || !read_lock_name(values, &call.name, &failure) ||
+  if (!scope.entered() || !read_lock_name(connection, values, &call.name, &failure) ||
       !read_holder(values[2], &call.by.holder, &failure) ||
       !run_release(connection, write, &failure)) {
     name_lock(call.name, &failure);

@@ -29,8 +29,8 @@ bool judge(Renewal* renewal, const LockCall& call, const Reason** reason,
            Failure* failure) noexcept {
   const LockState& state = renewal->state;
   Queue queue;
-  if (!read_queue(renewal->connection, state.seal_key(), call.name, 0, state.moment.now_ms, 0,
-                  &queue, failure)) {
+  if (!read_queue(renewal->connection, state.seal_key(), call.name, Awaited::delegation, 0,
+                  state.moment.now_ms, 0, &queue, failure)) {
     return false;
   }
   *reason = judge_renewal(state.delegation.state, call.by, queue.others > 0, state.moment);
@@ -88,7 +88,7 @@ void delegation_renew(sqlite3_context* context, int, sqlite3_value** values) {
   const CallScope scope(connection, &failure);
   const auto read = [&] {
     read_token(values[3], &call.by);
-    return read_lock_name(values, &call.name, &failure) &&
+    return read_lock_name(connection, values, &call.name, &failure) &&
            read_holder(values[2], &call.by.holder, &failure) &&
            read_lease(values[4], &renewal.lease_ms, &failure);
   };

@@ -1,10 +1,10 @@
 #include "sqlite_ext/delegation/grant.h"
 
 #include <algorithm>
-#include <ctime>
 
 #include "core/base/failpoint.h"
 #include "core/base/layer.h"
+#include "sqlite_ext/delegation/commit_watch.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
@@ -43,7 +43,7 @@ bool Grant::look(Failure* failure) noexcept {
       !check_generation(connection_, state_.home.control.generation, failure) ||
       (!call_.request.empty() &&
        !read_receipt(connection_, state_.home.control, call_.mark(), &earlier_, failure)) ||
-      !read_queue(connection_, seal_key_, name, seq_, state_.moment.now_ms,
+      !read_queue(connection_, seal_key_, name, Awaited::delegation, seq_, state_.moment.now_ms,
                   connection_->lock_watch.free_from_ms(), &queue_, failure)) {
     return false;
   }
@@ -256,32 +256,6 @@ bool Grant::make_ready(Failure* failure) noexcept {
   return run_alone(connection_, write, failure);
 }
 
-// How a grant waits for its turn.
-
-namespace {
-
-// How often who comes next looks, and who comes after others.
-constexpr int64_t head_ms = 1;
-constexpr int64_t behind_ms = 5;
-
-void sleep_ms(int64_t ms) noexcept {
-  const std::timespec time{0, static_cast<long>(ms * 1000000)};
-  nanosleep(&time, nullptr);
-}
-
-// Rises when another connection has committed. Costs a fifth of a look.
-bool read_version(Connection* connection, int64_t* version, Failure* failure) noexcept {
-  Use use(connection, Sql::data_version);
-  if (use.step()) {
-    *version = sqlite3_column_int64(use.get(), 0);
-    return true;
-  }
-  failure->pass_on(connection->db, use.rc());
-  return false;
-}
-
-}  // namespace
-
 // Without the lock: would there be anything to do under it? What is to be refused is refused there.
 bool Grant::may_act() noexcept {
   Failure refused;
@@ -295,26 +269,16 @@ bool Grant::may_act() noexcept {
 
 bool Grant::pause(Failure* failure) noexcept {
   const int64_t sign_ms = queue_.own.seen_ms + place_ms / 2;  // of life, for who comes after
-  int64_t seen = 0;
-  Failure unread;  // where somebody is committing
-  if (!read_version(connection_, &seen, &unread) && !unread.is_busy()) {
-    *failure = unread;
+  CommitWatch watch(connection_);
+  if (!watch.note(failure)) {
     return false;
   }
-  for (;;) {
-    if (may_act() || boot_ms() >= std::min(until_ms_, sign_ms)) {
-      return true;
+  while (!may_act() && boot_ms() < std::min(until_ms_, sign_ms)) {
+    if (!watch.wait(std::min({until_ms_, sign_ms, due_ms_}), queue_.ahead == 0, failure)) {
+      return false;
     }
-    int64_t version = seen;
-    while (version == seen && boot_ms() < std::min({until_ms_, sign_ms, due_ms_})) {
-      sleep_ms(queue_.ahead > 0 ? behind_ms : head_ms);
-      if (!read_version(connection_, &version, &unread) && !unread.is_busy()) {
-        *failure = unread;
-        return false;
-      }
-    }
-    seen = version;
   }
+  return true;
 }
 
 // Where that fails the place is lost a little later, when no sign of life has come.
@@ -324,7 +288,8 @@ void Grant::leave() noexcept {
   }
   const auto write = [&](WriteProgress*, Failure* refused) {
     const LockName& name = call_.lock.name;
-    return read_queue(connection_, seal_key_, name, seq_, boot_ms(), 0, &queue_, refused) &&
+    return read_queue(connection_, seal_key_, name, Awaited::delegation, seq_, boot_ms(), 0,
+                      &queue_, refused) &&
            (!queue_.own_there || leave_queue(connection_, seal_key_, name, queue_.own, refused));
   };
   Failure unused;
@@ -337,7 +302,7 @@ bool Grant::recover(const Failure& tried, Failure* failure) noexcept {
     return make_ready(failure);
   }
   if (tried.is_busy() && boot_ms() < until_ms_) {
-    sleep_ms(head_ms);
+    sleep_briefly();
     return true;
   }
   *failure = tried;

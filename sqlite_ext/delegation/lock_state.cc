@@ -11,9 +11,10 @@
 
 namespace fence {
 
-bool read_lock_name(sqlite3_value** values, LockName* name, Failure* failure) noexcept {
+bool read_lock_name(Connection* connection, sqlite3_value** values, LockName* name,
+                    Failure* failure) noexcept {
   return read_name(values[0], reasons::bad_scope, &name->scope, failure) &&
-         read_name(values[1], reasons::bad_key, &name->key, failure);
+         read_key(values[1], connection->key_digits, &name->key, failure);
 }
 
 bool read_holder(sqlite3_value* value, WriterHash* holder, Failure* failure) noexcept {

@@ -16,7 +16,8 @@ struct LockCall {
 };
 
 // (scope, key, holder[, token]), the first arguments of most calls.
-bool read_lock_name(sqlite3_value** values, LockName* name, Failure* failure) noexcept;
+bool read_lock_name(Connection* connection, sqlite3_value** values, LockName* name,
+                    Failure* failure) noexcept;
 bool read_holder(sqlite3_value* value, WriterHash* holder, Failure* failure) noexcept;
 // Text that is no token at all is not refused here: nobody holds anything by it.
 void read_token(sqlite3_value* value, Holding* by) noexcept;

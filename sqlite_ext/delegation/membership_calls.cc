@@ -233,7 +233,7 @@ void home_of_key(sqlite3_context* context, int, sqlite3_value** values) {
   LockName name;
   Failure failure;
   const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
-  if (!scope.entered() || !read_lock_name(values, &name, &failure) ||
+  if (!scope.entered() || !read_lock_name(connection, values, &name, &failure) ||
       !read_home(connection, &arena, &home, &failure) || !check_versions(home, &failure)) {
     failure.raise(context);
     return;

@@ -114,6 +114,8 @@ bool Verifier::start_phase(Phase phase, Failure* failure) noexcept {
       return !looks_at_all() || format_ < shards_format || shards_.start(connection_, failure);
     case Phase::locks:
       return !looks_at_all() || format_ < delegations_format || locks_.start(connection_, failure);
+    case Phase::leases:
+      return format_ < leases_format || leases_.start(connection_, failure, range_);
     case Phase::keys:
       return keys_.start(connection_, range_, failure);
     case Phase::schema:
@@ -137,6 +139,8 @@ VerifyStep Verifier::run_phase(Failure* failure) noexcept {
       return shards_.next(&report_, failure);
     case Phase::locks:
       return locks_.next(&report_, failure);
+    case Phase::leases:
+      return leases_.next(&report_, failure);
     case Phase::keys:
       return keys_.next(&report_, failure);
     case Phase::schema:

@@ -27,6 +27,7 @@ class Verifier {
     protections,
     shards,
     locks,
+    leases,
     keys,
     done
   };
@@ -44,7 +45,7 @@ class Verifier {
   bool start_phase(Phase phase, Failure* failure) noexcept;
 
   Connection* connection_;
-  char names_[2 * longest_name];
+  char names_[longest_name + longest_key];
   VerifyRange range_;
   Phase phase_ = Phase::schema;
   SchemaCheck schema_;
@@ -58,6 +59,7 @@ class Verifier {
   Walk walk_;  // of the control row, settings, namespaces
   ShardWalk shards_{&context_};
   LockWalk locks_{&context_};
+  LeaseWalk leases_{&context_};
   KeyWalk keys_{&context_};
 };
 

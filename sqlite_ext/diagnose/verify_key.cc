@@ -46,7 +46,7 @@ bool KeyCheck::take_names(sqlite3_stmt* row, Problem bad_name, Problem index_dif
   std::string_view ns;
   std::string_view key;
   if (!read_text(row, walk_namespace, &ns) || !read_text(row, walk_key, &key) ||
-      check_name(ns) != NameFault::none || check_name(key) != NameFault::none) {
+      check_name(ns) != NameFault::none || check_key(key) != NameFault::none) {
     report_->add(bad_name, idx);
     return false;
   }

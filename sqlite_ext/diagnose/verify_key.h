@@ -59,6 +59,8 @@ enum class Problem : unsigned char {
   waiter_changed,
   floors_unreadable,
   floor_changed,
+  leases_unreadable,
+  lease_changed,
   records_unreadable,
   record_name,
   record_index,
@@ -123,7 +125,7 @@ class VerifyReport {
  private:
   static constexpr int problem_count = static_cast<int>(Problem::count_);
 
-  char names_[2 * longest_name];
+  char names_[longest_name + longest_key];
   std::string_view ns_;
   std::string_view key_;
   bool found_[problem_count] = {};

@@ -2,6 +2,7 @@
 #include "sqlite_ext/diagnose/verify_phases.h"
 #include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/state/lease_store.h"
 
 namespace fence {
 
@@ -89,7 +90,7 @@ void LockWalk::judge(VerifyReport* report) noexcept {
   std::string_view scope;
   std::string_view key;
   const bool named = read_text(row, rule.columns, &scope) && check_name(scope) == NameFault::none &&
-                     read_text(row, rule.columns + 1, &key) && check_name(key) == NameFault::none;
+                     read_text(row, rule.columns + 1, &key) && check_key(key) == NameFault::none;
   const bool of_key = named && current >= LockPhase::delegations;
   report->begin(named && current >= LockPhase::scopes ? scope : std::string_view(),
                 of_key ? key : std::string_view());
@@ -97,6 +98,24 @@ void LockWalk::judge(VerifyReport* report) noexcept {
     report->add(rule.changed);
   } else if (sqlite3_column_int(row, rule.columns + 2) != 0) {
     report->add(Problem::delegation_ahead);
+  }
+}
+
+const char* LeaseWalk::sql_of(LeasePhase) noexcept {
+  return "SELECT epoch, writer, run, deadline_ms, length_ms, seal, namespace, key"
+         " FROM main.fence_lease_v1 i WHERE %s ORDER BY namespace, key";
+}
+
+void LeaseWalk::judge(VerifyReport* report) noexcept {
+  constexpr int col_namespace = 6;
+  LogName name;
+  KeyLease lease;
+  const bool named = read_text(walk.row(), col_namespace, &name.ns) &&
+                     read_text(walk.row(), col_namespace + 1, &name.key);
+  report->begin(name.ns, name.key);
+  if (!named ||
+      (context_->seals_known && !take_key_lease(walk.row(), context_->seal_key, name, &lease))) {
+    report->add(Problem::lease_changed);
   }
 }
 

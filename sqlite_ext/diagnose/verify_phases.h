@@ -14,8 +14,9 @@ template <typename Self, typename Phase>
 class PhasedWalk {
  public:
   // The file must be of a format that has the tables.
-  bool start(Connection* connection, Failure* failure) noexcept {
+  bool start(Connection* connection, Failure* failure, const VerifyRange& range = {}) noexcept {
     connection_ = connection;
+    range_ = range;
     return start_phase(Phase{}, failure);
   }
 
@@ -51,10 +52,11 @@ class PhasedWalk {
       walk.stop();
       return true;
     }
-    return walk.start(connection_, Self::sql_of(phase), {}, failure);
+    return walk.start(connection_, Self::sql_of(phase), range_, failure);
   }
 
   Connection* connection_ = nullptr;
+  VerifyRange range_;
 };
 
 // The rows of shard spaces, for fence_verify.
@@ -92,6 +94,20 @@ class LockWalk : public PhasedWalk<LockWalk, LockPhase> {
  private:
   bool is_sound(std::string_view scope, std::string_view key) noexcept;
 
+  const VerifyContext* context_;
+};
+
+enum class LeasePhase : unsigned char { leases, done };
+
+class LeaseWalk : public PhasedWalk<LeaseWalk, LeasePhase> {
+ public:
+  explicit LeaseWalk(const VerifyContext* context) noexcept : context_(context) {}
+
+  static const char* sql_of(LeasePhase) noexcept;
+  static Problem unreadable_of(LeasePhase) noexcept { return Problem::leases_unreadable; }
+  void judge(VerifyReport* report) noexcept;
+
+ private:
   const VerifyContext* context_;
 };
 

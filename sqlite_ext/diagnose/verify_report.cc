@@ -68,6 +68,8 @@ constexpr ProblemRule rules[] = {
     {Problem::waiter_changed, error, "waiter", changed},
     {Problem::floors_unreadable, error, "table fence_token_floor_v1", unreadable},
     {Problem::floor_changed, error, "accepted token", changed},
+    {Problem::leases_unreadable, error, "table fence_lease_v1", unreadable},
+    {Problem::lease_changed, error, "lease", changed},
     {Problem::records_unreadable, error, "table fence_meta_v1", unreadable},
     {Problem::record_name, error, "record", bad_name},
     {Problem::record_index, error, "record", index_differs},
@@ -127,12 +129,8 @@ static_assert(in_order(), "each at its number");
 }  // namespace
 
 void VerifyReport::begin(std::string_view ns, std::string_view key) noexcept {
-  const auto keep = [this](std::string_view name, size_t at) {
-    const bool sound = check_name(name) == NameFault::none;
-    return copy_bytes(sound ? name : std::string_view(), names_ + at);
-  };
-  ns_ = keep(ns, 0);
-  key_ = keep(key, longest_name);
+  ns_ = copy_bytes(check_name(ns) == NameFault::none ? ns : "", names_);
+  key_ = copy_bytes(check_key(key) == NameFault::none ? key : "", names_ + longest_name);
   for (bool& found : found_) {
     found = false;
   }

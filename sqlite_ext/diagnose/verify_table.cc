@@ -75,7 +75,7 @@ struct VerifyTable : RowsTable<VerifyTable> {
          !read_name(arguments.values[arg_namespace], reasons::bad_namespace, &range.ns,
                     &failure)) ||
         (arguments.stated(arg_key) &&
-         !read_name(arguments.values[arg_key], reasons::bad_key, &range.key, &failure))) {
+         !read_text_key(arguments.values[arg_key], reasons::bad_key, &range.key, &failure))) {
       failure.name_key(range.ns, range.key);
       return failure.raise(base->pVtab);
     }

@@ -79,6 +79,29 @@ bool read_name(sqlite3_value* value, const Reason& fault, std::string_view* name
   return read_checked_text(value, check_name, fault, name, failure);
 }
 
+bool read_text_key(sqlite3_value* value, const Reason& fault, std::string_view* key,
+                   Failure* failure) noexcept {
+  return read_checked_text(value, check_key, fault, key, failure);
+}
+
+bool read_key(sqlite3_value* value, KeyDigits& digits, std::string_view* key,
+              Failure* failure) noexcept {
+  const int type = sqlite3_value_type(value);
+  ParsedNumber number{false, 0};
+  if (type == SQLITE_INTEGER) {
+    number = {true, sqlite3_value_int64(value)};
+  } else if (type == SQLITE_FLOAT) {
+    number = integer_from_double(sqlite3_value_double(value));
+  }
+  if (!number.ok) {
+    return read_text_key(value, reasons::bad_key, key, failure);
+  }
+  TextSink sink(digits, sizeof digits);
+  sink.put_number(number.value);
+  *key = {digits, sink.size()};
+  return true;
+}
+
 bool read_name_prefix(sqlite3_value* value, const Reason& fault, std::string_view* prefix,
                       Failure* failure) noexcept {
   return read_checked_text(value, check_name_prefix, fault, prefix, failure);
@@ -121,11 +144,16 @@ bool read_payload(sqlite3_value* value, std::string_view* payload, Failure* fail
   return read_bytes(value, reasons::bad_payload, payload, failure);
 }
 
-bool read_owner_call(sqlite3_value** values, OwnerCall* call, Failure* failure,
-                     RecentWriters* recent) noexcept {
-  return read_name(values[0], reasons::bad_namespace, &call->name.ns, failure) &&
-         read_name(values[1], reasons::bad_key, &call->name.key, failure) &&
-         read_claimant(values + 2, call, failure, recent);
+bool read_log_name(Connection* connection, sqlite3_value** values, LogName* name,
+                   Failure* failure) noexcept {
+  return read_name(values[0], reasons::bad_namespace, &name->ns, failure) &&
+         read_key(values[1], connection->key_digits, &name->key, failure);
+}
+
+bool read_owner_call(Connection* connection, sqlite3_value** values, OwnerCall* call,
+                     Failure* failure) noexcept {
+  return read_log_name(connection, values, &call->name, failure) &&
+         read_claimant(values + 2, call, failure, &connection->writers);
 }
 
 bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
@@ -204,13 +232,13 @@ class Texts {
 }  // namespace
 
 bool read_texts(Connection* connection, std::string_view json, Arena* arena, TextList* list,
-                Failure* failure) noexcept {
+                Failure* failure, Sql elements) noexcept {
   if (!is_json_array(json)) {
     list->fault = 0;
     return true;
   }
   Texts texts(arena);
-  Use use(connection, Sql::texts);
+  Use use(connection, elements);
   if (use.ready()) {
     bind_field(use.get(), 1, text_field(json));
   }

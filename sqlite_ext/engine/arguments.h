@@ -8,8 +8,11 @@
 #include "core/state/ownership.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/statements.h"
 
 namespace fence {
+
+struct Connection;
 
 // The first four arguments of most calls: (namespace, key, epoch, writer).
 
@@ -36,6 +39,17 @@ inline const Reason* judge_mode_of(const OwnerCall& call, ModeRule rule, Mode mo
 bool read_name(sqlite3_value* value, const Reason& fault, std::string_view* name,
                Failure* failure) noexcept;
 
+// The same for a key, which may be longer.
+bool read_text_key(sqlite3_value* value, const Reason& fault, std::string_view* key,
+                   Failure* failure) noexcept;
+
+using KeyDigits = char[sizeof "-9223372036854775808"];
+
+// A key given as TEXT or as a whole number (JavaScript drivers bind those as REAL). A number's
+// text, the one that a protected row has, is written to `digits`.
+bool read_key(sqlite3_value* value, KeyDigits& digits, std::string_view* key,
+              Failure* failure) noexcept;
+
 // The beginning of a name, which may be empty.
 bool read_name_prefix(sqlite3_value* value, const Reason& fault, std::string_view* prefix,
                       Failure* failure) noexcept;
@@ -55,8 +69,12 @@ bool read_payload(sqlite3_value* value, std::string_view* payload, Failure* fail
 
 // Four values. A NULL epoch is accepted here, with any writer: whether the
 // namespace's mode allows it is asked when the namespace is read (judge_mode_of).
-bool read_owner_call(sqlite3_value** values, OwnerCall* call, Failure* failure,
-                     RecentWriters* recent = nullptr) noexcept;
+bool read_owner_call(Connection* connection, sqlite3_value** values, OwnerCall* call,
+                     Failure* failure) noexcept;
+
+// The first two of them.
+bool read_log_name(Connection* connection, sqlite3_value** values, LogName* name,
+                   Failure* failure) noexcept;
 
 // The last two of them.
 bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
@@ -67,8 +85,6 @@ bool check_epoch_given(const OwnerCall& call, Failure* failure) noexcept;
 
 // The texts of a JSON array.
 
-struct Connection;
-
 struct TextList {
   const std::string_view* texts = nullptr;
   int64_t count = 0;
@@ -78,7 +94,7 @@ struct TextList {
 
 // Reads them into an arena. Where list->fault is known the rest is not read. False: failed.
 bool read_texts(Connection* connection, std::string_view json, Arena* arena, TextList* list,
-                Failure* failure) noexcept;
+                Failure* failure, Sql elements = Sql::texts) noexcept;
 
 }  // namespace fence
 

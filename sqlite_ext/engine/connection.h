@@ -76,6 +76,10 @@ struct Connection {
   OwedSynchronous owed_synchronous;
   // Of the refusal of a call: its space and an address live on while the call fails.
   ShardNames shard_names;
+  // The current call's key, if it is a number. A refusal points here until the call has ended.
+  KeyDigits key_digits;
+  // The last place that fence_acquire took in a queue. A ROLLBACK can bring its row back.
+  int64_t last_place = 0;
 
   // Fence's own SQL is running or being prepared (for the authorizer).
   bool armed = false;

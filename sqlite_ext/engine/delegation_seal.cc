@@ -70,6 +70,7 @@ constexpr uint64_t waiter_kind = 13;
 constexpr uint64_t token_floor_kind = 14;
 constexpr uint64_t request_kind = 15;
 constexpr uint64_t receipt_kind = 16;
+constexpr uint64_t lease_kind = 17;
 
 class Sealing {
  public:
@@ -186,6 +187,17 @@ Seal seal_receipt(const SealKey& seal_key, const RequestMark& mark,
       .add(receipt.token.counter)
       .add(receipt.deadline_ms)
       .add(number_of(receipt.recovery))
+      .finish();
+}
+
+Seal seal_lease(const SealKey& seal_key, const LockName& name, const KeyLease& lease) noexcept {
+  return Sealing(seal_key, lease_kind)
+      .add(name)
+      .add(lease.owner.epoch)
+      .add(lease.owner.writer.bytes)
+      .add(lease.run)
+      .add(lease.deadline_ms)
+      .add(lease.length_ms)
       .finish();
 }
 

@@ -4,6 +4,7 @@
 
 #include "core/delegation/delegation.h"
 #include "core/delegation/membership.h"
+#include "core/state/lease.h"
 #include "sqlite_ext/base/seal.h"
 
 namespace fence {
@@ -64,12 +65,23 @@ struct StoredDelegation {
   Maybe<Seal> request;  // a hash of what it was granted to
 };
 
+// A lease and a delegation of the same names have separate queues.
+enum class Awaited : unsigned char { delegation, lease };
+
+// The since_ms of a waiter in fence_acquire. It keeps the row out of the view delegation_waiters,
+// which an upgrade cannot replace: the application may own that name.
+constexpr int64_t lease_waiter = INT64_MAX;
+
 struct Waiter {
   int64_t seq = 0;
   WriterHash holder{};
   int64_t since_ms = 0;
   int64_t seen_ms = 0;   // when its process last said that it lives
   int64_t until_ms = 0;  // when it gives up
+
+  Awaited awaits() const noexcept {
+    return since_ms == lease_waiter ? Awaited::lease : Awaited::delegation;
+  }
 };
 
 // What a record lock is named by.
@@ -89,6 +101,7 @@ Seal seal_token_floor(const SealKey& seal_key, const LockName& name,
                       const TokenFloor& floor) noexcept;
 Seal seal_receipt(const SealKey& seal_key, const RequestMark& mark,
                   const GrantReceipt& receipt) noexcept;
+Seal seal_lease(const SealKey& seal_key, const LockName& name, const KeyLease& lease) noexcept;
 
 // Stands for the text of a request.
 Seal hash_request(const SealKey& seal_key, std::string_view request) noexcept;

@@ -148,7 +148,7 @@ KeptEvidence* make_evidence(const Refusal& refusal) noexcept {
   made->asserted_writer = refusal.asserted_writer;
   made->stored_writer = refusal.stored_writer;
   made->namespace_size = static_cast<unsigned char>(refusal.ns.size());
-  made->key_size = static_cast<unsigned char>(refusal.key.size());
+  made->key_size = static_cast<uint16_t>(refusal.key.size());
   auto* to = reinterpret_cast<char*>(made + 1);
   copy_bytes(refusal.ns, to);
   copy_bytes(refusal.key, to + refusal.ns.size());

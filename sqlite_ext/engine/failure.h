@@ -64,7 +64,7 @@ struct KeptEvidence {
   Maybe<WriterHash> asserted_writer;
   Maybe<WriterHash> stored_writer;
   unsigned char namespace_size = 0;  // 0: none
-  unsigned char key_size = 0;
+  uint16_t key_size = 0;
 
   std::string_view ns() const noexcept;
   std::string_view key() const noexcept;

@@ -38,6 +38,7 @@ SqlFunction fence_protect;
 SqlFunction fence_unprotect;
 SqlFunction fence_assert;
 SqlFunction fence_assert_many;
+SqlFunction fence_assert_keys;
 SqlFunction fence_assert_shard;
 SqlFunction shard_space_create;
 SqlFunction shard_of_key;
@@ -62,6 +63,10 @@ SqlFunction delegation_release_all;
 SqlFunction delegation_assert;
 SqlFunction delegation_accept;
 SqlFunction delegation_scope_set;
+SqlFunction fence_acquire;
+SqlFunction try_fence_acquire;
+SqlFunction fence_renew;
+SqlFunction fence_release;
 
 // The connection whose function is running.
 inline Connection* connection_of(sqlite3_context* context) noexcept {

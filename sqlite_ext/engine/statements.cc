@@ -48,7 +48,8 @@ constexpr const char* texts[] = {
     "'fence_oplog_v1',"
     " 'fence_value_v1', 'fence_protected_v1', 'fence_shard_space_v1', 'fence_shard_v1',"
     " 'fence_executor_v1', 'fence_home_v1', 'fence_life_v1', 'fence_scope_v1',"
-    " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1', 'fence_request_v1'))",
+    " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1', 'fence_request_v1',"
+    " 'fence_lease_v1'))",
     "SELECT format FROM main.fence_control_v1",
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal"
@@ -111,6 +112,9 @@ constexpr const char* texts[] = {
     " AND json_type(value, '$.epoch') IN ('integer', 'real', 'text'),"
     " json_extract(value, '$.key'), json_extract(value, '$.epoch'), value" FROM_ELEMENTS,
     "SELECT type = 'text', value" FROM_ELEMENTS,
+    // An integer beyond 64 bits has the type 'integer' and a REAL value.
+    "SELECT type IN ('text', 'integer') AND typeof(value) = type,"
+    " CAST(value AS TEXT)" FROM_ELEMENTS,
     "SELECT relation, namespace, key_columns, key, authority, subscriber, seal"
     " FROM main.fence_protected_v1 ORDER BY relation",
     "INSERT INTO main.fence_protected_v1(relation, namespace, key_columns, key, authority,"
@@ -194,7 +198,7 @@ constexpr const char* texts[] = {
     "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
     " WHERE scope = +?1 AND key = +?2 ORDER BY seq",
     "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
-    " WHERE ?1 IS NULL OR scope = ?1 ORDER BY seq",
+    " WHERE ?1 IS NULL OR scope = ?1 AND since_ms <= seen_ms ORDER BY seq",
     "INSERT INTO main.fence_waiter_v1(seq, scope, key, holder, since_ms, seen_ms, until_ms, seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
     "UPDATE main.fence_waiter_v1 SET scope = ?2, key = ?3, holder = ?4, since_ms = ?5,"
@@ -213,6 +217,14 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_request_v1 SET mark = ?2, epoch = ?3, incarnation = ?4, deadline_ms = ?5,"
     " recovery = ?6, seal = ?7 WHERE counter = +?1",
     "DELETE FROM main.fence_request_v1 WHERE counter = +?1",
+    "SELECT epoch, writer, run, deadline_ms, length_ms, seal FROM main.fence_lease_v1"
+    " WHERE namespace = +?1 AND key = +?2",
+    "INSERT INTO main.fence_lease_v1(namespace, key, epoch, writer, run, deadline_ms, length_ms,"
+    " seal) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+    "UPDATE main.fence_lease_v1 SET epoch = ?3, writer = ?4, run = ?5, deadline_ms = ?6,"
+    " length_ms = ?7, seal = ?8 WHERE namespace = +?1 AND key = +?2",
+    "DELETE FROM main.fence_lease_v1 WHERE namespace = +?1 AND key = +?2",
+    "PRAGMA main.locking_mode",
     "PRAGMA main.user_version",
     "PRAGMA main.data_version",
     "PRAGMA main.wal_autocheckpoint",

@@ -52,6 +52,7 @@ enum class Sql : unsigned char {
   update_setting,
   claims,  // the elements of a JSON array of claims
   texts,   // the elements of a JSON array of texts
+  keys,    // likewise, of texts and integers
   protections,
   insert_protection,
   update_protection,
@@ -93,7 +94,7 @@ enum class Sql : unsigned char {
   update_delegation,
   delete_delegation,
   waiters,           // of a key, in their order
-  waiters_of_scope,  // their numbers and keys; of all scopes where it is NULL
+  waiters_of_scope,  // their numbers and keys; if it is NULL, all, and those for leases too
   insert_waiter,
   update_waiter,
   delete_waiter,
@@ -105,6 +106,11 @@ enum class Sql : unsigned char {
   insert_receipt,
   update_receipt,
   delete_receipt,
+  read_lease,
+  insert_lease,
+  update_lease,
+  delete_lease,
+  locking_mode,
   user_version,
   data_version,
   wal_autocheckpoint,

@@ -218,6 +218,25 @@ bool check_installed(Connection* connection, Failure* failure) noexcept {
   return read_format(connection, &format, failure) && check_format(format, failure);
 }
 
+bool check_leases_format(Connection* connection, Failure* failure) noexcept {
+  static const Reason too_old = {
+      Code::configuration,
+      "the file has Fence's format %n, which has no leases and no keys of more than 255 bytes",
+      "upgrade the file with SELECT fence_install()"};
+  int64_t format = 0;
+  if (!read_format(connection, &format, failure) || !check_format(format, failure)) {
+    return false;
+  }
+  if (format < leases_format) {
+    failure->refuse(too_old, format);
+  }
+  return format >= leases_format;
+}
+
+bool check_key_fits(Connection* connection, std::string_view key, Failure* failure) noexcept {
+  return key.size() <= longest_name || check_leases_format(connection, failure);
+}
+
 namespace {
 
 const Reason not_flushed = {Code::configuration,
@@ -260,46 +279,71 @@ bool set_synchronous(Connection* connection, int level) noexcept {
   return read_number(connection, Sql::synchronous, &now, &unread) && now == level;
 }
 
-// At the end of a scope that has set another level.
-void give_back(Connection* connection, int level, int set) noexcept {
-  if (set_synchronous(connection, level)) {
-    return;
-  }
+void owe(Connection* connection, int level, int set) noexcept {
   OwedSynchronous* owed = &connection->owed_synchronous;
   owed->level = owed->level < 0 ? level : owed->level;
   owed->instead = set;
 }
 
+// At the end of a scope that has set another level.
+void give_back(Connection* connection, int level, int set) noexcept {
+  if (!set_synchronous(connection, level)) {
+    owe(connection, level, set);
+  }
+}
+
+// Raises the level to *needed. Sets *before only if it was lower.
+bool raise_synchronous(Connection* connection, int* before, int* needed,
+                       Failure* failure) noexcept {
+  int level = 0;
+  JournalMode mode;
+  if (!layer(Layer::durable_claim)) {
+    return true;
+  }
+  if (!read_number(connection, Sql::synchronous, &level, failure) ||
+      !read_journal_mode(connection, &mode, failure)) {
+    return false;
+  }
+  // In mode DELETE the unlink of the journal is the commit, and only EXTRA syncs its directory.
+  *needed = std::strcmp(mode.name, "delete") == 0 && layer(Layer::directory_sync) ? extra : full;
+  if (level >= *needed) {
+    return true;
+  }
+  *before = level;
+  try_synchronous(connection, *needed);
+  if (!read_number(connection, Sql::synchronous, &level, failure)) {
+    return false;
+  }
+  if (level < *needed) {
+    Refusal refusal;
+    refusal.reason = &not_flushed;
+    refusal.fault = *needed == extra ? "EXTRA" : "FULL";
+    failure->refuse(refusal);
+  }
+  return level >= *needed;
+}
+
 }  // namespace
 
 DurableCommit::DurableCommit(Connection* connection, Failure* failure) noexcept
-    : connection_(connection) {
-  if (!layer(Layer::durable_claim) || sqlite3_get_autocommit(connection->db) == 0) {
-    return;
-  }
-  int level = 0;
-  JournalMode mode;
-  ready_ = read_number(connection, Sql::synchronous, &level, failure) &&
-           read_journal_mode(connection, &mode, failure);
-  // In mode DELETE the unlink of the journal is the commit, and only EXTRA syncs its directory.
-  needed_ = std::strcmp(mode.name, "delete") == 0 && layer(Layer::directory_sync) ? extra : full;
-  if (ready_ && level < needed_) {
-    restore_ = level;
-    try_synchronous(connection, needed_);
-    ready_ = read_number(connection, Sql::synchronous, &level, failure) && level >= needed_;
-    if (!ready_ && !failure->failed()) {
-      Refusal refusal;
-      refusal.reason = &not_flushed;
-      refusal.fault = needed_ == extra ? "EXTRA" : "FULL";
-      failure->refuse(refusal);
-    }
-  }
-}
+    : connection_(connection),
+      ready_(sqlite3_get_autocommit(connection->db) == 0 ||
+             raise_synchronous(connection, &restore_, &needed_, failure)) {}
 
 DurableCommit::~DurableCommit() {
   if (restore_ >= 0) {
     give_back(connection_, restore_, needed_);
   }
+}
+
+bool flush_this_commit(Connection* connection, Failure* failure) noexcept {
+  int before = -1;
+  int needed = 0;
+  const bool raised = raise_synchronous(connection, &before, &needed, failure);
+  if (before >= 0) {
+    owe(connection, before, needed);
+  }
+  return raised;
 }
 
 bool force_flush(Connection* connection, Failure* failure) noexcept {

@@ -20,6 +20,8 @@ constexpr int64_t shards_format = 3;
 constexpr int64_t delegations_format = 4;
 // And the receipts of grants.
 constexpr int64_t receipts_format = 5;
+// And leases on keys, and keys of more than 255 bytes.
+constexpr int64_t leases_format = 5;
 
 // Longest name of a journal mode ("truncate"), and room to spare.
 struct JournalMode {
@@ -88,6 +90,12 @@ constexpr bool is_known_format(int64_t format) noexcept {
 bool check_installed(Connection* connection, Failure* failure) noexcept;
 bool check_format(int64_t format, Failure* failure) noexcept;
 
+// Fails with ZF012 in a file older than leases_format.
+bool check_leases_format(Connection* connection, Failure* failure) noexcept;
+// The same before a long key is first stored: Fence 0.1.0 may still use the file, and would report
+// the row as corrupt.
+bool check_key_fits(Connection* connection, std::string_view key, Failure* failure) noexcept;
+
 namespace reasons {
 extern const Reason not_installed;
 extern const Reason partly_installed;
@@ -117,8 +125,12 @@ class DurableCommit {
   Connection* connection_;
   int restore_ = -1;  // the application's; -1 if it need not be restored
   int needed_ = 0;
-  bool ready_ = true;
+  bool ready_;
 };
+
+// The same for the application's transaction, from xSync. SQLite is back in autocommit mode by
+// then and accepts the pragma, but has not begun to commit. return_synchronous restores the level.
+bool flush_this_commit(Connection* connection, Failure* failure) noexcept;
 
 // Rewrites the file's first page unchanged, so that the commit is flushed. A call that finds its
 // work done confirms an earlier commit, whose process may have been killed just before the flush.

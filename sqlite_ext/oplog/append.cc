@@ -172,7 +172,7 @@ bool append_one(Connection* connection, sqlite3_value** values, NewEntry* entry,
   AppendCall call;
   call.entries = entry;
   call.count = 1;
-  if (!read_owner_call(values, &call.owner, failure, &connection->writers) ||
+  if (!read_owner_call(connection, values, &call.owner, failure) ||
       !read_number(values[4], reasons::bad_idx, &entry->idx, failure) ||
       !read_payload(values[5], &entry->payload, failure)) {
     failure->name_key(call.owner.name.ns, call.owner.name.key);

@@ -168,7 +168,7 @@ bool append_many(Connection* connection, int count, sqlite3_value** values, int6
                  Failure* failure) noexcept {
   AppendCall call;
   Batch batch;
-  if (!read_owner_call(values, &call.owner, failure, &connection->writers) ||
+  if (!read_owner_call(connection, values, &call.owner, failure) ||
       !read_batch(count, values, &call, &batch, failure)) {
     failure->name_key(call.owner.name.ns, call.owner.name.key);
     return false;

@@ -11,29 +11,12 @@
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/state/namespace_store.h"
 #include "sqlite_ext/state/shard_store.h"
+#include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
-// Taking ownership of keys, as a transaction of its own.
-
-struct Connection;
-
 namespace {
-
-LastIdx last_idx_of(const LogState& log) noexcept {
-  return log.end.last_ever() >= 0 ? LastIdx(log.end.last_ever()) : LastIdx();
-}
-
-// Makes log.record the claimant's. A deleted key begins a new life, with a new log.
-void take_over(const Claimant& claimant, LogState* log) noexcept {
-  if (!log->lives()) {
-    begin_life(log);
-  }
-  log->record.epoch = claimant.epoch;
-  log->record.writer = claimant.writer;
-  note_tail(log);
-}
 
 // In a shard space a key is claimed by the owner of its shard, at the shard's epoch; then by what
 // its record says.
@@ -53,68 +36,103 @@ bool judge_log_claim(Connection* connection, const LogState& log, const OwnerCal
   return false;
 }
 
-// One claim under main's write lock.
-bool claim_locked(Connection* connection, const OwnerCall& call, LastIdx* last,
-                  Failure* failure) noexcept {
-  LogState log;
-  ClaimVerdict verdict;
-  if (!read_log(connection, call, judge_owner_mode, &log, failure) ||
-      !judge_log_claim(connection, log, call, &verdict, failure)) {
-    return false;
-  }
-  FENCE_FAILPOINT("claim.judged");
-  if (verdict.action == ClaimAction::take) {
-    take_over(call.claimant, &log);
-    if (!store_record(connection, call.name, &log, failure)) {
+// The claims of one call, which succeed or fail together.
+struct Claims {
+  const OwnerCall* calls;
+  int count;
+  LastIdx* last;  // receives one answer for each
+};
+
+// Checks each claim against what is stored, then calls act(call, &log, action).
+template <typename Act>
+bool for_each_claim(Connection* connection, const Claims& claims, Act act,
+                    Failure* failure) noexcept {
+  for (int i = 0; i < claims.count; ++i) {
+    const OwnerCall& call = claims.calls[i];
+    LogState log;
+    ClaimVerdict verdict;
+    if (!read_log(connection, call, judge_owner_mode, &log, failure) ||
+        !judge_log_claim(connection, log, call, &verdict, failure) ||
+        !act(call, &log, verdict.action)) {
+      failure->name_key(call.name.ns, call.name.key);
       return false;
     }
+    claims.last[i] = log.last_idx();
   }
-  FENCE_FAILPOINT("claim.stored");
-  *last = last_idx_of(log);
   return true;
 }
 
-// Would the claim be refused by what is stored now? Takes no lock.
-bool claim_stands(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
-  LogState log;
-  ClaimVerdict verdict;
-  return read_log(connection, call, judge_owner_mode, &log, failure) &&
-         judge_log_claim(connection, log, call, &verdict, failure);
-}
-
-}  // namespace
-
-// Claims count keys in one commit that is flushed to disk: all of them or none.
-// last: receives one answer for each. Refused (ZF012) while a transaction is open.
-bool run_claims(Connection* connection, const OwnerCall* calls, int count, LastIdx* last,
-                Failure* failure) noexcept {
-  const auto for_each = [&](Failure* refused, auto claim) {
-    for (int i = 0; i < count; ++i) {
-      if (!claim(calls[i], &last[i], refused)) {
-        refused->name_key(calls[i].name.ns, calls[i].name.key);
-        return false;
-      }
-    }
+// Would they be refused by what is stored now? Takes no lock. *reopens: none changes anything.
+bool judge_claims(Connection* connection, const Claims& claims, bool* reopens,
+                  Failure* failure) noexcept {
+  *reopens = true;
+  const auto note = [&](const OwnerCall&, LogState*, ClaimAction action) {
+    *reopens &= action == ClaimAction::reopen;
     return true;
   };
-  const auto judge = [&](Failure* stale) {
-    return for_each(stale, [&](const OwnerCall& call, LastIdx*, Failure* refused) {
-      return claim_stands(connection, call, refused);
-    });
-  };
-  const auto write = [&](WriteProgress*, Failure* refused) {
-    const bool done = for_each(refused, [&](const OwnerCall& call, LastIdx* answer, Failure* why) {
-      return claim_locked(connection, call, answer, why);
-    });
-    FENCE_FAILPOINT("claim.before_commit");
+  return for_each_claim(connection, claims, note, failure);
+}
+
+bool write_claims(Connection* connection, const Claims& claims, WriteProgress* progress,
+                  Failure* failure) noexcept {
+  const auto write = [&](const OwnerCall& call, LogState* log, ClaimAction action) {
+    FENCE_FAILPOINT("claim.judged");
+    progress->partial |= action == ClaimAction::take;
+    const bool done = action == ClaimAction::reopen ? remember_epoch(connection, call, failure)
+                                                    : take_over(connection, call, log, failure) &&
+                                                          remember_claim(connection, call, failure);
+    FENCE_FAILPOINT("claim.stored");
     return done;
   };
-  const bool done = run_alone(connection, judge, write, failure);
-  FENCE_FAILPOINT("claim.after_commit");
+  // The application's transaction goes on after a refusal, so none may come after the first write.
+  bool reopens = false;
+  const bool done = (claims.count == 1 || connection->own_transaction ||
+                     judge_claims(connection, claims, &reopens, failure)) &&
+                    for_each_claim(connection, claims, write, failure);
+  FENCE_FAILPOINT("claim.before_commit");
   return done;
 }
 
-namespace {
+// After BEGIN, a re-open is only an assertion and must not take the write lock, whereas a takeover
+// must take it before it reads (see write_scope.h). *reopens: the claims need no lock.
+bool look_before_locking(Connection* connection, const Claims& claims, bool* reopens,
+                         Failure* failure) noexcept {
+  if (sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_NONE) {
+    SideConnection opened;
+    Connection* side = opened.open(connection);
+    Failure unused;  // a refusal is found again below, in the caller's snapshot
+    if (side == nullptr ||
+        !(judge_claims(side, claims, reopens, &unused) ? *reopens : unused.dooms())) {
+      *reopens = false;
+      return true;
+    }
+  }
+  return enter_block(connection, failure) && judge_claims(connection, claims, reopens, failure);
+}
+
+bool run_claims(Connection* connection, const Claims& claims, Failure* failure) noexcept {
+  bool reopens = false;
+  if (sqlite3_get_autocommit(connection->db) == 0 &&
+      sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_WRITE &&
+      !look_before_locking(connection, claims, &reopens, failure)) {
+    return false;
+  }
+  if (reopens) {
+    WriteProgress none;
+    connection->transaction.durable =
+        true;  // the first claim may have been killed before its flush
+    return write_claims(connection, claims, &none, failure);
+  }
+  const auto judge = [&](Failure* stale) {
+    return judge_claims(connection, claims, &reopens, stale);
+  };
+  const auto write = [&](WriteProgress* progress, Failure* refused) {
+    return write_claims(connection, claims, progress, refused);
+  };
+  const bool done = run_durably(connection, judge, write, failure, OnRefusal::go_on);
+  FENCE_FAILPOINT("claim.after_commit");
+  return done;
+}
 
 bool claim_one(Connection* connection, sqlite3_value** values, OwnerCall* call, LastIdx* last,
                Failure* failure) noexcept {
@@ -122,8 +140,9 @@ bool claim_one(Connection* connection, sqlite3_value** values, OwnerCall* call, 
   if (!scope.entered()) {
     return false;
   }
-  const bool done = read_owner_call(values, call, failure) && check_epoch_given(*call, failure) &&
-                    run_claims(connection, call, 1, last, failure);
+  const bool done = read_owner_call(connection, values, call, failure) &&
+                    check_epoch_given(*call, failure) &&
+                    run_claims(connection, {call, 1, last}, failure);
   failure->name_key(call->name.ns, call->name.key);
   return done;
 }
@@ -228,7 +247,7 @@ bool ClaimList::add(sqlite3_stmt* element, const OwnerCall& common, Failure* fai
   Failure fault;
   OwnerCall call = common;
   if (sqlite3_column_int(element, 0) != 1 || has_nul(json_of(element)) ||
-      !read_name(sqlite3_column_value(element, 1), reasons::bad_key, &call.name.key, &fault) ||
+      !read_text_key(sqlite3_column_value(element, 1), reasons::bad_key, &call.name.key, &fault) ||
       !read_number(sqlite3_column_value(element, 2), reasons::bad_epoch, &call.claimant.epoch,
                    &fault)) {
     failure->refuse(reasons::bad_claims, count_ + 1);
@@ -303,10 +322,10 @@ bool claim_many(Connection* connection, sqlite3_value** values, ClaimList* list,
     return in_namespace(false);
   }
   if (list->count() == 0) {
-    return in_namespace(check_alone(connection, failure) &&
-                        check_mode(connection, common, judge_owner_mode, failure));
+    return in_namespace(check_mode(connection, common, judge_owner_mode, failure));
   }
-  return in_namespace(run_claims(connection, list->calls(), list->count(), list->last(), failure));
+  return in_namespace(
+      run_claims(connection, {list->calls(), list->count(), list->last()}, failure));
 }
 
 }  // namespace

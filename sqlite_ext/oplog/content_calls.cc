@@ -9,13 +9,14 @@
 
 namespace fence {
 
-// fenced_delete: the end of a key's life, as a transaction of its own.
+// fenced_delete: the end of a key's life.
 
 namespace {
 
 bool judge_deleter(Connection* connection, const OwnerCall& call, LogState* log,
                    DeleteAction* action, Failure* failure) noexcept {
-  if (!read_log(connection, call, judge_mode, log, failure)) {
+  if (!check_epoch_used(connection, call, failure) ||
+      !read_log(connection, call, judge_mode, log, failure)) {
     return false;
   }
   const DeleteVerdict verdict = judge_delete(log->ownership(), log->lives(), call.claimant);
@@ -31,18 +32,20 @@ bool run_delete(Connection* connection, const OwnerCall& call, int64_t* removed,
   const auto judge = [&](Failure* stale) {
     LogState log;
     DeleteAction action = DeleteAction::refuse;
-    return judge_deleter(connection, call, &log, &action, stale);
+    return name_refusal(call, judge_deleter(connection, call, &log, &action, stale), stale);
   };
-  const auto write = [&](WriteProgress*, Failure* refused) {
+  const auto write = [&](WriteProgress* progress, Failure* refused) {
     LogState log;
     DeleteAction action = DeleteAction::refuse;
     if (!judge_deleter(connection, call, &log, &action, refused)) {
-      return false;
+      return name_refusal(call, false, refused);
     }
+    progress->partial = action == DeleteAction::remove;
     return action == DeleteAction::nothing ||
-           end_life(connection, call.name, {}, &log, removed, refused);
+           (end_life(connection, call.name, {}, &log, removed, refused) &&
+            remember_claim(connection, call, refused));
   };
-  return check_writer(connection, call, failure) && run_alone(connection, judge, write, failure);
+  return run_durably(connection, judge, write, failure, OnRefusal::doom);
 }
 
 }  // namespace
@@ -53,7 +56,7 @@ void fenced_delete(sqlite3_context* context, int, sqlite3_value** values) {
   int64_t removed = 0;
   Failure failure;
   const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_owner_call(values, &call, &failure) ||
+  if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
       !run_delete(connection, call, &removed, &failure)) {
     failure.name_key(call.name.ns, call.name.key);
     failure.raise(context);
@@ -124,7 +127,7 @@ void fenced_drop_prefix(sqlite3_context* context, int, sqlite3_value** values) {
   const auto write = [&](LogState* log, WriteProgress* progress, Failure* refused) {
     return trim_locked(connection, call.name, through, log, &removed, progress, refused);
   };
-  if (!scope.entered() || !read_owner_call(values, &call, &failure) ||
+  if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
       !read_number(values[4], reasons::bad_through, &through, &failure) ||
       !run_owner_write(connection, call, write, &failure)) {
     failure.name_key(call.name.ns, call.name.key);
@@ -145,8 +148,9 @@ struct ValueCall {
 };
 
 // (namespace, key, epoch, writer, name)
-bool read_value_call(sqlite3_value** values, ValueCall* call, Failure* failure) noexcept {
-  return read_owner_call(values, &call->owner, failure) &&
+bool read_value_call(Connection* connection, sqlite3_value** values, ValueCall* call,
+                     Failure* failure) noexcept {
+  return read_owner_call(connection, values, &call->owner, failure) &&
          read_name(values[4], reasons::bad_value_name, &call->name, failure);
 }
 
@@ -210,7 +214,7 @@ void fenced_put(sqlite3_context* context, int, sqlite3_value** values) {
   bool changed = false;
   Failure failure;
   const CallScope scope(connection, &failure);
-  const bool done = scope.entered() && read_value_call(values, &call, &failure) &&
+  const bool done = scope.entered() && read_value_call(connection, values, &call, &failure) &&
                     read_bytes(values[5], reasons::bad_value, &call.value, &failure) &&
                     put(connection, call, &changed, &failure);
   answer(context, call, done, changed, &failure);
@@ -222,7 +226,7 @@ void fenced_remove(sqlite3_context* context, int, sqlite3_value** values) {
   bool changed = false;
   Failure failure;
   const CallScope scope(connection, &failure);
-  const bool done = scope.entered() && read_value_call(values, &call, &failure) &&
+  const bool done = scope.entered() && read_value_call(connection, values, &call, &failure) &&
                     remove(connection, call, &changed, &failure);
   answer(context, call, done, changed, &failure);
 }

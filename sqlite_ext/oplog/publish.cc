@@ -211,15 +211,16 @@ bool publish(Connection* connection, const PublishCall& call, bool* published,
          run_alone(connection, judge, write, failure);
 }
 
-bool read_publish_call(sqlite3_value** values, PublishCall* call, Failure* failure) noexcept {
+bool read_publish_call(Connection* connection, sqlite3_value** values, PublishCall* call,
+                       Failure* failure) noexcept {
   LogName& staged = call->staged.name;
-  if (!read_owner_call(values, &call->target, failure)) {
+  if (!read_owner_call(connection, values, &call->target, failure)) {
     return false;
   }
   call->staged = call->target;
   call->staged.writer_sound = true;  // the target's mode decides whether it matters
   if (!read_name(values[4], reasons::bad_staged_namespace, &staged.ns, failure) ||
-      !read_name(values[5], reasons::bad_staged_key, &staged.key, failure) ||
+      !read_text_key(values[5], reasons::bad_staged_key, &staged.key, failure) ||
       !read_number(values[6], reasons::bad_published_last, &call->expected_last, failure)) {
     return false;
   }
@@ -239,7 +240,7 @@ void fenced_publish(sqlite3_context* context, int, sqlite3_value** values) {
   bool published = false;
   Failure failure;
   const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_publish_call(values, &call, &failure) ||
+  if (!scope.entered() || !read_publish_call(connection, values, &call, &failure) ||
       !publish(connection, call, &published, &failure)) {
     if (failure.refusal().ns.empty()) {
       failure.name_key(call.target.name.ns, call.target.name.key);

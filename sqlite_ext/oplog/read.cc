@@ -27,6 +27,7 @@ const Reason key_not_given = {
 
 struct Bounds {
   LogName name;
+  KeyDigits digits;
   int64_t from = 0;
   int64_t to = greatest_number;
   int64_t max = default_max;
@@ -54,7 +55,7 @@ struct ReadTable : RowsTable<ReadTable> {
     };
     return read_name(arguments.values[arg_namespace], reasons::bad_namespace, &bounds->name.ns,
                      failure) &&
-           read_name(arguments.values[arg_key], reasons::bad_key, &bounds->name.key, failure) &&
+           read_key(arguments.values[arg_key], bounds->digits, &bounds->name.key, failure) &&
            bound(arg_from, &bounds->from) && bound(arg_to, &bounds->to) &&
            bound(arg_max, &bounds->max);
   }
@@ -227,7 +228,7 @@ void fence_check(sqlite3_context* context, int, sqlite3_value** values) {
   OwnerCall call;
   Failure failure;
   const CallScope scope(connection, &failure, WhenDoomed::refused, Intent::asks);
-  if (!scope.entered() || !read_owner_call(values, &call, &failure) ||
+  if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
       !check_owner(connection, call, &failure)) {
     failure.name_key(call.name.ns, call.name.key);
     failure.raise(context);

@@ -78,20 +78,20 @@ bool assert_key(Connection* connection, const OwnerCall& call, Failure* failure)
          remember_epoch(connection, call, failure);
 }
 
-bool read_keys(Connection* connection, sqlite3_value* value, Arena* arena, TextList* keys,
-               Failure* failure) noexcept {
+bool read_keys(Connection* connection, sqlite3_value* value, Sql elements, Arena* arena,
+               TextList* keys, Failure* failure) noexcept {
   std::string_view json;
   if (sqlite3_value_type(value) != SQLITE_TEXT) {
     failure->refuse(reasons::bad_keys, 0);
     return false;
   }
   if (!read_bytes(value, reasons::bad_keys, &json, failure) ||
-      !read_texts(connection, json, arena, keys, failure)) {
+      !read_texts(connection, json, arena, keys, failure, elements)) {
     return false;
   }
   const bool is_array = !keys->fault.known || keys->fault.value > 0;
   for (int64_t i = 0; is_array && i < keys->count; ++i) {
-    if (check_name(keys->texts[i]) != NameFault::none) {
+    if (check_key(keys->texts[i]) != NameFault::none) {
       keys->fault = i + 1;  // at or before the one that is known
       break;
     }
@@ -211,7 +211,7 @@ void fence_assert(sqlite3_context* context, int, sqlite3_value** values) {
   OwnerCall call;
   Failure failure;
   const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_owner_call(values, &call, &failure) ||
+  if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
       !begin_assertion(connection, call, &failure) ||
       !check_epoch_used(connection, call, &failure) ||
       !connection->protected_tables.check_namespace(connection, call.name.ns, &failure) ||
@@ -221,8 +221,10 @@ void fence_assert(sqlite3_context* context, int, sqlite3_value** values) {
   }
 }
 
+namespace {
+
 // (namespace, keys, epoch, writer): all of them or none.
-void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
+void assert_array(sqlite3_context* context, sqlite3_value** values, Sql elements) noexcept {
   Connection* connection = connection_of(context);
   Arena arena;
   TextList keys;
@@ -231,13 +233,23 @@ void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
   const CallScope scope(connection, &failure);
   const auto read = [&] {
     return read_name(values[0], reasons::bad_namespace, &call.name.ns, &failure) &&
-           read_keys(connection, values[1], &arena, &keys, &failure) &&
+           read_keys(connection, values[1], elements, &arena, &keys, &failure) &&
            read_claimant(values + 2, &call, &failure);
   };
   if (!scope.entered() || !read() || !assert_many(connection, &call, keys, &failure)) {
     failure.name_key(call.name.ns, call.name.key);
     fail_assertion(context, connection, failure);
   }
+}
+
+}  // namespace
+
+void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
+  assert_array(context, values, Sql::texts);
+}
+
+void fence_assert_keys(sqlite3_context* context, int, sqlite3_value** values) {
+  assert_array(context, values, Sql::keys);
 }
 
 // fence_key: the text of a key of several columns.

@@ -98,7 +98,8 @@ bool read_call(Connection* connection, int count, sqlite3_value** values, Protec
   }
   if (count > 3 && sqlite3_value_type(values[3]) != SQLITE_NULL) {
     std::string_view key;
-    if (!read_name(values[3], reasons::bad_constant_key, &key, failure)) {
+    if (!read_text_key(values[3], reasons::bad_constant_key, &key, failure) ||
+        !check_key_fits(connection, key, failure)) {
       return false;
     }
     wanted->key = key;

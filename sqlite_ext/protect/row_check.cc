@@ -57,7 +57,7 @@ class RowKey {
     if (fault_ != nullptr || keys.find(ns, text_) != nullptr) {
       return fault_ == nullptr;
     }
-    const NameFault found = check_name(text_);
+    const NameFault found = check_key(text_);
     fault_ = found == NameFault::none ? nullptr : describe(found);
     return false;
   }

@@ -85,7 +85,7 @@ bool take_delegation(sqlite3_stmt* row, const SealKey& seal_key, LockName* name,
   state->exists = true;
   delegation->request.known = sqlite3_column_type(row, col_request) != SQLITE_NULL;
   return read_text(row, col_scope, &name->scope) && check_name(name->scope) == NameFault::none &&
-         read_text(row, col_key, &name->key) && check_name(name->key) == NameFault::none &&
+         read_text(row, col_key, &name->key) && check_key(name->key) == NameFault::none &&
          read_16_bytes(row, col_holder, state->holder.bytes) &&
          read_count(row, col_epoch, &state->reign.epoch) &&
          read_count(row, col_incarnation, &state->reign.incarnation) &&

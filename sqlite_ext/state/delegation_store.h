@@ -77,8 +77,8 @@ struct Queue {
   Waiter own;
 };
 bool read_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                int64_t own_seq, int64_t now_ms, int64_t free_from_ms, Queue* queue,
-                Failure* failure) noexcept;
+                Awaited awaited, int64_t own_seq, int64_t now_ms, int64_t free_from_ms,
+                Queue* queue, Failure* failure) noexcept;
 
 // Puts a waiter at the end, and forgets a few that were killed.
 bool join_queue(Connection* connection, const SealKey& seal_key, const LockName& name,

@@ -47,9 +47,18 @@ const int64_t* AssertedKeys::find(std::string_view ns, std::string_view key) con
 
 bool AssertedKeys::add(std::string_view ns, std::string_view key, int64_t epoch,
                        int level) noexcept {
-  if (find(ns, key) != nullptr) {
-    return true;
-  }
+  return find(ns, key) != nullptr || push(ns, key, epoch, level);
+}
+
+int64_t AssertedKeys::at(size_t position, LogName* name) const noexcept {
+  Entry* entry = stack_[position];
+  *name = {{entry->bytes(), entry->ns_size}, {entry->bytes() + entry->ns_size, entry->key_size}};
+  return entry->epoch;
+}
+
+bool AssertedKeys::push(std::string_view ns, std::string_view key, int64_t epoch,
+                        int level) noexcept {
+  last_found_ = nullptr;  // it may be the entry that is hidden now
   if (size_ == capacity_ && !grow()) {
     return false;
   }

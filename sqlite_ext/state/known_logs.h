@@ -34,6 +34,10 @@ class AssertedKeys {
   const int64_t* find(std::string_view ns, std::string_view key) const noexcept;
   // Remembers a key; one that is there stays as it is. False: out of memory.
   bool add(std::string_view ns, std::string_view key, int64_t epoch, int level) noexcept;
+  // Remembers a key in any case. Its earlier entry is hidden until this one is forgotten.
+  bool push(std::string_view ns, std::string_view key, int64_t epoch, int level) noexcept;
+  // Returns the epoch of an entry, counted from the oldest.
+  int64_t at(size_t position, LogName* name) const noexcept;
 
   // The key that was used under the lowest number. False: there is none.
   bool find_lowest(std::string_view* ns, std::string_view* key, int64_t* epoch) const noexcept;

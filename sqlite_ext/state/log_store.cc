@@ -296,6 +296,9 @@ bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntr
 
 bool store_record(Connection* connection, const LogName& name, LogState* log,
                   Failure* failure) noexcept {
+  if (!log->stored && !check_key_fits(connection, name.key, failure)) {
+    return false;
+  }
   const StoredRecord& record = log->record;
   const Seal seal = seal_record(log->seal_key, name.ns, name.key, record);
   Row row;
@@ -327,6 +330,21 @@ void begin_life(LogState* log) noexcept {
   log->record.epoch = floor;
   log->end = LogEnd();
   log->last_seal = Seal{};
+}
+
+void set_owner(const Claimant& owner, LogState* log) noexcept {
+  log->record.epoch = owner.epoch;
+  log->record.writer = owner.writer;
+  note_tail(log);
+}
+
+bool take_over(Connection* connection, const OwnerCall& call, LogState* log,
+               Failure* failure) noexcept {
+  if (!log->lives()) {
+    begin_life(log);
+  }
+  set_owner(call.claimant, log);
+  return store_record(connection, call.name, log, failure);
 }
 
 void note_tail(LogState* log) noexcept {

@@ -33,6 +33,9 @@ struct LogState {
   Seal last_seal{};  // of the newest entry, or of the last trimmed one, or zeros
 
   bool lives() const noexcept { return stored && !record.deleted_at.known; }
+  LastIdx last_idx() const noexcept {
+    return end.last_ever() >= 0 ? LastIdx(end.last_ever()) : LastIdx();
+  }
   Record ownership() const noexcept {
     Record found =
         stored ? record_of_row(record.epoch, record.writer, record.deleted_at.known) : Record();
@@ -74,6 +77,13 @@ bool store_record(Connection* connection, const LogName& name, LogState* log,
 
 // Makes log that of a key without content and owner, whose floor stays.
 void begin_life(LogState* log) noexcept;
+
+// Changes the owner in log->record. The entries so far are noted as those of earlier owners.
+void set_owner(const Claimant& owner, LogState* log) noexcept;
+
+// The same for a claim, and stores the record. A deleted key begins again with an empty log.
+bool take_over(Connection* connection, const OwnerCall& call, LogState* log,
+               Failure* failure) noexcept;
 
 // Notes the newest entry in log->record, for whoever later asks whether it is still there.
 void note_tail(LogState* log) noexcept;

@@ -50,7 +50,7 @@ void take_row(sqlite3_stmt* row, const SealKey& seal_key, Arena* arena,
               check_name(stored->ns) == NameFault::none;
   possible &= keep_text(row, col_key_columns, arena, &stored->key_columns);
   possible &=
-      !has_key || (keep_text(row, col_key, arena, &key) && check_name(key) == NameFault::none);
+      !has_key || (keep_text(row, col_key, arena, &key) && check_key(key) == NameFault::none);
   if (has_key) {
     stored->key = key;
   }

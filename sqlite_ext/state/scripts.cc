@@ -13,6 +13,7 @@ const char* const current =
 #include "sql/sqlite/shard/shards.inc"
 #include "sql/sqlite/delegation/delegations.inc"
 #include "sql/sqlite/delegation/requests.inc"
+#include "sql/sqlite/lease/leases.inc"
     ;
 
 const char* const steps[] = {

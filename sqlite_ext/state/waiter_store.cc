@@ -58,7 +58,7 @@ struct NamedWaiter {
   Waiter waiter;
   LockName name;
   char scope[longest_name];
-  char key[longest_name];
+  char key[longest_key];
 };
 bool find_over(Connection* connection, const SealKey& seal_key, std::string_view scope,
                int64_t now_ms, int64_t most, NamedWaiter* found, bool* there,
@@ -88,7 +88,7 @@ bool take_waiter(sqlite3_stmt* row, const SealKey& seal_key, LockName* name,
   Seal seal{};
   return read_integer(row, col_seq, &waiter->seq) && waiter->seq > 0 &&
          read_text(row, col_scope, &name->scope) && check_name(name->scope) == NameFault::none &&
-         read_text(row, col_key, &name->key) && check_name(name->key) == NameFault::none &&
+         read_text(row, col_key, &name->key) && check_key(name->key) == NameFault::none &&
          read_16_bytes(row, col_holder, waiter->holder.bytes) &&
          read_integer(row, col_since_ms, &waiter->since_ms) &&
          read_integer(row, col_seen_ms, &waiter->seen_ms) &&
@@ -106,8 +106,8 @@ bool is_waiting(const Waiter& waiter, int64_t now_ms, int64_t free_from_ms) noex
 }  // namespace
 
 bool read_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                int64_t own_seq, int64_t now_ms, int64_t free_from_ms, Queue* queue,
-                Failure* failure) noexcept {
+                Awaited awaited, int64_t own_seq, int64_t now_ms, int64_t free_from_ms,
+                Queue* queue, Failure* failure) noexcept {
   *queue = Queue();
   Use use(connection, Sql::waiters);
   if (use.ready()) {
@@ -123,7 +123,7 @@ bool read_queue(Connection* connection, const SealKey& seal_key, const LockName&
     if (waiter.seq == own_seq) {
       queue->own_there = true;
       queue->own = waiter;
-    } else if (is_waiting(waiter, now_ms, free_from_ms)) {
+    } else if (waiter.awaits() == awaited && is_waiting(waiter, now_ms, free_from_ms)) {
       queue->first = queue->others == 0 ? waiter.holder : queue->first;
       ++queue->others;
       queue->ahead += own_seq == 0 || waiter.seq < own_seq ? 1 : 0;
@@ -138,7 +138,7 @@ bool join_queue(Connection* connection, const SealKey& seal_key, const LockName&
   for (int64_t i = 0; i < at_once; ++i) {
     NamedWaiter killed;
     bool there = false;
-    if (!find_over(connection, seal_key, {}, waiter.since_ms, at_once, &killed, &there, failure) ||
+    if (!find_over(connection, seal_key, {}, waiter.seen_ms, at_once, &killed, &there, failure) ||
         (there && !leave_queue(connection, seal_key, killed.name, killed.waiter, failure))) {
       return false;
     }

@@ -18,8 +18,16 @@ namespace {
 
 const Reason judges_locks = {
     Code::configuration,
-    "the TEMP table fence_transaction judges the delegations of this transaction at its COMMIT",
+    "the TEMP table fence_transaction is needed at the COMMIT of this transaction",
     "keep it: Fence makes it and needs it"};
+
+template <typename Act>
+void for_each_stack(Transaction* transaction, Act act) noexcept {
+  for (AssertedKeys* stack : {&transaction->keys, &transaction->claims, &transaction->releases,
+                              &transaction->shards, &transaction->locks}) {
+    act(stack);
+  }
+}
 
 // Does each delegation that was asserted still count? A release gives none of them more time. Where
 // nothing is written they may have been renewed since.
@@ -42,6 +50,25 @@ bool check_locks(Connection* connection, Failure* failure) noexcept {
   return false;
 }
 
+// SQLite calls xSync before it commits any file, and lets it run statements. It calls it again if
+// the COMMIT was busy and is repeated.
+bool prepare_commit(Connection* connection, Failure* failure) noexcept {
+  const Transaction& transaction = connection->transaction;
+  if (!transaction.durable || sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_WRITE) {
+    return true;
+  }
+  const LimitScope limits(connection->db);
+  for (size_t i = 0; i < transaction.releases.size(); ++i) {
+    LogName name;
+    const int64_t epoch = transaction.releases.at(i, &name);
+    if (!release_key(connection, name, epoch, failure)) {
+      failure->name_key(name.ns, name.key);
+      return false;
+    }
+  }
+  return flush_this_commit(connection, failure);
+}
+
 struct TransactionTable : VirtualTable {
   static constexpr const char* columns = "CREATE TABLE x(unused)";
   // Were it eponymous as well, temp.fence_transaction would resolve to main's.
@@ -53,7 +80,7 @@ struct TransactionTable : VirtualTable {
 
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     Transaction& transaction = connection->transaction;
-    const bool judges = transaction.doomed || transaction.locks.size() > 0;
+    const bool judges = transaction.doomed || transaction.durable || transaction.locks.size() > 0;
     if (!judges || !layer(Layer::tx_destroy)) {
       // SQLite forgets a dropped table without a word about its transaction.
       if (transaction.carrier == table) {
@@ -102,13 +129,16 @@ struct TransactionTable : VirtualTable {
     Failure failure;
     if (connection->transaction.doomed) {
       failure.refuse_doomed(connection->transaction.first.get());
-    } else if (check_locks(connection, &failure)) {
+    } else if (check_locks(connection, &failure) && prepare_commit(connection, &failure)) {
       return SQLITE_OK;
     }
     return failure.raise(table);
   }
 
-  static int commit(sqlite3_vtab* table) noexcept { return end(table, false); }
+  static int commit(sqlite3_vtab* table) noexcept {
+    return_synchronous(connection_of(table));
+    return end(table, false);
+  }
   static int rollback(sqlite3_vtab* table) noexcept { return end(table, true); }
 
   static int end(sqlite3_vtab* table, bool rolled_back) noexcept {
@@ -129,9 +159,7 @@ struct TransactionTable : VirtualTable {
     if (transaction.level > level) {
       transaction.level = level;
     }
-    transaction.keys.lower_to(transaction.level);
-    transaction.shards.lower_to(transaction.level);
-    transaction.locks.lower_to(transaction.level);
+    for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->lower_to(transaction.level); });
     return SQLITE_OK;
   }
 
@@ -139,12 +167,16 @@ struct TransactionTable : VirtualTable {
   // application has believed itself the owner all along.
   static int rollback_to(sqlite3_vtab* table, int number) noexcept {
     Connection* connection = connection_of(table);
-    connection->transaction.keys.forget_above(number);
-    connection->transaction.shards.forget_above(number);
-    connection->transaction.locks.forget_above(number);
+    Transaction& transaction = connection->transaction;
+    transaction.level = number + 1;  // SQLite drops the later savepoints without xRelease
+    for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->forget_above(number); });
+    if (transaction.doomed_claim > transaction.claims.size()) {
+      transaction.doomed = false;
+      transaction.doomed_claim = 0;
+    }
     connection->protected_tables.forget();  // the schema may be an older one again
     if (layer(Layer::logs_undone)) {
-      connection->transaction.logs.clear();
+      transaction.logs.clear();
     }
     return SQLITE_OK;
   }
@@ -192,9 +224,10 @@ void Transaction::clear() noexcept {
   level = 0;
   journal_settled = false;
   tables_compared = false;
-  keys.clear();
-  shards.clear();
-  locks.clear();
+  doomed_claim = 0;
+  durable = false;
+  began_life = false;
+  for_each_stack(this, [](AssertedKeys* stack) { stack->clear(); });
   if (layer(Layer::logs_end)) {
     logs.clear();
   }
@@ -237,8 +270,29 @@ void doom(Connection* connection, const Refusal& first) noexcept {
     roll_back(connection);
     return;
   }
-  connection->transaction.first.keep(first);
-  connection->transaction.doomed = true;
+  Transaction& transaction = connection->transaction;
+  transaction.first.keep(first);
+  transaction.doomed = true;
+  const int64_t* claim = transaction.claims.find(first.ns, first.key);
+  if (claim != nullptr && !first.of_delegation && first.space.empty() &&
+      layer(Layer::claim_dooms)) {
+    transaction.doomed_claim = static_cast<size_t>(*claim);
+  }
+}
+
+bool release_key(Connection* connection, const LogName& name, int64_t epoch,
+                 Failure* failure) noexcept {
+  OwnerCall key;
+  key.name = name;
+  LogState log;
+  if (!read_log(connection, key, nullptr, &log, failure)) {
+    return false;
+  }
+  if (log.ownership().state != RecordState::live || log.record.epoch != epoch) {
+    return true;
+  }
+  set_owner({epoch, nobody.writer}, &log);
+  return store_record(connection, name, &log, failure);
 }
 
 void roll_back(Connection* connection) noexcept {

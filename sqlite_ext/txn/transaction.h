@@ -32,14 +32,23 @@ struct Transaction {
   sqlite3_vtab* carrier = nullptr;
   bool doomed = false;
   KeptRefusal first;  // the refusal that doomed it
-  int level = 0;      // number of open savepoints
+  // If the refused key was claimed in this transaction: the size of `claims` with that claim on
+  // top. Rolling it back ends the doom. Otherwise 0.
+  size_t doomed_claim = 0;
+  int level = 0;  // number of open savepoints
   // Something was written to main: from here on its journal mode is settled.
   bool journal_settled = false;
   // The schema was compared with what is remembered of protected tables.
   bool tables_compared = false;
+  // It changes ownership, so its COMMIT is flushed.
+  bool durable = false;
+  // It has begun a new incarnation, which a ROLLBACK would undo.
+  bool began_life = false;
   AssertedKeys keys;
-  AssertedKeys shards;  // by their space and their number as text
-  AssertedKeys locks;   // delegations, each with when it ends (see DelegationEnd)
+  AssertedKeys claims;    // keys taken over or deleted, each with its position here, from 1
+  AssertedKeys releases;  // keys that lose the owner of this epoch at COMMIT
+  AssertedKeys shards;    // by their space and their number as text
+  AssertedKeys locks;     // delegations, each with when it ends (see DelegationEnd)
   KnownLogs logs;
 
   bool enlisted() const noexcept { return carrier != nullptr; }
@@ -54,12 +63,17 @@ bool in_transaction(sqlite3* db) noexcept;
 bool enlist(Connection* connection, Failure* failure) noexcept;
 
 // From here on the current transaction cannot commit: COMMIT fails with ZF009
-// and everything is rolled back, whatever savepoints are rolled back before.
+// and everything is rolled back, whatever savepoints are rolled back before. The exception is a
+// refusal on a key that the transaction has claimed: see doomed_claim.
 void doom(Connection* connection, const Refusal& first) noexcept;
 
 // Ends the transaction that is open, if there is one, and keeps nothing of it; works
 // also when the application has cancelled what is running.
 void roll_back(Connection* connection) noexcept;
+
+// Leaves the key without an owner, if it still has the one of that epoch.
+bool release_key(Connection* connection, const LogName& name, int64_t epoch,
+                 Failure* failure) noexcept;
 
 // Fails with ZF009 when the current transaction is doomed.
 bool check_not_doomed(Connection* connection, Failure* failure) noexcept;

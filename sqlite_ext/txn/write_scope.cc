@@ -58,9 +58,9 @@ bool lock_main(Connection* connection, Failure* failure) noexcept {
   return false;
 }
 
-void settle_joined(Connection* connection, const WriteProgress& progress,
-                   const Failure& failure) noexcept {
-  if (failure.dooms()) {
+void settle_joined(Connection* connection, const WriteProgress& progress, const Failure& failure,
+                   OnRefusal on_refusal) noexcept {
+  if (failure.dooms() && on_refusal == OnRefusal::doom) {
     doom(connection, failure.refusal());
   } else if (progress.partial) {
     Refusal refusal;
@@ -130,6 +130,23 @@ bool remember_epoch(Connection* connection, const OwnerCall& call, Failure* fail
   Transaction& transaction = connection->transaction;
   if (!transaction.enlisted() || !call.epoch_given() ||
       transaction.keys.add(call.name.ns, call.name.key, call.claimant.epoch, transaction.level)) {
+    return true;
+  }
+  failure->out_of_memory();
+  return false;
+}
+
+bool remember_claim(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
+  if (!transaction.enlisted()) {
+    return true;
+  }
+  const LogName& name = call.name;
+  const auto position = static_cast<int64_t>(transaction.claims.size() + 1);
+  const int level = layer(Layer::claim_restores) ? transaction.level : 0;
+  if (transaction.claims.push(name.ns, name.key, position, transaction.level) &&
+      (!call.epoch_given() ||
+       transaction.keys.push(name.ns, name.key, call.claimant.epoch, level))) {
     return true;
   }
   failure->out_of_memory();

@@ -39,9 +39,13 @@ bool end_own(Connection* connection, bool done, Failure* failure) noexcept;
 // Takes main's write lock in the transaction of the application.
 bool lock_main(Connection* connection, Failure* failure) noexcept;
 
+// What a refusal of ownership does to the application's transaction. One that a claim gets says
+// nothing about the transaction's writes.
+enum class OnRefusal : unsigned char { doom, go_on };
+
 // Dooms the application's transaction if the failure of a write demands it.
-void settle_joined(Connection* connection, const WriteProgress& progress,
-                   const Failure& failure) noexcept;
+void settle_joined(Connection* connection, const WriteProgress& progress, const Failure& failure,
+                   OnRefusal on_refusal = OnRefusal::doom) noexcept;
 
 // Fails (ZF012) where the application has a transaction open: for calls that are
 // a transaction of their own.
@@ -53,7 +57,8 @@ bool check_alone(Connection* connection, Failure* failure,
 // when it refuses. write(WriteProgress*, Failure*) judges again under the lock,
 // then writes.
 template <typename Judge, typename Write>
-bool run_write(Connection* connection, Judge judge, Write write, Failure* failure) noexcept {
+bool run_write(Connection* connection, Judge judge, Write write, Failure* failure,
+               OnRefusal on_refusal = OnRefusal::doom) noexcept {
   Transaction& transaction = connection->transaction;
   if (!transaction.journal_settled && !check_storage(connection, failure)) {
     return false;
@@ -86,7 +91,7 @@ bool run_write(Connection* connection, Judge judge, Write write, Failure* failur
     connection->storage.opened(connection->db);
     transaction.journal_settled |= transaction.enlisted() && progress.partial;
   } else {
-    settle_joined(connection, progress, *failure);
+    settle_joined(connection, progress, *failure, on_refusal);
   }
   return done;
 }
@@ -133,6 +138,19 @@ bool run_alone(Connection* connection, Write write, Failure* failure) noexcept {
       connection, [](Failure*) { return true; }, write, failure);
 }
 
+// A change of ownership: as run_alone, or as part of the application's transaction, whose COMMIT
+// is then flushed.
+template <typename Judge, typename Write>
+bool run_durably(Connection* connection, Judge judge, Write write, Failure* failure,
+                 OnRefusal on_refusal) noexcept {
+  if (!in_transaction(connection->db)) {
+    return run_alone(connection, judge, write, failure);
+  }
+  const bool done = run_write(connection, judge, write, failure, on_refusal);
+  connection->transaction.durable |= done;
+  return done;
+}
+
 // The same for calls about record locks whose effect may end with the machine: in WAL mode no flush
 // is waited for.
 template <typename Write>
@@ -155,37 +173,44 @@ bool judge_writer(Connection* connection, const OwnerCall& call, LogState* log, 
 bool check_epoch_used(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
 bool remember_epoch(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
 
+// The call has taken the key over or deleted it. That asserts the key, in place of any earlier
+// assertion, until it is rolled back. The earlier one need not be checked again: SQLite gives no
+// write lock to a transaction whose snapshot another commit has outdated.
+bool remember_claim(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
+
 // Before the content of an unfenced call: a key that does not live begins to, and
 // nobody owns it.
 bool bring_to_life(Connection* connection, const OwnerCall& call, LogState* log,
                    WriteProgress* progress, Failure* failure) noexcept;
+
+// Returns `done`. A refusal is named before the transaction is doomed by it.
+inline bool name_refusal(const OwnerCall& call, bool done, Failure* failure) noexcept {
+  if (!done) {
+    failure->name_key(call.name.ns, call.name.key);
+  }
+  return done;
+}
 
 // judge(LogState*, Failure*) is judge_writer, or more than that; write(LogState*,
 // WriteProgress*, Failure*) goes on from there under main's write lock.
 template <typename Judge, typename Write>
 bool run_owner_write(Connection* connection, const OwnerCall& call, Judge judge, Write write,
                      Failure* failure) noexcept {
-  // Named before the transaction is doomed by it.
-  const auto named = [&](bool done, Failure* refused) {
-    if (!done) {
-      refused->name_key(call.name.ns, call.name.key);
-    }
-    return done;
-  };
   const auto decide = [&](LogState* log, Failure* refused) {
     return check_epoch_used(connection, call, refused) && judge(log, refused);
   };
   const auto ask = [&](Failure* stale) {
     LogState log;
-    return named(decide(&log, stale), stale);
+    return name_refusal(call, decide(&log, stale), stale);
   };
   const auto act = [&](WriteProgress* progress, Failure* refused) {
     LogState log;
-    return named(decide(&log, refused) && remember_epoch(connection, call, refused) &&
-                     write(&log, progress, refused),
-                 refused);
+    return name_refusal(call,
+                        decide(&log, refused) && remember_epoch(connection, call, refused) &&
+                            write(&log, progress, refused),
+                        refused);
   };
-  return named(run_write(connection, ask, act, failure), failure);
+  return name_refusal(call, run_write(connection, ask, act, failure), failure);
 }
 
 template <typename Write>

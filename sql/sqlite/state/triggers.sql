@@ -58,7 +58,8 @@ END;
 
 -- Line by line: what never changes; a claim, for somebody, and above the floor of the
 -- namespace where the key has none; under one epoch the writer stays and a deleted
--- key stays deleted, unless an unfenced write begins a new life with nobody as owner;
+-- key stays deleted, unless an unfenced write begins a new life with nobody as owner,
+-- or fence_release takes the owner from a key that lives;
 -- an epoch falls (fence_reset) only together with its owner; the marks move forward
 -- within a life.
 CREATE TRIGGER main.fence_meta_update BEFORE UPDATE ON fence_meta_v1
@@ -69,7 +70,8 @@ WHEN CASE WHEN 0 THEN 0
   NEW.epoch > OLD.epoch AND (NEW.writer = x'00000000000000000000000000000000' OR NEW.deleted_at IS NOT NULL) OR -- layer: plain_half
   OLD.epoch = -1 AND NEW.epoch >= 0 AND NEW.epoch <= ifnull((SELECT floor FROM fence_namespace_v1 WHERE namespace = NEW.namespace), -1) OR -- layer: plain_half
   NEW.epoch = OLD.epoch AND (NEW.writer IS NOT OLD.writer OR (OLD.deleted_at IS NOT NULL AND NEW.deleted_at IS NOT OLD.deleted_at)) AND -- layer: plain_half
-    NOT (OLD.deleted_at IS NOT NULL AND NEW.deleted_at IS NULL AND NEW.writer = x'00000000000000000000000000000000' AND EXISTS (SELECT 1 FROM fence_namespace_v1 WHERE namespace = NEW.namespace AND mode IN ('unfenced', 'optional'))) OR -- layer: plain_half
+    NOT (OLD.deleted_at IS NOT NULL AND NEW.deleted_at IS NULL AND NEW.writer = x'00000000000000000000000000000000' AND EXISTS (SELECT 1 FROM fence_namespace_v1 WHERE namespace = NEW.namespace AND mode IN ('unfenced', 'optional'))) AND -- layer: plain_half
+    NOT (OLD.deleted_at IS NULL AND NEW.deleted_at IS NULL AND NEW.writer = x'00000000000000000000000000000000') OR -- layer: plain_half
   NEW.epoch < OLD.epoch AND (NEW.epoch < 0 OR NEW.writer <> x'00000000000000000000000000000000' OR NEW.deleted_at IS NOT OLD.deleted_at) OR -- layer: plain_half
   OLD.deleted_at IS NULL AND NEW.deleted_at IS NULL AND (NEW.tail < OLD.tail OR NEW.trimmed < OLD.trimmed OR NEW.reset_last < OLD.reset_last) OR -- layer: plain_half
   0 END

@@ -1,0 +1,46 @@
+#include "sqlite_ext/delegation/commit_watch.h"
+
+#include <ctime>
+
+#include "sqlite_ext/engine/connection.h"
+
+namespace fence {
+
+namespace {
+
+// How often who comes next looks, and who comes after others.
+constexpr int64_t head_ms = 1;
+constexpr int64_t behind_ms = 5;
+
+void sleep_ms(int64_t ms) noexcept {
+  const std::timespec time{0, static_cast<long>(ms * 1000000)};
+  nanosleep(&time, nullptr);
+}
+
+}  // namespace
+
+void sleep_briefly() noexcept { sleep_ms(head_ms); }
+
+bool CommitWatch::note(Failure* failure) noexcept {
+  Use use(connection_, Sql::data_version);
+  if (use.step()) {
+    version_ = sqlite3_column_int64(use.get(), 0);
+  } else if ((use.rc() & 0xff) != SQLITE_BUSY) {  // busy: a commit is in progress
+    failure->pass_on(connection_->db, use.rc());
+    return false;
+  }
+  return true;
+}
+
+bool CommitWatch::wait(int64_t until_ms, bool first, Failure* failure) noexcept {
+  const int64_t seen = version_;
+  while (version_ == seen && boot_ms() < until_ms) {
+    sleep_ms(first ? head_ms : behind_ms);
+    if (!note(failure)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+}  // namespace fence

@@ -1,0 +1,324 @@
+// fence_acquire and try_fence_acquire.
+//
+// A waiter holds no lock and no snapshot. It has a row in the queue, reads the key again after each
+// commit of another connection, and takes it under the write lock once its turn has come. In a
+// deferred transaction that has not used main yet, all but that last step run on a side connection.
+// A caller that already has a snapshot or the lock cannot wait: it would never see a release.
+#include <algorithm>
+
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/delegation/commit_watch.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/lease/lease_state.h"
+#include "sqlite_ext/state/delegation_store.h"
+#include "sqlite_ext/txn/side_connection.h"
+#include "sqlite_ext/txn/write_scope.h"
+
+namespace fence {
+
+namespace {
+
+// How long a place is valid unless it is refreshed. wait_ms can be a day, and each new connection
+// waits place_ms behind the place of a killed process until that has expired.
+constexpr int64_t place_valid_ms = 10 * place_ms;
+// The same once its turn has come, while the caller's transaction takes the lock. That transaction
+// deletes the row, so a ROLLBACK brings it back.
+constexpr int64_t turn_valid_ms = place_ms / 4;
+// How long a wait on a side connection may miss sqlite3_interrupt on the caller's.
+constexpr int64_t interrupt_ms = 20;
+
+bool passes(const Reason* reason, Failure* failure) noexcept {
+  if (reason != nullptr) {
+    failure->refuse(*reason);
+  }
+  return reason == nullptr;
+}
+
+class Acquire {
+ public:
+  explicit Acquire(Connection* caller) noexcept : caller_(caller), waiting_(caller) {}
+
+  bool read(int count, sqlite3_value** values, Failure* failure) noexcept;
+  bool run(Failure* failure) noexcept;
+
+  const LogName& name() const noexcept { return call_.name; }
+  void put_result(bool tried, JsonText* json) const noexcept {
+    put_acquired(tried, call_.claimant.epoch, writer_.text, log_.last_idx(), lease_ms_, json);
+  }
+
+ private:
+  LockName queue_name() const noexcept { return {call_.name.ns, call_.name.key}; }
+  bool has_place() const noexcept { return joined_ && queue_.own_there; }
+  bool has_turn() const noexcept { return remaining_ms_ == 0 && ahead_ == 0; }
+  bool can_wait() const noexcept {
+    return sqlite3_txn_state(caller_->db, "main") == SQLITE_TXN_NONE;
+  }
+
+  bool look(Connection* connection, Failure* failure) noexcept;
+  bool check_turn(Failure* failure) const noexcept;
+  bool take_locked(WriteProgress* progress, Failure* failure) noexcept;
+  bool take(Failure* failure) noexcept;
+  bool look_in_recorded_run(Failure* failure) noexcept;
+  bool attempt(Failure* failure) noexcept;
+  bool write_place(Failure* failure) noexcept;
+  bool keep_place(Failure* failure) noexcept;
+  bool pause(CommitWatch* watch, Failure* failure) noexcept;
+  bool wait_and_take(Failure* failure) noexcept;
+  void leave() noexcept;
+
+  Connection* caller_;
+  Connection* waiting_;  // the caller's, or a side connection
+  OwnerCall call_;
+  int64_t lease_ms_ = default_key_lease_ms;
+  int64_t wait_ms_ = 0;
+  MintedWriter writer_{};
+
+  int64_t until_ms_ = 0;
+  bool last_attempt_ = true;
+  bool joined_ = false;  // caller_->last_place is this call's
+
+  // What look() found.
+  LogState log_;
+  LeaseState state_;
+  Queue queue_;
+  int64_t remaining_ms_ = 0;
+  int64_t ahead_ = 0;
+};
+
+// (namespace, key[, lease_ms[, wait_ms]])
+bool Acquire::read(int count, sqlite3_value** values, Failure* failure) noexcept {
+  return read_log_name(caller_, values, &call_.name, failure) &&
+         (count < 3 || read_lease_ms(values[2], &lease_ms_, failure)) &&
+         (count < 4 || (read_number(values[3], reasons::bad_lease_wait_ms, &wait_ms_, failure) &&
+                        passes(judge_lease_wait_ms(wait_ms_), failure)));
+}
+
+bool Acquire::look(Connection* connection, Failure* failure) noexcept {
+  const LogName& name = call_.name;
+  log_ = LogState();
+  queue_ = Queue();
+  // A caller that waits no longer cannot watch whether a silent waiter is alive, and ignores it.
+  const int64_t free_from_ms = last_attempt_ ? 0 : waiting_->lock_watch.free_from_ms();
+  if (!read_log(connection, call_, nullptr, &log_, failure) ||
+      !passes(judge_acquire_rule(log_.rule), failure) ||
+      !state_.read(connection, name, log_, failure) ||
+      (state_.run_recorded() &&
+       !read_queue(connection, log_.seal_key, queue_name(), Awaited::lease, caller_->last_place,
+                   state_.now_ms(), free_from_ms, &queue_, failure))) {
+    return false;
+  }
+  const int64_t* released = connection->transaction.releases.find(name.ns, name.key);
+  const bool own = released != nullptr && *released == log_.record.epoch;
+  remaining_ms_ = own ? 0 : state_.remaining_ms(log_);
+  ahead_ = has_place() ? queue_.ahead : queue_.others;
+  ahead_ = own || !layer(Layer::fair_queue) ? 0 : ahead_;
+  return true;
+}
+
+bool Acquire::check_turn(Failure* failure) const noexcept {
+  if (!has_turn()) {
+    failure->refuse(lease_refusal(log_.ownership(), remaining_ms_));
+  }
+  return has_turn();
+}
+
+bool Acquire::take_locked(WriteProgress* progress, Failure* failure) noexcept {
+  const int64_t floor = layer(Layer::floor_check) ? log_.rule.floor : -1;
+  if (!passes(mint_epoch(log_.ownership(), floor, &call_.claimant.epoch), failure)) {
+    return false;
+  }
+  unsigned char random[16];
+  sqlite3_randomness(sizeof random, random);
+  writer_ = mint_writer(random);
+  call_.claimant.writer = writer_.hash;
+  progress->partial = true;
+  return state_.begin_run(caller_, failure) &&
+         (!queue_.own_there ||
+          leave_queue(caller_, log_.seal_key, queue_name(), queue_.own, failure)) &&
+         take_over(caller_, call_, &log_, failure) &&
+         state_.extend(caller_, call_.name, log_, lease_ms_, failure) &&
+         remember_claim(caller_, call_, failure);
+}
+
+bool Acquire::take(Failure* failure) noexcept {
+  const auto judge = [&](Failure* refused) {
+    return look(caller_, refused) && check_turn(refused);
+  };
+  const auto write = [&](WriteProgress* progress, Failure* refused) {
+    waiting_->lock_watch.have(boot_ms());
+    return judge(refused) && take_locked(progress, refused);
+  };
+  waiting_->lock_watch.ask(boot_ms());
+  return run_durably(caller_, judge, write, failure, OnRefusal::go_on);
+}
+
+// A new run is committed by itself, so that leases from before it expire even if this call fails.
+bool Acquire::look_in_recorded_run(Failure* failure) noexcept {
+  const auto record = [&](WriteProgress*, Failure* refused) {
+    return look(waiting_, refused) && state_.begin_run(waiting_, refused);
+  };
+  return look(waiting_, failure) && (state_.run_recorded() || run_alone(waiting_, record, failure));
+}
+
+bool Acquire::attempt(Failure* failure) noexcept {
+  const bool beside = waiting_ != caller_;
+  if (!look_in_recorded_run(failure)) {
+    const bool side_is_useless =
+        beside && failure->code() == Code::none && (last_attempt_ || !failure->is_busy());
+    if (!side_is_useless) {
+      return false;
+    }
+    *failure = Failure();
+    last_attempt_ = true;
+    return take(failure);
+  }
+  // The caller's transaction keeps the lock if it finds the key taken after all, and then cannot
+  // wait on. So it first holds a place that keeps others from overtaking it.
+  return check_turn(failure) &&
+         (!beside || last_attempt_ || (keep_place(failure) && check_turn(failure))) &&
+         take(failure);
+}
+
+bool Acquire::write_place(Failure* failure) noexcept {
+  Waiter* own = &queue_.own;
+  own->since_ms = lease_waiter;
+  own->seen_ms = state_.now_ms();
+  own->until_ms = has_turn() ? own->seen_ms + turn_valid_ms
+                             : std::min(until_ms_, own->seen_ms + place_valid_ms);
+  if (has_place()) {
+    return update_waiter(waiting_, log_.seal_key, queue_name(), *own, failure);
+  }
+  int64_t most = 0;
+  if (!read_setting(waiting_, "max_waiters", &most, failure)) {
+    return false;
+  }
+  if (queue_.others >= most && !has_turn()) {
+    failure->refuse(reasons::too_many_waiters, most);
+    return false;
+  }
+  return (!queue_.own_there || leave_queue(waiting_, log_.seal_key, queue_name(), *own, failure)) &&
+         state_.next_place(waiting_, &own->seq, failure) &&
+         join_queue(waiting_, log_.seal_key, queue_name(), *own, failure);
+}
+
+// Joins the queue, or shows that this waiter is alive.
+bool Acquire::keep_place(Failure* failure) noexcept {
+  const auto write = [&](WriteProgress*, Failure* refused) {
+    waiting_->lock_watch.have(boot_ms());
+    return look(waiting_, refused) && write_place(refused);
+  };
+  waiting_->lock_watch.ask(boot_ms());
+  if (!run_quickly(waiting_, write, failure)) {
+    return false;
+  }
+  joined_ = true;
+  caller_->last_place = queue_.own.seq;
+  return true;
+}
+
+bool Acquire::pause(CommitWatch* watch, Failure* failure) noexcept {
+  const auto refresh_ms = [&] {
+    return std::min(queue_.own.seen_ms + place_ms / 2, queue_.own.until_ms);
+  };
+  if ((!has_place() || boot_ms() >= refresh_ms()) && !keep_place(failure)) {
+    return false;
+  }
+  int64_t due_ms = has_turn() ? 0 : std::min(until_ms_, refresh_ms());
+  if (remaining_ms_ > 0) {
+    due_ms = std::min(due_ms, state_.now_ms() + remaining_ms_);
+  }
+  if (waiting_ != caller_) {
+    due_ms = std::min(due_ms, boot_ms() + interrupt_ms);
+  }
+  return watch->wait(due_ms, ahead_ == 0, failure);
+}
+
+bool Acquire::wait_and_take(Failure* failure) noexcept {
+  for (CommitWatch watch(waiting_);;) {
+    last_attempt_ = boot_ms() >= until_ms_;
+    if (attempt(failure)) {
+      return true;
+    }
+    if (last_attempt_ || !can_wait()) {
+      return false;
+    }
+    if (failure->code() == Code::contended) {
+      *failure = Failure();
+      pause(&watch, failure);
+    }
+    if (failure->is_busy()) {
+      *failure = Failure();
+      sleep_briefly();
+    }
+    if (failure->failed()) {
+      return false;
+    }
+    // Any statement that does not read main will do: it fails if the caller was interrupted.
+    if (Use probe(caller_, Sql::locking_mode); !probe.step()) {
+      failure->pass_on(caller_->db, probe.rc());
+      return false;
+    }
+  }
+}
+
+// If this fails, the place is ignored after place_ms.
+void Acquire::leave() noexcept {
+  const auto write = [&](WriteProgress*, Failure* refused) {
+    return look(waiting_, refused) &&
+           (!queue_.own_there ||
+            leave_queue(waiting_, log_.seal_key, queue_name(), queue_.own, refused));
+  };
+  Failure unused;
+  run_quickly(waiting_, write, &unused);
+}
+
+bool Acquire::run(Failure* failure) noexcept {
+  SideConnection side;
+  until_ms_ = boot_ms() + wait_ms_;
+  if (in_transaction(caller_->db) || sqlite3_txn_state(caller_->db, nullptr) != SQLITE_TXN_NONE) {
+    if (Connection* opened = side.open(caller_)) {
+      waiting_ = opened;
+    } else if (in_transaction(caller_->db)) {
+      return take(failure);
+    } else {
+      until_ms_ = 0;  // a SELECT is in progress
+    }
+  }
+  const bool taken = wait_and_take(failure);
+  if (!taken && joined_) {
+    leave();
+  }
+  return taken;
+}
+
+void acquire(sqlite3_context* context, int count, sqlite3_value** values, bool tried) noexcept {
+  Connection* connection = connection_of(context);
+  Acquire call(connection);
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  const bool owned = scope.entered() && call.read(count, values, &failure) && call.run(&failure);
+  JsonResult json(context);
+  if (owned) {
+    call.put_result(tried, &json);
+  } else {
+    failure.name_key(call.name().ns, call.name().key);
+    if (!tried || failure.code() != Code::contended) {
+      failure.raise(context);
+      return;
+    }
+    put_not_owned(failure.refusal(), &json);
+  }
+  json.finish();
+}
+
+}  // namespace
+
+void fence_acquire(sqlite3_context* context, int count, sqlite3_value** values) {
+  acquire(context, count, values, false);
+}
+
+void try_fence_acquire(sqlite3_context* context, int count, sqlite3_value** values) {
+  acquire(context, count, values, true);
+}
+
+}  // namespace fence

@@ -1,0 +1,84 @@
+#include "sqlite_ext/lease/lease_state.h"
+
+#include "sqlite_ext/base/file_system.h"
+#include "sqlite_ext/engine/connection.h"
+
+namespace fence {
+
+namespace {
+
+// The boot, or the creation of main's file if that was later, on the clock of leases.
+int64_t file_or_boot_ms(Connection* connection) noexcept {
+  const char* name = sqlite3_db_filename(connection->db, "main");
+  const int64_t age_ms = now_ms() - (name == nullptr ? 0 : status_of_file(name).born_ns / 1000000);
+  const int64_t uptime_ms = boot_ms();
+  return age_ms >= 0 && age_ms < uptime_ms ? uptime_ms - age_ms : 0;
+}
+
+}  // namespace
+
+bool LeaseState::read(Connection* connection, const LogName& name, const LogState& log,
+                      Failure* failure) noexcept {
+  arena_.clear();
+  if (!check_leases_format(connection, failure) ||
+      !read_home(connection, &arena_, &home_, failure) ||
+      !is_current_life(connection, home_.life, &run_recorded_, failure) ||
+      !read_key_lease(connection, name, log, &lease_, failure)) {
+    return false;
+  }
+  const int64_t now = boot_ms();
+  clock_ = run_recorded_ ? LeaseClock{home_.life.incarnation, home_.life.began_ms, now}
+                         : LeaseClock{0, now, now};
+  // The application's transaction may roll back its record of when the run was first noticed.
+  // Counting from now, a lease would never expire while every caller does so.
+  const Transaction& transaction = connection->transaction;
+  if (transaction.enlisted() && (!run_recorded_ || transaction.began_life)) {
+    clock_.began_ms = file_or_boot_ms(connection);
+  }
+  return true;
+}
+
+bool LeaseState::begin_run(Connection* connection, Failure* failure) noexcept {
+  if (run_recorded_) {
+    return true;
+  }
+  if (!begin_life(connection, &home_, failure)) {
+    return false;
+  }
+  connection->transaction.began_life = connection->transaction.enlisted();
+  run_recorded_ = true;
+  clock_.run = home_.life.incarnation;
+  return true;
+}
+
+bool LeaseState::next_place(Connection* connection, int64_t* seq, Failure* failure) noexcept {
+  if (home_.life.counter == INT64_MAX) {
+    failure->refuse(reasons::corrupt_delegations);
+    return false;
+  }
+  *seq = ++home_.life.counter;
+  return store_life(connection, home_, failure);
+}
+
+bool LeaseState::extend(Connection* connection, const LogName& name, const LogState& log,
+                        int64_t lease_ms, Failure* failure) noexcept {
+  if (lease_ms <= remaining_ms(log)) {
+    return true;
+  }
+  const bool replaces = lease_.known;
+  lease_ = extend_lease(log.ownership(), lease_.value, lease_ms, clock_);
+  return store_key_lease(connection, name, log.seal_key, lease_.value, replaces, failure);
+}
+
+bool read_lease_ms(sqlite3_value* value, int64_t* lease_ms, Failure* failure) noexcept {
+  if (!read_number(value, reasons::bad_key_lease_ms, lease_ms, failure)) {
+    return false;
+  }
+  const Reason* reason = judge_lease_ms(*lease_ms);
+  if (reason != nullptr) {
+    failure->refuse(*reason);
+  }
+  return reason == nullptr;
+}
+
+}  // namespace fence
