@@ -10,6 +10,8 @@ then read the difference line by line, for it is the contract.
 In the files
   - a statement ends with a semicolon at the end of a line;
   - :w1 to :w5 are writers and :e1 to :e9 executors, put in as text literals;
+  - :a1, :a2 … are the writers that the file's first, second … acquire has minted;
+  - :k255 is a text literal of 255 times k, and so for any number;
   - what is left of a lease is shown as a bound, in whole tens of seconds, and a token as T1, T2 …
     in the order in which they are first seen;
   - a payload is 'text' without a backslash: bytes and arrays differ between engines,
@@ -25,6 +27,7 @@ import re
 import sys
 
 from engines import ENGINES, Done, Refusal, Rows
+from minted import Minted, stand_in
 
 HERE = pathlib.Path(__file__).resolve().parent
 WRITERS = {f"w{n}": f"{str(n) * 8}-{str(n) * 4}-4{str(n) * 3}-8{str(n) * 3}-{str(n) * 12}"
@@ -54,6 +57,8 @@ def split(text):
 
 def with_uuids(statement):
     known = {**WRITERS, **EXECUTORS}
+    statement = re.sub(r":a(\d+)\b", lambda found: f"'{stand_in(int(found[1]))}'", statement)
+    statement = re.sub(r":k(\d+)\b", lambda found: f"'{'k' * int(found[1])}'", statement)
     return re.sub(r":([we]\d)\b", lambda found: f"'{known[found[1]]}'", statement)
 
 
@@ -109,13 +114,15 @@ def transcript(engine, path):
     """What the file prints on the engine."""
     lines = []
     tokens = Tokens()
+    minted = Minted(10000)
     with engine.session() as session:
         for source, statement in split(path.read_text(encoding="utf-8")):
             lines.append(source)
             if statement is None:
                 continue
             try:
-                lines += map(tokens.name_in, show_result(session.execute(with_uuids(statement))))
+                result = minted.answer(session.execute(minted.sql(with_uuids(statement))))
+                lines += map(tokens.name_in, show_result(result))
             except Broken as broken:
                 raise Broken(f"{broken}\nstatement: {source}") from None
     return "\n".join(lines) + "\n"

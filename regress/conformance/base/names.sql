@@ -1,45 +1,17 @@
--- Namespaces and keys: 1 to 255 bytes of UTF-8, compared byte by byte.
+-- Namespaces and keys: UTF-8, compared byte by byte.
 
--- 255 bytes are a name, 256 are none.
-SELECT oplog_metadata_upsert('long', 'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk', 1, :w1);
-SELECT oplog_metadata_upsert('long', 'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk', 1, :w1);
-SELECT oplog_metadata_upsert('kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk', 'k', 1, :w1);
-SELECT oplog_metadata_upsert('kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk', 'k', 1, :w1);
+-- A key has up to 1,024 bytes, a namespace up to 255.
+SELECT oplog_metadata_upsert('long', :k1024, 1, :w1);
+SELECT oplog_metadata_upsert('long', :k1025, 1, :w1);
+SELECT oplog_metadata_upsert(:k255, 'k', 1, :w1);
+SELECT oplog_metadata_upsert(:k256, 'k', 1, :w1);
 
--- Bytes count, not characters: 85 euro signs are 255 bytes.
-SELECT oplog_metadata_upsert('euro', '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€', 1, :w1);
-SELECT oplog_metadata_upsert('euro', '€€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€' ||
-  '€€€€€€€€€€€€€€€€€', 1, :w1);
+-- Bytes count, not characters: a euro sign has three.
+SELECT oplog_metadata_upsert('euro', replace(:k341, 'k', '€') || 'k', 1, :w1);
+SELECT oplog_metadata_upsert('euro', replace(:k341, 'k', '€') || 'kk', 1, :w1);
 
 -- The longest names come back whole in a refusal.
-SELECT fence_check('kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk' ||
-  'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk', 'k', 2, :w1);
+SELECT fence_check(:k255, :k1024, 2, :w1);
 
 -- An empty text is none, a blank is one.
 SELECT oplog_metadata_upsert('n', '', 1, :w1);

@@ -1,46 +1,61 @@
 """What calls take: the model as SQL reaches it, with whatever arguments."""
-import hashlib
 import re
 
+import minted
 from model import MAX, Model, Refused, demand
 from tables import TABLES, Tables
 
 UUID = re.compile(r"(\{)?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})(?(1)\})")
 VIEWS = ("oplog_metadata", "oplog_entries", "oplog_status", "fenced_values", "fence_namespaces",
-         "fence_protected", *TABLES)
-OWNER = ["name", "name", "epoch", "writer"]
+         "fence_protected", "fence_leases", *TABLES)
+OWNER = ["name", "key", "epoch", "writer"]
 # The kinds of a call's arguments (KINDS), then what it is: a read; a question of ownership,
 # which needs an epoch in every mode; alone, a transaction of its own; a statement about rows.
 CALLS = {
-    "oplog_metadata_upsert": (OWNER, "owner alone"),
-    "try_oplog_metadata_upsert": (OWNER, "owner alone"),
-    "oplog_metadata_upsert_many": (["name", "claims", "writer"], "owner alone"),
+    "oplog_metadata_upsert": (OWNER, "owner"),
+    "try_oplog_metadata_upsert": (OWNER, "owner"),
+    "oplog_metadata_upsert_many": (["name", "claims", "writer"], "owner"),
+    "fence_acquire": (["name", "key", "lease", "wait"], ""),
+    "try_fence_acquire": (["name", "key", "lease", "wait"], ""),
+    "fence_renew": (OWNER + ["lease"], "owner"),
+    "fence_release": (OWNER, "owner"),
     "fenced_append": (OWNER + ["number", "bytes"], ""),
+    "fenced_append_text": (OWNER + ["number", "utf8"], ""),
     "insert_fenced_append": ([], ""),
     "fenced_append_many": (OWNER + ["idxs", "payloads", "last"], ""),
     "fence_check": (OWNER, "owner"),
     "fenced_drop_prefix": (OWNER + ["number"], ""),
-    "fenced_delete": (OWNER, "alone"),
+    "fenced_delete": (OWNER, ""),
     "fenced_put": (OWNER + ["name", "bytes"], ""),
+    "fenced_put_text": (OWNER + ["name", "utf8"], ""),
     "fenced_remove": (OWNER + ["name"], ""),
-    "fenced_publish": (OWNER + ["name", "name", "number"], "alone"),
+    "fenced_publish": (OWNER + ["name", "key", "number"], "alone"),
     "fence_namespace_set": (["name", "mode", "flag", "any"], "alone"),
     "fence_purge": (["name", "number"], "alone"),
-    "fence_reset": (["name", "name", "number"], "alone"),
+    "fence_reset": (["name", "key", "number"], "alone"),
     "fence_assert": (OWNER, "owner"),
     "fence_assert_many": (["name", "keys", "epoch", "writer"], "owner"),
+    "fence_assert_keys": (["name", "array", "epoch", "writer"], "owner"),
     "fence_protect": (["any", "name", "columns", "constant"], ""),
     "fence_unprotect": (["any"], ""),
     **{f"row_{word}": ([], "rows") for word in ("insert", "ignore", "upsert", "replace", "update",
                                                 "update_replace", "delete")},
-    "oplog_read": (["name", "name", "bound", "bound", "bound"], "read"),
+    "oplog_read": (["name", "key", "bound", "bound", "bound"], "read"),
     "oplog_keys": (["name", "text", "text", "bound"], "read"),
     **{view: ([], "read") for view in VIEWS},
 }
 
 
-def is_text(value, least=1):
-    return isinstance(value, str) and least <= len(value.encode()) <= 255 and "\0" not in value
+def is_text(value, least=1, most=255):
+    return isinstance(value, str) and least <= len(value.encode()) <= most and "\0" not in value
+
+
+def is_key(value, least=1):
+    return is_text(value, least, 1024)
+
+
+def is_keys(value):
+    return isinstance(value, list) and all(is_key(one) for one in value)
 
 
 def is_number(value, least=0):
@@ -54,19 +69,22 @@ def is_list(value, fits, name=lambda item: item):
 
 KINDS = {
     "name": is_text, "number": is_number, "any": lambda _: True, "writer": lambda _: True,
-    "text": lambda value: value is None or is_text(value, 0),
+    "text": lambda value: value is None or is_key(value, 0),
+    "key": is_key, "keys": is_keys, "array": is_keys,
+    "lease": lambda value: value == 0 or is_number(value, 100) and value <= 86400000,
+    "wait": lambda value: is_number(value) and value <= 86400000,
+    "utf8": lambda value: isinstance(value, bytes),
     "bound": lambda value: value is None or is_number(value),
     "epoch": lambda value: value is None or is_number(value),
     "last": lambda value: value is None or is_number(value, -1),
     "bytes": lambda value: isinstance(value, bytes),
     "mode": lambda value: value in ("required", "unfenced", "optional"),
     "flag": lambda value: isinstance(value, bool),
-    "constant": lambda value: value is None or is_text(value),
-    "keys": lambda value: isinstance(value, list) and all(is_text(one) for one in value),
+    "constant": lambda value: value is None or is_key(value),
     "columns": lambda value: is_list(value, is_text),
     "idxs": lambda value: is_list(value, is_number),
     "payloads": lambda value: isinstance(value, list),
-    "claims": lambda value: is_list(value, lambda one: is_text(one["key"])
+    "claims": lambda value: is_list(value, lambda one: is_key(one["key"])
                                     and is_number(one["epoch"]), lambda one: one["key"]),
 }
 
@@ -74,7 +92,7 @@ KINDS = {
 def fingerprint(writer):
     found = UUID.fullmatch(writer.lower()) if isinstance(writer, str) else None
     demand(found)
-    return hashlib.sha256(bytes.fromhex(found[2].replace("-", ""))).hexdigest()[:8]
+    return minted.fingerprint(found[2])
 
 
 class Contract(Tables, Model):
@@ -90,7 +108,7 @@ class Contract(Tables, Model):
             self.now = before
             raise
         if not self.stack:
-            self.now = self.now._replace(asserted={})
+            self.finish()
         return result
 
     def identify(self, name, given):

@@ -256,7 +256,7 @@ CASES = {
         ("SAVEPOINT", "s", None),
         ("fenced_append", "n", "k", 5, "w1", 1, "a", 1),
         ("fenced_append", "n", "k", 4, "w1", 1, "a", "ZF012"),
-        ("oplog_metadata_upsert", "n", "x", 1, "w1", "ZF012"),
+        ("oplog_metadata_upsert", "n", "x", 1, "w1", None),
         ("ROLLBACK TO", "s", None),
         ("oplog_entries", []),
         ("fenced_append", "n", "k", 5, "w1", 2, "b", 2),

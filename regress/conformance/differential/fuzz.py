@@ -23,7 +23,8 @@ from pathlib import Path
 
 import steps as said
 from arguments import CALLS, Contract
-from generator import KEYS, NAMESPACES, Generator
+from generator import HOUR, KEYS, NAMESPACES, Generator
+from minted import Minted
 from model import Refused
 from sides import agrees, alike, open_sides, result_of
 from tables import OneOf
@@ -49,7 +50,7 @@ def outcome(expected):
     if isinstance(expected, Refused):
         return expected.code
     if isinstance(expected, dict):
-        return "owned" if expected["owned"] else expected["code"]
+        return "owned" if expected.get("owned", True) else expected["code"]
     if isinstance(expected, bool):
         return str(expected).lower()
     return "some" if expected or expected == 0 and not isinstance(expected, list) else "none"
@@ -66,6 +67,7 @@ class Run:
 
     def __init__(self, sides, calls=None, look_every=LOOK_EVERY, model=None):
         self.sides = sides
+        self.minted = [Minted(HOUR) for _ in sides]
         self.model = model or Contract()
         self.views = said.views(calls or CALLS)
         self.look_every = look_every
@@ -93,7 +95,8 @@ class Run:
             expected = refusal
         if count:
             self.coverage[step[0], outcome(expected)] += 1
-        answers = [side.ask(step, inside) for side in self.sides]
+        answers = [minted.answer(side.ask(step, inside, minted.sql(said.sql_of(step, side.name))))
+                   for side, minted in zip(self.sides, self.minted)]
         if not (all(agrees(step, expected, answer) for answer in answers)
                 and (isinstance(expected, OneOf)
                      or all(alike(step, answers[0], answer) for answer in answers[1:]))):
@@ -102,7 +105,8 @@ class Run:
     def look(self):
         """All that can be read."""
         for view in self.views:
-            self.compare([view])
+            if said.applies([view], self.model):
+                self.compare([view])
         if len(self.taken) % (5 * self.look_every) == 0:
             for namespace in NAMESPACES:
                 for key in KEYS:

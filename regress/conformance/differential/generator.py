@@ -8,12 +8,14 @@ from steps import TOKENS
 from tables import TABLES
 
 NAMESPACES = ("n", "m")
-KEYS = ("k", "k1", "k%", "é", "k/1")
+KEYS = ("k", "k1", "k%", "é", "k/1", "42", "l" * 1024)
 NAMES = ("a", "b")
 WRITERS = ("w1", "w2", "w3")
-PAYLOADS = ("", "a", "b", "ß")
+PAYLOADS = ("", "a", "b", "ß", "\\x00")
 LONG = "y" * 3000  # beyond what PostgreSQL keeps in the row as it is
 BAD_NAMES = (None, "", "x" * 256, "€" * 86)
+BAD_KEYS = (None, "", "x" * 1025, "€" * 342)
+HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
 BAD_WRITERS = (None, "", "me", "{w1", "e3e6ae2c")
 
 OUTSIDE = {
@@ -24,7 +26,8 @@ OUTSIDE = {
     "oplog_read": 4, "oplog_keys": 3, "BEGIN": 7, "fence_assert": 0.5, "fence_assert_many": 0.3,
     "fence_protect": 1.5, "fence_unprotect": 0.4, "row_insert": 3, "row_ignore": 0.6,
     "row_upsert": 0.6, "row_replace": 0.8, "row_update": 2, "row_update_replace": 0.6,
-    "row_delete": 0.8,
+    "row_delete": 0.8, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 4,
+    "fence_release": 4, "fenced_append_text": 4, "fenced_put_text": 4, "fence_assert_keys": 0.3,
 }
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
@@ -32,11 +35,16 @@ INSIDE = {
     "oplog_status": 1, "COMMIT": 6, "ROLLBACK": 2, "SAVEPOINT": 7, "ROLLBACK TO": 5, "RELEASE": 4,
     "fence_assert": 11, "fence_assert_many": 8, "fence_protect": 0.8, "fence_unprotect": 0.2,
     "row_insert": 10, "row_ignore": 2, "row_upsert": 4, "row_replace": 6, "row_update": 9,
-    "row_update_replace": 4, "row_delete": 3,
+    "row_update_replace": 4, "row_delete": 3, "fence_assert_keys": 3, "fenced_append_text": 1,
+    "oplog_metadata_upsert": 6, "try_oplog_metadata_upsert": 2, "oplog_metadata_upsert_many": 2,
+    "fenced_delete": 2, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 3,
+    "fence_release": 5,
     **{call: 0.4 for call, (_, is_a) in CALLS.items() if "alone" in is_a},
 }
 DOOMED = {**{call: 1 for call in CALLS}, "COMMIT": 6, "ROLLBACK": 3, "SAVEPOINT": 2,
-          "ROLLBACK TO": 2, "RELEASE": 1}
+          "ROLLBACK TO": 6, "RELEASE": 1}
+TAKE_NUMBERS = {call for call, (kinds, is_a) in CALLS.items()
+                if kinds[1:2] == ["key"] and is_a != "alone"}
 
 
 class Generator:
@@ -58,7 +66,10 @@ class Generator:
         if call == "fenced_publish" and not self.model.stack and self.chance(0.4):
             self.plan = self.plan or self.publication()
             return self.plan.pop(0)
-        return [call, *getattr(self, call.lower().replace(" ", "_"))()]
+        step = [call, *getattr(self, call.lower().replace(" ", "_"))()]
+        if call in TAKE_NUMBERS and step[2] == "42" and self.chance(0.5):
+            step[2] = 42
+        return step
 
     def chance(self, share):
         return self.random.random() < share
@@ -71,8 +82,9 @@ class Generator:
     def where(self):
         where = (self.pick(*NAMESPACES), self.pick(*KEYS))
         if self.chance(0.015):
-            bad = self.pick(*BAD_NAMES)
-            return self.pick((bad, where[1]), (where[0], bad))
+            return self.pick((self.pick(*BAD_NAMES), where[1]), (where[0], self.pick(*BAD_KEYS)))
+        if self.model.now.claims and self.chance(0.4):
+            return self.pick(*self.model.now.claims)
         return where
 
     def writer(self):
@@ -101,7 +113,7 @@ class Generator:
             return self.epoch_near(key.epoch), self.pick(token or "w1", self.writer())
         if self.chance(0.06):
             return key.epoch, self.pick(*WRITERS)
-        return key.epoch, self.pick(token, token, f"{{{token}}}")
+        return key.epoch, self.pick(token, token, f"{{{token}}}" if token in WRITERS else token)
 
     def claimant(self, where):
         key = self.model.key(where)
@@ -157,9 +169,24 @@ class Generator:
                               [*claims, {"key": "new", "epoch": 2**63}]), self.writer()]
         return [namespace, claims, self.writer()]
 
+    def lease_ms(self):
+        return self.pick(None, -1, 99, 24 * HOUR + 1) if self.chance(0.04) else self.pick(
+            0, HOUR, 2 * HOUR)
+
+    def fence_acquire(self):
+        wait_ms = self.pick(None, -1, 24 * HOUR + 1) if self.chance(0.03) else 1
+        return [*self.where(), self.lease_ms(), *self.pick([], [0], [wait_ms])]
+
+    try_fence_acquire = fence_acquire
+
+    def fence_renew(self):
+        return [*self.written(), self.lease_ms()]
+
     def fenced_append(self):
         who = self.written()
         return [*who, *self.entry(tuple(who[:2]))]
+
+    fenced_append_text = fenced_append
 
     def insert_fenced_append(self):
         rows = [self.fenced_append() for _ in range(self.random.randint(1, 4))]
@@ -199,6 +226,8 @@ class Generator:
     def fenced_delete(self):
         return self.written()
 
+    fence_release = fenced_delete
+
     def name(self):
         return self.pick(*BAD_NAMES) if self.chance(0.02) else self.pick(*NAMES)
 
@@ -207,6 +236,8 @@ class Generator:
         values = self.model.key(tuple(who[:2])).values
         same = name in values and self.chance(0.4)
         return [*who, name, values[name][1].decode() if same else self.payload()]
+
+    fenced_put_text = fenced_put
 
     def fenced_remove(self):
         return [*self.written(), self.name()]
@@ -295,10 +326,12 @@ class Generator:
         namespace, key, epoch, writer = self.fence_assert()
         owned = [where[1] for where, key in self.owned().items()
                  if (where[0], key.epoch, TOKENS[key.writer]) == (namespace, epoch, writer)]
-        owned += [key] if key not in BAD_NAMES else []
+        owned += [key] if key not in BAD_KEYS else []
         keys = [self.pick(*owned) if owned and self.chance(0.95) else self.where()[1]
                 for _ in range(self.random.randint(0, 3))]
         return [namespace, None if self.chance(0.02) else keys, epoch, writer]
+
+    fence_assert_keys = fence_assert_many
 
     # ---- protected tables ----------------------------------------------------------
 
@@ -318,7 +351,7 @@ class Generator:
         """Of a row: mostly one that was asserted."""
         asserted = [key for _, key in self.model.now.asserted]
         if self.chance(0.02):
-            return self.pick("", "x" * 256, "/" * 200)
+            return self.pick("", "x" * 1025, "/" * 600)
         return self.pick(*asserted) if asserted and self.chance(0.75) else self.pick(*KEYS)
 
     def row_id(self, table):
@@ -374,8 +407,8 @@ class Generator:
             [self.pick(-1, MAX, None)], [0, MAX, self.pick(-1, MAX, 3)])]
 
     def oplog_keys(self):
-        prefix = self.pick("", "k", "k%", "%", "_", "é", None, self.pick("x" * 256, "K", "k1x"))
-        after = self.pick(None, None, "", "k", "k1", "z", "x" * 256)
+        prefix = self.pick("", "k", "k%", "%", "_", "é", None, self.pick("x" * 1025, "K", "k1x"))
+        after = self.pick(None, None, "", "k", "k1", "z", "l" * 1024, "x" * 1025)
         return [self.where()[0], *self.pick([], [prefix], [prefix, after], [
             prefix, after, self.pick(0, 1, 2, None, -1, MAX)])]
 
@@ -388,7 +421,7 @@ class Generator:
         return []
 
     rollback = oplog_metadata = oplog_status = oplog_entries = commit
-    fenced_values = fence_namespaces = fence_protected = item = named = commit
+    fenced_values = fence_namespaces = fence_protected = fence_leases = item = named = commit
 
     def savepoint(self):
         return [self.pick("s", "t")]

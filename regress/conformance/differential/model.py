@@ -8,6 +8,8 @@ nothing over from core/.
 """
 from typing import NamedTuple, Optional
 
+from minted import fingerprint, stand_in
+
 MAX = 2**63 - 1
 
 
@@ -60,6 +62,9 @@ class State(NamedTuple):
     keys: dict = {}        # (namespace, key): Key
     namespaces: dict = {}  # name: Namespace, those ever set or purged in
     asserted: dict = {}    # (namespace, key): epoch, in the open transaction
+    claims: tuple = ()     # what it has taken over or deleted, in order
+    releases: tuple = ()   # (where, epoch) of what it has released
+    leases: dict = {}      # (namespace, key): (epoch, writer, ms). None expires here.
     tables: dict = {}      # name: {id: row}
     protections: dict = {}  # of a table
 
@@ -68,6 +73,8 @@ class Model:
     def __init__(self):
         self.now = State()
         self.doomed = None  # the first refusal of ownership in the open transaction
+        self.doomed_by = 0  # with fewer claims than this left, the doom ends
+        self.minted = 0     # writers, also by what was rolled back
         self.stack = []     # its BEGIN, as None, and savepoints: (name, state then)
 
     def savepoint(self, name):
@@ -83,14 +90,24 @@ class Model:
     def rollback_to(self, name):
         self.now = self.release(name)
         self.savepoint(name)
+        if len(self.now.claims) < self.doomed_by:
+            self.doomed, self.doomed_by = None, 0
 
     def rollback(self):
         self.now, self.doomed = self.release(None), None
 
     def commit(self):
         first, then = self.doomed, self.release(None)
-        self.doomed, self.now = None, then if first else self.now._replace(asserted={})
+        self.doomed, self.now = None, then if first else self.now
+        self.finish()
         demand(not first, "ZF009", **getattr(first, "detail", {}))
+
+    def finish(self):
+        """The end of a transaction that succeeds, also of a call in autocommit."""
+        for where, epoch in self.now.releases:
+            if self.key(where).standing() == "owned" and self.key(where).epoch == epoch:
+                self.set_key(where, self.key(where)._replace(writer=None))
+        self.now = self.now._replace(asserted={}, claims=(), releases=())
 
     def namespace(self, name):
         return self.now.namespaces.get(name, Namespace())
@@ -123,12 +140,20 @@ class Model:
         """Takes the right to write, for the rest of the transaction."""
         if epoch is not None:
             demand(self.now.asserted.get(where, epoch) == epoch, "ZF012")
-            self.now = self.now._replace(asserted={**self.now.asserted, where: epoch})
+            self.note(where, epoch)
         try:
             return self.judge(where, epoch, writer, sent)
         except Refused as refusal:
             self.doomed = refusal if self.stack else None
+            self.doomed_by = max((at for at, claimed in enumerate(self.now.claims, 1)
+                                  if claimed == where), default=0)
             raise
+
+    def note(self, where, epoch, claimed=False):
+        if epoch is not None:
+            self.now = self.now._replace(asserted={**self.now.asserted, where: epoch})
+        if claimed:
+            self.now = self.now._replace(claims=(*self.now.claims, where))
 
     def append(self, where, epoch, writer, rows):
         """Returns how many were new."""
@@ -153,6 +178,7 @@ class Model:
                    **known)
             demand(writer == key.writer, "ZF002", **known)
         self.set_key(where, key.alive()._replace(epoch=epoch, writer=writer))
+        self.note(where, epoch, claimed=epoch != key.epoch)
         return None if key.last == -1 else key.last
 
     def try_oplog_metadata_upsert(self, *who):
@@ -165,6 +191,48 @@ class Model:
         return [{"key": one["key"], "last": self.oplog_metadata_upsert(
             (namespace, one["key"]), one["epoch"], writer)} for one in claims]
 
+    def remaining(self, where):
+        key, (*owner, ms) = self.key(where), self.now.leases.get(where, (None, None, 0))
+        return ms if key.standing() == "owned" and owner == [key.epoch, key.writer] else 0
+
+    def extend(self, where, lease_ms):
+        key, ms = self.key(where), max(lease_ms, self.remaining(where))
+        if lease_ms:
+            self.now = self.now._replace(
+                leases={**self.now.leases, where: (key.epoch, key.writer, ms)})
+        return {"remaining_ms": ms}
+
+    def fence_acquire(self, where, lease_ms, _wait_ms=0):
+        key, rule = self.key(where), self.namespace(where[0])
+        demand(rule.mode != "unfenced", "ZF012")
+        demand(not self.remaining(where) or (where, key.epoch) in self.now.releases, "ZF016",
+               stored_writer=key.writer, remaining_ms=self.remaining(where))
+        epoch = max(key.epoch, rule.floor, 0) + 1
+        demand(epoch <= MAX, "ZF011")
+        self.minted += 1
+        writer = stand_in(self.minted)
+        last = self.oplog_metadata_upsert(where, epoch, fingerprint(writer))
+        return {"epoch": epoch, "writer": writer, "last": last, **self.extend(where, lease_ms)}
+
+    def try_fence_acquire(self, *wanted):
+        try:
+            return {"owned": True, **self.fence_acquire(*wanted)}
+        except Refused as refusal:
+            demand(refusal.code == "ZF016", refusal.code)
+            return {"owned": False, **refusal.detail}
+
+    def fence_renew(self, where, epoch, writer, lease_ms):
+        self.enter(where, epoch, writer)
+        return self.extend(where, lease_ms)
+
+    def fence_release(self, where, epoch, writer):
+        key = self.key(where)
+        if (key.standing(), key.epoch, key.writer) != ("owned", epoch, writer):
+            return False
+        self.note(where, epoch)
+        self.now = self.now._replace(releases=(*self.now.releases, (where, epoch)))
+        return True
+
     def fenced_append(self, where, epoch, writer, idx, payload):
         self.append(where, epoch, writer, [(idx, payload)])
         return idx
@@ -174,6 +242,8 @@ class Model:
         stored = self.append(where, epoch, writer, list(zip(idxs, payloads))) if idxs else 0
         demand(not stored or expected_last in (None, last), "ZF013", asserted_epoch=epoch)
         return stored
+
+    fenced_append_text = fenced_append
 
     def fence_check(self, *who):
         return bool(self.judge(*who))
@@ -189,8 +259,9 @@ class Model:
     def fenced_delete(self, where, epoch, writer):
         key = self.key(where)
         if not key.deleted or (key.epoch, key.writer) != (epoch, writer):
-            self.judge(where, epoch, writer)
+            self.enter(where, epoch, writer)
         if not key.deleted:
+            self.note(where, epoch, claimed=True)
             self.set_key(where, Key(key.epoch, key.writer, deleted=True))
         return len(key.entries)
 
@@ -198,6 +269,8 @@ class Model:
         key = self.enter(where, epoch, writer).alive()
         self.set_key(where, key._replace(values={**key.values, name: (epoch, value)}))
         return key.values.get(name) != (epoch, value)
+
+    fenced_put_text = fenced_put
 
     def fenced_remove(self, where, epoch, writer, name):
         key = self.enter(where, epoch, writer)
@@ -278,6 +351,10 @@ class Model:
     def fenced_values(self):
         return [(*where, name, *key.values[name]) for where, key in self.rows()
                 for name in sorted(key.values)]
+
+    def fence_leases(self):
+        return [(*where, key.epoch, key.writer, 0) for where, key in self.rows()
+                if self.remaining(where)]
 
     def fence_namespaces(self):
         return [(name, each.mode, each.identical_repeat, None,

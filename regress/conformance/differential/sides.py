@@ -28,9 +28,8 @@ class SqliteSide:
     def ask_sql(self, sql):
         return self.session.execute(sql)
 
-    def ask(self, step, inside):
+    def ask(self, step, inside, sql):
         """Inside a transaction a call stands between savepoints, as PostgreSQL needs it."""
-        sql = said.sql_of(step, self.name)
         if not inside or step[0] in said.TRANSACTION:
             return self.ask_sql(sql)
         self.ask_sql("SAVEPOINT call")
@@ -79,9 +78,8 @@ class PostgresqlSide:
                            for value in [result.get_value(row, column)])
                      for row in range(result.ntuples)])
 
-    def ask(self, step, inside):
+    def ask(self, step, inside, sql):
         """The savepoint of a call that went well is released by the next statement."""
-        sql = said.sql_of(step, self.name)
         if step[0] in said.VIEWS:
             # One value is read faster than a thousand.
             sql = f"SELECT coalesce(json_agg(t), '[]') FROM ({sql}) AS t"
@@ -132,7 +130,7 @@ def open_sides(names):
 def plain(value):
     """As JSON has it: numbers are strings."""
     if isinstance(value, dict):
-        return {name: str(item) if isinstance(item, int) and not isinstance(item, bool) else item
+        return {name: str(item) if type(item) is int and name != "remaining_ms" else item
                 for name, item in value.items()}
     return [plain(item) for item in value] if isinstance(value, list) else value
 

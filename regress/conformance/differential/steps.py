@@ -1,7 +1,8 @@
 """Steps, and how each is said: to the model, and as the SQL of each engine.
 
 A step is a list that JSON can hold: a call and its arguments, or a word of SQL's
-transactions. "w1" and the like are writers, bytes are text in UTF-8.
+transactions. "w1" and the like are writers, bytes are text in UTF-8. A key that is a whole number
+is sent as one now and then.
 """
 import json
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
+from minted import stand_in  # noqa: E402
 from run import WRITERS as STANDARD_WRITERS  # noqa: E402 (the line before is for it)
 
 import tables  # noqa: E402
@@ -18,6 +20,8 @@ from arguments import CALLS, VIEWS, fingerprint  # noqa: E402
 WRITERS = {**STANDARD_WRITERS, **{f"{{{name}}}": f"{{{text.replace('-', '').upper()}}}"
                                   for name, text in STANDARD_WRITERS.items()}}
 TOKENS = {fingerprint(text): name for name, text in STANDARD_WRITERS.items()}
+# Those that fence_acquire mints; a round of fuzz.py has no more steps.
+TOKENS.update({fingerprint(stand_in(number)): stand_in(number) for number in range(1, 1001)})
 TRANSACTION = {"BEGIN": "savepoint", "COMMIT": "commit", "ROLLBACK": "rollback",
                "SAVEPOINT": "savepoint", "ROLLBACK TO": "rollback_to", "RELEASE": "release"}
 COLUMNS = {
@@ -28,11 +32,12 @@ COLUMNS = {
     "fenced_values": "namespace, key, name, epoch, value",
     "fence_namespaces": "namespace, mode, identical_repeat, shard_space, floor",
     "fence_protected": "relation, namespace, key_columns, key",
+    "fence_leases": "namespace, key, epoch, writer, waiters",
     **{table: ", ".join(tables.COLUMNS) for table in tables.TABLES},
 }
 # A view appears together with the call that fills it.
 VIEW_OF = {"fenced_values": "fenced_put", "fence_namespaces": "fence_namespace_set",
-           "fence_protected": "fence_protect",
+           "fence_protected": "fence_protect", "fence_leases": "fence_acquire",
            **{table: "row_insert" for table in tables.TABLES}}
 
 
@@ -43,7 +48,8 @@ def views(calls):
 def applies(step, model):
     """False for what SQL itself refuses: a step may have lost the one that it needs."""
     if step[0] not in TRANSACTION:
-        return True
+        # PostgreSQL stores renewals and releases at COMMIT.
+        return step[0] != "fence_leases" or not model.stack
     if step[0] == "BEGIN":
         return not model.stack
     return bool(model.stack) and (step[0] not in ("ROLLBACK TO", "RELEASE")
@@ -55,7 +61,9 @@ def applies(step, model):
 def for_model(kind, value):
     if kind == "writer":
         return WRITERS.get(value, value)
-    if kind == "bytes" and value is not None:
+    if kind == "key" and isinstance(value, int):
+        return str(value)
+    if kind in ("bytes", "utf8") and value is not None:
         return value.encode()
     if kind == "payloads" and value is not None:
         return [item.encode() for item in value]
@@ -120,6 +128,10 @@ def literal(kind, value, engine):
         return array(kind, value, engine)
     if kind == "claims":
         return quoted(claims_json(value))
+    if kind == "array" and engine != "sqlite":
+        return f"ARRAY[{', '.join(literal('any', one, engine) for one in value)}]::text[]"
+    if kind == "array":
+        return quoted(json.dumps([int(one) if one == "42" else one for one in value]))
     if kind in ("keys", "columns"):
         return quoted(json.dumps(value, ensure_ascii=False))
     if isinstance(value, bool):

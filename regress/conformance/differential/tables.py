@@ -64,7 +64,7 @@ class Tables:
         if self.doomed:
             return "ZF009"
         key = self.key_of(table, row)
-        if not 1 <= len(key.encode()) <= 255:
+        if not 1 <= len(key.encode()) <= 1024:
             return "ZF010"
         return None if (protection.namespace, key) in self.now.asserted else "ZF005"
 
@@ -72,7 +72,7 @@ class Tables:
         found = {fault for row in rows for fault in [self.fault(table, row)] if fault}
         # SQLite makes the text of several columns before it asks about the transaction.
         several = "ZF009" in found and len(self.now.protections[table].columns) > 1
-        if several and any(not 1 <= len(self.key_of(table, row).encode()) <= 255 for row in rows):
+        if several and any(not 1 <= len(self.key_of(table, row).encode()) <= 1024 for row in rows):
             found.add("ZF010")
         return found
 
@@ -184,6 +184,8 @@ class Tables:
             demand(self.now.asserted.get((namespace, key), epoch) == epoch, "ZF012")
         for key in keys:
             self.enter((namespace, key), epoch, writer)
+
+    fence_assert_keys = fence_assert_many
 
     # ---- what they show ------------------------------------------------------------
 

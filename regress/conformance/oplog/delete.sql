@@ -48,7 +48,7 @@ SELECT fenced_append('m', 'k', 1, :w1, 1, 'm');
 SELECT fenced_delete('n', 'k', 10, :w2);
 SELECT namespace, key, idx FROM oplog_entries;
 
--- M5: a transaction of its own, which dooms nothing.
+-- M5: it is rolled back with its savepoint.
 BEGIN;
 SELECT fenced_append('m', 'k', 1, :w1, 2, 'kept');
 SAVEPOINT s;

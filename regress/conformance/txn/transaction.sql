@@ -39,19 +39,15 @@ SELECT fenced_append('n', 'other', 2, :w2, 1, 'one');
 COMMIT;
 SELECT key, last_idx, length FROM oplog_status ORDER BY key;
 
--- M5, M10: a claim is a transaction of its own. It fails alone; the work before and
--- after it can be committed.
+-- M10: a refused claim fails alone; the work before and after it can be committed.
 BEGIN;
 SELECT fenced_append('n', 'k', 5, :w1, 5, 'five');
 SAVEPOINT s;
-SELECT oplog_metadata_upsert('n', 'k2', 1, :w1);
+SELECT oplog_metadata_upsert('n', 'other', 1, :w1);
 ROLLBACK TO s;
-SELECT oplog_metadata_upsert('n', 'k', 6, :w1);
+SELECT oplog_metadata_upsert('n', 'k', 5, :w2);
 ROLLBACK TO s;
-SELECT try_oplog_metadata_upsert('n', 'k2', 1, :w1);
-ROLLBACK TO s;
-SELECT oplog_metadata_upsert_many('n', '[{"key": "k2", "epoch": "1"}]', :w1);
-ROLLBACK TO s;
+SELECT try_oplog_metadata_upsert('n', 'k', 4, :w1);
 SELECT fenced_append('n', 'k', 5, :w1, 6, 'six');
 COMMIT;
 SELECT key, epoch, last_idx FROM oplog_status ORDER BY key;
