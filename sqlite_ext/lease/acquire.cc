@@ -124,7 +124,8 @@ bool Acquire::check_turn(Failure* failure) const noexcept {
 
 bool Acquire::take_locked(WriteProgress* progress, Failure* failure) noexcept {
   const int64_t floor = layer(Layer::floor_check) ? log_.rule.floor : -1;
-  if (!passes(mint_epoch(log_.ownership(), floor, &call_.claimant.epoch), failure)) {
+  if (const Reason* reason = mint_epoch(log_.ownership(), floor, &call_.claimant.epoch)) {
+    failure->refuse(ownership_refusal(reason, log_.ownership(), nobody));
     return false;
   }
   unsigned char random[16];

@@ -15,8 +15,7 @@ namespace {
 
 bool judge_deleter(Connection* connection, const OwnerCall& call, LogState* log,
                    DeleteAction* action, Failure* failure) noexcept {
-  if (!check_epoch_used(connection, call, failure) ||
-      !read_log(connection, call, judge_mode, log, failure)) {
+  if (!read_log(connection, call, judge_mode, log, failure)) {
     return false;
   }
   const DeleteVerdict verdict = judge_delete(log->ownership(), log->lives(), call.claimant);

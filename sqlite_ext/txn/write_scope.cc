@@ -115,7 +115,9 @@ bool check_epoch_used(Connection* connection, const OwnerCall& call, Failure* fa
   const int64_t* earlier = connection->transaction.keys.find(call.name.ns, call.name.key);
   const Reason* reason =
       earlier == nullptr ? nullptr : judge_same_epoch(*earlier, call.claimant.epoch);
-  if (reason == nullptr) {
+  // Under a claim of this transaction the record decides, as it does in autocommit.
+  if (reason == nullptr ||
+      connection->transaction.claims.find(call.name.ns, call.name.key) != nullptr) {
     return true;
   }
   Refusal refusal;

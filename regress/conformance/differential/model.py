@@ -138,9 +138,15 @@ class Model:
 
     def enter(self, where, epoch, writer, sent=None):
         """Takes the right to write, for the rest of the transaction."""
-        if epoch is not None:
+        self.check_one_epoch(where, epoch)
+        self.note(where, epoch)
+        return self.judge_write(where, epoch, writer, sent)
+
+    def check_one_epoch(self, where, epoch):
+        if epoch is not None and where not in self.now.claims:
             demand(self.now.asserted.get(where, epoch) == epoch, "ZF012")
-            self.note(where, epoch)
+
+    def judge_write(self, where, epoch, writer, sent=None):
         try:
             return self.judge(where, epoch, writer, sent)
         except Refused as refusal:
@@ -259,7 +265,7 @@ class Model:
     def fenced_delete(self, where, epoch, writer):
         key = self.key(where)
         if not key.deleted or (key.epoch, key.writer) != (epoch, writer):
-            self.enter(where, epoch, writer)
+            self.judge_write(where, epoch, writer)
         if not key.deleted:
             self.note(where, epoch, claimed=True)
             self.set_key(where, Key(key.epoch, key.writer, deleted=True))

@@ -181,7 +181,7 @@ class Tables:
     def fence_assert_many(self, namespace, keys, epoch, writer):
         demand(self.stack, "ZF012")
         for key in keys:
-            demand(self.now.asserted.get((namespace, key), epoch) == epoch, "ZF012")
+            self.check_one_epoch((namespace, key), epoch)
         for key in keys:
             self.enter((namespace, key), epoch, writer)
 

@@ -188,9 +188,7 @@ WRONG = {
     "a row of a doomed transaction": ('return "ZF009"', "return None"),
     "an assertion outside": ('demand(self.stack, "ZF012")\n        self.enter',
                              "self.enter"),
-    "two epochs among many": (
-        "demand(self.now.asserted.get((namespace, key), epoch) == epoch, \"ZF012\")\n        for",
-        "pass\n        for"),
+    "two epochs among many": ("self.check_one_epoch((namespace, key), epoch)", "pass"),
 }
 
 

@@ -44,13 +44,15 @@ SELECT fenced_append('n', 'a', 1, :w1, 2, 'two');
 COMMIT;
 SELECT id, v, epoch, length FROM job JOIN oplog_status ON namespace = 'n' AND key = id ORDER BY id;
 
--- One transaction can write under an epoch, claim the next, and write under that.
+-- One transaction can write under an epoch, claim the next, and write under that. The former epoch
+-- is then stale.
 BEGIN;
 SELECT fenced_append('n', 'a', 1, :w1, 3, 'three');
 SELECT oplog_metadata_upsert('n', 'a', 2, :w1);
 SELECT fenced_append('n', 'a', 2, :w1, 4, 'four');
 SAVEPOINT s;
-SELECT fenced_append('n', 'a', 1, :w1, 5, 'the former epoch');
+SELECT oplog_metadata_upsert('n', 'a', 3, :w2);
+SELECT fenced_append('n', 'a', 2, :w1, 5, 'the former epoch');
 ROLLBACK TO s;
 COMMIT;
 SELECT idx, epoch FROM oplog_read('n', 'a', 3);
