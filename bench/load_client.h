@@ -43,7 +43,19 @@ inline std::string seven_digits(int64_t number) {
   return std::to_string(10000000 + number).substr(1);
 }
 
-enum class Kind { constant, key, number, uuid, idx, payload, idxs, payloads, answer };
+enum class Kind {
+  constant,
+  key,
+  number,
+  uuid,
+  idx,
+  payload,
+  idxs,
+  payloads,
+  answer,
+  acquired,
+  minted
+};
 
 struct Parameter {
   Kind kind;
@@ -55,7 +67,8 @@ inline Parameter parameter_of(const std::string& word) {
   static const std::map<std::string, Kind> kinds = {
       {"key", Kind::key},           {"number", Kind::number},   {"uuid", Kind::uuid},
       {"idx", Kind::idx},           {"payload", Kind::payload}, {"idxs", Kind::idxs},
-      {"payloads", Kind::payloads}, {"answer", Kind::answer},   {"token", Kind::answer}};
+      {"payloads", Kind::payloads}, {"answer", Kind::answer},   {"token", Kind::answer},
+      {"acquired", Kind::acquired}, {"minted", Kind::minted}};
   if (word[0] == '=') {
     return {Kind::constant, word.substr(1)};
   }
@@ -196,6 +209,17 @@ class Client {
     return made;
   }
 
+  // A string member of the last result, which is jsonb.
+  std::string member(const std::string& name) const {
+    const std::string label = '"' + name + "\": \"";
+    const size_t found = answer_.find(label);
+    if (found == std::string::npos) {
+      fail("no " + name + " in " + answer_);
+    }
+    const size_t begin = found + label.size();
+    return answer_.substr(begin, answer_.find('"', begin) - begin);
+  }
+
   std::string value(const Parameter& parameter) const {
     switch (parameter.kind) {
       case Kind::key:
@@ -214,6 +238,10 @@ class Client {
         return array(bytea_type, Kind::payload);
       case Kind::answer:
         return answer_;
+      case Kind::acquired:
+        return binary(std::stoll(member("epoch")), 8);
+      case Kind::minted:
+        return member("writer");
       case Kind::constant:
         break;
     }

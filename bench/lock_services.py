@@ -37,6 +37,7 @@ class Redis:
     polls = True
     release = (b"if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1])"
                b" else return 0 end")
+    renewal = release.replace(b"'del', KEYS[1]", b"'pexpire', KEYS[1], 30000")
     port = 0
 
     @classmethod
@@ -54,6 +55,7 @@ class Redis:
         self.socket = socket.create_connection(("127.0.0.1", self.port))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.script = self.run(b"SCRIPT", b"LOAD", self.release).split(b"\r\n")[1]
+        self.renewal_script = self.run(b"SCRIPT", b"LOAD", self.renewal).split(b"\r\n")[1]
 
     def run(self, *words):
         """All answers that come here are short ones."""
@@ -67,6 +69,10 @@ class Redis:
 
     def lock(self, name):
         return self.run(b"SET", name.encode(), self.me, b"NX", b"PX", b"30000").startswith(b"+OK")
+
+    def renew(self, name: str) -> None:
+        if self.run(b"EVALSHA", self.renewal_script, b"1", name.encode(), self.me) != b":1\r\n":
+            raise RuntimeError(f"the lease on {name} was lost")
 
     def unlock(self, name):
         self.run(b"EVALSHA", self.script, b"1", name.encode(), self.me)
@@ -123,6 +129,10 @@ class Etcd:
     def lock(self, name):
         put = {"requestPut": {"key": coded(name), "value": coded(self.me), "lease": self.lease}}
         return "succeeded" in self.change(name, {"target": "CREATE", "createRevision": "0"}, put)
+
+    def renew(self, name: str) -> None:
+        if "TTL" not in self.run("lease/keepalive", ID=self.lease)["result"]:
+            raise RuntimeError(f"the lease on {name} was lost")
 
     def unlock(self, name):
         self.change(name, {"target": "VALUE", "value": coded(self.me)},

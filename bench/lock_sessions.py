@@ -1,6 +1,7 @@
 """Ways to lock a name with PostgreSQL, by the server's wire protocol alone: what
 psycopg adds to it would cost more than many a lock. lock() is False where another has the name and the
 server does not let one wait."""
+import json
 import uuid
 
 import psycopg
@@ -69,6 +70,25 @@ class Delegation(Session):
         self.run("commit")
 
 
+class Acquire(Session):
+    title = "Fence: acquire, release"
+    statements = {"lock": "SELECT fence.fence_acquire('bench', $1, 300000, 10000)",
+                  "renew": "SELECT fence.fence_renew('bench', $1, $2, $3, 300000)",
+                  "unlock": "SELECT fence.fence_release('bench', $1, $2, $3)"}
+    owner = "", ""
+
+    def lock(self, name: str) -> bool:
+        lease = json.loads(self.run("lock", name))
+        self.owner = lease["epoch"], lease["writer"]
+        return True
+
+    def renew(self, name: str) -> None:
+        self.run("renew", name, *self.owner)
+
+    def unlock(self, name: str) -> None:
+        self.run("unlock", name, *self.owner)
+
+
 class Advisory(Session):
     title = "pg_advisory_lock, pg_advisory_unlock"
     statements = {"lock": "SELECT pg_advisory_lock(hashtext($1))",
@@ -87,11 +107,16 @@ class Table(Session):
     statements = {
         "lock": "UPDATE lock SET owner = $2, until = now() + interval '30 s'"
                 " WHERE name = $1 AND (owner IS NULL OR until < now()) RETURNING 1",
+        "renew": "UPDATE lock SET until = now() + interval '30 s' WHERE name = $1 AND owner = $2 RETURNING 1",
         "unlock": "UPDATE lock SET owner = NULL WHERE name = $1 AND owner = $2"}
     polls = True
 
     def lock(self, name):
         return self.run("lock", name, self.me) is not None
+
+    def renew(self, name: str) -> None:
+        if self.run("renew", name, self.me) is None:
+            raise RuntimeError(f"the lease on {name} was lost")
 
     def unlock(self, name):
         self.run("unlock", name, self.me)

@@ -3,6 +3,7 @@
 {key} is PREFIX and seven digits of {number}, and {uuid} is made of that number, too. Each {idx} is a
 new one; {idx_2} is another parameter of the same kind. {answer} is the last value that the server
 gave; where there is a recovery, the one that this gave. {token} is the same as text.
+After fence_acquire, {acquired} is the epoch and {minted} the writer that it returned.
 """
 import dataclasses
 import re
@@ -15,7 +16,7 @@ OWN, HOT = 0, 1
 
 CONSTANTS = {"namespace": NAMESPACE, "writer": WRITER, "epoch": 1}
 TYPES = {"namespace": "text", "key": "text", "writer": "text", "uuid": "text", "payload": "bytea",
-         "token": "text", "idxs": "bigint[]", "payloads": "bytea[]"}  # the others are bigint
+         "token": "text", "minted": "text", "idxs": "bigint[]", "payloads": "bytea[]"}  # the others are bigint
 PARAMETER = re.compile(r"\{(\w+)\}")
 
 

@@ -1,4 +1,5 @@
 """Record locks by delegation beside other locks: requests, flushes, WAL, switches of processes, time."""
+import contextlib
 import functools
 import itertools
 import statistics
@@ -113,6 +114,14 @@ def under_a_delegation(stage):
         "plain.write": Case("write to a row of a plain table", [session], lambda: timed(session.write_plainly, "own"))}
 
 
+def measure_cases(cases, scale, report, title, remark):
+    found = interleave(cases, scale.long_rounds, lambda name: cases[name].one_round())
+    report.table(title, ("variant", "requests", "flushes", "WAL bytes", "switches", "p50 ms"), [
+        (cases[name].title, *(report.note(f"{name}.{what}", figure).median for what, figure in vars(one).items()))
+        for name, one in found.items()], remark)
+    return found
+
+
 def one_client(stage, scale, report):
     kinds = {"delegation": (Delegation, stage.dsn), "lock.table": (Table, stage.dsn)}
     cases = {}
@@ -123,12 +132,9 @@ def one_client(stage, scale, report):
                   "lock.etcd": (Etcd, stage.enter_context(Etcd.server()))}
     for name, (kind, place) in kinds.items():
         cases |= pair_and_handover(stage, name, functools.partial(kind, place))
-    found = interleave(cases, scale.long_rounds, lambda name: cases[name].one_round())
-    report.table("Record locks, one client", ("variant", "requests", "flushes", "WAL bytes", "switches", "p50 ms"), [
-        (cases[name].title, *(report.note(f"{name}.{what}", figure).median for what, figure in vars(one).items()))
-        for name, one in found.items()],
-        "A lock table, Redis and etcd do not stop the write of a holder whose lease has run out."
-        " WAL is PostgreSQL's alone.")
+    measure_cases(cases, scale, report, "Record locks, one client",
+                  "A lock table, Redis and etcd do not stop the write of a holder whose lease has run out."
+                  " WAL is PostgreSQL's alone.")
 
 
 def while_held(stage, report):
@@ -162,7 +168,7 @@ def many_clients(stage, scale, report):
 def make_tables(observer):
     observer.execute("CREATE TABLE lock(name text PRIMARY KEY, owner text, until timestamptz) WITH (fillfactor = 50)")
     observer.execute(f"INSERT INTO lock SELECT {key_in_sql('i')} FROM generate_series(0, 7) AS i"
-                     " UNION ALL VALUES ('warm'), ('handed')")
+                     " UNION ALL VALUES ('warm'), ('handed'), ('own')")
     observer.execute("CREATE TABLE lock_row AS SELECT name FROM lock")
     for table in ("protected", "plain"):
         observer.execute(f"CREATE TABLE {table}(key text COLLATE \"C\" PRIMARY KEY, value bigint NOT NULL)")
@@ -170,16 +176,22 @@ def make_tables(observer):
     observer.execute("SELECT fence.fence_protect('protected', 'bench', '[\"key\"]', by => 'delegation')")
 
 
+@contextlib.contextmanager
+def counting_flushes(stage):
+    stage.sql("VACUUM")  # else the first to read a page of the catalog may tidy it, in the log
+    stage.wal()  # reports its own work, up to now
+    # Or what the server flushes meanwhile would count as waited for.
+    stage.server.conf(wal_writer_delay="10s")
+    try:
+        yield
+    finally:
+        stage.server.conf(wal_writer_delay=None)
+
+
 def run(server, scale, report):
     with Stage(server) as stage:
         make_tables(stage.session)
-        stage.sql("VACUUM")  # else the first to read a page of the catalog may tidy it, in the log
-        stage.wal()  # reports its own work, up to now
-        # Or what the server flushes meanwhile would count as waited for.
-        server.conf(wal_writer_delay="10s")
-        try:
+        with counting_flushes(stage):
             one_client(stage, scale, report)
-        finally:
-            server.conf(wal_writer_delay=None)
         while_held(stage, report)
         many_clients(stage, scale, report)
