@@ -43,13 +43,12 @@ class Acquisition {
     if (look() || left() > 0) {
       scope_.check_takeover(name_, record_);
     }
-    // Others in the queue are waiting for this very transaction.
-    if (is_claimed_here(name_) || find_release(name_) != nullptr) {
-      return look() && wait_as_first();
-    }
-    const bool queued = enter_queue();
-    const bool free = queued && wait_as_first();
-    if (queued && layer(Layer::fair_queue)) {
+    // Those in the queue may be waiting for this very transaction.
+    const bool own = is_claimed_here(name_) || find_release(name_) != nullptr;
+    const bool in_turn = !own && layer(Layer::fair_queue);
+    const bool first = in_turn ? enter_queue() : !own || remaining_ms_ == 0;
+    const bool free = first && wait_as_first();
+    if (in_turn && first) {
       let_go_in_savepoint(queue_tag(name_.hash), ExclusiveLock);
     }
     if (shown_) {
@@ -120,13 +119,18 @@ class Acquisition {
     }
   }
 
+  // A lease for a client that has gone would block the key until it expires.
+  void check_client() const {
+    if (shown_ && MyProcPort != nullptr && !pq_check_connection()) {
+      ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
+                      errmsg("the client that waited for a key has disconnected")));
+    }
+  }
+
   // The lock manager grants the queue in order of arrival. Nobody keeps it beyond the call, so a
   // frozen client cannot block it. wait_ms bounds the wait for a lease; while none runs, a claim in
   // progress is waited for until a frozen one would have been ended.
   bool enter_queue() {
-    if (!layer(Layer::fair_queue)) {
-      return true;
-    }
     const LOCKTAG queue = queue_tag(name_.hash);
     const int64_t patience = eviction_deadline();
     bool first = try_hold_lock(queue, ExclusiveLock);
@@ -148,10 +152,7 @@ class Acquisition {
     for (;;) {
       ResetLatch(MyLatch);
       CHECK_FOR_INTERRUPTS();
-      if (shown_ && MyProcPort != nullptr && !pq_check_connection()) {
-        ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
-                        errmsg("the client that waited for a key has disconnected")));
-      }
+      check_client();
       if (look() && lock_if_free()) {
         return true;
       }
@@ -166,8 +167,12 @@ class Acquisition {
   }
 
   bool lock_if_free() {
+    const auto still_free = [&] {
+      show();
+      return look();
+    };
     if (!scope_.lock_key(name_, Waiting::acquire, Max(deadline_, eviction_deadline()),
-                         [&] { return look(); })) {
+                         still_free)) {
       return false;
     }
     if (look()) {
@@ -176,6 +181,7 @@ class Acquisition {
       if (record_.exists && layer(Layer::acquire_evicts)) {
         end_earlier_writers(name_, nobody, eviction_deadline());
       }
+      check_client();
       scope_.lock_domain();
       if (look()) {
         return true;

@@ -116,7 +116,7 @@ def test_doctor_and_verify_find_nothing_but_what_is_there(fresh):
 
 
 def test_key_that_is_null_is_refused_by_every_call(cluster):
-    functions = cluster.observer.execute("SELECT oid::regproc::text, pronargs FROM pg_proc JOIN pg_dist_object ON objid = oid"
+    functions = cluster.observer.execute("SELECT 'fence.' || proname, pronargs FROM pg_proc JOIN pg_dist_object ON objid = oid"
                                          " WHERE distribution_argument_index IS NOT NULL").fetchall()
     assert len(functions) > 10
     for session in cluster.observer, cluster.at_key():

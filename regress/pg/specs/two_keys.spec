@@ -52,5 +52,5 @@ permutation a_ser b_ser a_k b_l a_l b_k c_claim_both a_commit b_commit r_log
 permutation a_rc b_rc a_k b_l a_l b_k a_commit c_claim_both b_commit r_log
 permutation a_rr b_rr a_k b_l a_l b_k a_commit c_claim_both b_commit r_log
 permutation a_ser b_ser a_k b_l a_l b_k a_commit c_claim_both b_commit r_log
-# M10: a claim has no place in a transaction, and fails its statement alone.
+# M10: a claim of one key commits with a write to another.
 permutation d_begin d_k d_claim_l d_commit r_log

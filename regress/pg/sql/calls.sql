@@ -7,7 +7,9 @@ SET search_path = fence, public;
 
 -- The signatures. Names are part of the contract.
 SELECT proname || '(' || pg_get_function_arguments(oid) || ') -> ' || pg_get_function_result(oid) AS call
-FROM pg_proc WHERE pronamespace = 'fence'::regnamespace ORDER BY proname COLLATE "C";
+FROM pg_proc WHERE pronamespace = 'fence'::regnamespace
+  AND obj_description(oid) NOT LIKE 'As fence.%' -- overloads: argument_types.sql
+ORDER BY proname COLLATE "C";
 SELECT c.relname AS view, string_agg(a.attname || ' ' || format_type(a.atttypid, a.atttypmod), ', ' ORDER BY a.attnum) AS columns
 FROM pg_class AS c JOIN pg_attribute AS a ON a.attrelid = c.oid AND a.attnum > 0
 WHERE c.relnamespace = 'fence'::regnamespace AND c.relkind IN ('v', 'f')
@@ -79,7 +81,7 @@ DROP FUNCTION calls_inlined();
 SELECT last_idx FROM oplog_status WHERE namespace = 'calls' AND key = 'k';
 -- Two statements sent as one are one transaction.
 SELECT fenced_append('calls', 'k', 4, :'w2', 19, 'x')\; SELECT fenced_append('calls', 'k', 3, :'w1', 20, 'x');
-SELECT oplog_metadata_upsert('calls', 'k', 5, :'w1')\; SELECT 1;
+SELECT oplog_metadata_upsert('calls', 'k', 5, :'w1')\; SELECT 1 / 0;
 SELECT epoch, last_idx FROM oplog_status WHERE namespace = 'calls' AND key = 'k';
 
 -- What is said as NULL has no default.
@@ -142,7 +144,7 @@ SELECT DISTINCT call INTO calls_bad FROM unnest(ARRAY['3', '4', '9', 'NULL']) AS
   'oplog_read(''calls'', ''k'', -1)',
   'oplog_read(''calls'', ''k'', max => -1)',
   'oplog_keys(''calls'', max => -1)',
-  'oplog_keys(''calls'', ''p'', repeat(''k'', 256))']) AS form,
+  'oplog_keys(''calls'', ''p'', repeat(''k'', 1025))']) AS form,
   replace(replace(form, 'E', epoch), 'W', quote_literal(:'w1')) AS call;
 GRANT SELECT ON calls_bad TO calls_nobody;
 BEGIN READ ONLY;
@@ -182,7 +184,7 @@ SELECT fenced_append('calls', 'k', 4, :'w2', 'x', 'x');
 \echo :LAST_ERROR_SQLSTATE
 SELECT fenced_append('calls', 'k', 4, :'w2', 1, '\x0');
 \echo :LAST_ERROR_SQLSTATE
-SELECT fenced_append('calls', 'k', 4, '22222222-2222-4222-8222-222222222222'::uuid, 1, 'x');
+SELECT fenced_append('calls', 1.5, 4, :'w2', 1, 'x');
 \echo :LAST_ERROR_SQLSTATE
 SELECT fenced_append('calls', 'k', 4, :'w2', 1);
 \echo :LAST_ERROR_SQLSTATE

@@ -60,12 +60,12 @@ DEALLOCATE composite;
 RESET plan_cache_mode;
 
 -- Length in bytes, slashes and backslashes included.
-SELECT octet_length(fence_key(repeat('€', 42), repeat('/', 64)));
-SELECT fence_key(repeat('€', 42) || 'a', repeat('/', 64));
-SELECT fence_key(repeat('k', 256));
+SELECT octet_length(fence_key(repeat('€', 298), repeat('/', 64) || 'a'));
+SELECT fence_key(repeat('€', 298) || 'a', repeat('/', 64) || 'a');
+SELECT fence_key(repeat('k', 1025));
 SELECT fence_key('a', repeat('k', 1000000));
-SELECT octet_length(fence_key(VARIADIC array_fill(''::text, ARRAY[256])));
-SELECT fence_key(VARIADIC array_fill(''::text, ARRAY[257]));
+SELECT octet_length(fence_key(VARIADIC array_fill(''::text, ARRAY[1025])));
+SELECT fence_key(VARIADIC array_fill(''::text, ARRAY[1026]));
 \set VERBOSITY default
 
 -- In a table of one's own: a generated column, an index, a view, a function.

@@ -53,8 +53,6 @@ SELECT fenced_put('content', 'k', 2, :'w2', 'state', NULL);
 ROLLBACK TO s;
 SELECT fenced_drop_prefix('content', 'k', 2, :'w2', -1);
 ROLLBACK TO s;
-SELECT fenced_delete('content', 'k', 2, :'w2');
-ROLLBACK TO s;
 SELECT fenced_publish('content', 'k', 2, :'w2', 'content', 'staged', 1);
 ROLLBACK TO s;
 SELECT fence_namespace_set('content', 'unfenced');

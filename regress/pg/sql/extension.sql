@@ -14,7 +14,8 @@ FROM pg_depend
 WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e'
   AND refobjid = (SELECT oid FROM pg_extension WHERE extname = 'fence')
   AND classid <> 'pg_type'::regclass;
-SELECT object FROM member ORDER BY object COLLATE "C";
+SELECT object FROM member WHERE obj_description(objid, 'pg_proc') LIKE 'As fence.%' IS NOT TRUE -- overloads: argument_types.sql
+ORDER BY object COLLATE "C";
 
 -- Given all of them, each has a COMMENT.
 SELECT object AS without_comment FROM member
@@ -58,8 +59,8 @@ WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
 ORDER BY p.proname COLLATE "C";
 
 -- What writes is VOLATILE; what reads sees the snapshot of its caller.
-SELECT p.proname, p.provolatile FROM pg_proc AS p
-WHERE p.pronamespace = 'fence'::regnamespace AND p.provolatile <> 'v' ORDER BY p.proname COLLATE "C";
+SELECT DISTINCT p.proname, p.provolatile FROM pg_proc AS p
+WHERE p.pronamespace = 'fence'::regnamespace AND p.provolatile <> 'v' ORDER BY p.proname;
 
 -- P40: no sequence, from which somebody could draw an epoch.
 SELECT relname FROM pg_class

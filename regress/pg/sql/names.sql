@@ -5,19 +5,19 @@
 \set w2 '22222222-2222-4222-8222-222222222222'
 SET search_path = fence, public;
 
--- 255 bytes of several to a character, in both names; one more is too many.
-SELECT oplog_metadata_upsert(repeat('€', 85), repeat('🔒', 63) || 'abc', 1, :'w1');
-SELECT fenced_append(repeat('€', 85), repeat('🔒', 63) || 'abc', 1, :'w1', 1, 'one');
+-- The longest names, with several bytes to a character; one more is too many.
+SELECT oplog_metadata_upsert(repeat('€', 85), repeat('🔒', 255) || 'abcd', 1, :'w1');
+SELECT fenced_append(repeat('€', 85), repeat('🔒', 255) || 'abcd', 1, :'w1', 1, 'one');
 SELECT octet_length(namespace), octet_length(key), last_idx FROM oplog_status WHERE namespace = repeat('€', 85);
 SELECT oplog_metadata_upsert(repeat('€', 85) || 'a', 'k', 1, :'w1');
-SELECT oplog_metadata_upsert('n', repeat('🔒', 64), 1, :'w1');
-SELECT oplog_metadata_upsert(repeat('€', 85), repeat('🔒', 63) || 'abd', 1, :'w2');
+SELECT oplog_metadata_upsert('n', repeat('🔒', 256) || 'a', 1, :'w1');
+SELECT oplog_metadata_upsert(repeat('€', 85), repeat('🔒', 255) || 'abce', 1, :'w2');
 SELECT length(key), epoch FROM oplog_metadata WHERE namespace = repeat('€', 85) ORDER BY key;
 -- A refusal holds the longest names whole.
 DO $$
 DECLARE detail text;
 BEGIN
-  PERFORM fence.fence_check(repeat('"', 255), repeat('\', 255), 9223372036854775807, '11111111-1111-4111-8111-111111111111');
+  PERFORM fence.fence_check(repeat('"', 255), repeat(chr(1), 1024), 9223372036854775807, '11111111-1111-4111-8111-111111111111');
 EXCEPTION WHEN SQLSTATE 'ZF003' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
   RAISE NOTICE '% % %', length(detail::json->>'namespace'), length(detail::json->>'key'), detail::json->>'asserted_epoch';

@@ -133,27 +133,16 @@ BEGIN
 END
 $$;
 SELECT epoch, last_idx FROM oplog_status WHERE namespace = 'pl' AND key = 'mine';
--- Not under an exception block, which is a savepoint, and not after a fenced write.
+-- Also under an exception block, which is a savepoint, and after a fenced write.
 DO $$
 BEGIN
   PERFORM claim('mine', 9);
+  PERFORM 1 / 0;
 EXCEPTION WHEN division_by_zero THEN
-  NULL;
-END
-$$;
-DO $$
-BEGIN
-  PERFORM append('mine', 8, 8);
-  PERFORM claim('mine', 9);
-END
-$$;
-DO $$
-BEGIN
   PERFORM append('mine', 8, 8);
   PERFORM claim('other', 1);
 END
 $$;
-SELECT append('mine', 8, 8), claim('other', 1);
 -- Work of one's own before it is committed with it, or goes with it.
 DO $$
 BEGIN

@@ -315,6 +315,7 @@ BEGIN;
 SELECT fenced_append('pa', 'too', 5, :'w1', 1, 'x');
 UPDATE job SET v = 9 WHERE id = 'mine';
 ROLLBACK;
+-- A claim asserts its key, also in autocommit.
 INSERT INTO job SELECT 'new' FROM oplog_metadata_upsert('pa', 'new', 1, :'w1');
 -- One of a namespace where an epoch is optional, without an epoch, is none either.
 SELECT fence_namespace_set('pa_free', 'optional');
@@ -399,7 +400,7 @@ SELECT fence_assert_many('pa', '["mine", 7]', 5, :'w1');
 SELECT fence_assert_many('pa', '["mine", "too", null]', 5, :'w1');
 SELECT fence_assert_many('pa', '["mine", ""]', 5, :'w1');
 SELECT fence_assert_many('pa', '[["mine"]]', 5, :'w1');
-SELECT fence_assert_many('pa', jsonb_build_array(repeat('x', 256)), 5, :'w1');
+SELECT fence_assert_many('pa', jsonb_build_array(repeat('x', 1025)), 5, :'w1');
 SELECT fence_assert_many(NULL, '["mine"]', 5, :'w1');
 SELECT fence_assert_many('pa', '[]', 5, 'me');
 SELECT fence_assert_many('pa', '[]', -5, :'w1');

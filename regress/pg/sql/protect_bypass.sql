@@ -288,7 +288,7 @@ RESET ROLE;
 
 -- P51: whether a role may assert is asked when it does. The role that a SECURITY DEFINER function
 -- runs as is the one that counts in it.
-GRANT EXECUTE ON FUNCTION fence.fence_assert, fence.fence_assert_many TO pb_app;
+GRANT EXECUTE ON FUNCTION fence.fence_assert(text, text, bigint, text), fence.fence_assert_many(text, jsonb, bigint, text) TO pb_app;
 SELECT fence_grant_writer('pb_app', 'elsewhere');
 PREPARE assert_a AS SELECT fence_assert('pb', 'a', 2, '22222222-2222-4222-8222-222222222222');
 CREATE FUNCTION assert_for_all() RETURNS void LANGUAGE sql SECURITY DEFINER AS $$SELECT fence.fence_assert('pb', 'a', 2, '22222222-2222-4222-8222-222222222222')$$;
@@ -320,7 +320,7 @@ BEGIN;
 SET LOCAL ROLE pb_app;
 EXECUTE assert_a;
 RESET ROLE;
-REVOKE EXECUTE ON FUNCTION fence.fence_assert FROM pb_app;
+REVOKE EXECUTE ON FUNCTION fence.fence_assert(text, text, bigint, text) FROM pb_app;
 SET LOCAL ROLE pb_app;
 UPDATE job SET v = 5;
 EXECUTE assert_a;

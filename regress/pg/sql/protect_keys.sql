@@ -47,7 +47,7 @@ SELECT key_by('b', n) FROM unnest(ARRAY['t', 'off']) AS n;
 SELECT fence_protect('typed', 'pk', '["u"]');
 SELECT key_by('u', n) FROM unnest(ARRAY['{00000000-0000-0000-0000-00000000ABCD}', '00000000000000000000000000000000']) AS n;
 SELECT fence_protect('typed', 'pk', '["t"]');
-SELECT key_by('t', n) FROM unnest(ARRAY['text', 'ä€🔒', ' ', '', E'a\tb\\', repeat('x', 255), repeat('x', 256), repeat('ä', 128), repeat('x', 1000000)]) AS n;
+SELECT key_by('t', n) FROM unnest(ARRAY['text', 'ä€🔒', ' ', '', E'a\tb\\', repeat('x', 1024), repeat('x', 1025), repeat('ä', 513), repeat('x', 1000000)]) AS n;
 SELECT fence_protect('typed', 'pk', '["vc"]');
 SELECT key_by('vc', n) FROM unnest(ARRAY['text', '']) AS n;
 -- Those keys, once asserted, open the rows.
@@ -76,8 +76,8 @@ EXCEPTION WHEN SQLSTATE 'ZF005' OR SQLSTATE 'ZF010' THEN
   RETURN said::jsonb->>'code' || ' ' || quote_nullable(said::jsonb->>'key');
 END
 $$;
-SELECT keys_of(t, 7) FROM unnest(ARRAY['one', 'a/b', 'a\', '', repeat('x', 253), repeat('x', 254), repeat('/', 127)]) AS t;
-SELECT length(keys_of(repeat('/', 126), 7));
+SELECT keys_of(t, 7) FROM unnest(ARRAY['one', 'a/b', 'a\', '', repeat('x', 1022), repeat('x', 1023), repeat('/', 512)]) AS t;
+SELECT length(keys_of(repeat('/', 511), 7));
 BEGIN;
 SELECT fence_assert('pk', 'a\/b/7', 1, :'w1');
 SELECT keys_of('a/b', 7), keys_of('a', 7), keys_of('one', 7);
@@ -201,7 +201,7 @@ SELECT left(try_protect('plain', 'pk', columns, NULL, 'epoch', 'refuse'), 70), l
   jsonb_build_array(repeat('x', 64))::text, (SELECT jsonb_agg('c' || n)::text FROM generate_series(1, 33) AS n)]) AS columns;
 SELECT try_protect('plain', 'pk', '["id"]', 'a', 'epoch', 'refuse');
 SELECT try_protect('plain', 'pk', '[]', '', 'epoch', 'refuse');
-SELECT try_protect('plain', 'pk', '[]', repeat('x', 256), 'epoch', 'refuse');
+SELECT try_protect('plain', 'pk', '[]', repeat('x', 1025), 'epoch', 'refuse');
 SELECT try_protect('plain', 'pk', '["id"]', NULL, authority, 'refuse'), authority FROM unnest(ARRAY[NULL, '', 'Epoch', 'epoch ', 'nothing', 'shard']) AS authority;
 SELECT try_protect('plain', 'pk', '["id"]', NULL, 'epoch', policy), policy FROM unnest(ARRAY[NULL, '', 'REFUSE', 'both']) AS policy;
 SELECT relation FROM fence_protected WHERE relation = 'plain'::regclass;
@@ -288,7 +288,7 @@ SELECT relation, key_columns FROM fence_protected WHERE relation = 'elsewhere.re
 
 -- A row that was there before with no key: nobody changes it while the table is protected.
 CREATE TABLE before(id text NOT NULL);
-INSERT INTO before VALUES (''), (repeat('x', 256));
+INSERT INTO before VALUES (''), (repeat('x', 1025));
 SELECT fence_protect('before', 'pk', '["id"]');
 UPDATE before SET id = 'one';
 DELETE FROM before;

@@ -53,7 +53,7 @@ ROLLBACK TO s;
 COMMIT;
 SELECT idx FROM oplog_read('tx', 'k');
 
--- M5, M10: a claim in a transaction, at any level and in any place of it, fails alone.
+-- M5, M10: a claim goes with its transaction or savepoint. Above READ COMMITTED a takeover fails.
 BEGIN;
 SELECT oplog_metadata_upsert('tx', 'k', 6, :'w2');
 ROLLBACK;

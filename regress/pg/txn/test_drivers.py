@@ -148,11 +148,10 @@ def test_a_refusal_that_a_savepoint_swallowed_fails_the_block(conn, a, b):
     assert conn.execute("SELECT to_regclass('beside')").fetchone() == (None,)
 
 
-def test_a_claim_inside_a_block_is_refused_and_leaves_the_block(conn, a, b):
+def test_a_claim_inside_a_block_is_rolled_back_with_its_savepoint(conn, a, b):
     with conn.transaction():
-        with refused("ZF012"):
-            with conn.transaction():
-                b.claim(conn)
+        with conn.transaction(force_rollback=True):
+            b.claim(conn)
         a.append(conn, 1)
     assert log(conn, a.key) == [(1, 1, b"x")]
 
@@ -167,13 +166,15 @@ def test_without_autocommit_appends_wait_for_commit(connect, conn, a):
     assert log(conn, a.key) == [(1, 1, b"x")]
 
 
-def test_without_autocommit_claims_are_refused(connect, b):
+def test_without_autocommit_a_claim_counts_from_its_commit(connect, conn, a, b):
     manual = connect(autocommit=False)
-    with refused("ZF012"):
-        b.claim(manual)
+    b.claim(manual)
     manual.rollback()
-    manual.autocommit = True
-    assert b.claim(manual) is None
+    a.append(conn, 1)
+    assert b.claim(manual) == 1
+    manual.commit()
+    with refused("ZF001"):
+        a.append(conn, 2)
 
 
 def test_without_autocommit_a_stale_commit_is_refused(connect, conn, a, b):
@@ -207,13 +208,13 @@ def test_a_refused_pipeline_says_so_at_its_end_and_stores_nothing(conn, a, b):
     assert b.append(conn, 1) == 1
 
 
-def test_a_claim_behind_an_append_in_a_pipeline_is_refused(conn, a):
-    with refused("ZF012"):
-        with conn.pipeline():
-            conn.execute(APPEND, (*a.arguments, 1, b"x"))
-            conn.execute(CLAIM, (NAMESPACE, a.key, 2, a.writer))
+def test_a_claim_behind_an_append_in_a_pipeline_commits_with_it(conn, a):
+    with conn.pipeline():
+        conn.execute(APPEND, (*a.arguments, 1, b"x"))
+        conn.execute(CLAIM, (NAMESPACE, a.key, 2, a.writer))
+    assert log(conn, a.key) == [(1, 1, b"x")]
     assert conn.execute("SELECT epoch FROM fence.oplog_metadata WHERE key = %s",
-                        (a.key,)).fetchone() == (1,)
+                        (a.key,)).fetchone() == (2,)
 
 
 @pytest.mark.parametrize("binary", [False, True])

@@ -31,7 +31,7 @@ def while_planned(scene, wire):
 def test_block_does_not_enclose_a_claim_before_it(scene, wire, claim, block):
     scene.claim(1)
     claim(scene, wire)
-    assert scene.key_locks(wire.pid) == ["ExclusiveLock"]
+    assert "ExclusiveLock" in scene.key_locks(wire.pid)
     wire.send(*block)
     assert [one for one in wire.answers() if one not in ("parse", "bind")] == ["error ZF012", "ready I"]
     assert scene.key_locks(wire.pid) == []
@@ -64,7 +64,7 @@ def test_claim_that_lost_under_the_lock_keeps_none_until_sync(scene, wire, serve
     loser.send(parse(f"SELECT (fence.try_oplog_metadata_upsert('n', '{scene.key}', 2,"
                      f" '{owner(3)}'))->>'code'"), bind(), execute(), FLUSH)
     wait_until(lambda: scene.ask("SELECT count(*) FROM pg_stat_activity WHERE pid = %s"
-                                 " AND wait_event_type = 'Extension'", loser.pid) == 1)
+                                 " AND wait_event_type = 'Lock'", loser.pid) == 1)
     wire.send(SYNC)
     assert wire.answers() == ["ready I"]
     assert loser.answers("done") == ["parse", "bind", "row ZF002", "done SELECT 1"]

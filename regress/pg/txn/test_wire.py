@@ -8,6 +8,8 @@ from wire import COPY_DONE, FLUSH, SYNC, Wire, bind, call, copy_data, execute, e
 BOUND = ["parse", "bind"]
 REFUSED = ["error ZF001", "ready I"]
 
+APPEND_OID = "SELECT 'fence.fenced_append(text, text, int8, text, int8, bytea)'::regprocedure::int"
+
 
 @pytest.fixture
 def stale(scene):
@@ -87,7 +89,7 @@ def test_block_in_one_trip(stale, wire):
 
 
 def test_fast_path_call(stale, wire):
-    function = stale.ask("SELECT 'fence.fenced_append'::regproc::oid::int")
+    function = stale.ask(APPEND_OID)
     wire.send(call(function, "n", stale.key, 2, owner(2), 6, "p"))
     assert wire.answers() == ["row 6", "ready I"]
     wire.send(call(function, "n", stale.key, 1, owner(1), 7, "p"))
@@ -191,7 +193,7 @@ def test_held_cursor_commits_under_the_check(scene, wire):
 
 
 def by_fast_path(scene, wire):
-    function = scene.ask("SELECT 'fence.fenced_append'::regproc::oid::int")
+    function = scene.ask(APPEND_OID)
     wire.send(call(function, "n", scene.key, 1, owner(1), 6, "p"))
     assert wire.answers() == ["row 6", "ready T"]
 
@@ -220,7 +222,7 @@ def test_first_call_of_a_session_in_a_block_holds_up_no_claim(scene, wire, appen
 
 def test_calls_by_the_fast_path_leave_nothing_in_the_session(scene, wire):
     scene.claim(1)
-    function = scene.ask("SELECT 'fence.fenced_append'::regproc::oid::int")
+    function = scene.ask(APPEND_OID)
     used = "SELECT sum(used_bytes)::int FROM pg_backend_memory_contexts WHERE name = 'TopMemoryContext'"
     sizes = []
     for idx in range(2000):
@@ -309,7 +311,7 @@ def hold_by_claim(scene, wire, epoch):
     """A claim that is not done, since its client took one row and stopped."""
     wire.send(extended(scene.claim_sql(epoch), rows=1), FLUSH)
     assert wire.answers("suspended")[-1] == "suspended"
-    assert scene.key_locks(wire.pid) == ["ExclusiveLock"]
+    assert "ExclusiveLock" in scene.key_locks(wire.pid)
 
 
 @pytest.mark.parametrize("before", ["never claimed", "claimed"])
