@@ -1,0 +1,115 @@
+"""Runs programs/: what a user of each driver would write, with the driver's default settings.
+
+Each acquires key 42, updates its protected row, appends its argument and commits. Then it renews,
+prints the entry and releases the key."""
+import contextlib
+import importlib.util
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import variant
+from commands import run
+from pgserver import Server, free_port
+from shard_database import answer, code_of, open_database
+
+HERE = Path(__file__).resolve().parent
+JDBC = Path("/usr/share/java/postgresql.jar")
+# Read as bytea, \\ would become one backslash and \" would be a syntax error.
+TEXT = r'{"path": "C:\\café", "quote": "\"it' "'" r's\"\n"}'
+
+
+def python(module, *more):
+    for name in module, *more:
+        if not importlib.util.find_spec(name):
+            pytest.skip(f"{name} is not installed; run `scripts/deps drivers`")
+    return [sys.executable, HERE / f"programs/with_{module}.py"]
+
+
+def jdbc():
+    if not (shutil.which("javac") and JDBC.exists()):
+        pytest.skip("a JDK or the JDBC driver is not installed; run `scripts/deps drivers`")
+    return ["java", "-cp", JDBC, HERE / "programs/WithJdbc.java"]
+
+
+def node(program, folder):
+    return ["env", f"NODE_PATH={folder}/node_modules", "node", HERE / "programs" / program]
+
+
+def node_postgres():
+    if not shutil.which("npm"):
+        pytest.skip("npm is not installed")
+    folder = variant.built("node-postgres")
+    folder.mkdir(exist_ok=True)
+    for name in "package.json", "package-lock.json":
+        shutil.copy(HERE / name, folder)
+    status, said = run("npm", "ci", f"--prefix={folder}", "--ignore-scripts", "--no-audit",
+                       "--no-fund", "--prefer-offline", "--fetch-retries=1")
+    if status != 0:
+        pytest.skip(f"npm cannot install node-postgres: {said[:300]}")
+    return node("with_node_postgres.js", folder)
+
+
+def better_sqlite3():
+    if not variant.built("node/built").exists():
+        pytest.skip("better-sqlite3 is not built; regress/sqlite/node/build says why")
+    return node("with_better_sqlite3.js", variant.built("node"))
+
+
+POSTGRESQL = {"psycopg3": lambda: python("psycopg"), "psycopg2": lambda: python("psycopg2"),
+              "sqlalchemy": lambda: python("sqlalchemy", "psycopg2"),
+              "asyncpg": lambda: python("asyncpg"), "jdbc": jdbc, "node-postgres": node_postgres}
+SQLITE = {"python": lambda: python("sqlite3"), "better-sqlite3": better_sqlite3}
+
+
+def make_accounts(database):
+    database.rows("CREATE TABLE accounts(id integer PRIMARY KEY, balance integer)")
+    database.rows("INSERT INTO accounts VALUES (42, 0)")
+    database.rows("""SELECT fence_protect('accounts', 'app', '["id"]')""")
+    assert code_of(database, "UPDATE accounts SET balance = 9") == "ZF005"
+
+
+def check(command, variables, database):
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
+    done = subprocess.run([*command, TEXT], env={**inherited, **variables, "LC_ALL": "C.UTF-8"},
+                          capture_output=True, timeout=120, check=False)
+
+    assert (done.returncode, done.stdout) == (0, TEXT.encode()), done.stderr.decode()
+    assert database.rows("SELECT balance FROM accounts") == [(1,)]
+    assert database.rows("SELECT key, payload FROM oplog_entries") == [("42", TEXT.encode())]
+    lease = answer(database, "SELECT fence_acquire('app', '42')")  # ZF016 unless it was released
+    assert (lease["epoch"], lease["last"]) == ("2", "1")
+
+
+@pytest.fixture(scope="module", name="tcp_server")
+def server_with_a_port():
+    with Server(tcp_port=free_port()) as server:
+        server.sql("CREATE ROLE app LOGIN")
+        server.set_password("app")
+        yield server
+
+
+@pytest.mark.parametrize("driver", POSTGRESQL)
+def test_postgresql(tcp_server, driver):
+    command = POSTGRESQL[driver]()
+    tcp_server.sql("DROP DATABASE fence WITH (FORCE)", database="postgres")
+    tcp_server.create_database()
+    with contextlib.closing(open_database(("postgresql", tcp_server.dsn()))) as database:
+        make_accounts(database)
+        database.rows("SELECT fence_grant_writer('app', 'app')")
+        database.rows("GRANT SELECT, UPDATE ON accounts TO app")
+        check(command, tcp_server.tcp_variables("app"), database)
+
+
+# In WAL mode better-sqlite3 defaults to synchronous = NORMAL, where a commit is not flushed.
+@pytest.mark.parametrize("journal", ["DELETE", "WAL"])
+@pytest.mark.parametrize("driver", SQLITE)
+@pytest.mark.parametrize("engine", ["sqlite"])
+def test_sqlite(place, database, driver, journal):
+    command = SQLITE[driver]()
+    database.rows(f"PRAGMA journal_mode = {journal}")
+    make_accounts(database)
+    check(command, {"DATABASE": place[1], "FENCE_EXTENSION": place[2]}, database)
