@@ -30,6 +30,7 @@ GROUPS = {
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         # These run for a given time, or need another build, Node or a newer Python.
         "stress/test_*stress.py*", "stress/test_kill.py*", "sqlite/admin/versions/*",
+        "stress/test_contention.py*", "drivers/test_programs.py*",
         "sqlite/tools/test_builds.py*", "*newer_iterdump*",
         "sqlite/node/*", "*::test_the_node_programs_*", "*::test_mode_without_autocommit_*",
         "docs/test_bench.py::test_a_run_*",

@@ -1,0 +1,128 @@
+"""Takes turns at one key with other processes, and adds 1 to a protected counter in each turn.
+
+usage: contender.py LEASE_MS ENGINE WHERE...
+
+It reads the counter and writes it in different transactions, so only ownership prevents a lost
+update. It prints one JSON list an event: [what, epoch, monotonic time, detail].
+
+Orders are lines on its input. The first one starts it. `stop STAGE` makes it stop itself with
+SIGSTOP at that stage, `linger` makes it keep the key for several leases, and `end` ends it."""
+import contextlib
+import itertools
+import json
+import os
+import signal
+import sqlite3
+import sys
+import threading
+import time
+from typing import Any
+
+import psycopg
+from shard_database import Refused, answer, one, open_database
+
+WORK_S = 0.005
+OWNER = "'count', 'k', ?, ?"
+
+
+class Contender:
+    def __init__(self, lease_ms: int, place: list[str]) -> None:
+        self.lease_ms, self.place = lease_ms, place
+        self.database = open_database(place)
+        self.orders: set[str] = set()
+        self.owner = 0, ""
+
+    def note(self, what: str, detail: Any = None) -> None:
+        print(json.dumps([what, self.owner[0], time.monotonic(), detail]), flush=True)
+
+    def read_orders(self) -> None:
+        for line in sys.stdin:
+            self.orders.add(line.strip())
+        self.orders.add("end")
+
+    def take_order(self, order: str) -> bool:
+        found = order in self.orders
+        if found:
+            self.orders.remove(order)
+        return found
+
+    def reach(self, stage: str) -> None:
+        if self.take_order(f"stop {stage}"):
+            self.note("stops")
+            os.kill(os.getpid(), signal.SIGSTOP)
+
+    def acquire(self, in_transaction: bool) -> None:
+        if in_transaction:
+            self.database.rows("BEGIN")
+        lease = answer(self.database, "SELECT fence_acquire('count', 'k', ?, 60000)", self.lease_ms)
+        if in_transaction:
+            self.database.rows("UPDATE counter SET value = value")
+            self.reach("before the claim commits")
+            self.database.rows("COMMIT")
+        self.owner = int(lease["epoch"]), lease["writer"]
+        self.note("acquired")
+
+    def renew(self) -> float:
+        """Returns a time until which the lease runs for certain, once the renewal has committed."""
+        sent = time.monotonic()
+        self.database.rows(f"SELECT fence_renew({OWNER}, ?)", *self.owner, self.lease_ms)
+        return sent + self.lease_ms / 1000
+
+    def work(self) -> None:
+        self.note("renewed", self.renew())
+        if self.take_order("linger"):
+            for _ in range(15):
+                time.sleep(self.lease_ms / 5000)
+                self.note("renewed", self.renew())
+            self.note("lingered")
+        time.sleep(WORK_S)
+
+    def write(self, value: int) -> None:
+        self.database.rows("BEGIN IMMEDIATE" if self.place[0] == "sqlite" else "BEGIN")
+        self.database.rows(f"SELECT fence_assert({OWNER})", *self.owner)
+        self.database.rows("UPDATE counter SET value = ?", value)
+        self.database.rows("INSERT INTO turn VALUES (?, ?)", self.owner[0], value)
+        self.reach("with row locks")
+        self.renew()
+        self.reach("before a renewal commits")
+        self.database.rows("COMMIT")
+        self.note("wrote", value)
+
+    def take_turn(self, number: int) -> None:
+        # On SQLite a waiter inside a transaction could keep the owner from releasing.
+        self.acquire(self.place[0] == "postgresql" and number % 2 == 1)
+        value = one(self.database, "SELECT value FROM counter")
+        self.work()
+        self.reach("between read and write")
+        self.write(value + 1)
+        self.note("releases")
+        if not one(self.database, f"SELECT fence_release({OWNER})", *self.owner):
+            self.note("error", "not the owner at release")
+
+    def reconnect(self) -> None:
+        self.database.close()
+        while True:
+            with contextlib.suppress(psycopg.OperationalError):
+                self.database = open_database(self.place)
+                return
+            time.sleep(0.02)
+
+    def run(self) -> None:
+        threading.Thread(target=self.read_orders, daemon=True).start()
+        self.note("ready")
+        while not self.orders:
+            time.sleep(0.005)
+        for number in itertools.count():
+            if "end" in self.orders:
+                os._exit(0)  # the other thread is blocked in a read
+            try:
+                self.take_turn(number)
+            except (Refused, psycopg.Error, sqlite3.Error) as error:
+                lost = isinstance(error, psycopg.Error) and self.database.connection.closed
+                code = getattr(error, "code", str(error))
+                self.note("error", "connection lost" if lost else code)
+                self.reconnect()
+
+
+if __name__ == "__main__":
+    Contender(int(sys.argv[1]), sys.argv[2:]).run()
