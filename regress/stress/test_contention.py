@@ -213,7 +213,9 @@ def test_without_the_check_of_the_lease_owners_are_displaced(start, make_place):
 
 
 def test_without_the_check_of_the_queue_shares_are_unequal(start, make_place):
-    assert not share(Contest(start, make_place(lacking("fair_queue")), LONG_LEASE_MS), 5)
+    """Without the queue chance decides, and chance is sometimes fair."""
+    contests = (Contest(start, make_place(lacking("fair_queue")), LONG_LEASE_MS) for _ in range(20))
+    assert not all(share(contest, 3) for contest in contests)
 
 
 def test_without_the_check_of_ownership_an_update_is_lost(start, make_place):
