@@ -31,7 +31,14 @@ CALLS = {
     "oplog_metadata_upsert": [CLAIM],
     "oplog_metadata_upsert_many": [f"""'orders', '[{{"key": "o-1", "epoch": 8}}]', '{A}'"""],
     "try_oplog_metadata_upsert": [CLAIM],
+    **{name: ["'orders', 'new'", "'orders', 'new', 0", "'orders', 'new', 0, 0"]
+       for name in ("fence_acquire", "try_fence_acquire")},
+    "fence_renew": [OWNED, f"{OWNED}, 0"],
+    "fence_release": [OWNED],
     "fenced_append": [f"{OWNED}, 200, 'new'"],
+    "fenced_append_text": [f"{OWNED}, 200, 'new'"],
+    "fenced_put_text": [f"{OWNED}, 'name', 'value'"],
+    "fence_assert_keys": [f"""'orders', '["o-1"]', 7, '{A}'"""],
     "fenced_append_many": [f"{OWNED}, '[]', x''", f"{OWNED}, '[200]', fence_blobs('new'), 110"],
     "fenced_put": [f"{OWNED}, 'name', 'value'"],
     "fenced_remove": [f"{OWNED}, 'status'"],
@@ -90,7 +97,7 @@ OTHERS = {
 def every_call(connection):
     """The statements, or an AssertionError that names what this list lacks."""
     functions = connection.execute(
-        "SELECT DISTINCT name, narg FROM pragma_function_list WHERE name GLOB 'fence*'"
+        "SELECT DISTINCT name, narg FROM pragma_function_list WHERE name GLOB '*fence*'"
         " OR name GLOB '*oplog*' OR name GLOB 'shard_*' OR name GLOB 'executor_*'"
         " OR name GLOB 'delegation*' OR name GLOB 'membership_*' OR name GLOB 'home_*'").fetchall()
     modules = {name for name, in connection.execute(

@@ -25,7 +25,7 @@ bool renew(Connection* connection, const OwnerCall& call, int64_t lease_ms, int6
       return false;  // without a failure: it is repeated below
     }
     connection->transaction.durable |= flushes && connection->transaction.enlisted();
-    progress->partial = true;
+    progress->partial = !state.run_recorded() || lease_ms > state.remaining_ms(*log);
     const bool done = state.begin_run(connection, refused) &&
                       state.extend(connection, call.name, *log, lease_ms, refused);
     *remaining_ms = state.remaining_ms(*log);
@@ -86,6 +86,7 @@ void fence_renew(sqlite3_context* context, int count, sqlite3_value** values) {
   Failure failure;
   const CallScope scope(connection, &failure);
   if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
+      !(call.writer_sound || check_epoch_given(call, &failure)) ||  // a bad writer comes first
       (count > 4 && !read_lease_ms(values[4], &lease_ms, &failure)) ||
       !check_epoch_given(call, &failure) ||
       !renew(connection, call, lease_ms, &remaining_ms, &failure)) {

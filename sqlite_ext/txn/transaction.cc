@@ -203,6 +203,8 @@ bool create_transaction_table(Connection* connection, Failure* failure) noexcept
                               nullptr, nullptr, nullptr);
   connection->armed = outer_armed;
   if (rc != SQLITE_OK) {
+    // Memory can run out between xCreate and the enlisting. No end would then ever be reported.
+    connection->transaction.clear();
     failure->pass_on(connection->db, rc);
     return false;
   }

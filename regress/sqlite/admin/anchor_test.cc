@@ -126,7 +126,7 @@ TEST_F(Anchor, ZF007_has_its_place_among_the_codes) {
   EXPECT_REFUSED(db, "SELECT fenced_append('n', 'k', NULL, " + quoted(w1) + ", 3, 'x')", "ZF012",
                  plain_error);
   ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, claim("k", 8, w1), "ZF012", plain_error);
+  EXPECT_REFUSED(db, claim("k", 8, w1), "ZF007", auth);
   ASSERT_OK(db, "ROLLBACK");
   EXPECT_OK(db, append_many("k", 7, w1, "[]", "")) << "an empty batch asks for nothing";
 }

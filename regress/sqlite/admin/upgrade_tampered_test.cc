@@ -58,7 +58,9 @@ class TamperedUpgrade : public OldFile {
   Rows rows;
 };
 
-const std::string replaced = "fence_control_update";  // the one object that an upgrade makes anew
+bool is_replaced_by_upgrade(const std::string& name) {
+  return name == "fence_control_update" || name == "fence_meta_update";
+}
 
 // An object that is gone stays gone, whatever it is.
 TEST_F(TamperedUpgrade, makes_up_for_nothing_that_is_missing) {
@@ -68,7 +70,7 @@ TEST_F(TamperedUpgrade, makes_up_for_nothing_that_is_missing) {
       SCOPED_TRACE(name);
       ++count;
       const Result result = upgrade_after("DROP " + type + " " + name);
-      if (name == replaced) {
+      if (is_replaced_by_upgrade(name)) {
         EXPECT_TRUE(refused(result, "ZF020", auth, "ZF020"));
         expect_unchanged();
         expect_upgraded_after_repair();
@@ -90,7 +92,7 @@ TEST_F(TamperedUpgrade, leaves_a_trigger_that_was_changed_as_it_is) {
         "PRAGMA writable_schema = 1; UPDATE sqlite_schema SET sql = replace(sql, 'not_', 'so_')"
         " WHERE name = " +
         quoted(name));
-    if (name == replaced) {
+    if (is_replaced_by_upgrade(name)) {
       EXPECT_TRUE(refused(result, "ZF020", auth, "ZF020"));
       expect_unchanged();
       expect_upgraded_after_repair();

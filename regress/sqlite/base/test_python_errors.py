@@ -117,7 +117,7 @@ def test_longest_message_is_whole(open_file):
     assert len(str(error).encode()) < 4096
 
 
-@pytest.mark.parametrize("name", ["n\0", "\0", "", "n" * 256, b"n", 5, None])
+@pytest.mark.parametrize("name", ["n\0", "\0", "", "n" * 1025, b"n", 5.5, None])
 def test_what_is_no_name_is_refused_and_not_repeated(open_file, name):
     connection = open_file(isolation_level=None)
     for call in ("fence_check", "oplog_metadata_upsert"):

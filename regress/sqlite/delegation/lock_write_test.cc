@@ -20,7 +20,8 @@ class LockAttack : public Attack {
                       "SELECT delegation_accept('s', 'k', " + quoted(holder_uuid('a')) +
                       ", '0000000000000002-0000000000000007-0000000000000005');"
                       "SELECT membership_install(3, '[\"local\"]');" +
-                      grant('a') + ";" + grant('b', "l", 30000, "0, 'request'"));
+                      grant('a') + ";" + grant('b', "l", 30000, "0, 'request'") +
+                      "; SELECT fence_acquire('s', 'leased')");
     accept_changes();
   }
 
@@ -77,6 +78,12 @@ const std::vector<std::string>& writes_of_a_thief() {
       "UPDATE fence_request_v1 SET deadline_ms = 0",
       "DELETE FROM fence_request_v1",
       "REPLACE INTO fence_request_v1 SELECT * FROM fence_request_v1",
+      "UPDATE fence_lease_v1 SET deadline_ms = 0",
+      "UPDATE fence_lease_v1 SET epoch = 9",
+      "UPDATE fence_lease_v1 SET key = 'k'",
+      "DELETE FROM fence_lease_v1",
+      "REPLACE INTO fence_lease_v1 SELECT * FROM fence_lease_v1",
+      "INSERT INTO fence_lease_v1 VALUES ('n', 'k', 2, x'', 0, 0, 0, x'')",
   };
   return writes;
 }
@@ -184,7 +191,8 @@ TEST_F(LockAttack, X_blobs_are_not_opened_for_writing) {
     for (const auto& [table, column] :
          {std::pair("fence_delegation_v1", "holder"), std::pair("fence_delegation_v1", "seal"),
           std::pair("fence_home_v1", "homes"), std::pair("fence_life_v1", "boot"),
-          std::pair("fence_scope_v1", "seal"), std::pair("fence_token_floor_v1", "holder")}) {
+          std::pair("fence_scope_v1", "seal"), std::pair("fence_token_floor_v1", "holder"),
+          std::pair("fence_lease_v1", "writer")}) {
       sqlite3_blob* blob = nullptr;
       EXPECT_EQ(sqlite3_blob_open(thief.get(), "main", table, column, 1, 1, &blob), SQLITE_ERROR)
           << table << "." << column;

@@ -99,7 +99,7 @@ TEST_F(Verified, S17_triggers_deleted_through_writable_schema) {
   Rows triggers;
   for (const char* table : {"control", "setting", "namespace", "meta", "oplog", "value",
                             "protected", "shard_space", "shard", "executor", "home", "life",
-                            "scope", "delegation", "waiter", "token_floor", "request"}) {
+                            "scope", "delegation", "waiter", "token_floor", "request", "lease"}) {
     for (const char* what : {"insert", "update", "delete"}) {
       triggers.push_back(missing(std::string("trigger fence_") + table + "_" + what + " on fence_" +
                                  table + "_v1"));

@@ -95,8 +95,8 @@ TEST_F(Argument, namespace_and_key_that_are_no_names_are_ZF010_in_every_call) {
   } cases[] = {
       {"NULL", "NULL"},
       {"''", "empty"},
-      {text_of(std::string(256, 'k')), "256 bytes"},
-      {text_of(times("\xe2\x82\xac", 86)), "86 characters of 258 bytes"},
+      {text_of(std::string(1025, 'k')), "1,025 bytes"},
+      {text_of(times("\xe2\x82\xac", 342)), "342 characters of 1,026 bytes"},
       {text_of(std::string("a\0b", 3)), "NUL inside"},
       {text_of(std::string("k\0", 2)), "NUL at the end"},
       {text_of(std::string("\0", 1)), "only NUL"},
@@ -105,8 +105,8 @@ TEST_F(Argument, namespace_and_key_that_are_no_names_are_ZF010_in_every_call) {
       {text_of("\xc0\x80"), "overlong NUL"},
       {text_of("\xed\xa0\x80"), "a surrogate"},
       {"x'6b'", "bytes"},
-      {"5", "integer"},
       {"1.5", "real"},
+      {"9007199254740992.0", "a real that may have been rounded"},
       {"zeroblob(0)", "no bytes"},
       {"hex(zeroblob(100000))", "200,000 bytes"},
   };
@@ -114,6 +114,37 @@ TEST_F(Argument, namespace_and_key_that_are_no_names_are_ZF010_in_every_call) {
     expect_refused_in(namespace_holes, c.value, c.why);
     expect_refused_in(key_holes, c.value, c.why);
   }
+  expect_refused_in(namespace_holes, text_of(std::string(256, 'k')), "256 bytes");
+  expect_refused_in(namespace_holes, "5", "integer");
+}
+
+// JavaScript drivers bind every number as REAL.
+TEST_F(Argument, a_whole_number_is_the_key_with_its_decimal_text) {
+  for (const auto& [number, text] : {std::pair("42.0", "42"), std::pair("-0.0", "0"),
+                                     std::pair("9007199254740991.0", "9007199254740991"),
+                                     std::pair("-9223372036854775808", "-9223372036854775808")}) {
+    const std::string call = std::string("'n', ") + number + ", 7, " + owner;
+    ASSERT_OK(db, "SELECT oplog_metadata_upsert(" + call + ")");
+    EXPECT_OK(db, "INSERT INTO fenced_append VALUES (" + call + ", 1, 'x')");
+    EXPECT_EQ(db.value(std::string("SELECT key FROM oplog_read('n', ") + number + ")"), text);
+    EXPECT_OK(db, check(text, 7, w1));
+  }
+}
+
+TEST_F(Argument, a_long_key_is_whole_in_the_refusal_and_its_log) {
+  const std::string key(1024, '\x01');
+  EXPECT_EQ(detail(db.exec(append(key, 7, w1, 1, "x")), "key"), key);
+  EXPECT_EQ(db.value("SELECT key FROM fence_refusals"), key);
+}
+
+TEST(TextCalls, store_utf8_in_a_utf16_file) {
+  Database db(":memory:", Setup::loaded);
+  const std::string call = "('n', 7, 1, " + owner;
+  ASSERT_OK(db, "PRAGMA encoding = 'UTF-16'; SELECT fence_install();" + claim("7", 1, w1) +
+                    "; SELECT fenced_append_text" + call + ", 1, '\\\xc3\xa9'), fenced_put_text" +
+                    call + ", 'a', '\xc3\xa9')");
+  EXPECT_EQ(db.value("SELECT payload, value FROM oplog_entries, fenced_values"),
+            "x'5cc3a9'|x'c3a9'");
 }
 
 TEST_F(Argument, that_is_no_name_is_never_repeated_in_the_detail) {

@@ -92,6 +92,7 @@ Rows ownership(Database& db) {
   return db.rows(
       "SELECT key, epoch, writer, deleted FROM oplog_status UNION ALL"
       " SELECT shard, epoch, hex(owner), hex(next) FROM fence_shard_v1 UNION ALL"
+      " SELECT key, epoch, length_ms, 0 FROM fence_lease_v1 UNION ALL"
       " SELECT address, tenure, 0, 0 FROM fence_executor_v1");
 }
 
@@ -127,6 +128,28 @@ TEST_P(Durability, a_power_cut_undoes_no_answered_change_of_ownership) {
       done = done || found == after;
       EXPECT_EQ(found, done ? after : before);
     }
+  }
+}
+
+TEST_P(Durability, a_power_cut_undoes_no_lease_and_no_committed_claim_of_a_transaction) {
+  const std::string owner = "('n', 'mine', 1, " + quoted(w1);
+  const std::string calls[] = {
+      "SELECT fence_acquire('n', 'k')",
+      "SELECT fence_renew" + owner + ")",
+      "BEGIN; SELECT fence_renew" + owner + ", 60000); COMMIT",
+      "SAVEPOINT a; SELECT fence_release" + owner + "); RELEASE a",
+      "BEGIN; INSERT INTO note VALUES (1);" + claim("mine", 2, w2) + "; COMMIT",
+      "SELECT fence_release('n', 'mine', 2, " + quoted(w2) + ")",
+      "INSERT INTO note " + claim("mine", 3, w1),
+      "BEGIN; SELECT fenced_delete('n', 'mine', 3, " + quoted(w1) + "); COMMIT",
+      "BEGIN; SELECT fence_acquire('n', 'mine'); COMMIT"};
+  for (const std::string& call : calls) {
+    SCOPED_TRACE(call);
+    const Rows before = ownership(db);
+    ASSERT_OK(db, call);
+    ASSERT_NE(ownership(db), before);
+    EXPECT_EQ(ownership_after_power_cut(vfs.disk()), ownership(db));
+    EXPECT_EQ(db.value("PRAGMA synchronous"), level);
   }
 }
 
@@ -169,8 +192,8 @@ TEST_P(Durability, a_claim_that_fails_leaves_the_setting_alone_too) {
   EXPECT_OK(db, "SELECT try_oplog_metadata_upsert('n', 'mine', 0, " + quoted(w1) + ")");
   EXPECT_EQ(db.value("PRAGMA synchronous"), level);
   ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, claim("mine", 2, w1), "ZF012", plain_error);
-  ASSERT_OK(db, "COMMIT");
+  EXPECT_OK(db, claim("mine", 2, w1));
+  ASSERT_OK(db, "ROLLBACK");
   EXPECT_EQ(db.value("PRAGMA synchronous"), level);
   Database other(path);
   ASSERT_OK(other, "BEGIN IMMEDIATE");
@@ -204,6 +227,34 @@ TEST_P(Durability, the_setting_comes_back_with_the_next_call_where_it_could_not_
     EXPECT_EQ(db.value("PRAGMA synchronous"), other) << "what the application sets meanwhile stays";
     ASSERT_OK(db, "PRAGMA synchronous = " + level);
   }
+}
+
+TEST(DurabilityOfLeases, a_renewal_of_the_same_length_waits_for_no_flush) {
+  CountingVfs vfs;
+  const TemporaryDirectory directory;
+  Database db(directory.file("fence.db"), Setup::installed, Database::usual_flags,
+              CountingVfs::name());
+  const std::string renewal = "SELECT fence_renew('n', 'k', 1, " + quoted(w1) + ")";
+  const std::string deadline = "SELECT deadline_ms FROM fence_lease_v1";
+  ASSERT_OK(db, "PRAGMA journal_mode = WAL;" + claim("k", 1, w1) + ";" + renewal);
+  const std::string before = db.value(deadline);
+  vfs.reset();
+  clock_ahead_ms = 1000;
+  EXPECT_OK(db, renewal);
+  clock_ahead_ms = 0;
+  EXPECT_NE(db.value(deadline), before);
+  EXPECT_EQ(vfs.syncs(), 0);
+}
+
+TEST(DurabilityOfTransactions, a_commit_that_cannot_be_flushed_fails) {
+  const TemporaryDirectory directory;
+  Database db(directory.file("fence.db"));
+  ASSERT_OK(db, "PRAGMA synchronous = OFF; BEGIN;" + claim("k", 1, w1));
+  int left = 0;
+  sqlite3_set_authorizer(db.get(), allow_some, &left);
+  EXPECT_REFUSED(db, "COMMIT", "ZF012", plain_error);
+  EXPECT_TRUE(db.autocommit());
+  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_status"), "0");
 }
 
 TEST(DurabilityMemory, that_runs_out_does_not_change_the_setting) {

@@ -230,7 +230,7 @@ for (const [form, append] of forms) {
       append(a, 1, 1);
       refusal('ZF013', 'SQLITE_CONSTRAINT_FUNCTION', () => append(a, 1, 0, Buffer.from('other')));
       refusal('ZF010', 'SQLITE_ERROR', () => append(a, 1, -1));
-      refusal('ZF012', 'SQLITE_ERROR', () => a.claim(2));
+      refusal('ZF012', 'SQLITE_ERROR', () => append(a, 2, 2));
       append(a, 1, 2);
       a.db.exec('COMMIT');
       assert.deepEqual(a.indexes(), ['0', '1', '2']);

@@ -146,8 +146,6 @@ TEST_F(Rank, ZF012_comes_before_what_the_record_says) {
   expect_clean_refusal(db, filled(no_epoch, "absent"), "ZF012");
   expect_clean_refusal(db, filled(no_epoch, "k"), "ZF012");
   ASSERT_OK(db, "BEGIN");
-  expect_clean_refusal(db, claim("k", 6, w2), "ZF012");
-  expect_clean_refusal(db, claim("k", 7, w2), "ZF012");
   ASSERT_OK(db, append("k", 7, w1, 3, "three"));
   expect_clean_refusal(db, append("k", 6, w2, 1, "zwei"), "ZF012");
   expect_clean_refusal(db, append("k", 8, w2, 1, "zwei"), "ZF012");

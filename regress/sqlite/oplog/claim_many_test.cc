@@ -56,13 +56,9 @@ TEST(ClaimMany, of_nothing_answers_an_empty_list_and_writes_nothing) {
   EXPECT_EQ(contents(db), before);
 }
 
-TEST(ClaimMany, of_nothing_still_needs_an_installed_file_and_no_transaction) {
+TEST(ClaimMany, of_nothing_still_needs_an_installed_file) {
   Database bare(":memory:", Setup::loaded);
   EXPECT_REFUSED(bare, claim_many("[]"), "ZF012", plain_error);
-  Database db;
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, claim_many("[]"), "ZF012", plain_error);
-  EXPECT_OK(db, "COMMIT");
 }
 
 TEST(ClaimMany, reopens_and_takes_over_in_one_call) {
@@ -133,7 +129,7 @@ TEST(ClaimMany, takes_keys_of_every_kind_and_gives_them_back) {
     EXPECT_EQ(db.value("SELECT count(*) FROM oplog_metadata WHERE key = " + quoted(c.key)), "1")
         << c.json;
   }
-  const std::string longest(255, 'k');
+  const std::string longest(1024, 'k');
   EXPECT_OK(db, claim_many(filled(R"([{"key":"@","epoch":1}])", longest)));
   expect_clean_refusal(db, claim_many(filled(R"([{"key":"@","epoch":1}])", longest + "k")),
                        "ZF010");

@@ -148,22 +148,6 @@ TEST(Claim, refused_names_key_epochs_and_writers_and_what_to_do) {
   EXPECT_EQ(result.rc, SQLITE_AUTH);
 }
 
-TEST(Claim, in_an_open_transaction_is_ZF012_names_the_key_and_dooms_nothing) {
-  Database db;
-  ASSERT_OK(db, claim("other", 1, w1));
-  ASSERT_OK(db, "BEGIN");
-  ASSERT_OK(db, append("other", 1, w1, 1, "kept"));
-  for (const std::string function : {"oplog_metadata_upsert", "try_oplog_metadata_upsert"}) {
-    const Result result = db.exec("SELECT " + function + "('n', 'k', 1, " + quoted(w1) + ")");
-    EXPECT_TRUE(refused(result, "ZF012", plain_error, "ZF012")) << function;
-    EXPECT_EQ(detail(result, "namespace"), "n") << function;
-    EXPECT_EQ(detail(result, "key"), "k") << function;
-  }
-  EXPECT_OK(db, "COMMIT");
-  EXPECT_EQ(entries(db), std::vector<std::string>{"other|1|1|kept"});
-  EXPECT_EQ(record(db), "no row");
-}
-
 TEST(Claim, on_a_file_without_fence_is_ZF012_with_the_way_out) {
   Database db(":memory:", Setup::loaded);
   const Result result = db.exec(claim("k", 1, w1));
@@ -206,9 +190,6 @@ TEST(TryClaim, raises_what_is_no_answer_about_ownership) {
   const std::string at = "SELECT try_oplog_metadata_upsert('n', 'k', @, " + quoted(w1) + ")";
   expect_clean_refusal(db, filled(at, "-1"), "ZF010");
   expect_clean_refusal(db, filled(at, "NULL"), "ZF012");
-  ASSERT_OK(db, "BEGIN");
-  expect_clean_refusal(db, filled(at, "8"), "ZF012");
-  ASSERT_OK(db, "COMMIT");
   Database bare(":memory:", Setup::loaded);
   EXPECT_REFUSED(bare, filled(at, "8"), "ZF012", plain_error);
 }

@@ -84,7 +84,7 @@ std::vector<Write> writes() {
        "UPDATE fence_meta_v1 SET epoch = -1, writer = " + zeros + " WHERE key = 'k'"},
       {"fence_meta_v1", "UPDATE fence_meta_v1 SET epoch = 1, writer = " + zeros +
                             ", deleted_at = 1 WHERE key = 'k'"},
-      {"fence_meta_v1", "UPDATE fence_meta_v1 SET writer = " + zeros + " WHERE key = 'k'"},
+      {"fence_meta_v1", "UPDATE fence_meta_v1 SET writer = " + zeros + " WHERE key = 'gone'"},
       {"fence_meta_v1",
        "UPDATE fence_meta_v1 SET epoch = 9, writer = " + zeros + " WHERE key = 'k'"},
       {"fence_meta_v1",

@@ -105,15 +105,15 @@ TEST(Keys, refuse_arguments_that_cannot_be) {
   for (const std::string& arguments :
        {std::string("NULL"), std::string("''"), std::string("x'6e'"), std::string("'n', x'61'"),
         std::string("'n', 5"), std::string("'n', CAST(x'ff' AS TEXT)"),
-        std::string("'n', CAST(x'6100' AS TEXT)"), "'n', " + test::quoted(std::string(256, 'x')),
-        "'n', '', " + test::quoted(std::string(256, 'x')),
+        std::string("'n', CAST(x'6100' AS TEXT)"), "'n', " + test::quoted(std::string(1025, 'x')),
+        "'n', '', " + test::quoted(std::string(1025, 'x')),
         std::string("'n', '', CAST(x'c3' AS TEXT)"), std::string("'n', '', NULL, -1"),
         std::string("'n', '', NULL, 'x'")}) {
     const Result result = db.exec("SELECT key FROM oplog_keys(" + arguments + ")");
     EXPECT_TRUE(refused(result, "ZF010", plain_error, "ZF010")) << arguments;
   }
   EXPECT_TRUE(refused(db.exec("SELECT key FROM oplog_keys"), "ZF010", plain_error, "ZF010"));
-  EXPECT_EQ(keys(db, "'n', " + test::quoted(std::string(255, 'x'))), Rows{});
+  EXPECT_EQ(keys(db, "'n', " + test::quoted(std::string(1024, 'x'))), Rows{});
   Database bare(":memory:", Setup::loaded);
   EXPECT_REFUSED(bare, "SELECT key FROM oplog_keys('n')", "ZF012", plain_error);
 }

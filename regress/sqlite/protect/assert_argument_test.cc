@@ -55,7 +55,7 @@ TEST_F(AssertArgument, result_is_null_and_the_number_of_arguments_counts) {
 }
 
 TEST_F(AssertArgument, key_that_is_no_name_is_refused) {
-  for (const Value& value : {Value::integer(1), Value::real(1.5), Value::blob("mine")}) {
+  for (const Value& value : {Value::real(1.5), Value::blob("mine")}) {
     expect_refused("fence_assert", {n, value, one, me}, "the key is not text");
     expect_refused("fence_assert", {value, mine, one, me}, "the namespace is not text");
     expect_refused("fence_assert_many", {value, Value::text("[]"), one, me},
@@ -64,8 +64,8 @@ TEST_F(AssertArgument, key_that_is_no_name_is_refused) {
   expect_refused("fence_assert", {n, Value::text(std::string("mi\0ne", 5)), one, me},
                  "the key contains a NUL byte");
   expect_refused("fence_assert", {n, Value::text("\xff"), one, me}, "the key is not valid UTF-8");
-  expect_refused("fence_assert", {n, Value::text(std::string(256, 'k')), one, me},
-                 "the key is longer than 255 bytes");
+  expect_refused("fence_assert", {n, Value::text(std::string(1025, 'k')), one, me},
+                 "the key is longer than 1024 bytes");
 }
 
 TEST_F(AssertArgument, epoch_comes_in_the_spellings_of_drivers) {
@@ -120,10 +120,20 @@ TEST_F(AssertArgument, keys_are_a_json_array_of_keys) {
   expect_keys_refused(R"([["mine"], "mine"])", 1);
   expect_keys_refused(R"(["mine", {"a": "mine", "b": "mine"}, 7])", 2);
   expect_keys_refused(R"(["mine", "", 7])", 2);
-  expect_keys_refused("[\"mine\", \"" + std::string(256, 'k') + "\"]", 2);
+  expect_keys_refused("[\"mine\", \"" + std::string(1025, 'k') + "\"]", 2);
   expect_keys_refused("[\"mine\", \"\xff\"]", 2);
   expect_keys_refused(R"(["mine", "\ud800"])", 2);
   expect_keys_refused(std::string(900, '[') + std::string(900, ']'), 1);
+}
+
+TEST_F(AssertArgument, fence_assert_keys_takes_texts_and_integers) {
+  ASSERT_OK(db, claim("-7", 1, w1));
+  ASSERT_OK(db, "BEGIN; SELECT fence_assert_keys('n', '[-7, \"mine\"]', 1, " + quoted(w1) + ")");
+  EXPECT_OK(db, "UPDATE job SET id = -7 WHERE id = 'mine'; ROLLBACK");
+  for (const std::string element : {"1.5", "9223372036854775808", "true", "null", "[7]"}) {
+    expect_refused("fence_assert_keys", {n, Value::text("[\"mine\", " + element + "]"), one, me},
+                   "element 2 of the keys is not a key");
+  }
 }
 
 // SQLite's JSON functions end a string at a NUL, and the text as well.

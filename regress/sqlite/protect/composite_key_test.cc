@@ -44,18 +44,18 @@ TEST_F(FenceKey, refuses_everything_else_and_says_which_column) {
   expect_refused("'a', NULL, NULL", "column 2 of the key is NULL");
   expect_refused("'a', 'b' || char(0) || 'c'", "column 2 of the key contains a NUL byte");
   expect_refused("CAST(x'61c3' AS TEXT), 'a'", "column 1 of the key is not valid UTF-8");
-  expect_refused("'a', hex(zeroblob(128))", "column 2 of the key is longer than 255 bytes");
+  expect_refused("'a', hex(zeroblob(513))", "column 2 of the key is longer than 1024 bytes");
 }
 
 TEST_F(FenceKey, refuses_what_is_no_key_as_a_whole) {
   expect_refused("", "the key has no column");
   expect_refused("''", "the key of these columns is empty");
-  const std::string half = "substr(hex(zeroblob(100)), 1, 127)";
-  EXPECT_EQ(key(half + ", " + half).size(), 255U);
-  expect_refused(half + ", " + half + " || 'a'",
-                 "the key of these columns is longer than 255 bytes");
-  expect_refused("replace(hex(zeroblob(64)), '0', '/')",
-                 "the key of these columns is longer than 255 bytes");
+  const std::string half = "substr(hex(zeroblob(300)), 1, 511)";
+  EXPECT_EQ(key(half + ", " + half).size(), 1023U);
+  expect_refused(half + ", " + half + " || 'ab'",
+                 "the key of these columns is longer than 1024 bytes");
+  expect_refused("replace(hex(zeroblob(257)), '0', '/')",
+                 "the key of these columns is longer than 1024 bytes");
   expect_refused(half + ", " + half + " || 'a', NULL", "column 3 of the key is NULL");
 }
 

@@ -83,11 +83,13 @@ TEST_F(ProtectArgument, namespace_and_constant_key_are_names) {
     expect_refused(values(""), what + " is empty");
     expect_refused(values(std::string("a\0b", 3)), what + " contains a NUL byte");
     expect_refused(values("\xc3"), what + " is not valid UTF-8");
-    expect_refused(values(long_name + "x"), what + " is longer than 255 bytes");
-    EXPECT_TRUE(succeeded(call(db, "fence_protect", values(long_name))));
+    const std::string longest(of_key ? 1024 : 255, 'x');
+    expect_refused(values(longest + "x"),
+                   what + " is longer than " + std::to_string(longest.size()) + " bytes");
+    EXPECT_TRUE(succeeded(call(db, "fence_protect", values(longest))));
     EXPECT_EQ(db.value(of_key ? "SELECT key FROM fence_protected"
                               : "SELECT namespace FROM fence_protected"),
-              long_name);
+              longest);
     ASSERT_OK(db, "SELECT fence_unprotect('t')");
   }
 }

@@ -77,7 +77,7 @@ TEST_F(RowKey, of_a_text_is_its_bytes) {
     EXPECT_EQ(key_of(quoted(text)), "ZF005 '" + text + "'");
     EXPECT_EQ(key_of(quoted(text), "TEXT"), "ZF005 '" + text + "'");
   }
-  const std::string longest(255, 'x');
+  const std::string longest(1024, 'x');
   EXPECT_EQ(key_of(quoted(longest)), "ZF005 '" + longest + "'");
 }
 
@@ -92,10 +92,10 @@ TEST_F(RowKey, that_nobody_can_own_is_ZF010_and_says_why) {
     EXPECT_EQ(key_of("CAST(x'ff' AS TEXT)", type), "ZF010 the key of the row is not valid UTF-8");
     EXPECT_EQ(key_of("CAST(x'eda080' AS TEXT)", type),
               "ZF010 the key of the row is not valid UTF-8");
-    EXPECT_EQ(key_of("hex(zeroblob(128))", type),
-              "ZF010 the key of the row is longer than 255 bytes");
+    EXPECT_EQ(key_of("hex(zeroblob(513))", type),
+              "ZF010 the key of the row is longer than 1024 bytes");
     EXPECT_EQ(key_of("hex(zeroblob(1000000))", type),
-              "ZF010 the key of the row is longer than 255 bytes");
+              "ZF010 the key of the row is longer than 1024 bytes");
   }
 }
 
@@ -136,8 +136,8 @@ TEST_F(RowKey, of_several_columns_is_fence_key_of_them) {
   EXPECT_EQ(key("'', ''"), "ZF005 '/'");
   EXPECT_EQ(key("1, NULL"), "ZF010 column 2 of the key is NULL");
   EXPECT_EQ(key("x'', 1"), "ZF010 column 1 of the key is not of a type that a key column may have");
-  EXPECT_EQ(key("hex(zeroblob(64)), hex(zeroblob(64))"),
-            "ZF010 the key of these columns is longer than 255 bytes");
+  EXPECT_EQ(key("hex(zeroblob(256)), hex(zeroblob(256))"),
+            "ZF010 the key of these columns is longer than 1024 bytes");
   ASSERT_OK(db, protect_by("two", R"(["b", "a"])"));
   EXPECT_EQ(key("7, 'x'"), "ZF005 'x/7'") << "in the order of the call";
   ASSERT_OK(db, claim("x/7", 1, w1) + "; BEGIN;" + assert_key("x/7") +

@@ -203,7 +203,7 @@ TEST_F(ProtectedShape, X_keys_are_compared_byte_by_byte) {
         "UPDATE t SET owner = '' WHERE id = 3", "INSERT INTO t(owner) VALUES (NULL)",
         "INSERT INTO t(owner) VALUES (CAST(x'6d00' AS TEXT))",
         "INSERT INTO t(owner) VALUES (CAST(x'ff' AS TEXT))",
-        "INSERT INTO t(owner) VALUES (printf('%.256c', 'k'))"}) {
+        "INSERT INTO t(owner) VALUES (printf('%.1025c', 'k'))"}) {
     expect_refused(db, write, "ZF010");
   }
 }

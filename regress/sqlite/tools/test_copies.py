@@ -76,6 +76,7 @@ def assert_protects(copy, epoch, writer):
 def filled(path):
     with opened(path) as source:
         source.executescript(SET_UP)
+        source.execute("SELECT fence_acquire('n', 'leased')")
         yield source
 
 
@@ -86,6 +87,7 @@ def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
         for table, in source.execute("SELECT name FROM sqlite_schema WHERE type = 'table'"):
             everything = f'SELECT * FROM "{table}"'
             assert copy.execute(everything).fetchall() == source.execute(everything).fetchall()
+        assert_refused(copy, "ZF016", "SELECT fence_acquire('n', 'leased')")
         assert claim(copy, EPOCH + 1, OTHER) == 1
         assert_refused(copy, "ZF001", f"SELECT fenced_append('n', 'k', {EPOCH}, '{OWNER}', 2, 'x')")
         with pytest.raises(sqlite3.Error):

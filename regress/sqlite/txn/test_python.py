@@ -142,17 +142,14 @@ def test_other_errors_fail_their_statement_only(open_file, append, epoch, idx, p
     assert (steps(connection), stored(connection)) == ([1], [1])
 
 
-def test_claim_in_a_transaction_fails_its_statement_only(open_file):
+def test_claim_in_the_implicit_transaction_is_committed_with_it(open_file):
     connection = open_file()
     append_by_insert(connection, EPOCH, 1)
-
-    with pytest.raises(sqlite3.OperationalError) as failed:
-        claim(connection, EPOCH + 1)
-    assert code_of(failed.value) == "ZF012"
+    assert claim(connection, EPOCH + 1) == 1
+    append_by_insert(connection, EPOCH + 1, 2)
     connection.commit()
 
-    assert stored(connection) == [1]
-    assert claim(connection, EPOCH + 1) == 1
+    assert stored(open_file()) == [1, 2]
 
 
 def test_select_form_before_any_dml_is_a_transaction_of_its_own(open_file):

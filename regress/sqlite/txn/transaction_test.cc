@@ -153,7 +153,7 @@ TEST_F(Transaction, codes_that_do_not_question_the_ownership_fail_their_statemen
       {"ZF010", plain_error, append("mine", -1, w1, 2, "x")},
       {"ZF010", plain_error, append("mine", 1, "nobody", 2, "x")},
       {"ZF010", plain_error, insert("mine", 1, w1, -2, "x")},
-      {"ZF012", plain_error, claim("mine", 2, w1)},
+      {"ZF001", auth, claim("mine", 0, w1)},
       {"ZF012", plain_error, append("mine", 2, w1, 2, "a second epoch")},
       {"ZF012", plain_error,
        "SELECT fenced_append('n', 'mine', NULL, " + quoted(w1) + ", 2, 'no epoch')"},
