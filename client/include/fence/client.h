@@ -19,6 +19,7 @@
 #include "fence/invocation.h"
 #include "fence/locks.h"
 #include "fence/log.h"
+#include "fence/owner.h"
 #include "fence/retry.h"
 #include "fence/router.h"
 

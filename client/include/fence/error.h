@@ -17,7 +17,7 @@ inline namespace client {
 // the detail says in_doubt.
 enum class ErrorKind {
   refused,        // this process may not write, or not this: stop. Repeating never helps
-  contended,      // a record lock is not to be had now (ZF011, ZF016, ZF017)
+  contended,      // a record lock or a key is not to be had now (ZF011, ZF016, ZF017)
   busy,           // the database did not get to it in time (55P03, SQLITE_BUSY): try again
   serialization,  // do the transaction again (40001, 40P01, SQLITE_BUSY_SNAPSHOT)
   unknown,        // no answer came to what may have been committed

@@ -50,10 +50,11 @@ struct Latch {
 // nothing. The way out is a new handle at a higher epoch.
 class Log {
  public:
-  // Claims the key and learns its last idx, durably and in one statement. ns, key: 1 to 255 bytes
-  // of UTF-8. epoch: 0 to 2^63-1. Where the claim is refused the handle is returned latched; other
-  // errors are thrown. A handle of this Database that is open at this epoch is shared, unless it is
-  // latched. Under Fencing::unfenced nothing is claimed, and the epoch is never stated.
+  // Claims the key and learns its last idx, durably and in one statement. ns: 1 to 255 bytes of
+  // UTF-8; key: 1 to 1,024. epoch: 0 to 2^63-1. Where the claim is refused the handle is returned
+  // latched; other errors are thrown. A handle of this Database that is open at this epoch is
+  // shared, unless it is latched. Under Fencing::unfenced nothing is claimed, and the epoch is
+  // never stated.
   static Log open(const Database& database, const std::string& ns, const std::string& key,
                   int64_t epoch);
 

@@ -14,18 +14,19 @@ std::atomic<uint64_t> handles = 0;
 }  // namespace
 
 LogState::LogState(std::shared_ptr<Pool> in_pool, std::string in_ns, std::string of_key,
-                   int64_t at_epoch)
+                   int64_t at_epoch, std::string as_writer)
     : pool(std::move(in_pool)),
       ns(std::move(in_ns)),
       key(std::move(of_key)),
       epoch(at_epoch),
+      writer(std::move(as_writer)),
       number(++handles) {}
 
 LogState::~LogState() { pool->logs.forget(*this); }
 
 std::shared_ptr<LogState> LogState::open(const std::shared_ptr<Pool>& pool, const std::string& ns,
                                          const std::string& key, int64_t epoch) {
-  const auto fresh = make_local<LogState>(pool, ns, key, epoch);
+  const auto fresh = make_local<LogState>(pool, ns, key, epoch, pool->writer);
   std::shared_ptr<LogState> log;
   for (;;) {
     log = pool->logs.share(fresh, log.get());
@@ -58,13 +59,19 @@ void LogState::claim() {
   claimed_ = true;
 }
 
+void LogState::set_acquired(int64_t last_idx) {
+  committed_ = last_idx;
+  claimed_ = true;
+  evicted_ = true;  // by the acquire
+}
+
 LogState::Turn LogState::take_turn() {
   pool->require_no_transaction();
   return Turn(turn_);
 }
 
 Statement LogState::call(const char* function, Values more) const {
-  more.insert(more.begin(), {ns, key, is_fenced() ? Value(epoch) : Value(), pool->writer});
+  more.insert(more.begin(), {ns, key, is_fenced() ? Value(epoch) : Value(), writer});
   return pool->call(function, std::move(more));
 }
 
@@ -85,8 +92,10 @@ void LogState::set_latch(const Error& why) {
     return;
   }
   const std::string way_out =
-      "; this handle is latched: to go on, open the log anew at an epoch above " +
-      std::to_string(std::max(epoch, why.detail().stored_epoch.value_or(0)));
+      writer != pool->writer
+          ? "; this handle is latched: to go on, acquire the key again"
+          : "; this handle is latched: to go on, open the log anew at an epoch above " +
+                std::to_string(std::max(epoch, why.detail().stored_epoch.value_or(0)));
   latch_ = Latch{Error(why.kind(), why.what() + way_out, why.detail()),
                  std::chrono::system_clock::now()};
   const auto listener = std::exchange(on_latch_, nullptr);

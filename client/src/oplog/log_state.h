@@ -15,14 +15,16 @@ inline namespace client {
 
 class LogState : public ProcessLocal {
  public:
-  LogState(std::shared_ptr<Pool> in_pool, std::string in_ns, std::string of_key, int64_t at_epoch);
+  LogState(std::shared_ptr<Pool> in_pool, std::string in_ns, std::string of_key, int64_t at_epoch,
+           std::string as_writer);
   ~LogState();
 
   const std::shared_ptr<Pool> pool;
   const std::string ns;
   const std::string key;
   const int64_t epoch;
-  const uint64_t number;  // of this handle among all of the process: its receipts carry it
+  const std::string writer;  // the pool's, or the one that fence_acquire has minted
+  const uint64_t number;     // of this handle among all of the process: its receipts carry it
 
   // As the calls of Log; idx stand for receipts.
   static std::shared_ptr<LogState> open(const std::shared_ptr<Pool>& pool, const std::string& ns,
@@ -36,6 +38,9 @@ class LogState : public ProcessLocal {
   // One attempt for all. Returns the last idx of those that it has committed; the others are left
   // to their own commit().
   static std::map<const LogState*, int64_t> commit_together(std::vector<LogState*> logs);
+
+  // Instead of open(), for a key that fence_acquire has claimed. Call it before sharing the handle.
+  void set_acquired(int64_t last_idx);
 
   // function(namespace, key, epoch, writer, more…)
   Statement call(const char* function, Values more = {}) const;

@@ -127,7 +127,7 @@ std::shared_ptr<LogState> ExecutorState::open(const std::shared_ptr<Tenure>& ten
   Held held(mutex_);
   const bool was_over = tenure->over;
   held.unlock();
-  auto log = was_over ? make_local<LogState>(pool_, ns, key, tenure->shard.epoch)
+  auto log = was_over ? make_local<LogState>(pool_, ns, key, tenure->shard.epoch, pool_->writer)
                       : LogState::open(pool_, ns, key, tenure->shard.epoch);
   held.lock();
   if (tenure->over) {

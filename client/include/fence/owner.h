@@ -1,0 +1,86 @@
+// Ownership of one key for the length of a scope: acquired, renewed in the background, released.
+#ifndef FENCE_OWNER_H
+#define FENCE_OWNER_H
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "fence/log.h"
+
+namespace fence {
+inline namespace client {
+
+class OwnerState;
+
+struct OwnerOptions {
+  // How long other callers are kept out after each renewal: 100 ms to 24 h.
+  Duration lease{30000};
+  // Called once, by a thread of the library, with what Owner::loss() returns. A renewal that hangs
+  // does not delay it. Not called for a release.
+  std::function<void(const Error&)> on_lost;
+  // Told of failures that are retried or cannot be thrown, and of what on_lost throws. From any
+  // thread.
+  std::function<void(const std::exception&)> on_error;
+};
+
+// Renews when a third of the lease has passed. The key is lost, for good, when
+//   - the database refuses a renewal or a write, or the log latches for another reason; or
+//   - only a quarter of the lease is left. That quarter is the time to stop work that the database
+//     cannot fence, before another caller can acquire the key.
+// The lease is counted on CLOCK_BOOTTIME, from when the last successful request was sent.
+class Owner {
+ public:
+  // Acquires the key (fence_acquire), waiting in line while another owner's lease runs.
+  // ns: 1 to 255 bytes of UTF-8. key: 1 to 1,024. wait: 0 to 24 h, or none for no limit; it is
+  // added to Options::timeout. A lost connection is retried for as long as the wait lasts.
+  // Throws Contended (ZF016) if the wait runs out, and ProgrammingError for an argument out of
+  // range or a Database without Fencing::required. After UnknownOutcome the key may stay leased to
+  // nobody until that lease expires.
+  static Owner acquire(const Database& database, const std::string& ns, const std::string& key,
+                       OwnerOptions options = {}, std::optional<Duration> wait = std::nullopt);
+  // The same, but returns none instead of throwing ZF016, and by default does not wait.
+  static std::optional<Owner> try_acquire(const Database& database, const std::string& ns,
+                                          const std::string& key, OwnerOptions options = {},
+                                          Duration wait = {});
+
+  Owner(Owner&&) noexcept = default;
+  // Releases the key that this owner had before.
+  Owner& operator=(Owner&& other) noexcept;
+  // Calls release(), and passes its error to on_error.
+  ~Owner();
+
+  // Both were minted by the database. The writer is a secret, and is not that of the Database.
+  int64_t epoch() const;
+  const std::string& writer() const;
+
+  // The key's log and values under this ownership. It latches when the key is lost or released.
+  Log log() const;
+  // Log::transact: for rows of protected tables. On SQLite it blocks renewals, so keep it well
+  // below a third of the lease.
+  void transact(const Work& work) const { log().transact(work); }
+
+  // Why the key is no longer owned: the refusal, or a Refused without a code if the lease is about
+  // to expire or was released. None while it is owned. Sends nothing.
+  std::optional<Error> loss() const;
+  // Waits up to timeout (0 to 24 h, else ProgrammingError) for a loss, and returns loss().
+  std::optional<Error> wait_for_loss(Duration timeout) const;
+  // The least time until the lease expires. 0 once it may have, or is known to have ended.
+  Duration remaining() const;
+
+  // Stops renewing, latches the log without committing its buffer, and gives the key up. Returns
+  // false if the database no longer knew this owner, and on every later call. Makes one attempt:
+  // if that throws, the lease expires by itself.
+  bool release();
+
+ private:
+  explicit Owner(std::shared_ptr<OwnerState> state) : state_(std::move(state)) {}
+
+  std::shared_ptr<OwnerState> state_;
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif
