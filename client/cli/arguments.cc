@@ -39,6 +39,9 @@ void Arguments::parse(int count, char** words) {
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
   options.emplace_back();
+  // Counted first, because getopt_long reorders the words.
+  char** const dashes = std::find(words, words + count, std::string_view("--"));
+  const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);
   std::string fault;
   for (int letter = 0;
        (letter = getopt_long(count, words, letters.c_str(), options.data(), nullptr)) != -1;) {
@@ -71,19 +74,33 @@ void Arguments::parse(int count, char** words) {
   command_ = &*found;
   operands_.assign(words + optind + 1, words + count);
   if (!has("help")) {
-    check();
+    check(literal);
   }
 }
 
-void Arguments::check() const {
+void Arguments::check(size_t literal) {
   const std::string wanted = command_->operands;
   const size_t most = wanted.empty() ? 0 : 1 + std::count(wanted.begin(), wanted.end(), ' ');
   const size_t least = most - std::count(wanted.begin(), wanted.end(), '[');
-  if (operands_.size() < least || operands_.size() > most) {
+  bool fits = operands_.size() >= least && operands_.size() <= most;
+  if (command_->run == run_command) {
+    // The `--` is required, or options of the command would be taken for ours. It is the second
+    // one if a first one protects a name that begins with a dash.
+    const bool second =
+        operands_.size() > 2 && operands_[2] == "--" && literal > operands_.size() - 2;
+    if (second) {
+      operands_.erase(operands_.begin() + 2);
+    }
+    fits = operands_.size() > 2 && (second || literal == operands_.size() - 2);
+  }
+  if (!fits) {
     reject(command_->name + (" takes " + (wanted.empty() ? "no operand" : wanted)));
   }
   for (const Flag& flag : flags) {
-    if (has(flag.name) && !takes(command_, flag)) {
+    const auto allows = [&](const Flag& one) {
+      return one.letter == flag.letter && takes(command_, one);
+    };
+    if (has(flag.name) && std::none_of(flags.begin(), flags.end(), allows)) {
       reject(std::string(command_->name) + " takes no --" + flag.name);
     }
   }
@@ -92,6 +109,24 @@ void Arguments::check() const {
 int64_t Arguments::number(const std::string& flag, int64_t otherwise, int64_t least,
                           int64_t most) const {
   return has(flag) ? parse_number("--" + flag, given_.at(flag), least, most) : otherwise;
+}
+
+std::optional<Duration> Arguments::duration(const std::string& flag, Duration least) const {
+  if (!has(flag)) {
+    return std::nullopt;
+  }
+  static const std::map<std::string, int64_t> units = {
+      {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
+  const std::string& text = given_.at(flag);
+  const size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
+  const ParsedNumber count = parse_decimal(text.substr(0, digits));
+  const auto unit = units.find(text == "0" ? "s" : text.substr(digits));
+  if (!count.ok || unit == units.end() || count.value > most_ms / unit->second ||
+      count.value * unit->second < least.count()) {
+    reject("--" + flag + " must be a whole number with a unit (ms, s, m or h), from " +
+           std::to_string(least.count()) + "ms to 24h");
+  }
+  return Duration(count.value * unit->second);
 }
 
 std::string Arguments::url() const {
@@ -104,10 +139,10 @@ std::string Arguments::url() const {
   return url;
 }
 
-Database Arguments::open(Options options, Duration wait) const {
+Database Arguments::open(Options options, Duration wait, Fencing fencing) const {
   options.timeout = std::min(
       wait + Duration(number("timeout", options.timeout.count(), 1, most_ms)), Duration(most_ms));
-  return Database::open(url(), Fencing::unfenced, options);
+  return Database::open(url(), fencing, options);
 }
 
 Database Arguments::open_to_read(Options options) const {

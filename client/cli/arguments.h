@@ -24,16 +24,20 @@ class Arguments {
   bool has(const std::string& flag) const { return given_.count(flag) > 0; }
   int64_t number(const std::string& flag, int64_t otherwise, int64_t least = 0,
                  int64_t most = INT64_MAX) const;
+  // A number with a unit (ms, s, m, h), from least to 24 h. None if the flag is not given.
+  std::optional<Duration> duration(const std::string& flag, Duration least) const;
 
   std::string url() const;
   // Also one that cannot fence: that is what some commands are there to show, or to mend.
   // wait: what a statement takes on purpose, beside --timeout.
-  Database open(Options options = {}, Duration wait = {}) const;
+  Database open(Options options = {}, Duration wait = {},
+                Fencing fencing = Fencing::unfenced) const;
   // The same, and a standby will do.
   Database open_to_read(Options options = {}) const;
 
  private:
-  void check() const;
+  // literal: how many words followed the first `--`.
+  void check(size_t literal);
 
   const Command* command_ = nullptr;
   std::vector<std::string> operands_;

@@ -3,9 +3,16 @@
 namespace fence::cli {
 
 const std::vector<Command> commands = {
+    {"run", "NAMESPACE KEY -- COMMAND...", "lN", run_command,
+     "run a command as the only owner of a key",
+     "Waits for the key, runs COMMAND with FENCE_NAMESPACE, FENCE_KEY, FENCE_EPOCH and "
+     "FENCE_WRITER set, renews the lease, and releases the key. Signals are forwarded. If the "
+     "lease cannot be renewed, the command's process group gets TERM and then KILL before the "
+     "lease can expire. Exits with the command's status (128+N after signal N; 126 or 127 if it "
+     "cannot be run), with 5 if the key is busy, and with 3 if ownership was lost."},
     {"status", "[NAMESPACE] [KEY]", "n", status, "who owns which key, and how long its log is",
-     "Also the engine, the versions, and whether the database can fence. Writers are shown as "
-     "fingerprints."},
+     "Also the running leases, the engine, the versions, and whether the database can fence. "
+     "Writers are shown as fingerprints."},
     {"holders", "[NAMESPACE] [KEY]", "n", holders, "open transactions that have used a key",
      "Each is current or superseded. On SQLite: the process that has held the write lock for a "
      "second without writing, whatever its key."},
@@ -63,12 +70,18 @@ const std::vector<Flag> flags = {
     {"interval", 'i', "MS", "between two looks; default 1000"},
     {"count", 'c', "N", "end after so many pictures"},
     {"wait", 'w', "MS", "how long to wait; default 10000"},
+    {"lease", 'l', "TIME", "100ms to 24h, in ms, s, m or h; default 30s"},
+    {"wait", 'w', "TIME", "how long run waits for the key; default no limit", "run"},
+    {"no-wait", 'N', "", "exit with 5 if the key is busy"},
     {"yes", 'y', "", "the original is out of use"},
     {"help", 'h', "", "describe the command"},
     {"version", 'V', "", "print the version"},
 };
 
 bool takes(const Command* command, const Flag& flag) {
+  if (flag.only_of != nullptr) {
+    return command != nullptr && std::string(command->name) == flag.only_of;
+  }
   const std::string common = "djthV";
   return (common + (command == nullptr ? "" : command->letters)).find(flag.letter) !=
          std::string::npos;

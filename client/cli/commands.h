@@ -17,11 +17,12 @@ struct Flag {
   char letter;
   const char* value;  // what it takes; "": nothing
   const char* text;
+  const char* only_of = nullptr;  // a command for which the name has a meaning of its own
 };
 
 struct Command {
   const char* name;
-  const char* operands;  // those in brackets may be left out
+  const char* operands;  // those in brackets may be left out; after --, one or more words
   const char* letters;   // of the flags that it takes beside the common ones
   Exit (*run)(const Arguments&);
   const char* summary;
@@ -52,6 +53,8 @@ Exit drain(const Arguments& arguments);
 Exit evict(const Arguments& arguments);
 Exit adopt(const Arguments& arguments);
 Exit install(const Arguments& arguments);
+// run.cc. Returns the status of the command, which need not be an enumerator.
+Exit run_command(const Arguments& arguments);
 // demo.cc
 Exit demo(const Arguments& arguments);
 // help.cc

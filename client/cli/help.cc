@@ -16,12 +16,19 @@ std::string joined(const std::string& first, const std::string& second) {
   return second.empty() ? first : first + " " + second;
 }
 
+// Options go before a `--`.
+std::string with_options(const Command& command, const std::string& options) {
+  std::string usage = joined(command.name, command.operands);
+  return usage.insert(std::min(usage.find(" -- "), usage.size()), options);
+}
+
 std::string spelled(const Flag& flag) {
   return joined(std::string("-") + flag.letter + ", --" + flag.name, flag.value);
 }
 
 std::string item(std::string term, size_t width, const std::string& text) {
-  term.resize(width, ' ');
+  term += term.size() < width ? std::string(width - term.size(), ' ')
+                              : "\n" + std::string(width + 2, ' ');
   return "  " + term + text + "\n";
 }
 
@@ -104,8 +111,8 @@ std::string help(const Command* command) {
       text += item(joined(one.name, one.operands), 28, one.summary);
     }
   } else {
-    text = "usage: fence " + joined(command->name, command->operands) + " [OPTION]...\n" +
-           command->summary + "\n\n" + wrapped(command->text);
+    text = "usage: fence " + with_options(*command, " [OPTION]...") + "\n" + command->summary +
+           "\n\n" + wrapped(command->text);
   }
   text += "\noptions:\n";
   for (const Flag& flag : flags) {
@@ -123,13 +130,14 @@ Exit manual(const Arguments& /*arguments*/) {
       std::string(".TH FENCE 1 \"\" \"Fence " FENCE_VERSION "\"\n.SH NAME\nfence \\- ") + purpose +
       "\n.SH SYNOPSIS\n.B fence\nCOMMAND [OPERAND]... [OPTION]...\n.SH COMMANDS\n";
   for (const Command& command : commands) {
-    std::string term = joined(command.name, command.operands);
+    std::string options;
     for (const Flag& flag : flags) {
-      term += takes(&command, flag) && !takes(nullptr, flag)
-                  ? " [--" + joined(flag.name, flag.value) + "]"
-                  : "";
+      options += takes(&command, flag) && !takes(nullptr, flag)
+                     ? " [--" + joined(flag.name, flag.value) + "]"
+                     : "";
     }
-    page += roff_item(term, std::string(command.summary) + "\n.br\n" + command.text);
+    page += roff_item(with_options(command, options),
+                      std::string(command.summary) + "\n.br\n" + command.text);
   }
   page += ".SH OPTIONS\n";
   for (const Flag& flag : flags) {
@@ -137,12 +145,15 @@ Exit manual(const Arguments& /*arguments*/) {
   }
   page += ".SH ENVIRONMENT\n" + roff_item("FENCE_URL", "the database, where --url names none") +
           roff_item("FENCE_WRITER", "the UUID as which claim, drain and evict act") +
+          roff_item("FENCE_NAMESPACE, FENCE_KEY, FENCE_EPOCH, FENCE_WRITER",
+                    "set by run for its command") +
           roff_item("PGHOST, PGUSER, ...", "what a postgresql:// URL leaves out") +
           ".SH EXIT STATUS\n";
   for (size_t status = 0; status < exit_texts.size(); ++status) {
     page += roff_item(std::to_string(status), exit_texts[status]);
   }
   print(page + ".SH EXAMPLES\n" +
+        roff_item("fence run cron backup --no-wait -- ./backup.sh", "run on one host at a time") +
         roff_item("fence top --url postgresql://db1/orders", "watch a fleet") +
         roff_item("fence tail jobs report --follow --url sqlite:jobs.db", "watch one log") +
         ".SH SEE ALSO\npsql(1), sqlite3(1)\n");

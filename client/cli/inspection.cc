@@ -19,7 +19,7 @@ Exit show_findings(const Result& findings, const Arguments& arguments) {
 
 Exit status(const Arguments& arguments) {
   const Views views(arguments);
-  return show({views.description(), views.keys()}, arguments);
+  return show({views.description(), views.keys(), views.leases()}, arguments);
 }
 
 Exit holders(const Arguments& arguments) { return show({Views(arguments).holders()}, arguments); }

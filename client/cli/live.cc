@@ -36,7 +36,7 @@ std::string fitted(Report report, const Arguments& arguments) {
   for (Section& section : report) {
     section.keep_columns({"at", "code", "pid", "namespace", "scope", "space", "key", "keys",
                           "writer", "holder", "address", "highest_epoch", "asserted_writer",
-                          "shards", "remaining_ms", "waited_ms", "recalled", "state"});
+                          "shards", "remaining_ms", "waiters", "waited_ms", "recalled", "state"});
   }
   std::string picture;
   for (size_t most = size.ws_row; most > 0; --most) {
@@ -98,8 +98,9 @@ Exit top(const Arguments& arguments) {
   for (int64_t left = arguments.number("count", INT64_MAX, 1); left > 0; --left) {
     std::string picture;
     try {
-      const Report report = {views.owners(),  views.executors(), views.delegations(),
-                             views.waiters(), views.holders(),   views.refusals()};
+      const Report report = {views.owners(),      views.leases(),  views.executors(),
+                             views.delegations(), views.waiters(), views.holders(),
+                             views.refusals()};
       picture = screen ? fitted(report, arguments) : render(report, arguments);
     } catch (const Error& error) {
       if (!screen) {

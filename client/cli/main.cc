@@ -37,6 +37,7 @@ std::string hint_for(const std::string& state) {
       {"42501",
        "looking takes fence.fence_grant_reader(role), claiming fence.fence_grant_writer(role); "
        "verify, doctor, adopt and install are for administrators"},
+      {"42883", "the extension may be out of date: ALTER EXTENSION fence UPDATE"},
       {"5", "`fence holders` shows who has the file"},
       {"8", unwritable},
       {"1544", unwritable},

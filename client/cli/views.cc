@@ -62,6 +62,16 @@ Section Views::owners() const {
                 "oplog_metadata", {}, "GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2");
 }
 
+Section Views::leases() const {
+  const char* find_view = database_.engine() == Engine::postgresql
+                              ? "SELECT pg_catalog.to_regclass('fence.fence_leases')"
+                              : "SELECT name FROM sqlite_schema WHERE name = 'fence_leases'";
+  if (database_.read(find_view).value().is_null()) {
+    return {"leases", {}};
+  }
+  return select("leases", "*", "fence_leases", {"namespace", "key"}, "ORDER BY waiters DESC, 1, 2");
+}
+
 Section Views::holders() const {
   if (database_.engine() == Engine::postgresql) {
     return select("holders", "*", "fence_holders", {"namespace", "key"}, "ORDER BY since, pid");

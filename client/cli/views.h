@@ -20,6 +20,8 @@ class Views {
 
   Section keys() const;
   Section owners() const;
+  // Empty if the database's schema is older than leases.
+  Section leases() const;
   Section holders() const;
   Section executors() const;
   Section shards() const;

@@ -5,6 +5,7 @@ import os
 import pty
 import re
 import shlex
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from program import LONGEST, wait_until
 from shard_database import one
 
 FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
-COMMANDS = "status holders verify doctor drain evict claim tail shards locks refusals top adopt demo".split()
+COMMANDS = "run status holders verify doctor drain evict claim tail shards locks refusals top adopt demo".split()
 ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
 ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
 WRITER = new_writer()
@@ -73,6 +74,17 @@ def test_status(owned, engine):
     assert answer("status other k")["keys"][0]["epoch"] == str(2**63 - 1)
     assert len(answer("status --limit 1")["keys"]) == 1
     assert "keys (there are more):" in fence("status --limit 1")
+
+
+def test_status_and_top_on_the_schema_of_0_1_0(owned, engine, tmp_path, monkeypatch):
+    if engine == "sqlite":
+        old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.1.0.db", tmp_path)
+        monkeypatch.setenv("FENCE_URL", f"sqlite:{old}")
+    else:
+        owned.rows("DROP EXTENSION fence CASCADE")
+        owned.rows("CREATE EXTENSION fence VERSION '0.1.0'")
+    assert answer("status")["leases"] == answer("top --count 1")["leases"] == []
+    assert "hint: " in fence("run n k -- true", status=2)
 
 
 def test_names_are_aligned_and_do_not_steer_the_terminal(owned):
@@ -259,7 +271,7 @@ def test_manual_and_completion_know_every_command():
 def test_its_page_shows_what_it_prints(tmp_path, monkeypatch):
     page = (variant.TOP / "docs/cli.md").read_text()
     assert fence("--help") in page
-    shown = re.search(r"```console\n(.*?)```", page, re.S)[1]
+    shown = "".join(re.findall(r"```console\n(.*?)```", page, re.S))
     script = "".join(f"echo {shlex.quote(line)}; {line[2:]}\n" for line in re.findall(r"^\$ .*", shown, re.M))
     monkeypatch.setenv("PATH", str(Path(FENCE).parent), prepend=":")
     assert subprocess.check_output(["bash", "-c", script], cwd=tmp_path, text=True, stderr=subprocess.STDOUT) == shown

@@ -1,10 +1,11 @@
 """Breaks one rule of the client library at a time, in a copy of its file: the named test must fail."""
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
-from commands import BUILD, make_variable
+from commands import BUILD, make_variable, run, succeed
 from gtest_cases import client_server
 
 TOP = Path(__file__).resolve().parents[3]
@@ -50,17 +51,51 @@ RULES = {
     "tenure in doubt": ("locks_grant", "if (slot->in_doubt)", "if (false)", "TheNextSection"),
     "cut ends the tenure": ("locks_state", "|| error.kind() == ErrorKind::connection", "", "IsCutOff"),
     "lapse is final": ("locks_keeper", "grant && grant->is_live()", "grant", "LapseNeedsNoAnswer"),
+    "owner from the send": ("owner", "return sent + options.lease;", "return now() + options.lease;", "CountsFromWhen"),
+    "owner lapses": ("owner", "now() >= loss_time()", "false", "HangingRenewal"),
+    "owner is refused": ("owner", "log->set_latch(refusal);", "", "RefusedRenewal"),
+    "wait is confirmed": ("owner", "now() >= renewal_time()", "false", "IsAcquiredAgain"),
+    "wait is no timeout": ("owner", "patience + pool->options.timeout", "pool->options.timeout", "KeepsAWaiterOut"),
     "locked stays": ("locks_keeper", "|| !slot.line.empty()", "", "RecalledKey"),
 }
+
+# The same for `fence run`: a file of client/cli, and a test of test_run.py.
+RUN_RULES = {
+    "watchdog kills": ("process_group", "kill(-group, SIGKILL);", "", "kill_9"),
+    "watchdog has a deadline": ("process_group", "group != 0 && now() >= deadline", "false", "stopped_alone"),
+    "group is awaited": ("process_group", "status_ && waitid(", "status_ || !waitid(", "leaves_behind"),
+    "terminal on first use": ("process_group", "number == SIGTTIN || number == SIGTTOU", "false", "terminal and cat"),
+    "kill before the expiry": ("run", "owner.remaining() - lease / 10", "owner.remaining() + lease", "stopped_alone"),
+    "term comes first": ("run", "group->signal(SIGTERM);", "", "takeover_ends"),
+}
+
+
+def write_mutant(folder, file, intact, broken, path):
+    source, places = re.subn(r"\s+".join(map(re.escape, intact.split())), broken,
+                             next((TOP / folder).rglob(f"{file}.cc")).read_text())
+    assert places == 1
+    path.write_text(source)
+
+
+@pytest.mark.parametrize("rule", RUN_RULES)
+def test_broken_rule_of_run_is_noticed(rule, tmp_path):
+    file, intact, broken, test = RUN_RULES[rule]
+    write_mutant("client/cli", file, intact, broken, tmp_path / "mutant.cc")
+    others = [path for path in (TOP / BUILD / "obj/client/client/cli").glob("*.o") if path.stem != file]
+    succeed("g++", "-std=c++17", "-I.", *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant", tmp_path / "mutant.cc",
+            *others, f"{BUILD}/client/libfence_client.a", *make_variable("CLIENT_LIBS"))
+
+    def status_with(program):
+        return run("env", f"FENCE_COMMAND={program}", sys.executable, "-m", "pytest", "-c", "regress/pytest.ini",
+                   f"--basetemp={tmp_path}/inner", "regress/client/test_run.py", "-k", f"{test} and sqlite")[0]
+    assert (status_with(TOP / BUILD / "client/fence"), status_with(tmp_path / "mutant")) == (0, 1)
+    (tmp_path / "mutant").unlink()
 
 
 @pytest.mark.parametrize("rule", RULES)
 def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     file, intact, broken, test = RULES[rule]
-    source, places = re.subn(r"\s+".join(map(re.escape, intact.split())), broken,
-                             next((TOP / "client/src").rglob(f"{file}.cc")).read_text())
-    assert places == 1
-    (tmp_path / "mutant.cc").write_text(source)
+    write_mutant("client/src", file, intact, broken, tmp_path / "mutant.cc")
     subprocess.run(["g++", "-std=c++17", "-I.", *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant",
                     tmp_path / "mutant.cc", *make_variable("CLIENT_TEST_INPUTS"), *make_variable("CLIENT_LIBS"),
                     "-lgtest_main", "-lgtest"], cwd=TOP, check=True)

@@ -1,0 +1,259 @@
+#include "client/cli/process_group.h"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+
+#include <atomic>
+#include <csignal>
+
+#include "client/src/doorbell.h"
+
+namespace fence::cli {
+
+struct ProcessGroup::Shared {
+  std::atomic<Instant> deadline = Instant::max();
+  std::atomic<pid_t> group = 0;
+  std::atomic<bool> missed_deadline = false;
+  std::atomic<int> start_error = 0;
+};
+
+namespace {
+
+constexpr int forwarded[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGUSR1,
+                             SIGUSR2, SIGALRM, SIGTSTP, SIGCONT, SIGWINCH};
+
+std::atomic<bool> pending[NSIG];
+const Doorbell* doorbell = nullptr;  // never freed: a signal can come at any time
+
+void note(int number) {
+  const int saved = errno;
+  pending[number] = true;
+  doorbell->ring();
+  errno = saved;
+}
+
+// An ignored signal stays ignored, and the command inherits that: nohup relies on it.
+void handle_unless_ignored(int number, sighandler_t handler) {
+  struct sigaction action {};
+  sigaction(number, nullptr, &action);
+  if (action.sa_handler != SIG_IGN) {
+    std::signal(number, handler);
+  }
+}
+
+// Blocks all signals in this thread for its lifetime.
+struct SignalsBlocked {
+  SignalsBlocked() {
+    sigset_t all;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+  }
+  ~SignalsBlocked() { restore(); }
+  void restore() const { pthread_sigmask(SIG_SETMASK, &before, nullptr); }
+  sigset_t before{};
+};
+
+void require(bool done, const char* call) {
+  if (!done) {
+    throw std::system_error(errno, std::generic_category(), call);
+  }
+}
+
+std::vector<char*> pointers_to(std::vector<std::string>& texts) {
+  std::vector<char*> pointers(texts.size() + 1);
+  std::transform(texts.begin(), texts.end(), pointers.begin(),
+                 [](std::string& text) { return text.data(); });
+  return pointers;
+}
+
+void add_inherited(std::vector<std::string>* variables) {
+  const std::vector<std::string> own = *variables;
+  for (char** inherited = environ; *inherited != nullptr; ++inherited) {
+    const std::string_view line = *inherited;
+    const std::string_view name = line.substr(0, line.find('=') + 1);
+    if (std::none_of(own.begin(), own.end(),
+                     [&](const std::string& one) { return one.rfind(name, 0) == 0; })) {
+      variables->emplace_back(line);
+    }
+  }
+}
+
+}  // namespace
+
+ProcessGroup::ProcessGroup() {
+  void* memory =
+      mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  require(memory != MAP_FAILED, "mmap");
+  shared_ = new (memory) Shared;
+  int ends[2];
+  require(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) == 0,
+          "socketpair");
+  doorbell = new Doorbell;
+  std::signal(SIGCHLD, note);
+  const SignalsBlocked blocked;  // for good in the watchdog
+  watchdog_ = fork();
+  require(watchdog_ >= 0, "fork");
+  if (watchdog_ == 0) {
+    close(ends[1]);
+    watch(ends[0]);
+  }
+  setpgid(watchdog_, watchdog_);  // out of reach of a SIGSTOP or SIGKILL to our group
+  close(ends[0]);
+  lifeline_ = ends[1];
+}
+
+ProcessGroup::~ProcessGroup() {
+  signal(SIGKILL);
+  if (watchdog_ != 0) {
+    kill(watchdog_, SIGKILL);
+    waitpid(watchdog_, nullptr, 0);
+  }
+  close(lifeline_);
+  close(terminal_);
+  munmap(shared_, sizeof(Shared));
+}
+
+void ProcessGroup::watch(int lifeline) const {
+  prctl(PR_SET_NAME, "lease-watchdog");  // so that `killall -9 fence` leaves it to do its work
+  for (char nudges[256]; read(lifeline, nudges, sizeof nudges) != 0;) {
+    const Instant deadline = shared_->deadline;
+    const pid_t group = shared_->group;
+    if (group != 0 && now() >= deadline) {
+      shared_->missed_deadline = true;
+      break;
+    }
+    pollfd readable{lifeline, POLLIN, 0};
+    poll(&readable, 1, static_cast<int>(std::max(nap_until(deadline), Duration(1)).count()));
+  }
+  if (const pid_t group = shared_->group; group != 0) {
+    kill(-group, SIGKILL);
+  }
+  _exit(0);
+}
+
+void ProcessGroup::set_deadline(Instant deadline) {
+  if (deadline < shared_->deadline.exchange(deadline)) {
+    send(lifeline_, "", 1, MSG_NOSIGNAL);
+  }
+  if (now() >= deadline) {
+    shared_->missed_deadline = true;
+    signal(SIGKILL);  // in case the watchdog was killed
+  }
+}
+
+int ProcessGroup::start_error() const { return shared_->start_error; }
+
+void ProcessGroup::start(std::vector<std::string> command, std::vector<std::string> variables) {
+  add_inherited(&variables);
+  std::vector<char*> words = pointers_to(command);
+  std::vector<char*> environment = pointers_to(variables);
+  terminal_ = open("/dev/tty", O_RDWR | O_CLOEXEC);
+  // In a pipeline another program may need the terminal: then the command gets it on first use.
+  wants_terminal_ = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
+  // Orphans of the group become our children, so that we can wait for all of it.
+  require(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0, "prctl");
+  const pid_t parent = getpid();
+  const SignalsBlocked blocked;
+  for (const int number : forwarded) {
+    handle_unless_ignored(number, note);
+  }
+  const pid_t child = fork();
+  require(child >= 0, "fork");
+  if (child == 0) {
+    for (const int number : forwarded) {
+      handle_unless_ignored(number, SIG_DFL);
+    }
+    blocked.restore();
+    execute(words.data(), environment.data(), parent);
+  }
+  setpgid(child, child);  // as the child does: either may come first
+  group_ = child;
+}
+
+// Runs between fork and exec of a process with threads, so it must not allocate or lock.
+void ProcessGroup::execute(char** command, char** variables, pid_t parent) const {
+  setpgid(0, 0);
+  shared_->group = getpid();
+  prctl(PR_SET_PDEATHSIG, SIGKILL);  // in case the watchdog is killed together with the parent
+  if (getppid() != parent || now() >= shared_->deadline.load()) {
+    shared_->missed_deadline = true;
+    _exit(126);
+  }
+  if (wants_terminal_) {
+    pass_terminal(getpgid(parent), getpid());
+  }
+  execvpe(command[0], command, variables);
+  shared_->start_error = errno;
+  _exit(errno == ENOENT ? 127 : 126);
+}
+
+bool ProcessGroup::supervise() {
+  if (std::exchange(must_continue_, false) || pending[SIGCONT]) {
+    pending[SIGCONT] = true;
+    if (wants_terminal_) {
+      pass_terminal(getpgrp(), group_);
+    }
+  }
+  for (const int number : forwarded) {
+    if (pending[number].exchange(false)) {
+      signal(number);
+    }
+  }
+  int how = 0;
+  for (pid_t child = 0; (child = waitpid(-1, &how, WNOHANG | WUNTRACED)) > 0;) {
+    if (child == watchdog_ && !WIFSTOPPED(how)) {
+      watchdog_ = 0;
+    } else if (child == group_ && WIFSTOPPED(how)) {
+      follow_stop(WSTOPSIG(how));
+    } else if (child == group_) {
+      missed_deadline_ = shared_->missed_deadline;
+      status_ = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
+    }
+  }
+  siginfo_t unused;
+  if (status_ && waitid(P_PGID, group_, &unused, WEXITED | WNOHANG | WNOWAIT) != 0) {
+    signal(SIGKILL);  // reaches members whose parent has left the group
+    pass_terminal(group_, getpgrp());
+    shared_->group = group_ = 0;
+  }
+  return group_ != 0;
+}
+
+// The shell knows only our process group, so that must stop when the terminal stops the command.
+void ProcessGroup::follow_stop(int number) {
+  const bool had_terminal = pass_terminal(group_, getpgrp());
+  if (number == SIGSTOP && !had_terminal) {
+    return;  // whoever sent it will continue it
+  }
+  const bool needs_terminal = number == SIGTTIN || number == SIGTTOU;
+  wants_terminal_ = wants_terminal_ || needs_terminal;
+  if (needs_terminal && pass_terminal(getpgrp(), group_)) {
+    signal(SIGCONT);
+    return;
+  }
+  const sighandler_t handler = std::signal(SIGTSTP, SIG_DFL);
+  kill(had_terminal ? 0 : getpid(), SIGTSTP);
+  std::signal(SIGTSTP, handler);
+  // Left to the next supervise(), so that the caller first checks its lease.
+  must_continue_ = true;
+}
+
+// Returns whether `from` was in the foreground.
+bool ProcessGroup::pass_terminal(pid_t from, pid_t to) const {
+  const SignalsBlocked blocked;  // or a caller in the background would get SIGTTOU
+  return tcgetpgrp(terminal_) == from && tcsetpgrp(terminal_, to) == 0;
+}
+
+void ProcessGroup::wait(Instant end) { doorbell->wait(-1, end); }
+void ProcessGroup::wake() { doorbell->ring(); }
+
+void ProcessGroup::signal(int number) const {
+  if (group_ != 0) {
+    kill(-group_, number);
+  }
+}
+
+}  // namespace fence::cli

@@ -1,0 +1,68 @@
+// The command of `fence run`: a process group that does not outlive this process or a deadline.
+#ifndef FENCE_CLI_PROCESS_GROUP_H
+#define FENCE_CLI_PROCESS_GROUP_H
+
+#include <sys/types.h>
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/src/clock.h"
+
+namespace fence::cli {
+
+// A process can have one. Failed system calls throw std::system_error.
+class ProcessGroup {
+ public:
+  // Forks the watchdog, a process that kills the group at the deadline or when this process dies.
+  // So the deadline also holds while this process is stopped or hangs. Call it before opening the
+  // database, whose sockets and file locks the watchdog must not inherit.
+  ProcessGroup();
+  ProcessGroup(const ProcessGroup&) = delete;
+  // Kills the group if it still runs, and ends the watchdog.
+  ~ProcessGroup();
+
+  // When the group is to get SIGKILL. Set it before start(), and move it as often as needed.
+  void set_deadline(Instant deadline);
+  // Whether the deadline passed before the command was seen to end.
+  bool missed_deadline() const { return missed_deadline_; }
+
+  // Starts the command, found in PATH. variables: NAME=VALUE, added to the environment. From now
+  // on, signals to this process are forwarded to the group by supervise().
+  void start(std::vector<std::string> command, std::vector<std::string> variables);
+  // Forwards signals, follows job control and reaps. Returns false once the whole group is gone.
+  bool supervise();
+  // Sleeps until supervise() has work, wake() is called, or `end`.
+  static void wait(Instant end);
+  static void wake();
+  void signal(int number) const;
+
+  // Of the command, once it has ended: its exit status, 128 plus the number of the signal that
+  // killed it, 127 if it was not found, or 126 if it could not be run.
+  std::optional<int> status() const { return status_; }
+  // The errno with which the command could not be run, or 0.
+  int start_error() const;
+
+ private:
+  struct Shared;
+
+  [[noreturn]] void watch(int lifeline) const;
+  [[noreturn]] void execute(char** command, char** variables, pid_t parent) const;
+  void follow_stop(int number);
+  bool pass_terminal(pid_t from, pid_t to) const;
+
+  Shared* shared_;  // with the watchdog, and with the command until its exec
+  pid_t watchdog_ = 0;
+  int lifeline_ = -1;  // the watchdog reads end-of-file from it when this process dies
+  pid_t group_ = 0;    // 0 before the start and after the end
+  int terminal_ = -1;
+  bool wants_terminal_ = false;
+  bool must_continue_ = false;
+  bool missed_deadline_ = false;
+  std::optional<int> status_;
+};
+
+}  // namespace fence::cli
+
+#endif

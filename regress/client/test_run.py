@@ -1,0 +1,258 @@
+"""`fence run` on both engines, with real commands, signals and terminals."""
+import contextlib
+import json
+import os
+import pty
+import select
+import shlex
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import variant
+from log_file import new_writer
+from pgserver import PORT
+from program import LONGEST, wait_until
+from shard_database import one
+
+FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
+ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
+ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
+LEASE = "2s"  # expires soon, and is still renewed in time on a busy machine
+# Both write the ids of their two processes to `pids`, and run until the file `go` exists, or
+# for about a minute, so that a failed test leaves nothing behind.
+LOOP = ("sleep 100 & echo $$ $! > pids; echo started;"
+        " for _ in $(seq 3000); do [ -e go ] && break; sleep 0.02; done")
+STUBBORN = "trap '' TERM; " + LOOP.replace("& echo", "& trap 'echo got TERM' TERM; echo")
+# Prints those of `pids` that are neither gone nor zombies.
+SURVIVORS = ("for p in $(cat pids); do grep -s '^State:.[^ZX]' /proc/$p/status; done;"
+             " echo successor $FENCE_EPOCH")
+
+
+@pytest.fixture(name="run")
+def run_in_background(url, start, tmp_path, monkeypatch):
+    monkeypatch.setenv("FENCE_URL", url)
+    monkeypatch.chdir(tmp_path)
+    return lambda script, *flags: start(FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
+
+
+def fence(line, status=0):
+    done = subprocess.run([FENCE, *shlex.split(line)], capture_output=True, text=True,
+                          timeout=LONGEST, check=False)
+    assert done.returncode == status, done
+    return done.stdout + done.stderr
+
+
+def started(program):
+    program.wait_until_it_says("started")
+    return program
+
+
+def status_of(program):
+    return program.process.wait(LONGEST)
+
+
+def state_of(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0]
+    return "X"
+
+
+def survivors():
+    return [pid for pid in Path("pids").read_text().split() if state_of(pid) not in "ZX"]
+
+
+def await_waiters(database, count):
+    wait_until(lambda: database.rows("SELECT waiters FROM fence_leases") == [(count,)])
+
+
+def assert_succeeds_alone(successor):
+    assert (status_of(successor), successor.said()) == (0, "successor 2\n")
+
+
+def test_the_command_gets_the_ownership_in_its_environment(run, database, monkeypatch):
+    monkeypatch.setenv("FENCE_EPOCH", "of an outer run")
+    program = started(run(f"echo $FENCE_NAMESPACE $FENCE_KEY $FENCE_EPOCH $FENCE_WRITER; {LOOP}"))
+    namespace, key, epoch, writer, _ = program.said().split()
+    assert (namespace, key, epoch) == ("n", "k", "1")
+    database.rows("SELECT fenced_append('n', 'k', 1, ?, 1, ?)", writer, b"entry")
+    Path("go").touch()
+    assert status_of(program) == 0
+    assert (survivors(), database.rows("SELECT * FROM fence_leases")) == ([], [])
+    assert fence("run -- -n k -- printenv FENCE_NAMESPACE FENCE_EPOCH") == "-n\n1\n"
+
+
+def test_exit_status(run):
+    assert status_of(run("exit 42")) == 42
+    assert status_of(run("kill -USR1 $$", "--no-wait")) == 128 + signal.SIGUSR1
+    assert "cannot run ./missing: No such" in fence("run n k --no-wait -- ./missing", status=127)
+    assert "cannot run /: Permission denied" in fence("run n k --no-wait -- /", status=126)
+    fence("run n k --no-wait -- true")
+
+
+def test_three_take_turns_and_status_shows_them(run, database):
+    first = started(run(f"echo in 1 >> turns; {LOOP}; echo out 1 >> turns"))
+    others = []
+    for number in 2, 3:
+        others.append(run(f"echo in {number} >> turns; sleep 0.1; echo out $FENCE_EPOCH >> turns"))
+        await_waiters(database, len(others))
+    for line in "status n k", "top --count 1":
+        [lease] = json.loads(fence(f"{line} --json"))["leases"]
+        assert (lease["key"], lease["epoch"], lease["waiters"]) == ("k", "1", 2)
+        assert 0 < lease["remaining_ms"] <= 30000
+    assert "leases: none" in fence("status n other")
+    for flag in "--no-wait", "--wait 50ms":
+        assert "ZF016" in fence(f"run n k {flag} -- touch turns.busy", status=5)
+    Path("go").touch()
+    assert [status_of(program) for program in (first, *others)] == [0, 0, 0]
+    assert Path("turns").read_text() == "in 1\nout 1\nin 2\nout 2\nin 3\nout 3\n"
+    assert not Path("turns.busy").exists()
+
+
+def test_a_waiter_that_is_interrupted_leaves_the_queue(run, database):
+    first = started(run(LOOP))
+    waiter = run("echo ran")
+    await_waiters(database, 1)
+    waiter.process.terminate()
+    assert (status_of(waiter), waiter.said()) == (-signal.SIGTERM, "")
+    await_waiters(database, 0)
+    Path("go").touch()
+    assert status_of(first) == 0
+    assert_succeeds_alone(run(SURVIVORS, "--no-wait"))
+
+
+@ON_SQLITE
+def test_signals_are_forwarded(run):
+    traps = "".join(f"trap 'echo got {name}' {name}; " for name in ("USR1", "USR2", "ALRM"))
+    program = started(run(traps + LOOP))
+    for name in "USR1", "USR2", "ALRM":
+        program.process.send_signal(signal.Signals[f"SIG{name}"])
+        program.wait_until_it_says(f"got {name}")
+    program.process.terminate()
+    assert status_of(program) == 128 + signal.SIGTERM
+    ignoring = ["nohup", FENCE, *"run n k --no-wait -- sh -c".split(), "kill -HUP $PPID $$"]
+    subprocess.run(ignoring, check=True, capture_output=True, timeout=LONGEST)
+
+
+@ON_SQLITE
+def test_what_the_command_leaves_behind_ends_before_the_release(run, database):
+    slow = "trap 'echo got TERM; until [ -e clean ]; do sleep 0.02; done; exit' TERM; " + LOOP
+    first = run(f"sh -c {shlex.quote(slow)} & until [ -e end ]; do sleep 0.02; done", "--lease=1h")
+    started(first)
+    successor = run(SURVIVORS)
+    await_waiters(database, 1)
+    Path("end").touch()
+    first.wait_until_it_says("got TERM")
+    assert database.rows("SELECT epoch, waiters FROM fence_leases") == [(1, 1)]
+    Path("clean").touch()
+    assert_succeeds_alone(successor)
+    assert status_of(first) == 0
+    Path("go").touch()
+    assert (status_of(run(STUBBORN, "--lease", LEASE)), survivors()) == (0, [])
+
+
+def test_a_takeover_ends_the_command(run, database):
+    program = started(run(STUBBORN, "--lease", LEASE))
+    database.rows("SELECT oplog_metadata_upsert('n', 'k', 9, ?)", new_writer())
+    assert (status_of(program), survivors()) == (3, [])
+    assert "got TERM" in program.said() and "ownership was lost: ZF001" in program.said()
+
+
+def test_a_takeover_that_only_the_release_finds_is_reported(run):
+    assert status_of(run(f"unset FENCE_WRITER; {FENCE} claim n k 9")) == 3
+
+
+@ON_POSTGRESQL
+def test_cut_off_the_command_has_ended_before_another_starts(run, start, server, url):
+    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
+                  f"{server.folder}/.s.PGSQL.{PORT}", takes_orders=True)
+    port = wait_until(proxy.said).strip()
+    first = started(run(STUBBORN, "--lease", LEASE, "--url", f"{url}&port={port}"))
+    proxy.freeze()  # statements and new connections now hang
+    assert_succeeds_alone(run(SURVIVORS))
+    proxy.kill()
+    assert status_of(first) == 3 and "got TERM" in first.said()
+
+
+@ON_SQLITE
+def test_locked_out_of_the_file_the_command_ends(run, database):
+    first = started(run(STUBBORN, "--lease", LEASE))
+    database.rows("BEGIN IMMEDIATE")
+    wait_until(lambda: not survivors())
+    database.rows("COMMIT")
+    assert status_of(first) == 3 and "not renewed in time" in first.said()
+
+
+def test_kill_9_ends_the_whole_group(run):
+    started(run(STUBBORN, "--lease", "1h")).kill()
+    wait_until(lambda: not survivors())
+
+
+def test_stopped_alone_its_command_has_ended_before_another_starts(run, database, engine):
+    first = started(run(STUBBORN, "--lease", LEASE))
+    # Stopped in the middle of a renewal, it would keep SQLite's write lock.
+    database.rows("BEGIN IMMEDIATE" if engine == "sqlite" else "BEGIN")
+    first.freeze()
+    database.rows("COMMIT")
+    assert_succeeds_alone(run(SURVIVORS))
+    first.thaw()
+    assert status_of(first) == 3
+
+
+class Shell:
+    """An interactive bash on a terminal of its own."""
+
+    def __init__(self):
+        self.terminal, theirs = pty.openpty()
+        self.process = subprocess.Popen(
+            ["setsid", "--ctty", "env", "--default-signal", "PS1=prompt>", "HISTFILE=", "bash",
+             "--norc", "--noediting", "-i"], stdin=theirs, stdout=theirs, stderr=theirs)
+        os.close(theirs)
+        self.unread = b""
+
+    def type(self, keys, until):
+        os.write(self.terminal, keys.encode())
+        while until.encode() not in self.unread:
+            assert select.select([self.terminal], [], [], LONGEST)[0], self.unread
+            self.unread += os.read(self.terminal, 4096)
+        self.unread = self.unread.partition(until.encode())[2]
+
+    def close(self):
+        os.close(self.terminal)  # hangs up
+        self.process.wait(LONGEST)
+
+
+@ON_SQLITE
+@pytest.mark.parametrize("pipe", ["", " | cat"])
+def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe):
+    script = "echo $$ > pids; while read line; do echo read:$line; done"
+    line = f"{FENCE} run n k -- sh -c {shlex.quote(script)}{pipe}\n"
+    with contextlib.closing(Shell()) as shell:
+        shell.type("set -o pipefail\n", until="prompt>")
+        shell.type(line + "one\n", until="read:one")
+        shell.type("\x1a", until="Stopped")
+        assert state_of(*survivors()) == "T"
+        shell.type("fg\ntwo\n", until="read:two")
+        shell.type("\x03", until="prompt>")
+        shell.type("echo status:$?\n", until="status:130")
+        assert database.rows("SELECT * FROM fence_leases") == []
+
+        one(database, "SELECT fence_acquire('n', 'k', 60000)")
+        shell.type(line, until="done")  # the echo
+        await_waiters(database, 1)
+        shell.type("\x03", until="prompt>")
+        shell.type("echo status:$?\n", until="status:130")
+
+
+@pytest.mark.parametrize("line, complaint", [
+    *((line, "run takes NAMESPACE KEY -- COMMAND")
+      for line in ("n k", "n k --", "n k true", "n -- true", "n -- k true", "n k extra -- true")),
+    *((f"n k --lease={time} -- true", "from 100ms to 24h")
+      for time in ("", "30", "0", "99ms", "25h", "1.5s", "-1s", "s", "1d", f"{2**63 - 1}h")),
+    ("n k --wait 5 -- true", "from 0ms to 24h"),
+    ("n k --wait 5s --no-wait -- true", "exclude each other"),
+    ("n k --follow -- true", "run takes no --follow")])
+def test_wrong_command_line(line, complaint):
+    assert complaint in fence(f"--url sqlite:missing run {line}", status=2)
