@@ -1,51 +1,36 @@
-// A service of which several processes run and one leads: the owner of a space of one shard. Only
-// the leader's rows get into table run.
+// A service of which several processes run and one leads: the owner of one key. Only the leader's
+// rows get into table run.
 //
 //     leader URL setup    once
 //     leader URL NAME
 #include <fence/client.h>
 
 #include <iostream>
-#include <thread>
 
 namespace {
 
 void set_up(const fence::Database& database) {
-  const std::string call = "SELECT " + database.qualified("");
-  database.query(call + "shard_space_create('leadership', 1, 2000)");
-  database.query(call + "fence_namespace_set('services', 'required', false, 'leadership')");
   database.query("CREATE TABLE run(n bigint NOT NULL, term bigint NOT NULL, leader text NOT NULL)");
-  database.query(call + "fence_protect('run', 'services', '[]', 'scheduler')");
+  database.query("SELECT " +
+                 database.qualified("fence_protect('run', 'services', '[]', 'scheduler')"));
 }
 
-void lead(const fence::Admission& admission, const std::string& name) {
-  const fence::Log term = admission.open("services");
-  term.transact([&](fence::Transaction& transaction) {
-    transaction.query("INSERT INTO run VALUES ((SELECT count(*) + 1 FROM run), $1, $2)",
-                      {term.epoch(), name});
-  });
-}
-
-void serve(const fence::Database& database, const std::string& name) {
-  fence::ExecutorOptions options;
-  options.space = "leadership";
-  options.address = name;
-  options.on_gained = [&](const auto& shards) {
-    std::cout << name << " leads, term " << shards[0].epoch << std::endl;
-  };
-  options.on_lost = [&](const auto& shards) {
-    std::cout << name << ": term " << shards[0].epoch << " is over" << std::endl;
-  };
-  fence::Executor executor(database, options);
-  executor.start();
-  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(100))) {
+void lead(const fence::Database& database, const std::string& name) {
+  fence::OwnerOptions options;
+  options.lease = std::chrono::seconds(2);
+  const auto owner = fence::Owner::acquire(database, "services", "scheduler", options);
+  std::cout << name << " leads, term " << owner.epoch() << std::endl;
+  while (!owner.wait_for_loss(std::chrono::milliseconds(100))) {
     try {
-      lead(executor.admit("scheduler"), name);
-    } catch (const fence::Refused&) {  // another one leads
-    } catch (const fence::Error& error) {
+      owner.transact([&](fence::Transaction& transaction) {
+        transaction.query("INSERT INTO run VALUES ((SELECT count(*) + 1 FROM run), $1, $2)",
+                          {owner.epoch(), name});
+      });
+    } catch (const fence::Error& error) {  // a refusal also ends the loop
       std::cout << error.what() << std::endl;
     }
   }
+  std::cout << name << ": term " << owner.epoch() << " is over" << std::endl;
 }
 
 }  // namespace
@@ -57,7 +42,9 @@ int main(int argc, char** argv) try {
   fence::Options options;
   options.install = std::string(argv[2]) == "setup";
   const auto database = fence::Database::open(argv[1], fence::Fencing::required, options);
-  options.install ? set_up(database) : serve(database, argv[2]);
+  do {
+    options.install ? set_up(database) : lead(database, argv[2]);
+  } while (!options.install);
 } catch (const std::exception& error) {
   std::cerr << error.what() << '\n';
   return 1;

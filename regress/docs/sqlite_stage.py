@@ -2,7 +2,6 @@
 programs as processes, in Python or for Node."""
 import functools
 import json
-import shutil
 import sqlite3
 import subprocess
 from pathlib import Path
@@ -14,24 +13,7 @@ from program import LONGEST, Program
 EXAMPLES = variant.TOP / "examples/sqlite"
 HERE = Path(__file__).parent
 NODE = "node"
-PYTHON = "/usr/bin/python3"
-
-
-@functools.cache
-def newer_python():
-    """A Python that has the mode autocommit=False; or None. Where it cannot load extensions, it
-    uses the system's SQLite, so that watched.py can bring Fence in."""
-    names = ["python3", "python3.12", "python3.13", "python3.14"]
-    names.append(variant.built("python/bin/python3"))
-    places = [PYTHON, *filter(None, map(shutil.which, names)),
-              *Path.home().glob(".pyenv/versions/*/bin/python3")]
-    asks = ("import ctypes, sqlite3; sqlite3.LEGACY_TRANSACTION_CONTROL;"
-            "assert hasattr(sqlite3.Connection, 'enable_load_extension')"
-            " or 'libsqlite3.so.0' in open('/proc/self/maps').read()")
-    for place in places:
-        if subprocess.run([place, "-c", asks], capture_output=True, check=False).returncode == 0:
-            return place
-    return None
+PYTHON = "python"
 
 
 @functools.cache
@@ -44,10 +26,8 @@ def node_modules():
 
 
 def ways():
-    """The languages, and the modes of Python's transactions, that are tried here. And those that
-    are missing."""
-    there = {"explicit": True, "default": True, "no-autocommit": newer_python(),
-             NODE: node_modules()}
+    """The languages that are tried here, and those that are missing."""
+    there = {PYTHON: True, NODE: node_modules()}
     return [way for way in there if there[way]], [way for way in there if not there[way]]
 
 
@@ -55,8 +35,7 @@ def interpreter_of(way):
     """What runs a program: its command, and what it needs in its environment."""
     if way == NODE:
         return ["node", "-r", HERE / "watched.js"], {"NODE_PATH": node_modules()}
-    python = newer_python() if way == "no-autocommit" else PYTHON
-    return [python, HERE / "watched.py"], {}
+    return ["/usr/bin/python3", HERE / "watched.py"], {}
 
 
 class Stage:

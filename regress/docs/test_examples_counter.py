@@ -22,7 +22,7 @@ def test_on_postgresql(server, tmp_path):
         check_no_update_is_lost(stage, lambda **how: stage.start("counter.py", 50, stage.dsn("counting"), **how))
 
 
-@pytest.mark.parametrize("way", ["explicit", sqlite_stage.NODE])
+@pytest.mark.parametrize("way", [sqlite_stage.PYTHON, sqlite_stage.NODE])
 def test_on_sqlite(tmp_path, way):
     if way in sqlite_stage.ways()[1]:
         pytest.skip("better-sqlite3 is not built")

@@ -55,7 +55,7 @@ def test_frozen_leader_writes_nothing_behind_its_successor(example, freeze, data
     leader("b")
     wait_until(lambda: "b" in runs())
     first.thaw()
-    first.wait_until_it_says("term 0 is over")
+    first.wait_until_it_says("term 1 is over")
     before = len(runs())
     wait_until(lambda: len(runs()) > before + 3)
     assert re.fullmatch("a+b+", runs())

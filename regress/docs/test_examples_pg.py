@@ -1,5 +1,6 @@
 """The examples of examples/postgresql, as processes that are frozen where it hurts most and wake
 up when their work has long been given to another (pains 1, 2, 3, 5, 7, 10, 11, 39, 53, 70)."""
+import re
 
 import pytest
 import variant
@@ -13,7 +14,7 @@ from program import wait_until
 POINTS = ["outside", "asserted", "written"]
 JOB = {"outside": ("before", 1, "fence_assert"), "asserted": ("before", 1, "INTO job_outcome"),
        "written": ("after", 1, "INTO job_outcome")}
-LEADER = {"outside": ("before", 3, "fence_assert"), "asserted": ("before", 2, "INTO run"),
+LEADER = {"outside": ("before", 2, "fence_assert"), "asserted": ("before", 2, "INTO run"),
           "written": ("after", 2, "INTO run")}
 ACTOR = {"outside": ("before", 2, "fence_assert_many"), "asserted": ("before", 3, "UPDATE account"),
          "written": ("after", 2, "INTO transfer")}
@@ -131,6 +132,17 @@ def test_many_workers_finish_each_job_once(stage):
 
 
 @on("job_queue")
+def test_a_rollback_undoes_the_dequeue_and_the_acquire(stage):
+    add_job(stage, "true")
+    take = re.search('TAKE = """(.*?)"""', (stage.place / "worker.py").read_text(), re.S)[1]
+    state = "SELECT attempt, (SELECT epoch FROM fence.oplog_metadata) FROM job"
+    with stage.admin.transaction(force_rollback=True):
+        stage.ask(take, "1 h")
+        assert stage.ask(state) == [(1, 1)]
+    assert stage.ask(state) == [(0, None)]
+
+
+@on("job_queue")
 def test_without_an_assertion_nobody_writes_an_outcome(stage):
     add_job(stage, "true")
     write = "INSERT INTO job_outcome(job_id, attempt, state, output) VALUES (1, 1, 'done', '')"
@@ -170,7 +182,6 @@ def test_a_leader_that_was_replaced_writes_nothing(stage, point):
     wait_until(lambda: len(terms(stage)) > count)
     assert terms(stage) == sorted(terms(stage))
     assert terms(stage).count(1) == 1
-    assert stage.ask("SELECT value FROM settings WHERE name = 'leader'") == [("second",)]
 
 
 @on("leader")

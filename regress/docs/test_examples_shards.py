@@ -25,7 +25,7 @@ class OnSqlite(sqlite_stage.Stage):
     readme = sqlite_stage.EXAMPLES / "README.md"
 
     def __init__(self, folder):
-        super().__init__(folder, "shards", "explicit")
+        super().__init__(folder, "shards", sqlite_stage.PYTHON)
 
     def start_worker(self, address, lease=SHORT, **watch):
         return self.start("worker", "--lease", lease, address, self.file, **watch)

@@ -6,20 +6,21 @@ what it does when it wakes up is refused; one that is frozen inside of a write t
 for, and finishes first. Never both.
 """
 import random
+import re
 import time
 
 import pytest
 import variant
+from log_file import new_writer
 from program import wait_until
-from sqlite_stage import NODE, Stage, ways
+from sqlite_stage import NODE, PYTHON, Stage, ways
 
-# Where a program is frozen, as watched.py has it. Outside: before the claim; the work done, before
+# Where a program is frozen, as watched.py has it. Outside: just after the acquire; the work done, before
 # the transaction. Inside: before the assertion, behind it, before COMMIT.
-WORKER_OUTSIDE = {"taken": ("before", 1, "oplog_metadata_upsert"),
-                  "worked": ("before", 1, "BEGIN IMMEDIATE")}
+WORKER_OUTSIDE = {"worked": ("before", 1, "BEGIN IMMEDIATE")}
 WORKER_INSIDE = {"begun": ("before", 1, "fence_assert"), "asserted": ("after", 1, "fence_assert"),
                  "written": ("after", 1, "INTO job_outcome")}
-LEADER_OUTSIDE = {"won": ("before", 1, "oplog_metadata_upsert"),
+LEADER_OUTSIDE = {"won": ("before", 1, "fence_renew"),
                   "leading": ("before", 2, "BEGIN IMMEDIATE")}
 LEADER_INSIDE = {"begun": ("before", 2, "fence_assert"), "asserted": ("after", 2, "fence_assert"),
                  "written": ("after", 2, "INTO run")}
@@ -32,8 +33,6 @@ SWALLOW = {"swallow": ["fence_assert", "INTO job_outcome", "INTO run", "UPDATE s
 FORGET = {"skip": ["fence_assert"]}
 
 WAYS, MISSING = ways()
-# The modes of Python's transactions are an option of the queue's worker alone.
-LANGUAGES = [way for way in WAYS if way in ("explicit", NODE)]
 
 
 @pytest.fixture(name="make_stage")
@@ -54,16 +53,13 @@ def fixture_queue(make_stage, request):
     return make_queue(make_stage, request.param)
 
 
-@pytest.fixture(name="service", params=LANGUAGES)
+@pytest.fixture(name="service", params=WAYS)
 def fixture_service(make_stage, request):
     return make_stage("leader", request.param)
 
 
 def at(*points):
-    """Every point in both languages, and the last one in the other modes."""
-    return pytest.mark.parametrize("queue, point", [
-        (way, point) for way in WAYS for point in points if way in LANGUAGES or point == points[-1]
-    ], indirect=["queue"])
+    return pytest.mark.parametrize("point", points)
 
 
 # ---- job_queue ---------------------------------------------------------------------------
@@ -89,9 +85,7 @@ def make_queue(make_stage, way, extension=None):
 
 
 def start_worker(stage, lease=SHORT, **watch):
-    way = watch.get("way") or stage.way
-    mode = [] if way == NODE else ["--mode", way]
-    return stage.start("worker", "--lease", lease, *mode, stage.file, **watch)
+    return stage.start("worker", "--lease", lease, stage.file, **watch)
 
 
 def add_job(stage, command):
@@ -162,7 +156,7 @@ def test_a_worker_that_is_frozen_in_its_transaction_finishes_first(queue, point)
     assert_outcome_of_the_first_job(queue, 1)
 
 
-def test_after_a_plain_begin_nobody_is_held_up_and_517_begins_again(queue):
+def test_after_a_plain_begin_nobody_is_held_up_and_517_gives_the_job_up(queue):
     """Pain 54: an assertion holds a snapshot and no lock. The write that follows it comes too late,
     and waiting would not help it."""
     add_job(queue, TWICE)
@@ -170,8 +164,7 @@ def test_after_a_plain_begin_nobody_is_held_up_and_517_begins_again(queue):
     first.wait_until_stopped()
     start_worker(queue).wait_until_it_says("job 1: attempt 2 is done")
     first.thaw()
-    first.wait_until_it_says("job 1: attempt 1 is over: ZF001 stale_epoch")
-    assert "the file is busy\n" in first.said()
+    first.wait_until_it_says("the file is busy")
     assert_only_the_second_attempt_counts(queue, first)
 
 
@@ -209,7 +202,7 @@ def test_many_workers_finish_each_job_once(queue):
         add_job(queue, f"echo {number}; [ {number} != 7 ]")
     workers = [start_worker(queue, lease=0.2) for _ in range(3)]
     if queue.way == NODE:
-        workers.append(start_worker(queue, lease=0.2, way="explicit"))
+        workers.append(start_worker(queue, lease=0.2, way=PYTHON))
     wait_until(lambda: len(queue.ask(OUTCOMES)) >= 2)
     workers.pop(0).kill()
     chance = random.Random(6)
@@ -224,6 +217,18 @@ def test_many_workers_finish_each_job_once(queue):
         (number, "failed" if number == 7 else "done", f"{number}\n") for number in range(1, 21)]
     assert queue.ask("SELECT job_id FROM stored WHERE state = 'done' GROUP BY 1"
                      " HAVING count(*) > 1") == []
+
+
+def test_a_rollback_undoes_the_dequeue_and_the_acquire(make_stage):
+    queue = make_stage("job_queue", PYTHON)
+    add_job(queue, "true")
+    take = re.search('TAKE = """(.*?)"""', (queue.place / "worker.py").read_text(), re.S)[1]
+    state = "SELECT attempt, (SELECT epoch FROM oplog_metadata) FROM job"
+    queue.ask("BEGIN")
+    queue.ask(take, 3600)
+    assert queue.ask(state) == [(1, 1)]
+    queue.ask("ROLLBACK")
+    assert queue.ask(state) == [(0, None)]
 
 
 def test_without_an_assertion_nobody_writes_an_outcome(queue):
@@ -312,9 +317,9 @@ def test_who_waits_leads_when_the_leader_has_gone(service):
     first.wait_until_it_says("first: term 1 is over")
     service.programs[-1].kill()
     # The lease of the second was long: it is given up for it.
-    service.admin.execute("UPDATE election SET leads_until = 0")
-    first.wait_until_it_says("first leads, term 3")
-    wait_until(lambda: 3 in terms(service))
+    service.ask("SELECT oplog_metadata_upsert('services', 'scheduler', 3, ?)", new_writer())
+    first.wait_until_it_says("first leads, term 4")
+    wait_until(lambda: 4 in terms(service))
     assert terms(service) == sorted(terms(service))
 
 
@@ -322,7 +327,7 @@ def test_who_waits_leads_when_the_leader_has_gone(service):
 
 @pytest.mark.skipif(bool(MISSING), reason=f"there is nothing here that runs: {', '.join(MISSING)}")
 def test_all_ways_were_tried():
-    """Python has autocommit=False from 3.12 on; regress/sqlite/node/build builds better-sqlite3."""
+    """regress/sqlite/node/build builds better-sqlite3."""
     assert WAYS
 
 
@@ -333,21 +338,21 @@ def fixture_unchecked():
     return variant.build_unchecked()
 
 
-@pytest.mark.parametrize("way", LANGUAGES)
+@pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
     rescue(stage, "worked")
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.parametrize("way", LANGUAGES)
+@pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
     rescue(stage, "worked", **FORGET)
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.parametrize("way", LANGUAGES)
+@pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_two_lead(make_stage, unchecked, way):
     stage = make_stage("leader", way, unchecked)
     depose(stage, "leading")

@@ -13,7 +13,6 @@ WATCH, in the environment, says how, in JSON:
 So a test freezes a program that knows nothing of tests, where it wants to, without a race, and
 makes it careless. watched.js does the same for Node.
 """
-import ctypes
 import json
 import os
 import runpy
@@ -62,34 +61,8 @@ class Watched(sqlite3.Connection):
             print("swallowed", str(error)[:5], flush=True)
             return super().execute(nothing)
 
-    if not hasattr(sqlite3.Connection, "enable_load_extension"):
-        # Some builds of Python cannot load extensions: see register_extension().
-        def enable_load_extension(self, _):
-            pass
-
-        def load_extension(self, _):
-            pass
-
-
-KEPT = []
-
-
-def register_extension():
-    """For all connections of this process, behind Python's back."""
-    library = ctypes.CDLL(os.environ["FENCE_EXTENSION"])
-
-    @ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p)
-    def begin(*arguments):
-        status = library.sqlite3_fence_init(*map(ctypes.c_void_p, arguments))
-        return 0 if status == 256 else status  # SQLITE_OK_LOAD_PERMANENTLY
-
-    KEPT.append(begin)
-    ctypes.CDLL("libsqlite3.so.0").sqlite3_auto_extension(begin)
-
 
 def main():
-    if not hasattr(sqlite3.Connection, "enable_load_extension"):
-        register_extension()
     connect = sqlite3.connect
     sqlite3.connect = lambda *arguments, **options: connect(*arguments, factory=Watched, **options)
     del sys.argv[0]

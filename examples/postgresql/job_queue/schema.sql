@@ -10,8 +10,6 @@
 CREATE TABLE job (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   command text NOT NULL,
-  -- Rises by one each time the job is taken, under the row's lock: no two attempts share one,
-  -- also where a worker dies before it has done anything. It is the epoch of the attempt.
   attempt bigint NOT NULL DEFAULT 0,
   taken_until timestamptz NOT NULL DEFAULT '-infinity'
 );

@@ -5,7 +5,7 @@
 -- the key: an entry for each message, whose idx is the message's id.
 CREATE TABLE message (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-  key text NOT NULL CHECK (octet_length(key) BETWEEN 1 AND 255),  -- as Fence takes them
+  key text NOT NULL CHECK (octet_length(key) BETWEEN 1 AND 1024),  -- as Fence takes them
   body text NOT NULL
 );
 

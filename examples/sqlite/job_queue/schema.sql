@@ -15,8 +15,6 @@ CREATE TABLE job (
   -- gives the id of a job that was deleted to the next one.
   id INTEGER PRIMARY KEY AUTOINCREMENT,
   command TEXT NOT NULL,
-  -- Rises by one each time the job is taken: no two attempts share one, also where a worker dies
-  -- before it has done anything. It is the epoch of the attempt.
   attempt INTEGER NOT NULL DEFAULT 0,
   taken_until REAL NOT NULL DEFAULT 0  -- as julianday() counts
 );

@@ -6,7 +6,6 @@
 // The same as worker.py, for better-sqlite3. Both may run on one file, any number of each.
 
 const { spawn } = require('node:child_process');
-const { randomUUID } = require('node:crypto');
 const { setTimeout: pause } = require('node:timers/promises');
 const { parseArgs } = require('node:util');
 const Database = require('better-sqlite3');
@@ -15,11 +14,11 @@ const { values: options, positionals: [file] } =
   parseArgs({ allowPositionals: true, options: { lease: { type: 'string', default: '30' } } });
 const lease = Number(options.lease);
 
-// How long SQLite waits for the file. All of this process stands still meanwhile, so: not long.
-const db = new Database(file, { timeout: 1000 });
+const db = new Database(file, { timeout: Math.round(lease * 1000) });
 db.loadExtension(process.env.FENCE_EXTENSION || 'fence');
 
-// One statement: it chooses a job, counts the attempt and begins its lease.
+// One statement dequeues a job and acquires its key, so either both happen or neither. The job's
+// row decides who is next, so the key needs no lease of its own.
 const take = db.prepare(`
   UPDATE job SET attempt = attempt + 1, taken_until = julianday('now') + ? / 86400.0
   WHERE id = (SELECT id FROM job
@@ -27,59 +26,23 @@ const take = db.prepare(`
                 SELECT 1 FROM job_outcome AS o
                 WHERE o.job_id = job.id AND (o.state = 'done' OR o.attempt >= 3))
               ORDER BY id LIMIT 1)
-  RETURNING id, attempt, command`);
+  RETURNING id, attempt, command, fence_acquire('jobs', id, 0) AS acquired`);
 const extend = db.prepare(
   "UPDATE job SET taken_until = julianday('now') + ? / 86400.0 WHERE id = ? AND attempt = ?");
-const isDone = db.prepare("SELECT 1 FROM job_outcome WHERE job_id = ? AND state = 'done'");
 const store = db.prepare(`
   INSERT INTO job_outcome(job_id, attempt, state, output) VALUES (?, ?, ?, ?)
   ON CONFLICT (job_id) DO UPDATE SET attempt = excluded.attempt, state = excluded.state,
     output = excluded.output`);
-
-const claim = db.prepare('SELECT oplog_metadata_upsert(?, ?, ?, ?)');
 const check = db.prepare('SELECT fence_check(?, ?, ?, ?)');
 const assert = db.prepare('SELECT fence_assert(?, ?, ?, ?)');
 
-const PAUSE = 100; // milliseconds between two looks at an empty queue
-
-// Somebody else owns the job, or an older copy of the file was put in its place (ZF007). Other
-// refusals are mistakes of the program or of its set-up.
+// Another worker owns the job, or the file is an older copy (ZF007). Other refusals are bugs.
 const LOST = ['ZF001', 'ZF002', 'ZF003', 'ZF004', 'ZF007', 'ZF009'];
 
-// SQLITE_BUSY and its kin, SQLITE_BUSY_SNAPSHOT among them: SQLite's own, and no refusal.
-const isBusy = (error) => String(error.code).startsWith('SQLITE_BUSY');
-
-// The fenced part: BEGIN IMMEDIATE, say who is writing, write, COMMIT. better-sqlite3 rolls back
-// where one of them fails.
 const finish = db.transaction((me, ...outcome) => {
   assert.get(me);
   store.run(outcome);
 });
-
-// Until the file is free. In between it asks, so that an attempt which has lost its job does not
-// wait for the file.
-function finishPatiently(me, ...outcome) {
-  for (;;) {
-    try {
-      finish.immediate(me, ...outcome);
-      return;
-    } catch (error) {
-      if (!isBusy(error)) throw error;
-      console.log('the file is busy');
-      check.get(me);
-    }
-  }
-}
-
-// Extends the lease, or throws where the job is somebody else's.
-function keep(me, job) {
-  try {
-    check.get(me);
-    extend.run(lease, job.id, job.attempt);
-  } catch (error) {
-    if (!isBusy(error)) throw error; // a busy file says nothing about the job
-  }
-}
 
 // The work itself: no transaction is open meanwhile, however long it takes.
 function run(me, job) {
@@ -92,8 +55,9 @@ function run(me, job) {
     child.stdout.on('data', (data) => output.push(data));
     const timer = setInterval(() => {
       try {
-        keep(me, job);
-      } catch (error) { // a refusal ends the command, too
+        check.get(me);
+        extend.run(lease, job.id, job.attempt);
+      } catch (error) { // the job is given up
         reject(error);
         child.kill('SIGKILL');
       }
@@ -107,21 +71,14 @@ function run(me, job) {
 }
 
 async function work(job) {
-  // The writer is made for this attempt, not for the worker: under a name that stays, a worker
-  // that lost its job and took it again could not be told from its former self.
-  const me = ['jobs', String(job.id), job.attempt, randomUUID()];
+  const { epoch, writer } = JSON.parse(job.acquired);
+  const me = ['jobs', BigInt(job.id), BigInt(epoch), writer];
   try {
-    // Before anything else. A claim is a transaction of its own.
-    claim.get(me);
-    // Asked after the claim: until then the attempt before this one was free to finish the job.
-    if (isDone.get(job.id)) return;
     const [state, output] = await run(me, job);
-    finishPatiently(me, job.id, job.attempt, state, output);
+    finish.immediate(me, job.id, job.attempt, state, output);
     console.log(`job ${job.id}: attempt ${job.attempt} is ${state}`);
   } catch (error) {
     if (!LOST.includes(error.message.slice(0, 5))) throw error;
-    // Never the same again under this number, nor under a higher one that was not given by the
-    // queue: whoever has the job now would lose it.
     console.log(`job ${job.id}: attempt ${job.attempt} is over: ${error.message.split(';')[0]}`);
   }
 }
@@ -130,13 +87,10 @@ async function serve() {
   for (;;) {
     try {
       const [job] = take.all(lease);
-      if (job) await work(job);
-      else await pause(PAUSE);
+      await (job ? work(job) : pause(100));
     } catch (error) {
-      if (!isBusy(error)) throw error;
-      // Nothing was taken, or the lease of what was taken runs out: the next attempt looks.
-      console.log('the file is busy');
-      await pause(PAUSE);
+      if (!String(error.code).startsWith('SQLITE_BUSY')) throw error;
+      console.log('the file is busy'); // for a whole lease: the job is taken again
     }
   }
 }

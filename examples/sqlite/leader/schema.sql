@@ -4,14 +4,6 @@
 PRAGMA journal_mode = WAL;
 SELECT fence_install();
 
--- Who should lead, and until when: one row. It may be wrong at any time, so it is not protected.
-CREATE TABLE election (
-  name TEXT PRIMARY KEY,
-  term INTEGER NOT NULL DEFAULT 0,
-  leads_until REAL NOT NULL DEFAULT 0  -- as julianday() counts
-);
-INSERT INTO election(name) VALUES ('scheduler');
-
 -- What only the leader may write. One constant key stands for all rows of both tables: whoever
 -- owns it leads.
 CREATE TABLE schedule (

@@ -9,6 +9,6 @@ SELECT fence_install();
 CREATE TABLE message (
   -- Without AUTOINCREMENT SQLite gives the id of a message that was deleted to the next one.
   id INTEGER PRIMARY KEY AUTOINCREMENT,
-  key TEXT NOT NULL CHECK (length(CAST(key AS BLOB)) BETWEEN 1 AND 255),  -- as Fence takes them
+  key TEXT NOT NULL CHECK (length(CAST(key AS BLOB)) BETWEEN 1 AND 1024),  -- as Fence takes them
   body TEXT NOT NULL
 );
