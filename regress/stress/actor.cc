@@ -1,7 +1,7 @@
 // A process of the soak, which works through the client library and writes down what it believes
 // (history.py):
 //
-//     actor writer|holder URL NAME ADDRESS HISTORY [ORDER]
+//     actor writer|holder|owner URL NAME ADDRESS HISTORY [ORDER]
 //
 // An order, also a line on its input, is `STOP|KILL before|inside|after TEXT`: it sends itself that
 // signal at its next statement with TEXT. It ends with its input.
@@ -178,6 +178,25 @@ void hold_locks(const fence::Database& database) {
   });
 }
 
+// The same under the lease on a key. Every fourth turn lasts long enough for a renewal.
+void own_key(const fence::Database& database) {
+  fence::OwnerOptions options;
+  options.lease = 1s;
+  options.on_error = note_error;
+  work_on("rows/leased");
+  repeat([&](int round) {
+    const auto owner = fence::Owner::acquire(database, "leases", "leased", options, 1s);
+    const auto end = std::chrono::steady_clock::now() + (round % 4 == 3 ? 500ms : 0ms);
+    do {
+      const int64_t last =
+          database.query("SELECT coalesce(max(idx), 0) FROM turn").value().integer();
+      insert(owner, "rows/leased", to_string(owner.epoch()),
+             "INSERT INTO turn VALUES (" + to_string(last + 1) + ", $1, $2, $3) RETURNING idx");
+      append(owner.log(), 1);
+    } while (!owner.wait_for_loss(10ms) && std::chrono::steady_clock::now() < end);
+  });
+}
+
 }  // namespace
 
 // Inside a statement on PostgreSQL: the server has it, and waits for the Sync.
@@ -211,6 +230,10 @@ int main(int count, char** words) {
   };
   repeat([&](int) {
     const auto database = fence::Database::open(arguments[2], fence::Fencing::required, options);
-    arguments[1] == "writer" ? write_logs(database, arguments[4]) : hold_locks(database);
+    if (arguments[1] == "writer") {
+      write_logs(database, arguments[4]);
+    } else {
+      arguments[1] == "holder" ? hold_locks(database) : own_key(database);
+    }
   });
 }

@@ -1,4 +1,4 @@
-"""Random faults against processes that share logs and record locks, judged by the history checker.
+"""Random faults against processes that share logs, record locks and a lease, judged by the history checker.
 
 Faults come in rounds, each kind once in a round. The seed repeats their order and their victims; how
 processes interleave is the system's matter. It fails on a violation, where work does not go on after a

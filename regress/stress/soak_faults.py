@@ -45,7 +45,8 @@ def kill_client(world, random):
 
 
 def commit_of(role, random):
-    return random.choice(["COMMIT", "fenced_append"]) if role == "writer" else "COMMIT"
+    return random.choice({"writer": ["COMMIT", "fenced_append"], "holder": ["COMMIT"],
+                          "owner": ["COMMIT", "fence_acquire", "fence_renew", "fence_release"]}[role])
 
 
 def kill_in_commit(moment, world, random):
@@ -129,6 +130,11 @@ ON_BOTH = {
     "SIGSTOP inside its claim": partial(freeze, "writer", "inside oplog_metadata_upsert", fresh=True),
     "SIGSTOP holding a delegation": partial(freeze, "holder", "before BEGIN"),
     "SIGSTOP in a holder's transaction": partial(freeze, "holder", "before COMMIT"),
+    "SIGSTOP holding a lease": partial(freeze, "owner", "before BEGIN"),
+    "SIGSTOP in an owner's transaction": partial(freeze, "owner", "before COMMIT"),
+    "SIGSTOP inside fence_acquire": partial(freeze, "owner", "inside fence_acquire"),
+    "SIGSTOP inside fence_renew": partial(freeze, "owner", "inside fence_renew"),
+    "SIGSTOP inside fence_release": partial(freeze, "owner", "inside fence_release"),
     "kill -9 of a client": kill_client,
     "kill -9 inside a commit": partial(kill_in_commit, "inside"),
     "kill -9 behind a commit": partial(kill_in_commit, "after"),

@@ -12,7 +12,7 @@ from pgserver import PORT, Server
 from program import Program, wait_until
 from shard_database import open_database
 
-ROLES = ["writer"] * 3 + ["holder"] * 3
+ROLES = ["writer"] * 3 + ["holder"] * 3 + ["owner"] * 3
 LARGEST_BATCH = 3
 SCHEMA = """
     SELECT shard_space_create('soak', 3, 1000, 500);
@@ -21,11 +21,15 @@ SCHEMA = """
     SELECT fence_protect('journal', 'soak', '["key"]');
     CREATE TABLE section(idx bigint, key text NOT NULL, epoch text, payload text);
     CREATE INDEX section_last ON section(key, idx);
-    SELECT fence_protect('section', 'locks', '["key"]', NULL, 'delegation')"""
+    SELECT fence_protect('section', 'locks', '["key"]', NULL, 'delegation');
+    CREATE TABLE turn(idx bigint, key text NOT NULL, epoch text, payload text);
+    CREATE INDEX turn_last ON turn(idx);
+    SELECT fence_protect('turn', 'leases', '["key"]')"""
 STORED = """
     SELECT 'oplog/' || key, idx, CAST(epoch AS text), {payload} AS payload FROM oplog_entries
     UNION ALL SELECT 'rows/' || key, idx, epoch, payload FROM journal
-    UNION ALL SELECT 'lock/' || key, idx, epoch, payload FROM section"""
+    UNION ALL SELECT 'lock/' || key, idx, epoch, payload FROM section
+    UNION ALL SELECT 'rows/' || key, idx, epoch, payload FROM turn"""
 
 
 class World(contextlib.ExitStack):
