@@ -24,7 +24,7 @@ LEASE = "2s"  # expires soon, and is still renewed in time on a busy machine
 # Both write the ids of their two processes to `pids`, and run until the file `go` exists, or
 # for about a minute, so that a failed test leaves nothing behind.
 LOOP = ("sleep 100 & echo $$ $! > pids; echo started;"
-        " for _ in $(seq 3000); do [ -e go ] && break; sleep 0.02; done")
+        " until [ -e go ] || [ $((turns += 1)) = 3000 ]; do sleep 0.02; done; true")
 STUBBORN = "trap '' TERM; " + LOOP.replace("& echo", "& trap 'echo got TERM' TERM; echo")
 # Prints those of `pids` that are neither gone nor zombies.
 SURVIVORS = ("for p in $(cat pids); do grep -s '^State:.[^ZX]' /proc/$p/status; done;"
