@@ -78,8 +78,6 @@ struct Connection {
   ShardNames shard_names;
   // The current call's key, if it is a number. A refusal points here until the call has ended.
   KeyDigits key_digits;
-  // The last place that fence_acquire took in a queue. A ROLLBACK can bring its row back.
-  int64_t last_place = 0;
 
   // Fence's own SQL is running or being prepared (for the authorizer).
   bool armed = false;

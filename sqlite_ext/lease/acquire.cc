@@ -22,8 +22,9 @@ namespace {
 // waits place_ms behind the place of a killed process until that has expired.
 constexpr int64_t place_valid_ms = 10 * place_ms;
 // The same once its turn has come, while the caller's transaction takes the lock. That transaction
-// deletes the row, so a ROLLBACK brings it back.
-constexpr int64_t turn_valid_ms = place_ms / 4;
+// deletes the row, so a ROLLBACK brings it back. Nobody is refused because of such a row: a caller
+// waits for it to expire, whatever its wait_ms, and one that cannot wait ignores it.
+constexpr int64_t turn_valid_ms = 100;
 // How long a wait on a side connection may miss sqlite3_interrupt on the caller's.
 constexpr int64_t interrupt_ms = 20;
 
@@ -48,11 +49,7 @@ class Acquire {
 
  private:
   LockName queue_name() const noexcept { return {call_.name.ns, call_.name.key}; }
-  bool has_place() const noexcept { return joined_ && queue_.own_there; }
   bool has_turn() const noexcept { return remaining_ms_ == 0 && ahead_ == 0; }
-  bool can_wait() const noexcept {
-    return sqlite3_txn_state(caller_->db, "main") == SQLITE_TXN_NONE;
-  }
 
   bool look(Connection* connection, Failure* failure) noexcept;
   bool check_turn(Failure* failure) const noexcept;
@@ -75,7 +72,8 @@ class Acquire {
 
   int64_t until_ms_ = 0;
   bool last_attempt_ = true;
-  bool joined_ = false;  // caller_->last_place is this call's
+  bool can_wait_ = true;
+  int64_t seq_ = 0;  // its place in the queue; 0: none
 
   // What look() found.
   LogState log_;
@@ -103,14 +101,15 @@ bool Acquire::look(Connection* connection, Failure* failure) noexcept {
       !passes(judge_acquire_rule(log_.rule), failure) ||
       !state_.read(connection, name, log_, failure) ||
       (state_.run_recorded() &&
-       !read_queue(connection, log_.seal_key, queue_name(), Awaited::lease, caller_->last_place,
-                   state_.now_ms(), free_from_ms, &queue_, failure))) {
+       !read_queue(connection, log_.seal_key, queue_name(), Awaited::lease, seq_,
+                   state_.now_ms() + (can_wait_ ? 0 : turn_valid_ms + 1), free_from_ms, &queue_,
+                   failure))) {
     return false;
   }
   const int64_t* released = connection->transaction.releases.find(name.ns, name.key);
   const bool own = released != nullptr && *released == log_.record.epoch;
   remaining_ms_ = own ? 0 : state_.remaining_ms(log_);
-  ahead_ = has_place() ? queue_.ahead : queue_.others;
+  ahead_ = queue_.own_there ? queue_.ahead : queue_.others;
   ahead_ = own || !layer(Layer::fair_queue) ? 0 : ahead_;
   return true;
 }
@@ -171,6 +170,7 @@ bool Acquire::attempt(Failure* failure) noexcept {
     }
     *failure = Failure();
     last_attempt_ = true;
+    can_wait_ = false;
     return take(failure);
   }
   // The caller's transaction keeps the lock if it finds the key taken after all, and then cannot
@@ -186,7 +186,7 @@ bool Acquire::write_place(Failure* failure) noexcept {
   own->seen_ms = state_.now_ms();
   own->until_ms = has_turn() ? own->seen_ms + turn_valid_ms
                              : std::min(until_ms_, own->seen_ms + place_valid_ms);
-  if (has_place()) {
+  if (queue_.own_there) {
     return update_waiter(waiting_, log_.seal_key, queue_name(), *own, failure);
   }
   int64_t most = 0;
@@ -197,8 +197,7 @@ bool Acquire::write_place(Failure* failure) noexcept {
     failure->refuse(reasons::too_many_waiters, most);
     return false;
   }
-  return (!queue_.own_there || leave_queue(waiting_, log_.seal_key, queue_name(), *own, failure)) &&
-         state_.next_place(waiting_, &own->seq, failure) &&
+  return state_.next_place(waiting_, &own->seq, failure) &&
          join_queue(waiting_, log_.seal_key, queue_name(), *own, failure);
 }
 
@@ -212,8 +211,7 @@ bool Acquire::keep_place(Failure* failure) noexcept {
   if (!run_quickly(waiting_, write, failure)) {
     return false;
   }
-  joined_ = true;
-  caller_->last_place = queue_.own.seq;
+  seq_ = queue_.own.seq;
   return true;
 }
 
@@ -221,7 +219,7 @@ bool Acquire::pause(CommitWatch* watch, Failure* failure) noexcept {
   const auto refresh_ms = [&] {
     return std::min(queue_.own.seen_ms + place_ms / 2, queue_.own.until_ms);
   };
-  if ((!has_place() || boot_ms() >= refresh_ms()) && !keep_place(failure)) {
+  if ((!queue_.own_there || boot_ms() >= refresh_ms()) && !keep_place(failure)) {
     return false;
   }
   int64_t due_ms = has_turn() ? 0 : std::min(until_ms_, refresh_ms());
@@ -236,18 +234,22 @@ bool Acquire::pause(CommitWatch* watch, Failure* failure) noexcept {
 
 bool Acquire::wait_and_take(Failure* failure) noexcept {
   for (CommitWatch watch(waiting_);;) {
-    last_attempt_ = boot_ms() >= until_ms_;
+    const int64_t late_ms = boot_ms() - until_ms_;
+    last_attempt_ = late_ms >= 0;
     if (attempt(failure)) {
       return true;
     }
-    if (last_attempt_ || !can_wait()) {
+    const bool contended = failure->code() == Code::contended;
+    const bool ends_soon = contended && remaining_ms_ == 0 && late_ms <= turn_valid_ms;
+    if ((last_attempt_ && !ends_soon) || !can_wait_ ||
+        sqlite3_txn_state(caller_->db, "main") != SQLITE_TXN_NONE) {
       return false;
     }
-    if (failure->code() == Code::contended) {
+    if (contended && !last_attempt_) {
       *failure = Failure();
       pause(&watch, failure);
     }
-    if (failure->is_busy()) {
+    if (failure->is_busy() || last_attempt_) {
       *failure = Failure();
       sleep_briefly();
     }
@@ -277,16 +279,15 @@ bool Acquire::run(Failure* failure) noexcept {
   SideConnection side;
   until_ms_ = boot_ms() + wait_ms_;
   if (in_transaction(caller_->db) || sqlite3_txn_state(caller_->db, nullptr) != SQLITE_TXN_NONE) {
-    if (Connection* opened = side.open(caller_)) {
-      waiting_ = opened;
-    } else if (in_transaction(caller_->db)) {
-      return take(failure);
-    } else {
-      until_ms_ = 0;  // a SELECT is in progress
-    }
+    Connection* opened = side.open(caller_);
+    can_wait_ = opened != nullptr;
+    waiting_ = can_wait_ ? opened : caller_;
+  }
+  if (!can_wait_) {
+    return in_transaction(caller_->db) ? take(failure) : attempt(failure);
   }
   const bool taken = wait_and_take(failure);
-  if (!taken && joined_) {
+  if (!taken && seq_ != 0) {
     leave();
   }
   return taken;

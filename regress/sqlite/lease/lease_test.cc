@@ -122,7 +122,7 @@ TEST_F(Lease, a_killed_waiter_keeps_its_turn_for_a_second_and_is_no_waiter_for_a
             "0|0");
   ASSERT_EQ(db.value("SELECT fence_release('n', " + owner("k", 1) + ")"), "1");
   Database next(path, Setup::loaded);
-  EXPECT_EQ(detail(next.exec(acquire()), "remaining_ms"), "0");
+  EXPECT_EQ(detail(next.exec(acquire() + " FROM oplog_status"), "remaining_ms"), "0");
   clock_ahead_ms += 1000;
   EXPECT_OK(next, acquire());
 }
@@ -133,12 +133,16 @@ TEST_F(Lease, waiters_are_limited) {
   EXPECT_EQ(outcome(acquire(", 0, 1000")), "ZF011");
 }
 
-TEST_F(Lease, a_place_that_a_rollback_brings_back_does_not_block_its_connection) {
+TEST_F(Lease, a_place_that_a_rollback_brings_back_gets_nobody_refused) {
+  ASSERT_OK(db, "PRAGMA journal_mode = WAL");
   const std::string free = "SELECT fence_acquire('n', 'free', 0";
   ASSERT_OK(db, "BEGIN;" + free + ", 1000); ROLLBACK");
   ASSERT_EQ(db.value("SELECT count(*) FROM fence_waiter_v1"), "1");
+  EXPECT_OK(db, "BEGIN IMMEDIATE;" + free + "); ROLLBACK");
+  // The clock moves only while the call runs.
+  sqlite3_progress_handler(
+      db.get(), 100, [](void*) { return static_cast<int>(++clock_ahead_ms < 0); }, nullptr);
   EXPECT_OK(db, free + ")");
-  EXPECT_EQ(db.value("SELECT count(*) FROM fence_waiter_v1"), "0");
 }
 
 TEST_F(Lease, that_was_changed_outside_is_reported_until_a_new_owner_has_one) {
