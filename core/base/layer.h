@@ -120,6 +120,7 @@ enum class Layer {
   cache_protection,    // PostgreSQL: and how a table is protected
   cache_home,          // PostgreSQL: and the membership
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
+  cache_clock,         // PostgreSQL: and which run of the clock leases are counted in
   cache_room,  // PostgreSQL: delegations are counted anew when the room of then may be used up
 };
 

@@ -60,7 +60,7 @@ const OwnTable* find_known(Oid relation) {
 // Counts and nothing else: it may come in the middle of a call that uses the numbers.
 void on_relation_change(Datum, Oid relation) {
   if (looking_up || relation == InvalidOid || relation == known.distributed ||
-      find_known(relation) != nullptr) {
+      relation == known.life_began || find_known(relation) != nullptr) {
     ++changes;
   }
 }

@@ -40,13 +40,14 @@ class Acquisition {
   // True: the key is locked and no lease runs. False: nothing is locked; see refusal().
   bool wait() {
     check_rule(namespace_rule(name_.ns));
-    if (look() || left() > 0) {
-      scope_.check_takeover(name_, record_);
+    if (IsolationUsesXactSnapshot() && (look() || left() > 0)) {
+      scope_.check_takeover(name_, record_);  // now, rather than after the wait
     }
     // Those in the queue may be waiting for this very transaction.
-    const bool own = is_claimed_here(name_) || find_release(name_) != nullptr;
+    const bool own =
+        is_claimed_here(name_) || find_release(name_) != nullptr || pending_renewal_ms(name_) > 0;
     const bool in_turn = !own && layer(Layer::fair_queue);
-    const bool first = in_turn ? enter_queue() : !own || remaining_ms_ == 0;
+    const bool first = in_turn ? enter_queue() : !own || look();
     const bool free = first && wait_as_first();
     if (in_turn && first) {
       let_go_in_savepoint(queue_tag(name_.hash), ExclusiveLock);
@@ -79,8 +80,8 @@ class Acquisition {
     const LastIdx last = begin_epoch(name_, owner, &record_);
     if (lease_ms > 0) {
       const Record owned = {RecordState::live, owner.epoch, owner.writer};
-      stored_.lease = extend_lease(owned, {}, lease_ms, begin_lease_clock());
-      write_lease(name_, stored_);
+      write_lease(name_,
+                  {extend_lease(owned, {}, lease_ms, begin_lease_clock()), read_lease(name_).row});
     }
     scope_.own(name_, owner, rule.mode);
     FENCE_FAILPOINT("claim.stored");
@@ -104,11 +105,15 @@ class Acquisition {
   // takeover between the two reads shows a free key, which is then looked at under the locks.
   bool look() {
     record_ = read_record(name_, Reading::glance);
-    stored_ = read_lease(name_);
+    const Record owner = record_.ownership();
     const Assertion* release = find_release(name_);
-    const bool released = release != nullptr && release->claimant.epoch == record_.epoch;
-    remaining_ms_ =
-        released ? 0 : lease_remaining_ms(record_.ownership(), stored_.lease, begin_lease_clock());
+    remaining_ms_ = 0;
+    if (owner.state == RecordState::live &&
+        (release == nullptr || release->claimant.epoch != owner.epoch)) {
+      const KeyLease lease = read_lease(name_).lease;
+      const int64_t stored_ms = lease_remaining_ms(owner, lease, begin_lease_clock());
+      remaining_ms_ = Max(stored_ms, pending_renewal_ms(name_));
+    }
     return remaining_ms_ == 0;
   }
 
@@ -166,6 +171,19 @@ class Acquisition {
     }
   }
 
+  // Under the key's lock, so that no owner whose lease runs is ended; false if one has renewed.
+  // Before the domain's lock, which would stall commits of other keys meanwhile.
+  bool end_frozen_writers() {
+    if (find_holders(key_tag(name_.hash), AccessExclusiveLock).count == 0 ||
+        !layer(Layer::acquire_evicts)) {
+      return true;
+    }
+    if (look()) {
+      end_earlier_writers(name_, nobody, eviction_deadline());
+    }
+    return remaining_ms_ == 0;
+  }
+
   bool lock_if_free() {
     const auto still_free = [&] {
       show();
@@ -175,12 +193,7 @@ class Acquisition {
                          still_free)) {
       return false;
     }
-    if (look()) {
-      // Under the key's lock, so the owner cannot renew after its session was ended. Before the
-      // domain's, which would stall commits of other keys meanwhile.
-      if (record_.exists && layer(Layer::acquire_evicts)) {
-        end_earlier_writers(name_, nobody, eviction_deadline());
-      }
+    if (end_frozen_writers()) {
       check_client();
       scope_.lock_domain();
       if (look()) {
@@ -197,7 +210,6 @@ class Acquisition {
   int64_t deadline_;
   bool shown_ = false;
   StoredRecord record_;
-  StoredLease stored_;
   int64_t remaining_ms_ = 0;
 };
 

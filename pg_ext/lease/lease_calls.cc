@@ -2,6 +2,7 @@
 // commit (txn/lease_changes.h), so a client that freezes after the call holds no row.
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/rows.h"
+#include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/home_store.h"
@@ -9,11 +10,8 @@
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/owned_write.h"
-
-extern "C" {
-#include "utils/guc.h"
-}
 
 namespace fence {
 
@@ -34,12 +32,11 @@ FENCE_FUNCTION(fence_pg_renew_lease) {
     renew_with_commit(call.name, lease_ms);
   }
   if (bare && !must_flush_lease(before, extended)) {
-    set_config_option("synchronous_commit", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL,
-                      true, 0, false);
+    commit_asynchronously();
   }
   commit_before_report();
   JsonResult json;
-  put_lease_renewed(extended.length_ms, &json);
+  put_lease_renewed(Max(extended.length_ms, pending_renewal_ms(call.name)), &json);
   PG_RETURN_DATUM(json.as_jsonb());
 }
 
@@ -48,10 +45,18 @@ FENCE_FUNCTION(fence_pg_release_key) {
   check_not_doomed();
   const OwnerCall call = Arguments(fcinfo).owner_call();
   check_rights_to_write(call.name.ns);
-  check_owner_mode(call);
+  const Mode mode = check_owner_mode(call).mode;
   check_home(call.name.ns);
   if (judge_owner(read_record(call.name, Reading::glance).ownership(), call.claimant) != nullptr) {
+    commit_like_a_write();  // this may be the repeat of a release
     PG_RETURN_BOOL(false);
+  }
+  // The transaction's other writes must not commit if a takeover comes first. Alone, the release
+  // then simply has nothing left to do.
+  if (!is_bare_call(fcinfo)) {
+    assert_owner(call.name, call.claimant, mode);
+  } else if (is_waited_for(call.name)) {
+    share_flush_with_waiter();
   }
   release_with_commit(call.name, call.claimant);
   commit_before_report();

@@ -240,12 +240,18 @@ int64_t note_life_began() {
   return began_ms;
 }
 
+// The note changes with a crash, which ends this session too, or by DDL on the sequence.
 LeaseClock find_lease_clock() {
-  const int64_t note =
-      RecoveryInProgress() || !can_be_trusted() ? 0 : last_value_of(relations().life_began);
+  static int64_t note = 0;
+  static uint64_t generation = 0;
+  const Oid sequence = relations().life_began;
+  if (note == 0 || !is_current(Layer::cache_clock, generation)) {
+    generation = settings_generation();
+    note = RecoveryInProgress() || !can_be_trusted() ? 0 : last_value_of(sequence);
+    note = note != 0 && note == note_of(note & time_mask) ? note : 0;
+  }
   const int64_t now_ms = boottime_ms();
-  const bool noted = note != 0 && note == note_of(note & time_mask);
-  return noted ? LeaseClock{note, note & time_mask, now_ms} : LeaseClock{0, now_ms, now_ms};
+  return {note, note == 0 ? now_ms : note & time_mask, now_ms};
 }
 
 LeaseClock begin_lease_clock() {

@@ -5,7 +5,51 @@
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/record_store.h"
 
+extern "C" {
+#include "access/xlog.h"
+#include "replication/syncrep.h"
+#include "utils/guc.h"
+}
+
 namespace fence {
+
+namespace {
+
+// How long the waiter has to begin its flush, which XLogFlush then joins.
+constexpr long waiter_head_start_us = 500;
+
+bool flushes_late = false;
+
+void flush_after_locks(ResourceReleasePhase phase, bool commits, bool top_level, void*) {
+  if (!flushes_late || phase != RESOURCE_RELEASE_AFTER_LOCKS || !top_level) {
+    return;
+  }
+  flushes_late = false;
+  if (commits && layer(Layer::durable_claim)) {
+    pg_usleep(waiter_head_start_us);
+    XLogFlush(XactLastCommitEnd);
+  }
+}
+
+}  // namespace
+
+void commit_asynchronously() {
+  set_config_option("synchronous_commit", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true,
+                    0, false);
+}
+
+void share_flush_with_waiter() {
+  static bool registered = false;
+  if (SyncRepStandbyNames != nullptr && SyncRepStandbyNames[0] != '\0') {
+    return;
+  }
+  if (!registered) {
+    RegisterResourceReleaseCallback(flush_after_locks, nullptr);
+    registered = true;
+  }
+  commit_asynchronously();
+  flushes_late = true;
+}
 
 void store_renewal(const Assertion& renewed) {
   const Record owner = {RecordState::live, renewed.claimant.epoch, renewed.claimant.writer};
@@ -31,7 +75,7 @@ void store_release(const Assertion& released) {
   StoredRecord record = read_record(released.name, Reading::locked);
   record.writer = nobody.writer;
   write_record(released.name, record);
-  if (layer(Layer::durable_claim)) {
+  if (!flushes_late && layer(Layer::durable_claim)) {
     flush_with_this_transaction();
   }
 }

@@ -14,6 +14,14 @@ bool is_still_owned(const Assertion& released);
 
 void store_release(const Assertion& released);
 
+// For a single-statement autocommit call: its commit waits for neither the disk nor a standby.
+void commit_asynchronously();
+
+// For such a call that releases a key to a waiter. The release becomes visible before it is on the
+// disk, so the waiter's acquire is not held up by it, and one flush covers both. The client still
+// gets its answer only after that flush. Does nothing if commits wait for a standby.
+void share_flush_with_waiter();
+
 }  // namespace fence
 
 #endif

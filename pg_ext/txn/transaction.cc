@@ -382,6 +382,11 @@ void renew_with_commit(const RecordName& name, int64_t lease_ms) {
   }
 }
 
+int64_t pending_renewal_ms(const RecordName& name) {
+  const Assertion* found = state.assertions.find(name);
+  return found == nullptr ? 0 : found->renew_ms;
+}
+
 const Assertion* find_release(const RecordName& name) { return state.released.find(name); }
 
 void release_with_commit(const RecordName& name, const Claimant& owner) {

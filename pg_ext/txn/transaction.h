@@ -62,6 +62,8 @@ void check_room_for_keys(const RecordName& name, int keys);
 // savepoint, undoes either.
 void renew_with_commit(const RecordName& name, int64_t lease_ms);
 void release_with_commit(const RecordName& name, const Claimant& owner);
+// The lease_ms of the renewal that the commit will store, or 0.
+int64_t pending_renewal_ms(const RecordName& name);
 // The release that the commit will store, or nullptr.
 const Assertion* find_release(const RecordName& name);
 

@@ -48,7 +48,8 @@ def test_every_function_is_listed_with_its_types(server):
     listed = set(re.findall(r"^\| `(\w+\([^)]*\) -> [^`]*)` \|", chapter("Calls"), re.M))
     functions = server.sql(
         "SELECT json_agg(format('%s(%s) -> %s', proname, pg_get_function_identity_arguments(oid),"
-        " pg_get_function_result(oid))) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace")
+        " pg_get_function_result(oid))) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
+        " AND obj_description(oid) NOT LIKE 'As fence.%'")  # the overloads
     assert listed == set(json.loads(functions))
 
 

@@ -31,7 +31,8 @@ def section(title):
 def test_every_function_has_a_heading_with_its_arguments():
     added = functions(connect()) - functions(sqlite3.connect(":memory:"))
     documented = {}
-    headings = section("Functions") + section("Shards and leases") + section("Record locks")
+    headings = "".join(map(section, ("Functions", "Leases on keys", "Shards and leases",
+                                     "Record locks")))
     for heading in re.findall(r"^### (.*)$", headings, re.M):
         for name, arguments in re.findall(r"(\w+)\(([^)]*)\)", heading):
             documented.setdefault(name, set()).add(len([a for a in arguments.split(",") if a]))

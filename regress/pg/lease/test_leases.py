@@ -148,6 +148,28 @@ def test_a_crash_loses_no_owner_and_cuts_no_lease_short(own_server):
     assert lease(longer, "remaining_ms", by=after) > HOUR - 60_000
 
 
+def test_a_release_to_a_waiter_is_on_the_disk_when_it_returns(own_server):
+    scene = Scene(own_server)
+    owned, waiter = acquire(scene), scene.connect()
+    waiter.execute("BEGIN")  # so its acquire flushes nothing
+    call = queue_up(scene, waiter)
+    assert as_owner(scene, "fence_release", owned)
+    assert call.get()["epoch"] == "2"
+    crash(own_server)
+    assert acquire(scene, scene.connect())["epoch"] == "2"
+
+
+def test_sessions_agree_on_the_clock_of_a_new_installation(home):
+    earlier = home.connect()
+    for _ in range(2):
+        acquire(home, earlier, lease_ms=100, wait_ms=30_000)
+    home.install_anew(1)
+    acquire(home)
+    home.key += "-2"
+    acquire(home, earlier)
+    assert home.ask("SELECT count(DISTINCT run) FROM fence_internal.lease") == 1
+
+
 def test_a_promoted_standby_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
     standby = Replica(own_server, "standby", 5433)

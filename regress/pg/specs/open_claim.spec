@@ -75,6 +75,7 @@ permutation n_begin n_claim n_savepoint n_stale n_undo n_commit r_log
 permutation o_begin o_renew o_commit r_acquire
 permutation o_begin o_savepoint o_renew o_undo o_commit r_acquire
 permutation o_begin o_renew r_claim o_commit
+permutation o_begin o_release r_claim o_commit
 permutation o_renew o_begin o_release o_append r_acquire o_commit r_acquire r_log
 permutation o_renew o_begin o_savepoint o_release o_undo o_commit r_acquire
 permutation n_begin n_claim o_release n_commit r_log n_append

@@ -29,11 +29,10 @@ CALLS = [
     f" {{\"key\":\"to\",\"epoch\":2}}, {{\"key\":\"from\",\"epoch\":2}}]', '{B}')",
     f"fenced_append('n', 'from', 2, '{B}', 1, 'p')",
     f"fenced_publish('n', 'to', 2, '{B}', 'n', 'from', 1)",
-    f"fence_renew('n', 'to', 2, '{B}')",
     f"fence_release('n', 'k', 2, '{B}')",
-    "try_fence_acquire('n', 'k')",
     f"fenced_delete('n', 'to', 2, '{B}')",
     "fence_purge('n', 0)",
+    f"oplog_metadata_upsert('n', 'to', 3, '{A}')",
     f"delegation_grant('x', 'k', '{A}', 300000, 0, 'r1')",
     "membership_install(2, '[\"far\"]')",
     f"delegation_accept('y', 'k', '{A}', '{TOKEN}')",
@@ -80,7 +79,8 @@ def test_row_triggers_see_every_write(scene):
                    f" ON fence_internal.{table} FOR EACH ROW EXECUTE FUNCTION reflect()")
     actual = " UNION ALL ".join(f"SELECT '{table}', t::text FROM fence_internal.{table} AS t"
                                 for table in tables)
-    for call in CALLS:
+    # Repeated, these two wait for no standby: a promoted one runs the lease again in full.
+    for call in CALLS + ["try_fence_acquire('n', 'l')", f"fence_renew('n', 'to', 3, '{A}')"]:
         for _ in range(2):
             db.execute(f"SELECT fence.{call}")
             assert sorted(db.execute("TABLE mirror")) == sorted(db.execute(actual)), call
