@@ -257,9 +257,7 @@ EvidenceSlot* slot_of(EvidenceFile* file, uint64_t ticket) {
   return &file->slots[ticket % evidence_slots];
 }
 
-bool is_text(const char* bytes, int size) {
-  return pg_verify_mbstr(PG_UTF8, bytes, size, true);
-}
+bool is_text(const char* bytes, int size) { return pg_verify_mbstr(PG_UTF8, bytes, size, true); }
 
 }  // namespace
 

@@ -13,6 +13,7 @@
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/claim_scope.h"
+#include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {

@@ -3,8 +3,10 @@
 #include "core/base/layer.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
+#include "pg_ext/txn/transaction_state.h"
 
 extern "C" {
 #include "utils/inval.h"
@@ -20,7 +22,33 @@ const Reason snapshot_too_old = {
     "take the key in autocommit or at READ COMMITTED, then call fence_assert in this transaction; "
     "its snapshot would miss the previous owner's last writes"};
 
+const Reason too_many_keys = {
+    Code::capacity, "one transaction can claim, renew or release at most %n keys",
+    "commit more often, call oplog_metadata_upsert_many in autocommit, or raise "
+    "max_locks_per_transaction"};
+
 LOCKTAG own_opener_tag(uint64_t hash) { return opener_tag(hash, compat::own_transaction()); }
+
+// In place of an earlier assertion of the key.
+void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode) {
+  watch_transaction();
+  const bool again = is_claimed_here(name);
+  const bool marked = transaction_state.assertions.count() < most_marked;
+  mark_assertion(name, claimant, marked);
+  Assertion* made =
+      transaction_state.assertions.add(name, claimant, GetCurrentTransactionNestLevel());
+  made->mode = mode;
+  made->marked = marked;
+  made->claim = made->place;
+  made->space = bound_space_hash(name.ns);
+  if (!again) {
+    count_key(made);
+  }
+  if (is_past_commit_check()) {
+    settle_rules();
+    check_mode_now(name, mode);
+  }
+}
 
 }  // namespace
 
@@ -105,6 +133,33 @@ NamespaceRule ClaimScope::settle_rule(std::string_view ns) const {
 void ClaimScope::own(const RecordName& name, const Claimant& claimant, Mode mode) const {
   if (goes_on_) {
     assert_claimed(name, claimant, mode);
+  }
+}
+
+bool is_claimed_here(const RecordName& name) {
+  const Assertion* found = transaction_state.assertions.find(name);
+  return found != nullptr && found->is_claimed();
+}
+
+void check_earlier_assertion(const RecordName& name) {
+  const Assertion* earlier = transaction_state.assertions.find(name);
+  if (earlier == nullptr || earlier->is_claimed() || !layer(Layer::claim_rechecks)) {
+    return;
+  }
+  const StoredRecord record = read_record(name, Reading::glance);
+  if (const Reason* reason = judge_owner(record.ownership(), earlier->claimant)) {
+    refuse(refusal_by(record, name, earlier->claimant, *reason));
+  }
+  check_not_trimmed(name, record, earlier->claimant, earlier->lowest_stored);
+  check_mode_now(name, earlier->mode, earlier->outside_space);
+}
+
+// An open claim takes four entries of the shared lock table. The table has spare capacity beyond
+// its nominal size, which is left to the other sessions.
+void check_room_for_keys(const RecordName& name, int keys) {
+  const int64_t most = int64_t{max_locks_per_xact} * MaxBackends / 4;
+  if (int64_t{transaction_state.locked_keys} + keys > most) {
+    raise_error(about(name, too_many_keys, most));
   }
 }
 

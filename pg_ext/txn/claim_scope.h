@@ -42,6 +42,16 @@ class ClaimScope {
   bool goes_on_;  // the transaction may do more than this call
 };
 
+// Whether this transaction has claimed or deleted the key, and so holds Exclusive on it.
+bool is_claimed_here(const RecordName& name);
+
+// Raises the refusal that the commit would, if the transaction has asserted the key and lost it. A
+// claim that replaced the assertion unchecked would let the writes made under it commit.
+void check_earlier_assertion(const RecordName& name);
+
+// ZF011 if the transaction cannot lock that many more keys without filling the lock table.
+void check_room_for_keys(const RecordName& name, int keys);
+
 }  // namespace fence
 
 #endif

@@ -1,9 +1,11 @@
 #include "pg_ext/txn/lease_changes.h"
 
 #include "core/base/layer.h"
+#include "pg_ext/base/settings.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_store.h"
-#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/claim_scope.h"
+#include "pg_ext/txn/transaction_state.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -49,6 +51,47 @@ void share_flush_with_waiter() {
   }
   commit_asynchronously();
   flushes_late = true;
+}
+
+void renew_with_commit(const RecordName& name, int64_t lease_ms) {
+  Assertion* found = transaction_state.assertions.find(name);
+  const bool needs_lock = found->renew_ms == 0 && !found->is_claimed();
+  check_room_for_keys(name, needs_lock ? 1 : 0);
+  if (found->level < GetCurrentTransactionNestLevel()) {
+    found = transaction_state.assertions.add_copy(*found, GetCurrentTransactionNestLevel());
+  }
+  if (needs_lock) {
+    count_key(found);
+  }
+  found->renew_ms = Max(found->renew_ms, lease_ms);
+  if (is_past_commit_check()) {
+    hold_lock_for(lease_tag(name.hash), ExclusiveLock, settings.commit_wait);
+    store_renewal(*found);
+  }
+}
+
+int64_t pending_renewal_ms(const RecordName& name) {
+  const Assertion* found = transaction_state.assertions.find(name);
+  return found == nullptr ? 0 : found->renew_ms;
+}
+
+const Assertion* find_release(const RecordName& name) {
+  return transaction_state.released.find(name);
+}
+
+void release_with_commit(const RecordName& name, const Claimant& owner) {
+  const Assertion* earlier = find_release(name);
+  if (earlier != nullptr && earlier->claimant.epoch == owner.epoch) {
+    return;
+  }
+  const bool needs_lock = !is_claimed_here(name);
+  check_room_for_keys(name, needs_lock ? 1 : 0);
+  watch_transaction();
+  Assertion* made = transaction_state.released.add(name, owner, GetCurrentTransactionNestLevel());
+  if (needs_lock) {
+    count_key(made);
+  }
+  give_back_if_committing();
 }
 
 void store_renewal(const Assertion& renewed) {

@@ -1,4 +1,4 @@
-// The renewals and releases of keys that a commit stores, after lock_and_check().
+// Renewals and releases of keys. The call notes them, and the commit stores them.
 #ifndef FENCE_PG_EXT_LEASE_CHANGES_H
 #define FENCE_PG_EXT_LEASE_CHANGES_H
 
@@ -6,7 +6,16 @@
 
 namespace fence {
 
-// Extends the lease of an assertion that has renew_ms.
+// Makes the commit extend the lease of an asserted key, or release a key. A rollback, also to a
+// savepoint, undoes either.
+void renew_with_commit(const RecordName& name, int64_t lease_ms);
+void release_with_commit(const RecordName& name, const Claimant& owner);
+// The lease_ms of the renewal that the commit will store, or 0.
+int64_t pending_renewal_ms(const RecordName& name);
+// The release that the commit will store, or nullptr.
+const Assertion* find_release(const RecordName& name);
+
+// At commit, after lock_and_check(): extends the lease of an assertion that has renew_ms.
 void store_renewal(const Assertion& renewed);
 
 // Whether the key still belongs to the owner who released it. If not, there is nothing to do.

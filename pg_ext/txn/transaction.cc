@@ -13,38 +13,21 @@
 #include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/released_locks.h"
+#include "pg_ext/txn/transaction_state.h"
 
 namespace fence {
 
+TransactionState transaction_state;
+
 namespace {
+
+TransactionState& state = transaction_state;
 
 const Reason not_prepared = {Code::cannot_prepare,
                              "a transaction with fenced writes cannot be prepared",
                              "it was rolled back: do it again and end it with COMMIT, since nobody "
                              "can check what is prepared"};
 
-const Reason too_many_keys = {
-    Code::capacity, "one transaction can claim, renew or release at most %n keys",
-    "commit more often, call oplog_metadata_upsert_many in autocommit, or raise "
-    "max_locks_per_transaction"};
-
-// Of the transaction that is open; forgotten at its end.
-struct State {
-  bool watched = false;     // ours is first among the callbacks
-  bool committing = false;  // its check at commit is done
-  bool claimed = false;
-  bool doomed = false;
-  int doomed_claim = -1;  // the doom ends when the claim at this place is rolled back; -1: never
-  int locked_keys = 0;    // see check_room_for_keys()
-  bool trims = false;
-  bool shuts_out = false;        // holds locks against writes without an epoch
-  bool marked_many = false;      // holds many_tag()
-  bool covers_all_keys = false;  // holds Share of the domain
-  Assertions assertions;
-  Assertions unfenced;  // keys that were written to without an epoch
-  Assertions released;  // delegations and keys that are given back with the commit
-};
-State state;
 KeptRefusal first_refusal;
 bool seen_a_transaction_end = false;
 
@@ -78,7 +61,7 @@ void on_transaction_end(XactEvent event, void*) {
         }
         leave_first_place();
       }
-      state = State();
+      state = TransactionState();
       seen_a_transaction_end = true;
       break;
   }
@@ -107,34 +90,12 @@ void on_savepoint_end(SubXactEvent event, SubTransactionId, SubTransactionId, vo
   }
 }
 
-void watch_transaction() {
-  if (!state.watched) {
-    stay_first(check_at_commit);
-    state.watched = true;
-  }
-}
-
 // To the end of the transaction, whatever becomes of savepoints.
 void mark_many() {
   if (!state.marked_many) {
     hold_lock(many_tag(), AccessShareLock);
     state.marked_many = true;
   }
-}
-
-void mark(const RecordName& name, const Claimant& claimant, bool by_name) {
-  if (by_name) {
-    const uint64_t hash = mark_hash(name);
-    hold_lock(claimant_tag(hash, claimant), AccessShareLock);
-    hold_lock(key_tag(hash), AccessShareLock);
-  } else {
-    mark_many();
-  }
-}
-
-void count_key(Assertion* assertion) {
-  assertion->counted = true;
-  ++state.locked_keys;
 }
 
 // A library that runs SQL in its own callback at commit may be the first to use ours in
@@ -177,13 +138,6 @@ void check_at_commit() {
   state.committing = true;
 }
 
-void give_back_if_committing() {
-  if (state.committing || may_be_unwatched_commit()) {
-    state.covers_all_keys = lock_and_check({}, state.released) || state.covers_all_keys;
-    give_back(state.released, state.assertions);
-  }
-}
-
 // The same for one key alone, after or without the check at commit.
 void check_owner_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check,
                      CommitCheck* last) {
@@ -212,6 +166,37 @@ void check_owner_now(const RecordName& name, const Claimant& claimant, const Fin
 }
 
 }  // namespace
+
+void watch_transaction() {
+  if (!state.watched) {
+    stay_first(check_at_commit);
+    state.watched = true;
+  }
+}
+
+void mark_assertion(const RecordName& name, const Claimant& claimant, bool by_name) {
+  if (by_name) {
+    const uint64_t hash = mark_hash(name);
+    hold_lock(claimant_tag(hash, claimant), AccessShareLock);
+    hold_lock(key_tag(hash), AccessShareLock);
+  } else {
+    mark_many();
+  }
+}
+
+void count_key(Assertion* assertion) {
+  assertion->counted = true;
+  ++state.locked_keys;
+}
+
+bool is_past_commit_check() { return state.committing || may_be_unwatched_commit(); }
+
+void give_back_if_committing() {
+  if (is_past_commit_check()) {
+    state.covers_all_keys = lock_and_check({}, state.released) || state.covers_all_keys;
+    give_back(state.released, state.assertions);
+  }
+}
 
 void watch_transactions() {
   RegisterXactCallback(on_transaction_end, nullptr);
@@ -303,105 +288,20 @@ void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode, c
   }
   watch_transaction();
   const bool marked = earlier != nullptr ? earlier->marked : state.assertions.count() < most_marked;
-  mark(name, claimant, marked);
+  mark_assertion(name, claimant, marked);
   if (earlier == nullptr) {
     Assertion* made = state.assertions.add(name, claimant, GetCurrentTransactionNestLevel());
     made->mode = mode;
     made->marked = marked;
     made->token = token;
   }
-  if (state.committing || may_be_unwatched_commit()) {
+  if (is_past_commit_check()) {
     // Another library runs SQL while it commits: our own check is over, or never comes.
     FinalCheck check;
     check.mode = mode;
     check.token = token;
     check_owner_finally(name, claimant, check);
   }
-}
-
-void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode) {
-  watch_transaction();
-  const bool again = is_claimed_here(name);
-  const bool marked = state.assertions.count() < most_marked;
-  mark(name, claimant, marked);
-  Assertion* made = state.assertions.add(name, claimant, GetCurrentTransactionNestLevel());
-  made->mode = mode;
-  made->marked = marked;
-  made->claim = made->place;
-  made->space = bound_space_hash(name.ns);
-  if (!again) {
-    count_key(made);
-  }
-  if (state.committing || may_be_unwatched_commit()) {
-    settle_rules();
-    check_mode_now(name, mode);
-  }
-}
-
-bool is_claimed_here(const RecordName& name) {
-  const Assertion* found = state.assertions.find(name);
-  return found != nullptr && found->is_claimed();
-}
-
-void check_earlier_assertion(const RecordName& name) {
-  const Assertion* earlier = state.assertions.find(name);
-  if (earlier == nullptr || earlier->is_claimed() || !layer(Layer::claim_rechecks)) {
-    return;
-  }
-  const StoredRecord record = read_record(name, Reading::glance);
-  if (const Reason* reason = judge_owner(record.ownership(), earlier->claimant)) {
-    refuse(refusal_by(record, name, earlier->claimant, *reason));
-  }
-  check_not_trimmed(name, record, earlier->claimant, earlier->lowest_stored);
-  check_mode_now(name, earlier->mode, earlier->outside_space);
-}
-
-// An open claim takes four entries of the shared lock table. The table has spare capacity beyond
-// its nominal size, which is left to the other sessions.
-void check_room_for_keys(const RecordName& name, int keys) {
-  const int64_t most = int64_t{max_locks_per_xact} * MaxBackends / 4;
-  if (int64_t{state.locked_keys} + keys > most) {
-    raise_error(about(name, too_many_keys, most));
-  }
-}
-
-void renew_with_commit(const RecordName& name, int64_t lease_ms) {
-  Assertion* found = state.assertions.find(name);
-  const bool needs_lock = found->renew_ms == 0 && !found->is_claimed();
-  check_room_for_keys(name, needs_lock ? 1 : 0);
-  if (found->level < GetCurrentTransactionNestLevel()) {
-    found = state.assertions.add_copy(*found, GetCurrentTransactionNestLevel());
-  }
-  if (needs_lock) {
-    count_key(found);
-  }
-  found->renew_ms = Max(found->renew_ms, lease_ms);
-  if (state.committing || may_be_unwatched_commit()) {
-    hold_lock_for(lease_tag(name.hash), ExclusiveLock, settings.commit_wait);
-    store_renewal(*found);
-  }
-}
-
-int64_t pending_renewal_ms(const RecordName& name) {
-  const Assertion* found = state.assertions.find(name);
-  return found == nullptr ? 0 : found->renew_ms;
-}
-
-const Assertion* find_release(const RecordName& name) { return state.released.find(name); }
-
-void release_with_commit(const RecordName& name, const Claimant& owner) {
-  const Assertion* earlier = find_release(name);
-  if (earlier != nullptr && earlier->claimant.epoch == owner.epoch) {
-    return;
-  }
-  const bool needs_lock = !is_claimed_here(name);
-  check_room_for_keys(name, needs_lock ? 1 : 0);
-  watch_transaction();
-  Assertion* made = state.released.add(name, owner, GetCurrentTransactionNestLevel());
-  if (needs_lock) {
-    count_key(made);
-  }
-  give_back_if_committing();
 }
 
 void give_back_with_commit(const RecordName& name, const Holding& by) {
@@ -427,7 +327,7 @@ void check_at_commit_too(const RecordName& name, const FinalCheck& check) {
   assertion->trims = assertion->trims || check.trims;
   state.trims = state.trims || check.trims;
   assertion->row = check.row;
-  if (state.committing || may_be_unwatched_commit()) {
+  if (is_past_commit_check()) {
     check_owner_finally(name, assertion->claimant, check);
   }
 }
@@ -461,7 +361,7 @@ void write_without_epoch(const RecordName& name, Mode mode) {
   lock_for_unfenced(name.hash);
   // Not of a savepoint: the locks are not, either.
   state.unfenced.add(name, nobody, 1)->mode = mode;
-  if (state.committing || may_be_unwatched_commit()) {
+  if (is_past_commit_check()) {
     settle_rules();
     check_mode_now(name, mode);
   }

@@ -46,27 +46,6 @@ void note_claim();
 void assert_owner(const RecordName& name, const Claimant& claimant, Mode mode,
                   const Token& token = Token());
 
-// Asserts a key that this transaction has claimed or deleted and holds Exclusive on, in place of an
-// earlier assertion of it.
-void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode);
-bool is_claimed_here(const RecordName& name);
-
-// Raises the refusal that the commit would, if the transaction has asserted the key and lost it. A
-// claim that replaced the assertion unchecked would let the writes made under it commit.
-void check_earlier_assertion(const RecordName& name);
-
-// ZF011 if the transaction cannot lock that many more keys without filling the lock table.
-void check_room_for_keys(const RecordName& name, int keys);
-
-// Makes the commit extend the lease of an asserted key, or release a key. A rollback, also to a
-// savepoint, undoes either.
-void renew_with_commit(const RecordName& name, int64_t lease_ms);
-void release_with_commit(const RecordName& name, const Claimant& owner);
-// The lease_ms of the renewal that the commit will store, or 0.
-int64_t pending_renewal_ms(const RecordName& name);
-// The release that the commit will store, or nullptr.
-const Assertion* find_release(const RecordName& name);
-
 // Remembers that a delegation is given back: when the transaction commits, after its own check, and
 // not at all where that, or the savepoint, is rolled back.
 void give_back_with_commit(const RecordName& name, const Holding& by);

@@ -22,7 +22,8 @@ def as_owner(scene, call, owned, *more, by=None):
 
 
 def lease(scene, column, by=None):
-    return scene.ask(f"SELECT max({column}) FROM fence.fence_leases WHERE key = %s", scene.key, by=by)
+    return scene.ask(f"SELECT max({column}) FROM fence.fence_leases WHERE key = %s", scene.key,
+                     by=by)
 
 
 def queue_up(scene, connection):
@@ -77,7 +78,7 @@ def test_a_waiter_whose_client_has_gone_does_not_get_the_key(scene, wire, first)
 
 def test_a_takeover_ends_the_frozen_transaction_that_holds_its_rows(scene, server):
     make_table(server)
-    upsert = "INSERT INTO job VALUES (%s, 1, %s) ON CONFLICT (id, part) DO UPDATE SET v = EXCLUDED.v"
+    upsert = "INSERT INTO job VALUES (%s, 1, %s) ON CONFLICT (id, part) DO UPDATE SET v = 'again'"
     frozen, new = scene.connect(), scene.connect(options="-c fence.evict_after=200")
     owned = acquire(scene, lease_ms=100)
     frozen.execute("BEGIN")
@@ -110,7 +111,8 @@ def test_a_role_needs_the_namespace(scene):
     _, own = scene.writer_role("n")
     _, other = scene.writer_role("other")
     assert (lease(scene, "epoch", by=own), lease(scene, "epoch", by=other)) == (1, None)
-    for call in (lambda: acquire(scene, other), lambda: as_owner(scene, "fence_renew", owned, by=other),
+    for call in (lambda: acquire(scene, other),
+                 lambda: as_owner(scene, "fence_renew", owned, by=other),
                  lambda: as_owner(scene, "fence_release", owned, by=other)):
         assert Background(call).get() == "42501"
     assert as_owner(scene, "fence_release", owned, by=own)

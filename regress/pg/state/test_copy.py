@@ -174,7 +174,7 @@ def test_refused_write_in_a_copy_dooms_its_transaction(server, databases):
         connection.execute("ROLLBACK TO s")
         assert Background(connection.execute, "COMMIT").get() == "ZF009"
         connection.execute("BEGIN; INSERT INTO kept VALUES (2); SAVEPOINT s")
-        assert outcome(connection, claim_sql("k", 9)) == "ZF012"  # that comes first
+        assert outcome(connection, claim_sql("k", 9)) == "ZF007"  # a claim dooms nothing
         connection.execute("ROLLBACK TO s; COMMIT")
         assert connection.execute("TABLE kept").fetchall() == [(2,)]
 
