@@ -5,16 +5,18 @@ CREATE TABLE job (id TEXT NOT NULL PRIMARY KEY, v INTEGER NOT NULL);
 INSERT INTO job VALUES ('k', 0);
 SELECT fence_protect('job', 'n', '["id"]');
 
--- One statement dequeues a job and acquires its key; a rollback undoes both.
+-- A transaction dequeues a job and acquires its key; a rollback undoes both.
 CREATE TABLE queue (id TEXT NOT NULL);
 INSERT INTO queue VALUES ('k');
 BEGIN;
-DELETE FROM queue RETURNING id, fence_acquire('n', id);
+SELECT id, fence_acquire('n', id) FROM queue;
+DELETE FROM queue;
 ROLLBACK;
 SELECT (SELECT count(*) FROM queue), (SELECT count(*) FROM oplog_status), (SELECT count(*) FROM fence_leases);
 
 -- The epoch is then issued again, and only the writer tells the two callers apart.
-DELETE FROM queue RETURNING id, fence_acquire('n', id);
+SELECT id, fence_acquire('n', id) FROM queue;
+DELETE FROM queue;
 SELECT fenced_append('n', 'k', 1, :a1, 1, 'rolled back');
 
 -- A key that is held dooms nothing, and neither does a release by another writer.

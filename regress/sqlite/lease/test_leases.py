@@ -78,3 +78,14 @@ def test_the_next_waiter_gets_the_key_after_a_kill_and_after_a_rollback(db, queu
     assert acquired(undone)[0] == EPOCH + 1
     assert undone.ask("sql ROLLBACK") == "ok None"
     assert acquired(last)[0] == EPOCH + 1
+
+
+def test_one_statement_dequeues_and_acquires_with_the_default_settings(open_file):
+    db = open_file()
+    db.executescript("INSERT INTO work VALUES (7)")
+    state = "SELECT (SELECT count(*) FROM work), (SELECT key FROM fence_leases)"
+    for end, expected in ((db.rollback, (1, None)), (db.commit, (0, "7"))):
+        (owner,), = db.execute("DELETE FROM work RETURNING fence_acquire('jobs', step)")
+        assert json.loads(owner)["epoch"] == "1"
+        end()
+        assert open_file().execute(state).fetchone() == expected
