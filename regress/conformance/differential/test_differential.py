@@ -86,7 +86,7 @@ OUTCOMES = {
     "fenced_append": OWNER | {"some", "ZF013"},
     "fenced_append_text": {"some", "ZF001", "ZF010", "ZF013"},
     "fenced_put_text": {"true", "false", "ZF001", "ZF010"},
-    "fence_assert_keys": {"none", "ZF001", "ZF010", "ZF012"},
+    "fence_assert_keys": {"none", "ZF010", "ZF012"},
     "insert_fenced_append": OWNER | {"none", "ZF013"},
     "fenced_append_many": OWNER | {"some", "ZF013"},
     "fence_check": OWNER | {"true"},
