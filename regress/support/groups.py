@@ -38,6 +38,7 @@ GROUPS = {
         "client/owner_test.cc::*Renewal*", "client/owner_test.cc::*AcquiredAgain*",
         "client/owner_test.cc::CutOffOwners.*", "client/test_run.py::*before_another_starts*",
         "client/test_run.py::*locked_out*", "client/test_run.py::*takeover_ends*",
+        "client/test_run.py::*postgresql*",
     ],
 }
 

@@ -189,14 +189,6 @@ bool Acquire::write_place(Failure* failure) noexcept {
   if (queue_.own_there) {
     return update_waiter(waiting_, log_.seal_key, queue_name(), *own, failure);
   }
-  int64_t most = 0;
-  if (!read_setting(waiting_, "max_waiters", &most, failure)) {
-    return false;
-  }
-  if (queue_.others >= most && !has_turn()) {
-    failure->refuse(reasons::too_many_waiters, most);
-    return false;
-  }
   return state_.next_place(waiting_, &own->seq, failure) &&
          join_queue(waiting_, log_.seal_key, queue_name(), *own, failure);
 }
