@@ -40,7 +40,7 @@ def one_client(stage: Stage, scale: Scale, report: Report) -> None:
     found = locks.measure_cases(
         cases, scale, report, "Leases on keys, one client",
         "A handoff is timed from just before the owner sends its release until the waiter's call"
-        " returns, so it includes the flushes of both. Fence wakes its waiter; the others poll"
+        " returns. Fence wakes its waiter, and one flush serves both calls; the others poll"
         " every millisecond. Redis does not persist. etcd uses its JSON gateway and one lease for"
         " all its locks. Only Fence refuses the writes of a former owner.")
     flush = report.figures["disk.flush_ms"]
