@@ -28,6 +28,11 @@ GROUPS = {
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/base/test_memory.py*", "pg/oplog/test_scale.py*", "docs/test_demo_pg.py*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
+        "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
+        "*/test_leases.py::*waits_the_lease_out", "*/test_delegation_lives.py*",
+        # Each permutation creates the extension. The specs of the commit check itself are quick.
+        *(f"*specs/{name}?" for name in ("protect_*", "*_concurrent", "leftovers", "same_idx",
+                                         "shard_late_commit", "two_keys", "expected_last")),
         # These run for a given time, or need another build, Node or a newer Python.
         "stress/test_*stress.py*", "stress/test_kill.py*", "sqlite/admin/versions/*",
         "stress/test_contention.py*", "drivers/test_programs.py*",

@@ -111,11 +111,11 @@ TEST(CheckName, names_the_first_fault_in_the_order_of_the_list) {
   EXPECT_EQ(check_name(std::string("\xff\0", 2)), NameFault::nul);
 }
 
-TEST(CheckNamePrefix, is_the_rule_of_names_but_may_be_empty) {
+TEST(CheckNamePrefix, is_the_rule_of_keys_but_may_be_empty) {
   EXPECT_EQ(check_name_prefix(""), NameFault::none);
   EXPECT_EQ(check_name_prefix("a%_\\"), NameFault::none);
-  EXPECT_EQ(check_name_prefix(std::string(255, 'x')), NameFault::none);
-  EXPECT_EQ(check_name_prefix(std::string(256, 'x')), NameFault::too_long);
+  EXPECT_EQ(check_name_prefix(std::string(1024, 'x')), NameFault::none);
+  EXPECT_EQ(check_name_prefix(std::string(1025, 'x')), NameFault::key_too_long);
   EXPECT_EQ(check_name_prefix(std::string("a\0", 2)), NameFault::nul);
   EXPECT_EQ(check_name_prefix("\xc3"), NameFault::not_utf8);
 }

@@ -254,8 +254,9 @@ const char* longest_fault() {
 // The longest that there is: each byte of both names becomes six.
 TEST(Message, of_greatest_length_fits_and_is_whole) {
   const std::string longest(255, '\x01');
+  const std::string longest_of_keys(longest_key, '\x01');
   for (const Reason* reason : all_reasons) {
-    Refusal refusal = named(longest, longest);
+    Refusal refusal = named(longest, longest_of_keys);
     refusal.reason = reason;
     refusal.asserted_epoch = INT64_MIN;
     refusal.stored_epoch = INT64_MIN;
@@ -280,8 +281,9 @@ TEST(Message, of_greatest_length_fits_and_is_whole) {
 // A delegation's detail has more members, and its reasons may name the home.
 TEST(Message, of_a_delegation_fits_and_is_whole) {
   const std::string longest(255, '\x01');
+  const std::string longest_of_keys(longest_key, '\x01');
   for (const Reason* reason : reasons_of_delegations) {
-    Refusal refusal = named(longest, longest);
+    Refusal refusal = named(longest, longest_of_keys);
     refusal.reason = reason;
     refusal.of_delegation = true;
     refusal.asserted_token = Token{INT64_MAX, INT64_MAX, INT64_MAX};
@@ -365,10 +367,10 @@ TEST(KeptRefusal, keeps_names_of_every_length_and_cuts_what_no_name_can_be) {
     EXPECT_EQ(kept.get().ns, name);
     EXPECT_EQ(kept.get().key, name);
   }
-  const std::string too_long(300, 'k');
+  const std::string too_long(1025, 'k');
   kept.keep(named(too_long, too_long));
   EXPECT_EQ(kept.get().ns.size(), 255U);
-  EXPECT_EQ(kept.get().key.size(), 255U);
+  EXPECT_EQ(kept.get().key.size(), 1024U);
 }
 
 TEST(KeptRefusal, can_be_kept_from_itself_and_cleared) {

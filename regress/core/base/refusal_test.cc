@@ -184,7 +184,7 @@ const Saying argument_sayings[] = {
     {&reasons::bad_namespace, "ZF010 out_of_range", "the namespace is empty",
      "a namespace is text of 1 to 255 bytes of UTF-8 without NUL"},
     {&reasons::bad_key, "ZF010 out_of_range", "the key is empty",
-     "a key is text of 1 to 255 bytes of UTF-8 without NUL"},
+     "a key is text of 1 to 1024 bytes of UTF-8 without NUL"},
     {&reasons::bad_epoch, "ZF010 out_of_range", "the epoch is not a number in range",
      epoch_rule.c_str()},
     {&reasons::bad_writer, "ZF010 out_of_range", "the writer is not a UUID",
@@ -246,13 +246,13 @@ const Saying key_sayings[] = {
     {&reasons::bad_staged_namespace, "ZF010 out_of_range", "the staged namespace is empty",
      "a namespace is text of 1 to 255 bytes of UTF-8 without NUL"},
     {&reasons::bad_staged_key, "ZF010 out_of_range", "the staged key is empty",
-     "a key is text of 1 to 255 bytes of UTF-8 without NUL"},
+     "a key is text of 1 to 1024 bytes of UTF-8 without NUL"},
     {&reasons::bad_published_last, "ZF010 out_of_range", "expected_last is not a number in range",
      "pass the last idx of the staged log, which begins with 1"},
     {&reasons::same_key, "ZF010 out_of_range", "the staged key is the key itself",
      "stage the log under another key, then publish it"},
     {&reasons::bad_prefix, "ZF010 out_of_range", "the prefix is empty",
-     "a prefix is text of at most 255 bytes of UTF-8 without NUL"},
+     "a prefix is text of at most 1024 bytes of UTF-8 without NUL"},
     {&reasons::bad_after, "ZF010 out_of_range", "the text after which to go on is empty",
      "pass the last key that was returned, or NULL to begin"},
     {&reasons::bad_mode, "ZF010 out_of_range", "there is no such mode",
@@ -265,7 +265,7 @@ const Saying key_sayings[] = {
      "a column of a key is a whole number or text of UTF-8 without NUL, on PostgreSQL also uuid or "
      "boolean, and never NULL"},
     {&reasons::bad_composite_key, "ZF010 out_of_range", "the key of these columns is empty",
-     "a key is text of 1 to 255 bytes; the slashes between columns and the backslashes before "
+     "a key is text of 1 to 1024 bytes; the slashes between columns and the backslashes before "
      "those inside them count"},
     {&reasons::no_key_column, "ZF010 out_of_range", "the key has no column",
      "pass the columns of the key, one or more, in their order"},

@@ -113,37 +113,37 @@ TEST(CompositeKey, of_random_columns_leads_back_to_them) {
   }
 }
 
-TEST(CompositeKey, holds_255_bytes_separators_and_escapes_included) {
+TEST(CompositeKey, holds_1024_bytes_separators_and_escapes_included) {
   const struct {
     Columns columns;
     bool fits;
   } cases[] = {
-      {{std::string(255, 'k')}, true},
-      {{std::string(256, 'k')}, false},
+      {{std::string(1024, 'k')}, true},
+      {{std::string(1025, 'k')}, false},
       {{std::string(1000000, 'k')}, false},
-      {{std::string(127, '/')}, true},
-      {{std::string(128, '/')}, false},
-      {{std::string(127, '\\') + "k"}, true},
-      {{std::string(127, '\\') + "/"}, false},
-      {{std::string(127, 'k'), std::string(127, 'k')}, true},
-      {{std::string(127, 'k'), std::string(128, 'k')}, false},
-      {{std::string(255, 'k'), ""}, false},
-      {{std::string(256, 'k'), "a"}, false},
-      {Columns(256), true},
-      {Columns(257), false},
+      {{std::string(512, '/')}, true},
+      {{std::string(513, '/')}, false},
+      {{std::string(511, '\\') + "kk"}, true},
+      {{std::string(511, '\\') + "k/"}, false},
+      {{std::string(512, 'k'), std::string(511, 'k')}, true},
+      {{std::string(512, 'k'), std::string(512, 'k')}, false},
+      {{std::string(1024, 'k'), ""}, false},
+      {{std::string(1025, 'k'), "a"}, false},
+      {Columns(1025), true},
+      {Columns(1026), false},
   };
   for (const auto& one : cases) {
     CompositeKey key;
     for (const std::string& column : one.columns) key.add(column);
     EXPECT_EQ(key.fits(), one.fits) << one.columns[0].size() << " " << one.columns.size();
-    EXPECT_EQ(key.fault(), one.fits ? NameFault::none : NameFault::too_long);
-    EXPECT_LE(key.text().size(), longest_name);
+    EXPECT_EQ(key.fault(), one.fits ? NameFault::none : NameFault::key_too_long);
+    EXPECT_LE(key.text().size(), longest_key);
   }
 }
 
 TEST(CompositeKey, that_did_not_fit_once_never_fits_again) {
   CompositeKey key;
-  key.add(std::string(256, 'k'));
+  key.add(std::string(1025, 'k'));
   key.add("");
   key.add_integer(7);
   EXPECT_FALSE(key.fits());

@@ -130,6 +130,9 @@ TEST_F(Lease, a_killed_waiter_keeps_its_turn_for_a_second_and_is_no_waiter_for_a
 TEST_F(Lease, max_waiters_does_not_apply) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL; SELECT fence_config('max_waiters', 1)");
   interrupt_wait("");
+  // The clock moves only while the call runs.
+  sqlite3_progress_handler(
+      db.get(), 100, [](void*) { return static_cast<int>(++clock_ahead_ms < 0); }, nullptr);
   EXPECT_EQ(outcome(acquire(", 0, 50")), "ZF016");
 }
 
