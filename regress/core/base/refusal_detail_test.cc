@@ -269,11 +269,12 @@ TEST(Message, of_greatest_length_fits_and_is_whole) {
     for (const std::string& message :
          {rendered(refusal, render_message), rendered(refusal, render_doomed_message)}) {
       EXPECT_LT(message.size(), message_capacity);
-      EXPECT_LT(message.size() - size_t{2} * 255 * 6, 800U) << "as the header says: " << message;
+      EXPECT_LT(message.size() - (255 + longest_key) * 6, 800U)
+          << "as the header says: " << message;
       const Json json(message.substr(message.find('{')));
       EXPECT_TRUE(json.valid()) << message;
       EXPECT_EQ(json.member("namespace"), longest);
-      EXPECT_EQ(json.member("key"), longest);
+      EXPECT_EQ(json.member("key"), longest_of_keys);
     }
   }
 }
@@ -294,7 +295,8 @@ TEST(Message, of_a_delegation_fits_and_is_whole) {
     refusal.home = longest;
     for (const std::string& message :
          {rendered(refusal, render_message), rendered(refusal, render_doomed_message)}) {
-      EXPECT_LT(message.size() - size_t{3} * 255 * 6, 1300U) << "as the header says: " << message;
+      EXPECT_LT(message.size() - (size_t{2} * 255 + longest_key) * 6, 1300U)
+          << "as the header says: " << message;
       const Json json(message.substr(message.find('{')));
       EXPECT_TRUE(json.valid()) << message;
       EXPECT_EQ(json.member("home"), longest);
