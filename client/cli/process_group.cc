@@ -56,7 +56,7 @@ struct SignalsBlocked {
   sigset_t before{};
 };
 
-void require(bool done, const char* call) {
+void check_call(bool done, const char* call) {
   if (!done) {
     throw std::system_error(errno, std::generic_category(), call);
   }
@@ -86,16 +86,16 @@ void add_inherited(std::vector<std::string>* variables) {
 ProcessGroup::ProcessGroup() {
   void* memory =
       mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  require(memory != MAP_FAILED, "mmap");
+  check_call(memory != MAP_FAILED, "mmap");
   shared_ = new (memory) Shared;
   int ends[2];
-  require(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) == 0,
-          "socketpair");
+  check_call(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) == 0,
+             "socketpair");
   doorbell = new Doorbell;
   std::signal(SIGCHLD, note);
   const SignalsBlocked blocked;  // for good in the watchdog
   watchdog_ = fork();
-  require(watchdog_ >= 0, "fork");
+  check_call(watchdog_ >= 0, "fork");
   if (watchdog_ == 0) {
     close(ends[1]);
     watch(ends[0]);
@@ -154,14 +154,14 @@ void ProcessGroup::start(std::vector<std::string> command, std::vector<std::stri
   // In a pipeline another program may need the terminal: then the command gets it on first use.
   wants_terminal_ = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
   // Orphans of the group become our children, so that we can wait for all of it.
-  require(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0, "prctl");
+  check_call(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0, "prctl");
   const pid_t parent = getpid();
   const SignalsBlocked blocked;
   for (const int number : forwarded) {
     handle_unless_ignored(number, note);
   }
   const pid_t child = fork();
-  require(child >= 0, "fork");
+  check_call(child >= 0, "fork");
   if (child == 0) {
     for (const int number : forwarded) {
       handle_unless_ignored(number, SIG_DFL);
