@@ -30,6 +30,10 @@ GROUPS = {
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
         "*/test_leases.py::*waits_the_lease_out", "*/test_delegation_lives.py*",
+        "*/test_differential.py*", "*/doctor_test.cc*", "*/durability_test.cc*",
+        "pg/engine/test_caches.py*", "pg/engine/test_evidence.py*", "stress/test_shard_fleet.py*",
+        "client/locks_test.cc*", "client/executor_test.cc*", "*/test_delegation_processes.py*",
+        "*/test_delegation_quarantine.py*", "*/test_delegation_turns.py*",
         # Each permutation creates the extension. The specs of the commit check itself are quick.
         *(f"*specs/{name}?" for name in ("protect_*", "*_concurrent", "leftovers", "same_idx",
                                          "shard_late_commit", "two_keys", "expected_last")),
