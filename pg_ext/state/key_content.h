@@ -43,7 +43,7 @@ int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& rec
 // Like a claim, that commit never waits for its client, so its row lock cannot block a successor.
 void fold_trim_marks(const RecordName& name, const StoredRecord& record);
 
-// Notes a trim under that epoch; older marks go, if nobody is at them. False: the row of
+// Notes a trim under that epoch; the mark before it goes, if nobody is at it. False: the row of
 // this very epoch is being changed by another transaction. The caller holds the lock of
 // its claimant.
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed);

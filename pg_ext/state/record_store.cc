@@ -102,7 +102,7 @@ StoredRecord find_by_index(const OwnTable& own, const RecordName& name) {
         scan->equal(name.ns);
         scan->equal(name.key);
       },
-      [&](TupleTableSlot* row) { record = record_of(row); });
+      [&](TupleTableSlot* row) { record = record_of(row); }, BackwardScanDirection);
   return record;
 }
 
@@ -178,7 +178,7 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(SnapshotAny);
-  while (!record.exists && scan.next()) {
+  while (!record.exists && scan.next(BackwardScanDirection)) {
     if (scan.in_snapshot()) {
       record = record_of(scan.row());
     }

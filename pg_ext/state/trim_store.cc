@@ -12,31 +12,40 @@ namespace {
 enum Column { column_namespace, column_key, column_epoch, column_trimmed, column_count };
 static_assert(column_count == trim_mark_columns, "as many as the table has");
 
-// Calls take(row) for each mark of the key.
+// Calls take(scan) for each mark of the key up to that epoch, until it answers false. Backwards,
+// the newest version of the newest mark comes first, so the dead ones are not visited.
 template <typename Take>
-void scan_marks(const RecordName& name, Snapshot snapshot, Take take) {
+void scan_marks(const RecordName& name, int64_t epoch, Snapshot snapshot, Take take) {
   IndexScan scan(table_of(relations().trim_mark, name));
   scan.equal(name.ns);
   scan.equal(name.key);
+  scan.at_least(unfenced_epoch);
+  scan.at_most(epoch);
   scan.begin(snapshot);
-  while (scan.next()) {
-    take(scan);
+  while (scan.next(BackwardScanDirection) && take(scan)) {
   }
   scan.end();
 }
 
-int64_t greatest(const IndexScan& scan, const StoredRecord& record, int64_t so_far) {
-  const int64_t mark = number_at(scan.row(), column_trimmed);
-  return record.counts(number_at(scan.row(), column_epoch)) && mark > so_far ? mark : so_far;
+// Marks of lower epochs are in the record already: a claim, and a trim without an epoch, put them
+// there.
+int64_t find_newest(const RecordName& name, const StoredRecord& record, Snapshot snapshot) {
+  int64_t trimmed = record.trimmed;
+  scan_marks(name, INT64_MAX, snapshot, [&](const IndexScan& scan) {
+    const bool found = (snapshot != SnapshotAny || scan.in_snapshot()) &&
+                       record.counts(number_at(scan.row(), column_epoch));
+    if (found) {
+      trimmed = Max(trimmed, number_at(scan.row(), column_trimmed));
+    }
+    return !found;
+  });
+  return trimmed;
 }
 
 }  // namespace
 
 int64_t find_trimmed(const RecordName& name, const StoredRecord& record) {
-  int64_t trimmed = record.trimmed;
-  scan_marks(name, SnapshotSelf,
-             [&](const IndexScan& scan) { trimmed = greatest(scan, record, trimmed); });
-  return trimmed;
+  return find_newest(name, record, SnapshotSelf);
 }
 
 void fold_trim_marks(const RecordName& name, const StoredRecord& record) {
@@ -50,38 +59,40 @@ void fold_trim_marks(const RecordName& name, const StoredRecord& record) {
 }
 
 int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& record) {
-  int64_t trimmed = record.trimmed;
-  scan_marks(name, SnapshotAny, [&](const IndexScan& scan) {
-    if (scan.in_snapshot()) {
-      trimmed = greatest(scan, record, trimmed);
-    }
-  });
-  return trimmed;
+  return find_newest(name, record, SnapshotAny);
 }
 
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
   Relation table = open_table(table_of(relations().trim_mark, name), RowExclusiveLock);
-  bool mine_removed = true;
-  scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {
-    const bool mine = number_at(scan.row(), column_epoch) == epoch;
-    const bool removed = remove_row(table, scan.row()->tts_tid);
-    mine_removed = mine_removed && (removed || !mine);
+  ItemPointerData own{};
+  scan_marks(name, epoch, SnapshotSelf, [&](const IndexScan& scan) {
+    if (number_at(scan.row(), column_epoch) == epoch) {
+      own = scan.row()->tts_tid;
+    } else {
+      remove_row(table, scan.row()->tts_tid);
+    }
+    return false;
   });
-  if (mine_removed) {
-    Datum values[column_count] = {text_datum(name.ns), text_datum(name.key), Int64GetDatum(epoch),
-                                  Int64GetDatum(trimmed)};
-    insert_row(table, values, nullptr);
+  Datum values[column_count] = {text_datum(name.ns), text_datum(name.key), Int64GetDatum(epoch),
+                                Int64GetDatum(trimmed)};
+  bool nulls[column_count] = {};
+  bool stored = true;
+  if (ItemPointerIsValid(&own)) {
+    stored = replace_row(table, own, values, nulls);
+  } else {
+    insert_row(table, values, nulls);
   }
   table_close(table, NoLock);
-  return mine_removed;
+  return stored;
 }
 
 Removal remove_trim_marks(const RecordName& name, const StoredRecord& record) {
   Removal removal;
   Relation table = open_table(table_of(relations().trim_mark, name), RowExclusiveLock);
-  scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {
+  scan_marks(name, INT64_MAX, SnapshotSelf, [&](const IndexScan& scan) {
     removal.note(remove_row(table, scan.row()->tts_tid),
                  record.may_stay(number_at(scan.row(), column_epoch)));
+    return true;
   });
   table_close(table, NoLock);
   return removal;

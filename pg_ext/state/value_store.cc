@@ -13,24 +13,25 @@ namespace {
 enum Column { column_namespace, column_key, column_name, column_epoch, column_value, column_count };
 static_assert(column_count == value_columns, "as many as the table has");
 
-// Removes the rows of a scan that has begun, if goes(epoch) wants it; may_stay(epoch): of one
-// that another transaction is at.
-template <typename Goes, typename MayStay>
-Removal remove_rows(IndexScan* scan, Goes goes, MayStay may_stay) {
-  Relation table = table_open(RelationGetRelid(scan->table()), RowExclusiveLock);
-  Removal removal;
-  while (scan->next()) {
-    const int64_t epoch = number_at(scan->row(), column_epoch);
-    if (goes(epoch)) {
-      removal.note(remove_row(table, scan->row()->tts_tid), may_stay(epoch));
-    }
+// A name that is put and removed again and again, while dead rows cannot be cleaned up, keeps a
+// row that says "removed". Without one, every look for the name would visit all of them.
+bool is_often_removed(const RecordName& name, std::string_view value_name) {
+  constexpr int often = 8;
+  int removals = 0;
+  IndexScan scan(table_of(relations().value, name));
+  scan.equal(name.ns);
+  scan.equal(name.key);
+  scan.equal(value_name);
+  scan.begin(SnapshotAny);
+  while (removals < often && scan.next(BackwardScanDirection)) {
+    HeapTuple version = ExecFetchSlotHeapTuple(scan.row(), false, nullptr);
+    const bool deleted = !table_tuple_satisfies_snapshot(scan.table(), scan.row(), SnapshotSelf) &&
+                         ItemPointerEquals(&version->t_self, &version->t_data->t_ctid);
+    removals += deleted || is_null_at(scan.row(), column_value) ? 1 : 0;
   }
-  CommandCounterIncrement();
-  table_close(table, NoLock);
-  return removal;
+  scan.end();
+  return removals == often;
 }
-
-bool always(int64_t) { return true; }
 
 // row: of the same name and epoch, to be replaced; nullptr: there is none.
 ValueChange store_value(const RecordName& name, int64_t epoch, std::string_view value_name,
@@ -87,20 +88,30 @@ StoredValue find_value(const RecordName& name, const StoredRecord& record,
 // this epoch says that the value is gone.
 ValueChange write_value(const RecordName& name, int64_t epoch, std::string_view value_name,
                         const StoredValue& stored, const std::string_view* value) {
-  if (value != nullptr && stored.epoch == epoch && ItemPointerIsValid(&stored.row)) {
+  const bool leaves_row = value != nullptr || is_often_removed(name, value_name);
+  if (leaves_row && stored.epoch == epoch && ItemPointerIsValid(&stored.row)) {
     return store_value(name, epoch, value_name, value, &stored.row);
   }
+  Relation table = open_table(table_of(relations().value, name), RowExclusiveLock);
   IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.equal(value_name);
   scan.begin(SnapshotSelf);
-  const Removal removal = remove_rows(&scan, always, [&](int64_t other) { return other < epoch; });
+  Removal removal;
+  bool rest_is_hidden = false;  // by the row of this epoch
+  while (!rest_is_hidden && scan.next(BackwardScanDirection)) {
+    const bool older = number_at(scan.row(), column_epoch) < epoch;
+    removal.note(remove_row(table, scan.row()->tts_tid), older);
+    rest_is_hidden = leaves_row && older;
+  }
   scan.end();
+  CommandCounterIncrement();
+  table_close(table, NoLock);
   if (!removal.safe) {
     return ValueChange::busy;
   }
-  if (value == nullptr && removal.all) {
+  if (!leaves_row && removal.all) {
     return ValueChange::done;
   }
   return store_value(name, epoch, value_name, value, nullptr);
@@ -110,20 +121,28 @@ namespace {
 
 template <typename Goes>
 Removal remove_values_that(const RecordName& name, const StoredRecord& record, Goes goes) {
+  Relation table = open_table(table_of(relations().value, name), RowExclusiveLock);
   IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(SnapshotSelf);
-  const Removal removal =
-      remove_rows(&scan, goes, [&](int64_t epoch) { return record.may_stay(epoch); });
+  Removal removal;
+  while (scan.next()) {
+    const int64_t epoch = number_at(scan.row(), column_epoch);
+    if (goes(epoch)) {
+      removal.note(remove_row(table, scan.row()->tts_tid), record.may_stay(epoch));
+    }
+  }
   scan.end();
+  CommandCounterIncrement();
+  table_close(table, NoLock);
   return removal;
 }
 
 }  // namespace
 
 Removal remove_values(const RecordName& name, const StoredRecord& record) {
-  return remove_values_that(name, record, always);
+  return remove_values_that(name, record, [](int64_t) { return true; });
 }
 
 Removal remove_old_values(const RecordName& name, const StoredRecord& record) {

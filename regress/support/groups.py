@@ -31,7 +31,7 @@ GROUPS = {
         "*/test_protect_copy.py*", "*/test_replication.py*", "*/test_delegation_copies.py*",
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/base/test_memory.py*", "pg/oplog/test_scale.py*", "docs/test_demo_pg.py*",
-        "docs/test_guides.py*",
+        "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
         "*/test_leases.py::*waits_the_lease_out", "*/test_delegation_lives.py*",
