@@ -24,7 +24,7 @@ ALTER TABLE fence_internal.delegation SET (fillfactor = 50);
 
 -- For fence_install(). Creating the triggers again would lock every protected table exclusively.
 UPDATE pg_catalog.pg_trigger AS g SET tgnargs = 1, tgargs = convert_to(jsonb_build_object('namespace', p.namespace,
-  'key_columns', p.key_columns, 'key', p.key, 'by', p.authority, 'subscriber', p.subscriber)::text, 'UTF8') || '\x00'::bytea
+  'key_columns', p.key_columns, 'key', p.key, 'by', p.authority, 'subscriber', p.subscriber)::text, 'UTF8') || E'\\x00'::bytea
 FROM fence_internal.protected_part AS t JOIN fence_internal.protected AS p ON p.relation = t.protected
 WHERE g.tgrelid = t.part AND g.tgfoid = 'fence_internal.check_row()'::regprocedure;
 
@@ -835,7 +835,7 @@ BEGIN
   RETURN QUERY
   SELECT 'error', 'record', p.problem, r.namespace, r.key, NULL::bigint
   FROM fence_internal.record AS r, LATERAL (VALUES
-    ('epoch is invalid', r.epoch < -1 OR (r.epoch = -1 AND r.writer <> '\x00000000000000000000000000000000')),
+    ('epoch is invalid', r.epoch < -1 OR (r.epoch = -1 AND r.writer <> E'\\x00000000000000000000000000000000')),
     ('writer is invalid', octet_length(r.writer) <> 16),
     ('stored log position is invalid', least(r.tail_at_claim, r.trimmed, r.reset_last) < -1),
     ('hash does not match the namespace and key', r.hash <> fence_internal.record_hash(r.namespace, r.key))
@@ -1277,7 +1277,7 @@ BEGIN ATOMIC
     i.install
   FROM fence_internal.install AS i, pg_catalog.pg_trigger AS g JOIN pg_catalog.pg_class AS c ON c.oid = g.tgrelid
   JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace,
-    jsonb_to_record(convert_from(rtrim(g.tgargs, '\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
+    jsonb_to_record(convert_from(rtrim(g.tgargs, E'\\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
   WHERE g.tgfoid = 'fence_internal.check_row()'::regprocedure AND g.tgparentid = 0 AND g.tgnargs = 1
   ON CONFLICT DO NOTHING;
   SELECT (fence.fence_capabilities()->>'format')::integer;
@@ -1512,7 +1512,7 @@ BEGIN
     FROM pg_proc AS p,
       LATERAL (
         SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(pg_get_function_arguments(p.oid),
-          '\m(keys?) text\M', '\1 ' || k.type), '\m(writer|holder) text\M', '\1 ' || w.type),
+          E'\\m(keys?) text\\M', E'\\1 ' || k.type), E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
           '^namespace text(?=, keys (bigint|uuid))', 'namespace varchar')
         FROM unnest('{text,bigint,uuid}'::text[]) AS k(type), unnest('{text,uuid}'::text[]) AS w(type)
       ) AS a(arguments)

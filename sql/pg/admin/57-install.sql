@@ -10,7 +10,7 @@ BEGIN ATOMIC
     i.install
   FROM fence_internal.install AS i, pg_catalog.pg_trigger AS g JOIN pg_catalog.pg_class AS c ON c.oid = g.tgrelid
   JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace,
-    jsonb_to_record(convert_from(rtrim(g.tgargs, '\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
+    jsonb_to_record(convert_from(rtrim(g.tgargs, E'\\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
   WHERE g.tgfoid = 'fence_internal.check_row()'::regprocedure AND g.tgparentid = 0 AND g.tgnargs = 1
   ON CONFLICT DO NOTHING;
   SELECT (fence.fence_capabilities()->>'format')::integer;

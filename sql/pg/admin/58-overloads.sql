@@ -12,7 +12,7 @@ BEGIN
     FROM pg_proc AS p,
       LATERAL (
         SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(pg_get_function_arguments(p.oid),
-          '\m(keys?) text\M', '\1 ' || k.type), '\m(writer|holder) text\M', '\1 ' || w.type),
+          E'\\m(keys?) text\\M', E'\\1 ' || k.type), E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
           -- No array type is preferred, so an untyped array would be ambiguous. The namespace decides.
           '^namespace text(?=, keys (bigint|uuid))', 'namespace varchar')
         FROM unnest('{text,bigint,uuid}'::text[]) AS k(type), unnest('{text,uuid}'::text[]) AS w(type)

@@ -141,7 +141,7 @@ BEGIN
   RETURN QUERY
   SELECT 'error', 'record', p.problem, r.namespace, r.key, NULL::bigint
   FROM fence_internal.record AS r, LATERAL (VALUES
-    ('epoch is invalid', r.epoch < -1 OR (r.epoch = -1 AND r.writer <> '\x00000000000000000000000000000000')),
+    ('epoch is invalid', r.epoch < -1 OR (r.epoch = -1 AND r.writer <> E'\\x00000000000000000000000000000000')),
     ('writer is invalid', octet_length(r.writer) <> 16),
     ('stored log position is invalid', least(r.tail_at_claim, r.trimmed, r.reset_last) < -1),
     ('hash does not match the namespace and key', r.hash <> fence_internal.record_hash(r.namespace, r.key))
