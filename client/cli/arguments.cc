@@ -15,6 +15,21 @@ namespace {
   throw ProgrammingError(fault + "; hint: run `fence --help`");
 }
 
+// A mistyped --url can hold a password.
+std::string without_value(const std::string& word) { return word.substr(0, word.find('=')); }
+
+// Why getopt_long has just refused the word.
+std::string fault_in(const std::string& word, bool lacks_value) {
+  if (lacks_value) {
+    return word + " requires a value";
+  }
+  if (word[1] == '-' && optopt != 0) {
+    return word + " is not valid, because " + without_value(word) + " takes no value";
+  }
+  const bool known_letter = word.size() > 2 && word[2] == '=' && optopt == '=';
+  return without_value(word) + (known_letter ? " takes no value" : " is not a valid option");
+}
+
 }  // namespace
 
 int64_t parse_number(const std::string& name, const std::string& text, int64_t least,
@@ -22,7 +37,7 @@ int64_t parse_number(const std::string& name, const std::string& text, int64_t l
   const ParsedNumber parsed = parse_decimal(text);
   if (!parsed.ok || parsed.value < least || parsed.value > most) {
     reject(name + " must be an integer from " + std::to_string(least) + " to " +
-           std::to_string(most));
+           std::to_string(most) + ", not \"" + text + "\"");
   }
   return parsed.value;
 }
@@ -30,7 +45,8 @@ int64_t parse_number(const std::string& name, const std::string& text, int64_t l
 std::string environment(const char* name) { return Value(std::getenv(name)).text(); }
 
 void Arguments::parse(int count, char** words) {
-  std::string letters = ":";
+  // With the dash, operands come in order and no word moves, so optind tells which word is read.
+  std::string letters = "-:";
   std::vector<option> options;
   for (const Flag& flag : flags) {
     const bool takes_value = *flag.value != '\0';
@@ -39,41 +55,43 @@ void Arguments::parse(int count, char** words) {
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
   options.emplace_back();
-  // Counted first, because getopt_long reorders the words.
   char** const dashes = std::find(words, words + count, std::string_view("--"));
   const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);
   std::string fault;
-  for (int letter = 0;
-       (letter = getopt_long(count, words, letters.c_str(), options.data(), nullptr)) != -1;) {
+  for (int letter = 0, at = optind;
+       (letter = getopt_long(count, words, letters.c_str(), options.data(), nullptr)) != -1;
+       at = optind) {
+    const std::string word = words[at];
     const auto flag = std::find_if(flags.begin(), flags.end(),
                                    [&](const Flag& one) { return one.letter == letter; });
-    if (flag == flags.end()) {
-      const std::string word = letter == ':' || optopt == 0
-                                   ? words[optind - 1]
-                                   : std::string{'-', static_cast<char>(optopt)};
-      fault = word.substr(0, word.find('=')) +
-              (letter == ':' ? " requires a value" : " is not a valid option");
-      continue;
+    if (letter == 1) {
+      operands_.push_back(word);
+    } else if (flag != flags.end()) {
+      given_[flag->name] = {word[1] == '-' ? without_value(word) : std::string{'-', flag->letter},
+                            Value(optarg).text()};
+    } else if (fault.empty()) {
+      fault = fault_in(word, letter == ':');
     }
-    given_[flag->name] = Value(optarg).text();
   }
   if (!fault.empty()) {
     reject(fault);
   }
-  if (optind < count && std::string(words[optind]) == "help") {
-    given_[words[optind++]] = "";
+  operands_.insert(operands_.end(), words + optind, words + count);
+  if (!operands_.empty() && operands_[0] == "help") {
+    given_["help"] = {};
+    operands_.erase(operands_.begin());
   }
-  if (optind == count) {
+  if (operands_.empty()) {
     return;
   }
-  const std::string name = words[optind];
+  const std::string name = operands_[0];
   const auto found = std::find_if(commands.begin(), commands.end(),
                                   [&](const Command& one) { return one.name == name; });
   if (found == commands.end()) {
     reject("unknown command " + name);
   }
   command_ = &*found;
-  operands_.assign(words + optind + 1, words + count);
+  operands_.erase(operands_.begin());
   if (!has("help")) {
     check(literal);
   }
@@ -102,36 +120,41 @@ void Arguments::check(size_t literal) {
       return one.letter == flag.letter && takes(command_, one);
     };
     if (has(flag.name) && std::none_of(flags.begin(), flags.end(), allows)) {
-      reject(std::string(command_->name) + " does not accept --" + flag.name);
+      reject(std::string(command_->name) + " does not accept " + given_.at(flag.name).typed);
     }
   }
 }
 
 int64_t Arguments::number(const std::string& flag, int64_t otherwise, int64_t least,
                           int64_t most) const {
-  return has(flag) ? parse_number("--" + flag, given_.at(flag), least, most) : otherwise;
+  return has(flag) ? parse_number(given_.at(flag).typed, given_.at(flag).value, least, most)
+                   : otherwise;
 }
 
-std::optional<Duration> Arguments::duration(const std::string& flag, Duration least) const {
+std::optional<Duration> Arguments::duration(const std::string& flag, Duration least, Bare bare,
+                                            std::chrono::hours most) const {
   if (!has(flag)) {
     return std::nullopt;
   }
   static const std::map<std::string, int64_t> units = {
-      {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
-  const std::string& text = given_.at(flag);
+      {"", 1}, {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
+  const auto& [typed, text] = given_.at(flag);
   const size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
   const ParsedNumber count = parse_decimal(text.substr(0, digits));
-  const auto unit = units.find(text == "0" ? "s" : text.substr(digits));
-  if (!count.ok || unit == units.end() || count.value > most_ms / unit->second ||
+  const auto unit = units.find(text.substr(digits));
+  const bool lacks_unit = bare == Bare::refused && digits == text.size() && text != "0";
+  if (!count.ok || unit == units.end() || lacks_unit ||
+      count.value > Duration(most).count() / unit->second ||
       count.value * unit->second < least.count()) {
-    reject("--" + flag + " must be a whole number with a unit (ms, s, m or h), from " +
-           std::to_string(least.count()) + "ms to 24h");
+    reject(typed + " must be a whole number with a unit (ms, s, m or h), from " +
+           std::to_string(least.count()) + "ms to " + std::to_string(most.count()) + "h, not \"" +
+           text + "\"");
   }
   return Duration(count.value * unit->second);
 }
 
 std::string Arguments::url() const {
-  std::string url = has("url") ? given_.at("url") : environment("FENCE_URL");
+  std::string url = has("url") ? given_.at("url").value : environment("FENCE_URL");
   if (url.empty()) {
     throw ProgrammingError(
         "no database specified; hint: pass --url sqlite:PATH or --url postgresql://HOST/DATABASE, "
@@ -141,8 +164,8 @@ std::string Arguments::url() const {
 }
 
 Database Arguments::open(Options options, Duration wait, Fencing fencing) const {
-  options.timeout = std::min(
-      wait + Duration(number("timeout", options.timeout.count(), 1, most_ms)), Duration(most_ms));
+  options.timeout = std::min(wait + duration("timeout", Duration(1)).value_or(options.timeout),
+                             Duration(most_ms));
   return Database::open(url(), fencing, options);
 }
 

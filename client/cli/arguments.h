@@ -14,6 +14,9 @@ namespace fence::cli {
 // A day: the longest of all times that can be given.
 constexpr int64_t most_ms = 86'400'000;
 
+// What a duration without a unit means. `fence run` refuses one: `--lease 30` reads as seconds.
+enum class Bare { milliseconds, refused };
+
 class Arguments {
  public:
   // The sound flags are known after a fault, too.
@@ -24,8 +27,10 @@ class Arguments {
   bool has(const std::string& flag) const { return given_.count(flag) > 0; }
   int64_t number(const std::string& flag, int64_t otherwise, int64_t least = 0,
                  int64_t most = INT64_MAX) const;
-  // A number with a unit (ms, s, m, h), from least to 24 h. None if the flag is not given.
-  std::optional<Duration> duration(const std::string& flag, Duration least) const;
+  // A number with a unit (ms, s, m, h). None if the flag is not given.
+  std::optional<Duration> duration(const std::string& flag, Duration least,
+                                   Bare bare = Bare::milliseconds,
+                                   std::chrono::hours most = std::chrono::hours(24)) const;
 
   std::string url() const;
   // Also one that cannot fence: that is what some commands are there to show, or to mend.
@@ -41,7 +46,11 @@ class Arguments {
 
   const Command* command_ = nullptr;
   std::vector<std::string> operands_;
-  std::map<std::string, std::string> given_;
+  struct Given {
+    std::string typed;  // the flag as it was spelled, for messages
+    std::string value;
+  };
+  std::map<std::string, Given> given_;
 };
 
 int64_t parse_number(const std::string& name, const std::string& text, int64_t least = 0,

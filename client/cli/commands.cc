@@ -10,7 +10,7 @@ const std::vector<Command> commands = {
      "runs, and releases the key when it ends. If the lease cannot be renewed, the command's "
      "process group receives SIGTERM and then SIGKILL before the lease expires. The exit status is "
      "that of the command (128+N after signal N; 126 or 127 if it cannot be run), 5 if the key is "
-     "busy, or 3 if ownership was lost. TIME is a whole number followed by ms, s, m or h."},
+     "busy, or 3 if ownership was lost."},
     {"status", "[NAMESPACE] [KEY]", "n", status, "show each key's owner, lease and log length",
      "Also shows the engine, the versions and whether fencing is available. Writers are shown as "
      "fingerprints."},
@@ -31,7 +31,7 @@ const std::vector<Command> commands = {
      "Refreshes until you press Ctrl-C. With --json, prints one object per refresh, each on one "
      "line."},
     {"tail", "NAMESPACE KEY", "nfi", tail, "print the last entries of a log",
-     "Prints the entries at the last --limit idx values, one per line: idx, epoch and payload. "
+     "Prints the last --limit entries, one per line: idx, epoch and payload. "
      "With --json, each line is an object in which payload_hex holds the bytes and payload is null "
      "unless they are valid UTF-8. With --follow, an entry that is stored later below the last "
      "printed idx is not shown."},
@@ -72,12 +72,12 @@ const std::vector<Command> commands = {
 const std::vector<Flag> flags = {
     {"url", 'd', "URL", "sqlite:PATH or postgresql://HOST/DB (default: FENCE_URL)"},
     {"json", 'j', "", "print JSON, with epochs and idx as decimal strings"},
-    {"timeout", 't', "MS", "statement timeout (default: 30000; verify: 24 hours)"},
+    {"timeout", 't', "TIME", "statement timeout (default: 30s; verify: 24h)"},
     {"limit", 'n', "N", "maximum rows per table (default: all; tail: 10; top: 8)"},
     {"follow", 'f', "", "keep printing new entries"},
-    {"interval", 'i', "MS", "time between refreshes (default: 1000)"},
+    {"interval", 'i', "TIME", "time between refreshes (default: 1s)"},
     {"count", 'c', "N", "exit after N refreshes"},
-    {"wait", 'w', "MS", "maximum time to wait (default: 10000)"},
+    {"wait", 'w', "TIME", "maximum time to wait (default: 10s)"},
     {"lease", 'l', "TIME", "lease duration, 100ms to 24h (default: 30s)"},
     {"wait", 'w', "TIME", "maximum time to wait for the key (default: no limit)", "run"},
     {"no-wait", 'N', "", "exit with status 5 if the key is busy"},

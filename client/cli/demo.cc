@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "client/cli/report.h"
+#include "client/src/failure.h"
 #include "fence/log.h"
 
 namespace fence::cli {
@@ -51,9 +52,9 @@ struct Play {
       "order-" + std::to_string(std::chrono::system_clock::now().time_since_epoch().count());
 
   void say(const std::string& who, const std::string& what) const {
-    print(
-        (arguments.has("json") ? json_of({"who", "what"}, {who, what}).dump() : who + "  " + what) +
-        "\n");
+    print((arguments.has("json") ? json_line({"who", "what"}, {who, what})
+                                 : who + "  " + printable(what)) +
+          "\n");
   }
 
   Database open() const {
@@ -78,8 +79,7 @@ struct Play {
       append("A", log, "cancelled");
       return false;
     } catch (const Refused& refusal) {
-      const std::string text = refusal.what();
-      say("A", "is refused: " + text.substr(0, text.find(';')));
+      say("A", "is refused: " + problem_of(refusal));
       return refusal.code() == Code::stale_epoch;
     }
   }

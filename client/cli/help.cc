@@ -10,6 +10,10 @@ namespace {
 constexpr const char* purpose =
     "inspect and manage key ownership in a PostgreSQL or SQLite database";
 
+constexpr const char* time_text =
+    "TIME is a whole number followed by ms, s, m or h. A bare number means milliseconds, but the "
+    "lease and the wait of run need a unit.";
+
 constexpr const char* shells = "bash zsh fish";
 
 std::string joined(const std::string& first, const std::string& second) {
@@ -118,7 +122,7 @@ std::string help(const Command* command) {
   for (const Flag& flag : flags) {
     text += takes(command, flag) ? item(spelled(flag), 19, flag.text) : "";
   }
-  text += "\nexit status:\n";
+  text += "\n" + wrapped(time_text) + "\nexit status:\n";
   for (size_t status = 0; status < exit_texts.size(); ++status) {
     text += item(std::to_string(status), 3, exit_texts[status]);
   }
@@ -144,11 +148,13 @@ Exit manual(const Arguments& /*arguments*/) {
     page += roff_item(spelled(flag), flag.text);
   }
   page +=
-      ".SH ENVIRONMENT\n" + roff_item("FENCE_URL", "the database to use if --url is not given") +
+      std::string(".PP\n") + time_text + "\n.SH ENVIRONMENT\n" +
+      roff_item("FENCE_URL", "the database to use if --url is not given") +
       roff_item("FENCE_WRITER", "the writer (a UUID) that claim, drain and evict use") +
       roff_item("FENCE_NAMESPACE, FENCE_KEY, FENCE_EPOCH, FENCE_WRITER",
                 "set by run in the environment of its command") +
       roff_item("PGHOST, PGUSER, ...", "defaults for the parts that a postgresql:// URL omits") +
+      roff_item("TMPDIR", "where a listing of more than 1000 rows is kept until it is printed") +
       ".SH EXIT STATUS\n";
   for (size_t status = 0; status < exit_texts.size(); ++status) {
     page += roff_item(std::to_string(status), exit_texts[status]);
@@ -175,7 +181,7 @@ Exit completion(const Arguments& arguments) {
   } else if (shell == "fish") {
     print(for_fish());
   } else {
-    throw ProgrammingError("SHELL must be bash, zsh or fish");
+    throw ProgrammingError("SHELL must be bash, zsh or fish, not \"" + shell + "\"");
   }
   return Exit::done;
 }

@@ -1,6 +1,4 @@
 // The commands that look once.
-#include <algorithm>
-
 #include "client/cli/progress.h"
 #include "client/cli/views.h"
 
@@ -8,10 +6,18 @@ namespace fence::cli {
 
 namespace {
 
-Exit show_findings(const Result& findings, const Arguments& arguments) {
-  show({{"findings", findings, Section::Form::records}}, arguments);
-  const bool harmless = std::all_of(findings.rows.begin(), findings.rows.end(),
-                                    [](const Values& row) { return row[0].text() == "info"; });
+Section findings_of(const char* label, const Database& database, const std::string& sql,
+                    const Values& values = {}) {
+  Section section{"findings", {}, Section::Form::records};
+  section.result =
+      with_progress(label, {}, [&] { return section.spool.read(database, sql, values); });
+  return section;
+}
+
+Exit show_findings(const Section& findings, const Arguments& arguments) {
+  show({findings}, arguments);
+  bool harmless = true;
+  findings.each_row([&](const Values& row) { harmless = harmless && row[0].text() == "info"; });
   return harmless ? Exit::done : Exit::found;
 }
 
@@ -47,8 +53,8 @@ Exit verify(const Arguments& arguments) {
   names.resize(2);
   const std::string sql = "SELECT severity, object, problem, namespace, key, idx FROM " +
                           database.qualified("fence_verify($1, $2)");
-  const Result findings = with_progress("verifying", {}, [&] { return database.read(sql, names); });
-  if (findings.rows.empty() && !names[0].is_null() &&
+  const Section findings = findings_of("verifying", database, sql, names);
+  if (findings.result.rows.empty() && !names[0].is_null() &&
       Views(arguments, 1).keys().result.rows.empty()) {
     throw ProgrammingError("no matching key to verify; hint: run `fence status` to list the keys");
   }
@@ -66,8 +72,7 @@ Exit doctor(const Arguments& arguments) {
         " 'ALTER EXTENSION fence UPDATE' FROM pg_catalog.pg_extension"
         " WHERE extname = 'fence' AND extversion = '0.1.0' AND extversion <> fence.fence_version()";
   }
-  return show_findings(with_progress("examining", {}, [&] { return database.read(sql); }),
-                       arguments);
+  return show_findings(findings_of("examining", database, sql), arguments);
 }
 
 }  // namespace fence::cli

@@ -14,14 +14,13 @@ namespace fence::cli {
 namespace {
 
 Duration interval(const Arguments& arguments) {
-  return Duration(arguments.number("interval", 1000, 1, most_ms));
+  return arguments.duration("interval", Duration(1)).value_or(std::chrono::seconds(1));
 }
 
 std::string line_of(const Entry& entry, const Arguments& arguments) {
   if (arguments.has("json")) {
-    return json_of({"idx", "epoch", "payload", "payload_hex"},
-                   {entry.idx, entry.epoch, entry.payload, hex(entry.payload)})
-        .dump();
+    return json_line({"idx", "epoch", "payload", "payload_hex"},
+                     {entry.idx, entry.epoch, entry.payload, hex(entry.payload)});
   }
   return std::to_string(entry.idx) + "\t" + (entry.epoch ? std::to_string(*entry.epoch) : "-") +
          "\t" + printable(entry.payload);
@@ -41,7 +40,8 @@ std::string fitted(Report report, const Arguments& arguments) {
   std::string picture;
   for (size_t most = size.ws_row; most > 0; --most) {
     std::for_each(report.begin(), report.end(), [&](Section& section) { section.keep_rows(most); });
-    picture = render(report, arguments);
+    picture.clear();
+    render(report, arguments, [&](const std::string& text) { picture += text; });
     if (std::count(picture.begin(), picture.end(), '\n') < size.ws_row) {
       break;
     }
@@ -59,6 +59,7 @@ std::string fitted(Report report, const Arguments& arguments) {
 
 Exit tail(const Arguments& arguments) {
   const Duration pause = interval(arguments);
+  const int64_t limit = arguments.number("limit", 10);
   const Views views(arguments);
   const std::string& ns = arguments.operands()[0];
   const std::string& key = arguments.operands()[1];
@@ -73,21 +74,30 @@ Exit tail(const Arguments& arguments) {
         "key does not exist; hint: run `fence status` to list the keys, or pass --follow to wait "
         "for it");
   }
-  int64_t shown =
-      last.rows.empty()
-          ? -1
-          : std::max<int64_t>(last.value().integer() - arguments.number("limit", 10), -1);
-  const int64_t end = arguments.has("follow") ? INT64_MAX : last.value().integer();
-  while (shown < end) {
-    const std::vector<Entry> entries = read_log(database, ns, key, shown + 1);
-    for (const Entry& entry : entries) {
-      print(entry.idx <= end ? line_of(entry, arguments) + "\n" : "");
-      shown = entry.idx;
-    }
-    if (entries.empty() && !arguments.has("follow")) {
+  const int64_t end = last.rows.empty() ? -1 : last.value().integer();
+  // Counts entries, because idx can have gaps. No payload is read.
+  const Value first =
+      database
+          .read("SELECT min(idx) FROM (SELECT idx FROM " + database.qualified("oplog_entries") +
+                    " WHERE namespace = $1 AND key = $2 AND idx <= $3 ORDER BY idx DESC LIMIT $4)"
+                    " AS newest",
+                {ns, key, end, limit})
+          .value();
+  int64_t shown = first.is_null() ? end : first.integer() - 1;
+  const bool follow = arguments.has("follow");
+  const int64_t through = follow ? INT64_MAX : end;
+  const auto show_entry = [&](const Entry& entry) {
+    write(line_of(entry, arguments));
+    write("\n");
+    shown = entry.idx;
+  };
+  while (shown < through) {
+    replay_log(database, ns, key, show_entry, shown + 1, through);
+    flush();
+    if (!follow) {
       break;
     }
-    std::this_thread::sleep_for(entries.empty() ? pause : Duration(0));
+    std::this_thread::sleep_for(pause);
   }
   return Exit::done;
 }
@@ -102,7 +112,11 @@ Exit top(const Arguments& arguments) {
       const Report report = {views.owners(),      views.leases(),  views.executors(),
                              views.delegations(), views.waiters(), views.holders(),
                              views.refusals()};
-      picture = screen ? fitted(report, arguments) : render(report, arguments);
+      if (screen) {
+        picture = fitted(report, arguments);
+      } else {
+        show(report, arguments);
+      }
     } catch (const Error& error) {
       if (!screen) {
         throw;

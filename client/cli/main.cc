@@ -50,10 +50,10 @@ Exit complain(const Error& error, const Arguments& arguments) {
   const Detail& detail = error.detail();
   const auto known = [](const std::string& text) { return text.empty() ? Value() : text; };
   const std::string message = printable(error.what()) + hint_for(detail.state);
-  const Json json = json_of({"error", "state", "message", "stored_epoch", "stored_writer"},
-                            {to_string(error.kind()), known(detail.state), message,
-                             detail.stored_epoch, known(detail.stored_writer)});
-  std::fprintf(stderr, "%s\n", (arguments.has("json") ? json.dump() : "fence: " + message).c_str());
+  const std::string json = json_line({"error", "state", "message", "stored_epoch", "stored_writer"},
+                                     {to_string(error.kind()), known(detail.state), message,
+                                      detail.stored_epoch, known(detail.stored_writer)});
+  std::fprintf(stderr, "%s\n", (arguments.has("json") ? json : "fence: " + message).c_str());
   return exit_of(error.kind());
 }
 

@@ -45,7 +45,9 @@ Exit claim(const Arguments& arguments) {
 
 Exit drain(const Arguments& arguments) {
   const Values who = owner(arguments);
-  const Duration wait(arguments.number("wait", 10000, 0, most_ms / 2));
+  const Duration wait =
+      arguments.duration("wait", Duration(0), Bare::milliseconds, std::chrono::hours(12))
+          .value_or(std::chrono::seconds(10));
   const Database database = arguments.open({}, wait);
   const std::string sql =
       database.engine() == Engine::sqlite

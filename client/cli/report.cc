@@ -6,6 +6,7 @@
 #include <cwctype>
 #include <set>
 #include <system_error>
+#include <utility>
 
 namespace fence::cli {
 
@@ -33,63 +34,124 @@ std::string cell(const std::string& column, const Value& value) {
   return printable(value.text());
 }
 
+constexpr auto is_plain = [](char byte) { return byte >= ' ' && byte <= '~'; };
+
 size_t width(const std::string& text) {
+  if (std::all_of(text.begin(), text.end(), is_plain)) {
+    return text.size();
+  }
   std::wstring wide(text.size() + 1, L'\0');
   std::mbstowcs(wide.data(), text.c_str(), text.size());
   return std::max(wcswidth(wide.c_str(), wide.size()), 0);
 }
 
-std::string aligned(const std::vector<std::vector<std::string>>& lines) {
-  std::vector<size_t> widths(lines.front().size());
-  for (const auto& line : lines) {
+using Line = std::vector<std::string>;
+
+void each_line(const Section& section, const std::function<void(const Line&)>& visit) {
+  const Line& columns = section.result.columns;
+  const bool table = section.form == Section::Form::table;
+  if (table) {
+    visit(columns);
+  }
+  bool first = true;
+  section.each_row([&](const Values& row) {
+    if (!table && !std::exchange(first, false)) {
+      visit({});
+    }
+    Line cells;
+    for (size_t i = 0; i < row.size(); ++i) {
+      if (table) {
+        cells.push_back(cell(columns[i], row[i]));
+      } else if (!row[i].is_null()) {
+        visit({columns[i], cell(columns[i], row[i])});
+      }
+    }
+    if (table) {
+      visit(cells);
+    }
+  });
+}
+
+void render_text(const Section& section, const Sink& sink) {
+  if (section.result.rows.empty()) {
+    sink(section.name + ": " + (section.has_more ? "not shown" : section.if_empty) + "\n");
+    return;
+  }
+  std::vector<size_t> widths;
+  each_line(section, [&](const Line& line) {
+    widths.resize(std::max(widths.size(), line.size()));
     for (size_t i = 0; i < line.size(); ++i) {
       widths[i] = std::max(widths[i], width(line[i]));
     }
-  }
-  std::string text;
-  for (const auto& line : lines) {
+  });
+  sink(section.name + (section.has_more ? " (more rows not shown):\n" : ":\n"));
+  each_line(section, [&](const Line& line) {
+    std::string text;
     for (size_t i = 0; i < line.size(); ++i) {
       text += "  " + line[i];
       text.append(i + 1 < line.size() ? widths[i] - width(line[i]) : 0, ' ');
     }
-    text += '\n';
-  }
-  return text;
+    sink(text + "\n");
+  });
 }
 
-std::string text_of(const Section& section) {
-  const auto& [columns, rows] = section.result;
-  if (rows.empty()) {
-    return section.name + ": " + (section.has_more ? "not shown" : section.if_empty) + "\n";
-  }
-  const bool table = section.form == Section::Form::table;
-  std::vector<std::vector<std::string>> lines;
-  if (table) {
-    lines.push_back(columns);
-  }
-  for (const Values& row : rows) {
-    if (!lines.empty()) {
-      lines.emplace_back();
+void render_json(const Section& section, const Sink& sink) {
+  const bool array = section.form != Section::Form::record;
+  sink("\"" + section.name + (array ? "\":[" : "\":"));
+  const char* comma = "";
+  section.each_row([&](const Values& row) {
+    sink(std::exchange(comma, ",") + json_line(section.result.columns, row));
+  });
+  sink(array ? "]" : "");
+}
+
+// Copies the text, with escape(letter, its bytes) for each character that is not shown. The letter
+// is 0 for a byte that is not UTF-8.
+template <typename Escape>
+std::string escaped(const std::string& bytes, Escape escape) {
+  std::string text;
+  text.reserve(bytes.size());
+  for (auto at = bytes.begin();;) {
+    const auto plain_end = std::find_if_not(at, bytes.end(), is_plain);
+    text.append(at, plain_end);
+    at = plain_end;
+    if (at == bytes.end()) {
+      return text;
     }
-    for (size_t i = 0; i < row.size(); ++i) {
-      if (table) {
-        lines.back().push_back(cell(columns[i], row[i]));
-      } else if (!row[i].is_null()) {
-        lines.push_back({columns[i], cell(columns[i], row[i])});
-      }
-    }
+    std::mbstate_t state{};
+    wchar_t letter = 0;
+    const size_t left = bytes.end() - at;
+    const size_t decoded = std::mbrtowc(&letter, &*at, left, &state);
+    const std::string character(&*at, decoded == 0 || decoded > left ? 1 : decoded);
+    // iswprint accepts the controls that reorder a line.
+    const bool reorders =
+        (letter >= 0x202a && letter <= 0x202e) || (letter >= 0x2066 && letter <= 0x2069);
+    text += std::iswprint(letter) != 0 && !reorders ? character : escape(letter, character);
+    at += static_cast<ptrdiff_t>(character.size());
   }
-  return section.name + (section.has_more ? " (more rows not shown):\n" : ":\n") + aligned(lines);
+}
+
+void require_written(bool done) {
+  if (!done) {
+    throw std::system_error(errno, std::generic_category(), "could not write to standard output");
+  }
 }
 
 }  // namespace
 
+void Section::each_row(const std::function<void(const Values&)>& visit) const {
+  std::for_each(result.rows.begin(), result.rows.end(), visit);
+  spool.each(visit);
+}
+
 void Section::keep_rows(size_t most) {
-  has_more = has_more || result.rows.size() > most;
+  has_more = has_more || result.rows.size() + spool.size() > most;
   result.rows.resize(std::min(result.rows.size(), most));
+  spool.keep(most - result.rows.size());
 }
 
 void Section::keep_columns(const std::set<std::string>& names) {
+  keep_rows(result.rows.size());  // spooled rows keep all their columns
   for (size_t i = result.columns.size(); i-- > 0;) {
     if (names.count(result.columns[i]) == 0) {
       result.columns.erase(result.columns.begin() + i);
@@ -112,27 +174,26 @@ std::string clipped(std::string line, size_t columns) {
 }
 
 std::string hex(const std::string& bytes) {
-  std::string digits;
+  std::string digits(2 * bytes.size(), '0');
+  char* next = digits.data();
   for (const unsigned char byte : bytes) {
-    digits += {"0123456789abcdef"[byte >> 4], "0123456789abcdef"[byte & 15]};
+    *next++ = "0123456789abcdef"[byte >> 4];
+    *next++ = "0123456789abcdef"[byte & 15];
   }
   return digits;
 }
 
 std::string printable(const std::string& bytes) {
-  std::string text;
-  for (size_t at = 0; at < bytes.size();) {
-    std::mbstate_t state{};
-    wchar_t letter = 0;
-    const size_t size = std::mbrtowc(&letter, &bytes[at], bytes.size() - at, &state);
-    const bool shown = size <= bytes.size() && std::iswprint(letter) != 0;
-    text += shown ? bytes.substr(at, size) : "\\x" + hex(bytes.substr(at, 1));
-    at += shown ? size : 1;
-  }
-  return text;
+  return escaped(bytes, [](wchar_t /*letter*/, const std::string& character) {
+    std::string text;
+    for (const char byte : character) {
+      text += "\\x" + hex({byte});
+    }
+    return text;
+  });
 }
 
-Json json_of(const std::vector<std::string>& columns, const Values& row) {
+std::string json_line(const std::vector<std::string>& columns, const Values& row) {
   Json object(json_object());
   for (size_t i = 0; i < row.size(); ++i) {
     const Value& value = row[i];
@@ -143,32 +204,34 @@ Json json_of(const std::vector<std::string>& columns, const Values& row) {
     }
     object.set(columns[i], member);
   }
-  return object;
+  // Jansson escapes only the controls below the space. No control lies above U+FFFF.
+  return escaped(object.dump(), [](wchar_t letter, const std::string& character) {
+    // Without a UTF-8 locale, characters arrive byte by byte.
+    return (character.size() == 1 && letter != 0x7f) || letter > 0xffff
+               ? character
+               : "\\u" + hex({static_cast<char>(letter >> 8), static_cast<char>(letter)});
+  });
 }
 
-std::string render(const Report& report, const Arguments& arguments) {
-  if (!arguments.has("json")) {
-    std::string text;
-    for (const Section& section : report) {
-      text += (text.empty() ? "" : "\n") + text_of(section);
-    }
-    return text;
-  }
-  Json all(json_object());
+void render(const Report& report, const Arguments& arguments, const Sink& sink) {
+  const bool json = arguments.has("json");
+  const char* before = json ? "{" : "";
   for (const Section& section : report) {
-    Json rows(json_array());
-    for (const Values& row : section.result.rows) {
-      rows.push(json_of(section.result.columns, row));
-    }
-    all.set(section.name, section.form == Section::Form::record ? rows.elements().at(0) : rows);
+    sink(std::exchange(before, json ? "," : "\n"));
+    (json ? render_json : render_text)(section, sink);
   }
-  return all.dump() + "\n";
+  sink(json ? "}\n" : "");
 }
+
+void write(const std::string& text) {
+  require_written(std::fwrite(text.data(), 1, text.size(), stdout) == text.size());
+}
+
+void flush() { require_written(std::fflush(stdout) == 0); }
 
 void print(const std::string& text) {
-  if (std::fwrite(text.data(), 1, text.size(), stdout) != text.size() || std::fflush(stdout) != 0) {
-    throw std::system_error(errno, std::generic_category(), "could not write to standard output");
-  }
+  write(text);
+  flush();
 }
 
 }  // namespace fence::cli

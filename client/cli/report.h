@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/cli/arguments.h"
+#include "client/cli/spool.h"
 #include "client/src/json.h"
 
 namespace fence::cli {
@@ -22,7 +23,9 @@ struct Section {
   Form form = Form::table;
   std::string if_empty = "none";
   bool has_more = false;  // rows were left out
+  Spool spool = {};       // the rows after those of result
 
+  void each_row(const std::function<void(const Values&)>& visit) const;
   void keep_rows(size_t most);
   void keep_columns(const std::set<std::string>& names);
 };
@@ -35,17 +38,22 @@ std::string printable(const std::string& bytes);
 std::string clipped(std::string line, size_t columns);
 std::string hex(const std::string& bytes);
 
-Json json_of(const std::vector<std::string>& columns, const Values& row);
+// One object. What a terminal would obey becomes \uNNNN.
+std::string json_line(const std::vector<std::string>& columns, const Values& row);
 
 // In JSON one object on one line, with a member for each section.
-std::string render(const Report& report, const Arguments& arguments);
+using Sink = std::function<void(const std::string&)>;
+void render(const Report& report, const Arguments& arguments, const Sink& sink);
 
-// To the standard output, at once. Throws where that fails.
+// To the standard output, where print is write and flush. They throw where that fails.
+void write(const std::string& text);
+void flush();
 void print(const std::string& text);
 
 // Prints it, which ends a command.
 inline Exit show(const Report& report, const Arguments& arguments) {
-  print(render(report, arguments));
+  render(report, arguments, write);
+  flush();
   return Exit::done;
 }
 

@@ -5,6 +5,7 @@
 
 #include "client/cli/process_group.h"
 #include "client/cli/report.h"
+#include "client/src/failure.h"
 #include "core/state/lease.h"
 #include "fence/owner.h"
 
@@ -16,11 +17,12 @@ std::optional<Duration> wait_of(const Arguments& arguments) {
   if (arguments.has("no-wait") && arguments.has("wait")) {
     throw ProgrammingError("--wait and --no-wait cannot be used together");
   }
-  return arguments.has("no-wait") ? Duration(0) : arguments.duration("wait", Duration(0));
+  return arguments.has("no-wait") ? Duration(0)
+                                  : arguments.duration("wait", Duration(0), Bare::refused);
 }
 
 void warn(const Arguments& arguments, const std::string& text) {
-  const std::string line = arguments.has("json") ? json_of({"warning"}, {printable(text)}).dump()
+  const std::string line = arguments.has("json") ? json_line({"warning"}, {printable(text)})
                                                  : "fence: " + printable(text);
   std::fprintf(stderr, "%s\n", line.c_str());
 }
@@ -58,7 +60,7 @@ std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration
 
 Exit run_command(const Arguments& arguments) {
   const std::vector<std::string>& operands = arguments.operands();
-  const Duration lease = arguments.duration("lease", Duration(least_key_lease_ms))
+  const Duration lease = arguments.duration("lease", Duration(least_key_lease_ms), Bare::refused)
                              .value_or(Duration(default_key_lease_ms));
   const std::optional<Duration> wait = wait_of(arguments);
   OwnerOptions options;
@@ -86,10 +88,8 @@ Exit run_command(const Arguments& arguments) {
       },
       options.on_error);
   if (loss) {
-    const std::string why = loss->what();
-    // Without the latch's advice, which is for callers of the library.
-    const size_t advice = std::min(why.find("; hint: "), why.rfind("; this handle is latched"));
-    throw Refused("ownership was lost: " + why.substr(0, advice), loss->detail());
+    // The advice is for callers of the library.
+    throw Refused("ownership was lost: " + problem_of(*loss), loss->detail());
   }
   if (group.start_error() != 0) {
     warn(arguments, "could not run " + operands[2] + ": " + std::strerror(group.start_error()));

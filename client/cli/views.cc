@@ -2,10 +2,21 @@
 
 namespace fence::cli {
 
+namespace {
+
+// A time of PostgreSQL in ISO 8601 and UTC. A SET would not last behind a pooler.
+std::string in_utc(const std::string& column) {
+  return "pg_catalog.to_char(" + column +
+         R"( AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"') AS )" + column;
+}
+
+}  // namespace
+
 Json capabilities(const Database& database) {
   const bool sqlite = database.engine() == Engine::sqlite;
   Json able;
-  if (sqlite || !database.read("SELECT 1 FROM pg_extension WHERE extname = 'fence'").rows.empty()) {
+  if (sqlite || !database.read("SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'fence'")
+                     .rows.empty()) {
     able = Json::parse(
         database.read("SELECT " + database.qualified("fence_capabilities()")).value().text());
   }
@@ -42,7 +53,8 @@ Section Views::select(const char* name, const std::string& columns, const std::s
     sql += " AND " + by[i] + " = $" + std::to_string(i + 1);
   }
   sql += " " + rest + (limit_ == INT64_MAX ? "" : " LIMIT " + std::to_string(limit_ + 1));
-  Section section{name, database_.read(sql, values)};
+  Section section{name, {}};
+  section.result = section.spool.read(database_, sql, values);
   section.keep_rows(limit_);
   if (database_.engine() == Engine::sqlite && (view == "fence_refusals" || view == "fence_stat")) {
     section.if_empty = "not available (SQLite keeps them in the refused connection)";
@@ -74,7 +86,10 @@ Section Views::leases() const {
 
 Section Views::holders() const {
   if (database_.engine() == Engine::postgresql) {
-    return select("holders", "*", "fence_holders", {"namespace", "key"}, "ORDER BY since, pid");
+    return select("holders",
+                  "pid, role, application_name, namespace, key, state, " + in_utc("since") + ", " +
+                      in_utc("idle_since") + ", space, shard",
+                  "fence_holders", {"namespace", "key"}, "ORDER BY since, pid");
   }
   return select(
       "holders",
@@ -99,7 +114,13 @@ Section Views::waiters() const {
 }
 
 Section Views::refusals() const {
-  return select("refusals", "*", "fence_refusals", {"namespace", "key"}, "ORDER BY at DESC");
+  const std::string columns =
+      database_.engine() == Engine::sqlite
+          ? "*"
+          : in_utc("at") +
+                ", pid, role, application_name, code, namespace, key, "
+                "asserted_epoch, asserted_writer, stored_epoch, stored_writer";
+  return select("refusals", columns, "fence_refusals", {"namespace", "key"}, "ORDER BY at DESC");
 }
 
 Section Views::counts() const {

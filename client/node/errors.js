@@ -40,13 +40,20 @@ function refusalIn(error) {
     message = `${error.code} ${error.message}; hint: ${error.hint}`;
     json = error.detail ?? '';
   } else if (/^SQLITE_/.test(error?.code) && /^ZF\d{3} /.test(error.message)) {
-    [message] = error.message.split(' {', 1);
+    // Names before the detail can hold anything. Inside it, their quotes are escaped.
+    const at = error.message.lastIndexOf(' {"code":"ZF');
+    message = at < 0 ? error.message : error.message.slice(0, at);
     json = error.message.slice(message.length + 1);
   } else {
     return null;
   }
   const code = message.slice(0, 5);
-  const detail = json.startsWith('{') ? JSON.parse(json) : {};
+  let detail = {};
+  try {
+    if (json.startsWith('{')) detail = JSON.parse(json);
+  } catch {
+    // A name in a message that has no detail.
+  }
   return new (TYPES[code] ?? FenceError)(message, { code, detail });
 }
 

@@ -102,7 +102,7 @@ export class Owner<Db> {
   append(payload: string | Uint8Array): Promise<bigint>;
 
   /**
-   * Yields the log's entries, fetching 1,000 at a time.
+   * Yields the log's entries, fetching about 4 MiB at a time.
    * @param fromIdx the lowest idx to yield; the default is 0
    */
   read(fromIdx?: bigint | number): AsyncGenerator<Entry, void, undefined>;

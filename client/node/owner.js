@@ -313,7 +313,7 @@ class Owner {
   }
 
   async *read(fromIdx = /** @type {bigint | number} */ (0n)) {
-    for (let from = BigInt(fromIdx); ;) {
+    for (let from = BigInt(fromIdx); from < 2n ** 63n;) {
       const values = [this.#namespace, this.#key, from];
       const { rows } = await this.#turn(() => this.#query(SQL.read, values));
       if (rows.length === 0) return;

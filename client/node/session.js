@@ -13,6 +13,9 @@ function call(name, count, cast = '') {
     pg: `SELECT fence.${name}(${places})${cast}` };
 }
 
+// A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
+const PAGE_BYTES = 4 << 20;
+
 const SQL = {
   acquire: call('fence_acquire', 4, '::text'),
   renew: call('fence_renew', 5),
@@ -21,8 +24,11 @@ const SQL = {
   assert: call('fence_assert', 4),
   append: call('fenced_append', 6),
   read: { sqlite: 'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)',
-    pg: "SELECT idx::text, epoch::text, encode(payload, 'base64')"
-      + ' FROM fence.oplog_read($1, $2, $3)' },
+    // The server knows the length of a large payload without fetching it.
+    pg: "SELECT idx, epoch, pg_catalog.encode(payload, 'base64') FROM (SELECT *,"
+      + ' pg_catalog.sum(pg_catalog.length(payload)) OVER (ROWS UNBOUNDED PRECEDING) AS total'
+      + ' FROM fence.oplog_read($1, $2, $3)) AS page'
+      + ` WHERE total - pg_catalog.length(payload) < ${PAGE_BYTES}` },
   begin: { sqlite: 'BEGIN IMMEDIATE', pg: 'BEGIN' },
   commit: { sqlite: 'COMMIT', pg: 'COMMIT' },
   rollback: { sqlite: 'ROLLBACK', pg: 'ROLLBACK' },
@@ -53,6 +59,18 @@ const isFatal = (error) =>
 /** @type {(error: any) => ConnectionLost} */
 const lost = (error) =>
   new ConnectionLost(`no connection to the database: ${error.message || error.code}`);
+
+/** @param {Iterable<any[]>} rows */
+function pageOf(rows) {
+  const page = [];
+  let total = 0;
+  for (const row of rows) {
+    page.push(row);
+    total += row[2].length;
+    if (total >= PAGE_BYTES) break;
+  }
+  return page;
+}
 
 class Session {
   /** A pg.Client or a better-sqlite3 Database, or null while there is none. @type {any} */
@@ -144,6 +162,7 @@ class Session {
     // get() is the cheapest way. It ignores an error at the statement's end, but Fence has
     // committed by the time the row is returned.
     if (sql === SQL.append) return statement.get(...values);
+    if (sql === SQL.read) return { rows: pageOf(statement.iterate(values)) };
     return statement.reader ? { rows: statement.all(values) } : statement.run();
   }
 

@@ -2,11 +2,13 @@
 #ifndef FENCE_CLIENT_CONNECTION_H
 #define FENCE_CLIENT_CONNECTION_H
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "client/src/clock.h"
+#include "client/src/url.h"
 #include "fence/database.h"
 
 namespace fence {
@@ -17,6 +19,11 @@ struct Statement {
   Values values;
   // Bytes are the binary form of the type that the called function takes, not always of bytea.
   bool is_call = false;
+  // PostgreSQL answers in binary, which halves payloads. Only for columns of bigint and bytea.
+  bool binary_rows = false;
+  // Called after each row is added to the result, and may remove rows. False makes SQLite stop;
+  // PostgreSQL has already sent the rest. Only the first statement of a batch can have one.
+  std::function<bool(std::vector<Values>*)> after_row = nullptr;
 };
 
 // What a lost answer leaves open.
@@ -44,9 +51,9 @@ class Connection {
   virtual std::vector<std::string> take_recalls() { return {}; }
 };
 
-std::unique_ptr<Connection> connect_postgresql(const std::string& url, const Options& options,
+std::unique_ptr<Connection> connect_postgresql(const Place& place, const Options& options,
                                                Instant deadline);
-std::unique_ptr<Connection> connect_sqlite(const std::string& path, const Options& options,
+std::unique_ptr<Connection> connect_sqlite(const Place& place, const Options& options,
                                            Instant deadline);
 
 }  // namespace client

@@ -1,7 +1,5 @@
 #include "fence/database.h"
 
-#include <filesystem>
-
 #include "client/src/json.h"
 #include "client/src/pool.h"
 
@@ -9,30 +7,6 @@ namespace fence {
 inline namespace client {
 
 namespace {
-
-std::pair<Engine, std::string> locate(const std::string& url) {
-  const auto begins_with = [&](const char* scheme) {
-    return url.rfind(scheme, 0) == 0 && url.find('\0') == std::string::npos;
-  };
-  if (begins_with("postgresql://") || begins_with("postgres://")) {
-    return {Engine::postgresql, url};
-  }
-  if (!begins_with("sqlite:")) {
-    throw ProgrammingError("database URL must begin with postgresql:// or sqlite:");
-  }
-  const std::string path = url.substr(url.find(':') + 1);
-  if (path.empty() || path == ":memory:") {
-    throw ProgrammingError(
-        "sqlite: URL must contain a file path, because connections cannot share an in-memory "
-        "database");
-  }
-  if (begins_with("sqlite://") && !begins_with("sqlite:///")) {
-    throw ProgrammingError(
-        "sqlite: URL must not contain a host; hint: use sqlite:relative.db or sqlite:/absolute.db");
-  }
-  // Later connections must find the same file, wherever the process has gone by then.
-  return {Engine::sqlite, std::filesystem::absolute(path)};
-}
 
 void install(Pool* pool) {
   if (pool->engine == Engine::sqlite) {
@@ -85,8 +59,7 @@ void require_ability(Pool* pool) {
 
 Database Database::open(const std::string& url, Fencing fencing, Options options) {
   require_range("Options::timeout", options.timeout, Duration(1));
-  auto [engine, place] = locate(url);
-  const auto pool = make_local<Pool>(engine, std::move(place), fencing, std::move(options));
+  const auto pool = make_local<Pool>(locate(url), fencing, std::move(options));
   if (pool->options.install) {
     install(pool.get());
   }

@@ -133,7 +133,8 @@ Error sqlite_error(int result_code, const std::string& message, bool commits) {
   if (!begins_with_any(message, {"ZF0"})) {
     return engine_error(kind_of_result(result_code, commits), std::to_string(result_code), message);
   }
-  const size_t detail = std::min(message.find(" {"), message.size());
+  // Names before the detail can hold anything. Inside it, their quotes are escaped.
+  const size_t detail = std::min(message.rfind(R"( {"code":"ZF)"), message.size());
   return fence_error(message.substr(0, state_size), message.substr(0, detail),
                      message.substr(detail));
 }
@@ -142,6 +143,12 @@ Error local_error(Code code, const std::string& message) {
   const CodeRule& rule = rule_of(code);
   return fence_error(rule.sqlstate, std::string(rule.sqlstate) + " " + rule.name + ": " + message,
                      "");
+}
+
+// The engines never let a name spell the hint's mark, and the latch's advice comes after all names.
+std::string problem_of(const Error& error) {
+  const std::string message = error.what();
+  return message.substr(0, std::min(message.find("; hint: "), message.rfind(latch_mark)));
 }
 
 Error doubted(const Error& error) {

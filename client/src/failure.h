@@ -21,6 +21,12 @@ Error sqlite_error(int result_code, const std::string& message, bool commits);
 // What the database would say with that code, said without asking it.
 Error local_error(Code code, const std::string& message);
 
+// Begins the advice that a latched handle adds to a message.
+constexpr const char* latch_mark = "; this handle is latched (permanently stopped): to continue, ";
+
+// The message of a refusal without its advice.
+std::string problem_of(const Error& error);
+
 // The same error, with Detail::in_doubt.
 Error doubted(const Error& error);
 

@@ -174,8 +174,8 @@ class Pool::OpenTransaction final : public Transaction {
   std::optional<Error> failure_;
 };
 
-Pool::Pool(Engine of_engine, std::string place, Fencing with_fencing, Options with_options)
-    : engine(of_engine),
+Pool::Pool(Place place, Fencing with_fencing, Options with_options)
+    : engine(place.engine),
       fencing(with_fencing),
       options(std::move(with_options)),
       place_(std::move(place)) {}

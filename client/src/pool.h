@@ -20,8 +20,7 @@ constexpr size_t largest_value = 500'000'000;
 
 class Pool : public ProcessLocal {
  public:
-  // place: the URL of a server, or the absolute path of a file.
-  Pool(Engine of_engine, std::string place, Fencing with_fencing, Options with_options);
+  Pool(Place place, Fencing with_fencing, Options with_options);
 
   const Engine engine;
   const Fencing fencing;
@@ -59,7 +58,7 @@ class Pool : public ProcessLocal {
   class Loan;
   class OpenTransaction;
 
-  const std::string place_;
+  const Place place_;
   std::mutex mutex_;
   std::vector<std::unique_ptr<Connection>> idle_;
 };

@@ -1,12 +1,15 @@
-// libpq, always in pipeline mode and with unnamed statements: a batch is one Sync, and nothing is
-// left in a session that a pooler hands to others.
+// libpq, always in pipeline mode and with unnamed statements: a batch is one Sync, and no
+// statement is left in a session that a pooler hands to others.
+#include <endian.h>
 #include <libpq-fe.h>
 #include <poll.h>
 
 #include <cerrno>
+#include <cstring>
 #include <future>
 #include <sstream>
 #include <thread>
+#include <utility>
 
 #include "client/src/connection.h"
 
@@ -45,6 +48,14 @@ Value value_of(const PGresult* answer, int row, int column) {
     return {};
   }
   const char* text = PQgetvalue(answer, row, column);
+  if (PQfformat(answer, column) == 1) {
+    if (PQftype(answer, column) != int8_oid) {
+      return Value::bytes({text, text + PQgetlength(answer, row, column)});
+    }
+    uint64_t number = 0;
+    std::memcpy(&number, text, sizeof number);
+    return static_cast<int64_t>(be64toh(number));
+  }
   switch (PQftype(answer, column)) {
     case bool_oid:
       return text[0] == 't' ? 1 : 0;
@@ -66,26 +77,32 @@ Value value_of(const PGresult* answer, int row, int column) {
   }
 }
 
-Result result_of(const PGresult* answer) {
-  Result result;
-  result.rows.resize(PQntuples(answer));
-  for (int column = 0; column < PQnfields(answer); ++column) {
-    result.columns.emplace_back(PQfname(answer, column));
-    for (int row = 0; row < PQntuples(answer); ++row) {
-      result.rows[row].push_back(value_of(answer, row, column));
+void add_rows(const PGresult* answer, const Statement& statement, Result* result) {
+  for (int row = 0; row < PQntuples(answer); ++row) {
+    Values& values = result->rows.emplace_back();
+    values.reserve(PQnfields(answer));
+    for (int column = 0; column < PQnfields(answer); ++column) {
+      values.push_back(value_of(answer, row, column));
+    }
+    if (statement.after_row) {
+      statement.after_row(&result->rows);
     }
   }
-  return result;
 }
 
 class Postgresql final : public Connection {
  public:
-  explicit Postgresql(PGconn* connection) : connection_(connection, PQfinish) {
+  Postgresql(PGconn* connection, Instant deadline) : connection_(connection, PQfinish) {
     if (PQstatus(pq()) != CONNECTION_OK || PQsetnonblocking(pq(), 1) != 0 ||
         PQenterPipelineMode(pq()) != 1) {
       throw ConnectionError(one_line(PQerrorMessage(pq())));
     }
     PQsetNoticeReceiver(pq(), take_notice, this);
+    // Times are returned as text. Poolers keep track of this setting for each client, and the order
+    // of day and month in input stays as it is.
+    if (Value(PQparameterStatus(pq(), "DateStyle")).text().rfind("ISO", 0) != 0) {
+      Postgresql::run({{"SET DateStyle = ISO", {}}}, Effect::none, deadline);
+    }
   }
 
   std::vector<Result> run(const std::vector<Statement>& statements, Effect effect,
@@ -96,9 +113,12 @@ class Postgresql final : public Connection {
     in_step_ = false;
     for (const Statement& statement : statements) {
       send(statement);
+      if (statement.after_row) {
+        PQsetSingleRowMode(pq());
+      }
     }
     require(PQpipelineSync(pq()) == 1);
-    return receive();
+    return receive(statements);
   }
 
   bool is_sound() override {
@@ -167,7 +187,8 @@ class Postgresql final : public Connection {
       formats.push_back(binary ? 1 : 0);
     }
     require(PQsendQueryParams(pq(), statement.sql.c_str(), static_cast<int>(values.size()),
-                              types.data(), values.data(), sizes.data(), formats.data(), 0) == 1);
+                              types.data(), values.data(), sizes.data(), formats.data(),
+                              statement.binary_rows ? 1 : 0) == 1);
   }
 
   // Closing the socket does not stop a statement that waits for a lock: it would commit later.
@@ -221,8 +242,9 @@ class Postgresql final : public Connection {
   }
 
   // Rows prove nothing: the refusal of a pipeline can come behind them, at the Sync.
-  std::vector<Result> receive() {
+  std::vector<Result> receive(const std::vector<Statement>& statements) {
     std::vector<Result> results;
+    Result current;
     std::optional<Error> failure;
     while (!in_step_) {
       const Answer answer = next_answer();
@@ -243,8 +265,15 @@ class Postgresql final : public Connection {
         case PGRES_COPY_OUT:
           throw ProgrammingError(
               "COPY to or from the client is not supported; hint: use a separate libpq connection");
+        case PGRES_SINGLE_TUPLE:
+          add_rows(answer.get(), statements.at(results.size()), &current);
+          break;
         default:
-          results.push_back(result_of(answer.get()));
+          add_rows(answer.get(), statements.at(results.size()), &current);
+          for (int column = 0; column < PQnfields(answer.get()); ++column) {
+            current.columns.emplace_back(PQfname(answer.get(), column));
+          }
+          results.push_back(std::exchange(current, {}));
       }
     }
     if (failure) {
@@ -264,8 +293,9 @@ class Postgresql final : public Connection {
 
 }  // namespace
 
-std::unique_ptr<Connection> connect_postgresql(const std::string& url, const Options& options,
+std::unique_ptr<Connection> connect_postgresql(const Place& place, const Options& options,
                                                Instant deadline) {
+  const std::string& url = place.name;
   // libpq's own message would repeat the URL, password and all.
   PQconninfoOption* parsed = PQconninfoParse(url.c_str(), nullptr);
   if (parsed == nullptr) {
@@ -286,7 +316,7 @@ std::unique_ptr<Connection> connect_postgresql(const std::string& url, const Opt
                           url.c_str(),
                           "UTF8",
                           nullptr};
-  return std::make_unique<Postgresql>(PQconnectdbParams(names, values, 1));
+  return std::make_unique<Postgresql>(PQconnectdbParams(names, values, 1), deadline);
 }
 
 }  // namespace client

@@ -76,15 +76,16 @@ void rewind_statement(sqlite3_stmt* statement) {
 
 class Sqlite final : public Connection {
  public:
-  Sqlite(const std::string& path, const Options& options, Instant deadline) : deadline_(deadline) {
+  Sqlite(const Place& place, const Options& options, Instant deadline) : deadline_(deadline) {
     sqlite3* opened = nullptr;
-    const int flags =
-        SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (options.install ? SQLITE_OPEN_CREATE : 0);
-    const int rc = sqlite3_open_v2(path.c_str(), &opened, flags, nullptr);
+    const int flags = (place.may_write ? SQLITE_OPEN_READWRITE : SQLITE_OPEN_READONLY) |
+                      (options.install && place.may_create ? SQLITE_OPEN_CREATE : 0);
+    const int rc =
+        sqlite3_open_v2(place.name.c_str(), &opened, flags | SQLITE_OPEN_NOMUTEX, nullptr);
     db_.reset(opened);
     if (rc != SQLITE_OK) {
       throw ConnectionError(
-          path + ": " + sqlite3_errstr(rc) +
+          place.name + ": " + sqlite3_errstr(rc) +
           (options.install
                ? ""
                : "; hint: to create the database, run `fence install` or set Options::install"));
@@ -225,8 +226,11 @@ class Sqlite final : public Connection {
       for (int column = 0; column < sqlite3_column_count(statement); ++column) {
         row.push_back(value_of(statement, column));
       }
+      if (what.after_row && !what.after_row(&result.rows)) {
+        break;
+      }
     }
-    require(rc == SQLITE_DONE);
+    require(rc == SQLITE_DONE || rc == SQLITE_ROW);
     for (int column = 0; column < sqlite3_column_count(statement); ++column) {
       result.columns.push_back(Value(sqlite3_column_name(statement, column)).text());
     }
@@ -243,9 +247,9 @@ class Sqlite final : public Connection {
 
 }  // namespace
 
-std::unique_ptr<Connection> connect_sqlite(const std::string& path, const Options& options,
+std::unique_ptr<Connection> connect_sqlite(const Place& place, const Options& options,
                                            Instant deadline) {
-  return std::make_unique<Sqlite>(path, options, deadline);
+  return std::make_unique<Sqlite>(place, options, deadline);
 }
 
 }  // namespace client

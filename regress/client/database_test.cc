@@ -71,6 +71,19 @@ TEST_P(Databases, ValuesComeBackAsTheyWent) {
   EXPECT_EQ(Value(UINT64_MAX).text(), "18446744073709551615");
 }
 
+TEST_P(Server, TimesAreIsoWhateverTheDateStyle) {
+  const Database german = watched({}, url + "?options=-cDateStyle%3DGerman");
+  EXPECT_EQ(german.read("SELECT date '02.01.2026'").value().text(), "2026-01-02");
+}
+
+TEST_P(Databases, DetailIsFoundWhateverTheNames) {
+  const std::string key = R"(a{b} {"code":"ZF002"})";
+  take_over(2, key);
+  const Detail detail = take_over(1, key).latch().value().why.detail();
+  EXPECT_EQ(detail.key, key);
+  EXPECT_EQ(detail.stored_epoch, 2);
+}
+
 TEST_P(Databases, MistakesAreProgrammingErrorsAndSpoilNoConnection) {
   for (const char* sql :
        {"SELEKT", "SELECT 1; SELECT 2", "SELECT $1", "BEGIN", "COPY (SELECT 1) TO STDOUT"}) {

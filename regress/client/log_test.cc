@@ -35,6 +35,26 @@ TEST_P(Logs, BufferIsBoundedAndReadHasNoGap) {
   EXPECT_EQ(entries[0].payload + entries[1].payload, "10001001");
 }
 
+TEST_P(Logs, ReplayHoldsFewLargeEntries) {
+  for (int idx = 1; idx <= 1010; ++idx) {
+    log.add(std::string(idx > 1001 && idx < 1010 ? 1 << 20 : 1, 'x'));
+  }
+  Texts pages;  // the first idx of each
+  int64_t last = 0;
+  int reads = 0;
+  const auto visit = [&](const Entry& entry) {
+    EXPECT_EQ(entry.idx, ++last);
+    if (std::exchange(reads, sent.count("oplog_read")) != sent.count("oplog_read")) {
+      pages.push_back(std::to_string(entry.idx));
+    }
+  };
+  log.commit();
+  log.add("buffered");
+  log.replay(visit);
+  EXPECT_EQ(pages, (Texts{"1", "1001", "1006", "1010"}));
+  EXPECT_EQ(last, 1011);
+}
+
 TEST_P(Logs, Values) {
   log.put("cursor", "");
   EXPECT_EQ(log.get("cursor"), "");

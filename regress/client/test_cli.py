@@ -7,11 +7,14 @@ import re
 import shlex
 import shutil
 import subprocess
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 import variant
 from log_file import new_writer
+from pgserver import url_of
+from pooler import Pooler
 from program import LONGEST, wait_until
 from shard_database import one
 
@@ -92,6 +95,50 @@ def test_names_are_aligned_and_do_not_steer_the_terminal(owned):
     assert re.search(r"\n  n {10}k {12}1 .*\n  n {10}日本\\x1b\[2J  1 ", fence("status"))
 
 
+def test_no_text_of_a_user_steers_the_terminal(owned):
+    text = "a\x1b[2J\r\x7f\x9b\u202e\u2066é"
+    owned.rows("SELECT oplog_metadata_upsert(?, ?, 1, ?)", text, text, WRITER)
+    append(owned, 13, text.encode())
+    word = shlex.quote(text)
+    for line, status in [(f"claim {word} {word} 0", 3), ("status", 0), ("refusals", 0), ("top -c 1", 0), ("tail n k", 0),
+                         (word, 2), (f"status --{word}", 2), (f"status -t {word}", 2), (f"status -d sqlite:{word}", 4),
+                         (f"claim n k {word}", 2), (f"completion {word}", 2)]:
+        for form in "", "--json":
+            assert not set(fence(f"{form} {line}", status)) & set("\x1b\x7f\x9b\u202e\u2066"), line
+    assert answer("tail n k -n 1")["payload"] == answer(f"status {word}")["keys"][0]["key"] == text
+
+
+@ON_POSTGRESQL
+def test_output_ignores_the_settings_of_the_session(owned, server, monkeypatch):
+    owned.rows("SELECT oplog_metadata_upsert('n', '日本é', 1, ?)", WRITER)
+    append(owned, 13, b"\0\xff\\")
+    fence("claim n 日本é 0", status=3)
+    name, refused_at = owned.connection.info.dbname, one(owned, "SELECT max(at) FROM fence_refusals")
+    owned.rows("CREATE TABLE pg_extension()")
+    owned.rows("BEGIN")
+    append(owned, 14, b"held")
+
+    def outputs():
+        return [fence(f"{command} --json") for command in ("status", "refusals", "holders", "tail n k", "verify")]
+
+    usual = outputs()
+    at, since = json.loads(usual[1])["refusals"][0]["at"], json.loads(usual[2])["holders"][0]["since"]
+    assert re.fullmatch(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z){2}", at + since)
+    assert datetime.fromisoformat(at.replace("Z", "+00:00")) == refused_at
+    for setting in ("DateStyle = German", "TimeZone = 'Asia/Kathmandu'", "IntervalStyle = sql_standard",
+                    "bytea_output = escape", "client_encoding = LATIN1", "search_path = public, pg_catalog",
+                    "extra_float_digits = -15", "standard_conforming_strings = off"):
+        server.sql(f"ALTER DATABASE {name} SET {setting}")
+    for variable, value in ("PGDATESTYLE", "SQL, DMY"), ("PGTZ", "America/Lima"), ("PGCLIENTENCODING", "SJIS"):
+        monkeypatch.setenv(variable, value)
+    with monkeypatch.context() as direct:
+        direct.setenv("PGOPTIONS", "-c search_path= -c client_encoding=LATIN2")
+        assert outputs() == usual
+    with Pooler(server) as pooler:
+        monkeypatch.setenv("FENCE_URL", url_of(f"{pooler.dsn()} dbname={name}"))
+        assert outputs() == usual
+
+
 def test_claim_drain_evict(owned, monkeypatch):
     assert "FENCE_WRITER" in fence("drain n k 1", status=2)
     claim = answer("claim n k 2")["claim"]
@@ -114,7 +161,7 @@ def test_frozen_owner_is_shown_waited_for_and_evicted(owned, monkeypatch):  # pa
     assert (holder["pid"], holder["state"]) == (owned.connection.info.backend_pid, "superseded")
     assert answer("drain n k 2 --wait 0", status=1) == {"drain": {"drained": False}}
     assert re.search(r"\rdraining \[#+\.+\] 0\.1 s", on_terminal("drain n k 2 --wait 600"))
-    fence("drain n k 2 --wait 1200 --timeout 1000", status=1)
+    fence("drain n k 2 --wait 1200ms --timeout=1s", status=1)
     assert answer("evict n k 2") == {"evict": {"evicted": 1}}
     fence("drain n k 2")
 
@@ -181,7 +228,16 @@ def test_tail(owned, start):
     follower.wait_until_it_says("12\t")
     append(owned, 2**63 - 1, b"\0\xff\n")
     follower.wait_until_it_says("807\t1\t\\x00\\xff\\x0a\n")
-    assert answer("tail n k") == {"idx": str(2**63 - 1), "epoch": "1", "payload": None, "payload_hex": "00ff0a"}
+    assert answer("tail n k -n 1") == {"idx": str(2**63 - 1), "epoch": "1", "payload": None, "payload_hex": "00ff0a"}
+
+
+def test_tail_counts_entries_and_not_idx(owned, start):
+    for idx in range(1000, 9000, 1000):
+        append(owned, idx, b"far")
+    assert fence("tail n k -n 5") == "".join(f"{idx}\t1\tfar\n" for idx in range(4000, 9000, 1000))
+    assert (fence("tail n k -n 0"), len(fence(f"tail n k -n {2**63 - 1}").splitlines())) == ("", 20)
+    owned.rows("SELECT fenced_drop_prefix('n', 'k', 1, ?, 8000)", WRITER)
+    assert fence("tail n k") == ""
 
 
 def test_shards_locks_top(owned, place, start):
@@ -196,7 +252,7 @@ def test_shards_locks_top(owned, place, start):
     assert answer("locks other") == {"locks": [], "waiters": []}
     _, picture = map(json.loads, fence("top --json --count 2 --interval 1").splitlines())
     assert [len(picture[part]) for part in ("owners", "executors", "locks", "waiters", "refusals")] == [1, 1, 1, 1, 0]
-    assert on_terminal("top --count 2 --interval 1").count("\x1b[H") == 2
+    assert on_terminal("top --count 2 --interval 1ms").count("\x1b[H") == 2
 
 
 def test_verify_and_doctor(owned, engine):
@@ -213,6 +269,7 @@ def test_verify_and_doctor(owned, engine):
 
 def test_install_and_adopt(server, monkeypatch):
     server.sql("CREATE DATABASE original")
+    monkeypatch.setenv("PGOPTIONS", "-c standard_conforming_strings=off -c search_path=")
     monkeypatch.setenv("FENCE_URL", server.url(dbname="original"))
     assert "fence install" in fence("status", status=2)
     fence("install")
@@ -239,6 +296,43 @@ def test_demo_touches_only_what_it_is_given(owned, url, tmp_path, monkeypatch):
     "status a b c", "status -d sqlite:x --limit -1", "top -d sqlite:x --interval 0", "completion csh"])
 def test_wrong_command_line(line):
     assert fence(line, status=2).startswith("fence: " if line else "usage: ")
+
+
+@pytest.mark.parametrize("line, complaint", [
+    ("status --json=true", "--json=true is not valid, because --json takes no value"),
+    ("status -j=true", "-j takes no value"), ("status -json 5", "-json is not a valid option"),
+    ("status --ulr=secret", "--ulr is not a valid option"), ("status -jt", "-jt requires a value"),
+    ("doctor -f", "doctor does not accept -f"), ("status -n ten", '-n must be an integer from 0 to 9223372036854775807, not "ten"'),
+    ("status --timeout=5sec", '--timeout must be a whole number with a unit (ms, s, m or h), from 1ms to 24h, not "5sec"'),
+    ("top -i 86400001", '-i must be a whole number with a unit (ms, s, m or h), from 1ms to 24h, not "86400001"')])
+def test_a_complaint_names_what_was_typed(line, complaint):
+    assert answer(line, status=2)["message"] == f"{complaint}; hint: run `fence --help`"
+
+
+@pytest.mark.parametrize("spelling", [
+    "sqlite:a b.db?mode=rwc", "sqlite:a%20b.db", "sqlite://a b.db", "sqlite://./a b.db?cache=shared&x=/y", "sqlite3:a b.db",
+    "sqlite://{}/a b.db?mode=rwc", "sqlite:///{}/a b.db", "sqlite://localhost{}/a b.db", "file:a b.db?immutable=1",
+    "sqlite:file:a b.db?mode=rwc", "file://{}/a%20b.db"])
+def test_spellings_of_a_file(spelling, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("FENCE_URL", spelling.format(tmp_path))
+    fence("install")
+    assert os.listdir() == ["a b.db"]
+
+
+def test_modes_of_a_file_and_names_that_exist(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for url in "sqlite:a?mode=memory", "sqlite:///:memory:", "file::memory:?cache=shared", "sqlite:a?mode=w", "sqlite://u:p@h/a":
+        fence(f"install -d {url}", status=2)
+    fence("install -d sqlite:a?mode=rw", status=4)
+    assert os.listdir() == []
+    os.mkdir("x%20?")
+    fence("install -d sqlite:x%20?/a")
+    fence("status -d sqlite:x%20?/a?mode=ro")
+    fence("claim n k 1 -d sqlite:x%20?/a?mode=ro", status=2)
+    os.rename("x%20?/a", "a?mode=rwc")  # as release 0.1.0 named it
+    fence("claim n k 1 -d sqlite:a?mode=rwc")
+    assert not os.path.exists("a")
 
 
 def test_failure_is_json_wherever_that_is_asked_for():

@@ -34,6 +34,7 @@ GROUPS = {
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
+        "client/test_cli_memory.py*", "client/test_cli.py::test_modes_of_a_file*",
         "*/test_leases.py::*waits_the_lease_out", "*/test_delegation_lives.py*",
         "*/test_differential.py*", "*/doctor_test.cc*", "*/durability_test.cc*",
         "pg/engine/test_caches.py*", "pg/engine/test_evidence.py*", "stress/test_shard_fleet.py*",

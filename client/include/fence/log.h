@@ -23,6 +23,8 @@ struct Entry {
   std::string payload;
 };
 
+using Visit = std::function<void(const Entry&)>;
+
 // The proof that a log is committed up to an entry. Only a commit makes one, so a function that
 // takes a Receipt cannot be called ahead of the commit.
 class Receipt {
@@ -100,6 +102,9 @@ class Log {
   // Reading committed ones also asks who owns the key, and may latch. What is buffered stays
   // readable after the latch.
   std::vector<Entry> read(int64_t from_idx = 0, size_t max = 1000) const;
+  // Calls visit for each entry from an idx on, as read() gives them. It fetches about 4 MiB at a
+  // time, whatever the entries' sizes. No statement is open during visit, which may throw to stop.
+  void replay(const Visit& visit, int64_t from_idx = 0) const;
 
   // Database::transact with the key asserted: for rows of protected tables. Buffered entries are no
   // part of it. Before the first one, transactions of frozen earlier owners are ended, since they
@@ -130,6 +135,9 @@ class Log {
 // Committed entries as Log::read gives them, for anybody: claims nothing, takes no lock.
 std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
                             int64_t from_idx = 0, size_t max = 1000);
+// Log::replay for anybody, through to_idx. Each page is read from a snapshot of its own.
+void replay_log(const Database& database, const std::string& ns, const std::string& key,
+                const Visit& visit, int64_t from_idx = 0, int64_t to_idx = INT64_MAX);
 
 }  // namespace client
 }  // namespace fence

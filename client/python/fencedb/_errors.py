@@ -55,10 +55,14 @@ def refusal_in(error: BaseException) -> FenceError | None:
         message = f"{diag.sqlstate} {diag.message_primary}; hint: {diag.message_hint}"
         detail = diag.message_detail or ""
     elif type(error).__module__ == "sqlite3" and str(error).startswith("ZF"):
-        message, brace, rest = str(error).partition(" {")
-        detail = brace + rest
+        # Names before the detail can hold anything. Inside it, their quotes are escaped.
+        head, mark, rest = str(error).rpartition(' {"code":"ZF')
+        message, detail = (head, mark + rest) if mark else (rest, "")
     else:
         return None
     code = message[:5]
-    members = json.loads(detail) if detail.lstrip().startswith("{") else None
+    try:
+        members = json.loads(detail) if detail.lstrip().startswith("{") else None
+    except ValueError:  # a name in a message that has no detail
+        members = None
     return TYPES.get(code, FenceError)(message, code, members)

@@ -15,6 +15,7 @@ from ._session import APPEND, CHECK, READ, Session
 
 Connection = TypeVar("Connection")
 Result = TypeVar("Result")
+LAST_IDX = 2**63 - 1
 
 
 class Entry(NamedTuple):
@@ -98,7 +99,7 @@ class Owner(Lease, Generic[Connection]):
         return idx
 
     def read(self, from_idx: int = 0) -> Iterator[Entry]:
-        """Yields the log's entries from `from_idx` on, fetching 1,000 at a time."""
+        """Yields the log's entries from `from_idx` on, fetching about 4 MiB at a time."""
         while True:
             with self._turn:
                 rows = finish(self._query(READ, (self.namespace, self.key, from_idx)))
@@ -106,6 +107,8 @@ class Owner(Lease, Generic[Connection]):
                 return
             yield from map(Entry._make, rows)
             from_idx = rows[-1][0] + 1
+            if from_idx > LAST_IDX:
+                return
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:
@@ -177,6 +180,8 @@ class AsyncOwner(Lease, Generic[Connection]):
             for row in rows:
                 yield Entry._make(row)
             from_idx = rows[-1][0] + 1
+            if from_idx > LAST_IDX:
+                return
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[Connection]:

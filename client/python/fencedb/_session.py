@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import inspect
 import sys
+from contextlib import closing
 from typing import Any, Callable, Sequence
 
 from ._errors import ConnectionLost, FenceError, SetupError, refusal_in
@@ -17,8 +18,16 @@ ASSERT = "SELECT fence_assert(?, ?, ?, ?)"
 APPEND = "SELECT fenced_append(?, ?, ?, ?, ?, ?)"
 READ = "SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)"
 ON_POSTGRESQL = {
-    sql: sql.replace("?", "%s").replace("fence", "fence.fence").replace("oplog", "fence.oplog")
-    for sql in (ACQUIRE, RENEW, RELEASE, CHECK, ASSERT, APPEND, READ)}
+    sql: sql.replace("?", "%s").replace("fence", "fence.fence")
+    for sql in (ACQUIRE, RENEW, RELEASE, CHECK, ASSERT, APPEND)}
+
+# A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
+PAGE_BYTES = 4 << 20
+# The server knows the length of a large payload without fetching it.
+ON_POSTGRESQL[READ] = (
+    "SELECT idx, epoch, payload FROM (SELECT *, pg_catalog.sum(pg_catalog.length(payload))"
+    " OVER (ROWS UNBOUNDED PRECEDING) AS total FROM fence.oplog_read(%s, %s, %s)) AS page"
+    f" WHERE total - pg_catalog.length(payload) < {PAGE_BYTES}")
 
 INSTALL = "install the server package postgresql-MAJOR-fence"
 SETUP = {
@@ -90,6 +99,8 @@ class Session:
         try:
             if self.db is None:
                 await self.open()
+            if self.sqlite and sql == READ:
+                return self.read_page(values)
             if self.sqlite:
                 return self.cursor.execute(sql, values).fetchall()
             await self.result(self.cursor.execute(ON_POSTGRESQL.get(sql, sql), values))
@@ -102,6 +113,17 @@ class Session:
             await self.close()
             raise
         raise converted  # outside the handler, because the driver's error can quote the writer
+
+    def read_page(self, values: Sequence[object]) -> list[Any]:
+        rows, total = [], 0
+        with closing(self.db.cursor()) as cursor:  # an unfinished statement would keep its snapshot
+            cursor.row_factory = None
+            for row in cursor.execute(READ, values):
+                rows.append(row)
+                total += len(row[2])
+                if total >= PAGE_BYTES:
+                    break
+        return rows
 
     async def begin(self) -> None:
         if self.is_broken():

@@ -5,6 +5,9 @@ inline namespace client {
 
 namespace {
 
+constexpr size_t page_entries = 1000;
+constexpr size_t page_bytes = 4 << 20;
+
 void put_int32(size_t number, std::string* out) {
   for (int shift = 24; shift >= 0; shift -= 8) {
     out->push_back(static_cast<char>(number >> shift));
@@ -30,6 +33,49 @@ std::pair<Value, Value> encode_entries(Engine engine, const std::vector<Entry>& 
   }
   return {engine == Engine::postgresql ? "{" + idxs + "}" : "[" + idxs + "]",
           Value::bytes(std::move(payloads))};
+}
+
+Statement read_entries(const Pool& pool, const std::string& ns, const std::string& key,
+                       int64_t from_idx, int64_t to_idx, size_t max) {
+  Statement statement =
+      pool.rows_of("oplog_read", {ns, key, from_idx, to_idx, std::min<uint64_t>(max, INT64_MAX)});
+  statement.binary_rows = true;
+  return statement;
+}
+
+Statement read_page(const Pool& pool, const std::string& ns, const std::string& key,
+                    int64_t from_idx, int64_t to_idx) {
+  Statement statement = read_entries(pool, ns, key, from_idx, to_idx, page_entries);
+  if (pool.engine == Engine::postgresql) {
+    // The server knows the length of a large payload without fetching it.
+    statement.sql =
+        "SELECT idx, epoch, payload FROM (SELECT *, pg_catalog.sum(pg_catalog.length(payload))"
+        " OVER (ROWS UNBOUNDED PRECEDING) AS total FROM fence.oplog_read($1, $2, $3, $4, $5)) AS "
+        "page"
+        " WHERE total - pg_catalog.length(payload) < " +
+        std::to_string(page_bytes);
+  } else {
+    statement.after_row = [total = size_t{0}](std::vector<Values>* rows) mutable {
+      // A repeated statement starts again.
+      total = (rows->size() == 1 ? 0 : total) + rows->back().at(2).text().size();
+      return total < page_bytes;
+    };
+  }
+  return statement;
+}
+
+void replay_pages(const std::function<std::vector<Entry>(int64_t)>& page, int64_t from_idx,
+                  const Visit& visit) {
+  for (;;) {
+    const std::vector<Entry> entries = page(from_idx);
+    for (const Entry& entry : entries) {
+      visit(entry);
+    }
+    if (entries.empty() || entries.back().idx == INT64_MAX) {
+      return;
+    }
+    from_idx = entries.back().idx + 1;
+  }
 }
 
 std::vector<Entry> decode_entries(const Result& result) {

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/src/pool.h"
 #include "fence/log.h"
 
 namespace fence {
@@ -13,8 +14,19 @@ inline namespace client {
 // The arguments idxs and payloads of fenced_append_many.
 std::pair<Value, Value> encode_entries(Engine engine, const std::vector<Entry>& entries);
 
-// From the rows of oplog_read.
+// oplog_read.
+Statement read_entries(const Pool& pool, const std::string& ns, const std::string& key,
+                       int64_t from_idx, int64_t to_idx, size_t max);
+// The same for one page of a replay: up to 1000 entries, and none after the one that reaches 4 MiB.
+Statement read_page(const Pool& pool, const std::string& ns, const std::string& key,
+                    int64_t from_idx, int64_t to_idx);
+
+// From the rows of either.
 std::vector<Entry> decode_entries(const Result& result);
+
+// Visits the entries of page(from_idx), then of the page after them, until one is empty.
+void replay_pages(const std::function<std::vector<Entry>(int64_t)>& page, int64_t from_idx,
+                  const Visit& visit);
 
 }  // namespace client
 }  // namespace fence

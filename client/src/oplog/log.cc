@@ -84,6 +84,11 @@ std::vector<Entry> Log::read(int64_t from_idx, size_t max) const {
   return usable(state_)->read(from_idx, max);
 }
 
+void Log::replay(const Visit& visit, int64_t from_idx) const {
+  const auto log = usable(state_);
+  replay_pages([&](int64_t from) { return log->read(from, std::nullopt); }, from_idx, visit);
+}
+
 void Log::transact(const Work& work) const { usable(state_)->transact(work); }
 
 void Log::put(const std::string& name, std::string value) const {
@@ -115,9 +120,17 @@ void Log::close() const {
 std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
                             int64_t from_idx, size_t max) {
   Pool& pool = *Access::pool(database);
-  return decode_entries(pool.insist(
-      pool.rows_of("oplog_read", {ns, key, from_idx, Value(), std::min<uint64_t>(max, INT64_MAX)}),
-      Effect::none));
+  return decode_entries(
+      pool.insist(read_entries(pool, ns, key, from_idx, INT64_MAX, max), Effect::none));
+}
+
+void replay_log(const Database& database, const std::string& ns, const std::string& key,
+                const Visit& visit, int64_t from_idx, int64_t to_idx) {
+  const auto pool = Access::pool(database);
+  const auto page = [&](int64_t from) {
+    return decode_entries(pool->insist(read_page(*pool, ns, key, from, to_idx), Effect::none));
+  };
+  replay_pages(page, from_idx, visit);
 }
 
 }  // namespace client

@@ -93,11 +93,10 @@ void LogState::set_latch(const Error& why) {
   }
   const std::string way_out =
       writer != pool->writer
-          ? "; this handle is latched (permanently stopped): to continue, acquire the key again"
-          : "; this handle is latched (permanently stopped): to continue, reopen the log at an "
-            "epoch above " +
+          ? "acquire the key again"
+          : "reopen the log at an epoch above " +
                 std::to_string(std::max(epoch, why.detail().stored_epoch.value_or(0)));
-  latch_ = Latch{Error(why.kind(), why.what() + way_out, why.detail()),
+  latch_ = Latch{Error(why.kind(), why.what() + (latch_mark + way_out), why.detail()),
                  std::chrono::system_clock::now()};
   const auto listener = std::exchange(on_latch_, nullptr);
   changed_.notify_all();
@@ -175,15 +174,19 @@ Result LogState::read_as_owner(const Statement& reading) {
   return result;
 }
 
-std::vector<Entry> LogState::read(int64_t from_idx, size_t max) {
+std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
   const Turn turn = take_turn();
   std::vector<Entry> entries;
   if (from_idx <= committed_) {
-    entries = decode_entries(read_as_owner(pool->rows_of(
-        "oplog_read", {ns, key, from_idx, committed(), std::min<uint64_t>(max, INT64_MAX)})));
+    entries =
+        decode_entries(read_as_owner(max ? read_entries(*pool, ns, key, from_idx, committed(), *max)
+                                         : read_page(*pool, ns, key, from_idx, committed())));
+    if (!max && !entries.empty()) {
+      return entries;  // more committed ones may lie between these and the buffer
+    }
   }
   for (const Entry& entry : buffer_) {
-    if (entry.idx >= from_idx && entries.size() < max) {
+    if (entry.idx >= from_idx && entries.size() < max.value_or(SIZE_MAX)) {
       entries.push_back(entry);
     }
   }

@@ -32,7 +32,8 @@ class LogState : public ProcessLocal {
   int64_t add(std::string payload);
   int64_t commit();
   int64_t append(std::string payload);
-  std::vector<Entry> read(int64_t from_idx, size_t max);
+  // Without max, one page of a replay.
+  std::vector<Entry> read(int64_t from_idx, std::optional<size_t> max);
   void transact(const Work& work);
   void check();
   // One attempt for all. Returns the last idx of those that it has committed; the others are left

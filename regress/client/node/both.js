@@ -44,6 +44,25 @@ test('entries come back exact, in order and across pages', async (t) => {
     Array.from({ length: 1002 }, (_, i) => i + 2));
 });
 
+test('a replay holds few large entries', async (t) => {
+  const owner = await own(t), me = `'app', '${owner.key}', ${owner.epoch}, '${owner.writer}'`;
+  for (let i = 0; i < 11; ++i) await owner.append(Buffer.alloc(i < 3 ? 1 : 2 ** 20));
+  const seen = [];
+  for await (const { idx } of owner.read()) {
+    if (seen.push(idx) > 1) continue;
+    // What is yielded after the trim was held in memory.
+    await ask(`SELECT fence.fenced_drop_prefix(${me}, 11)`);
+    await ask(`SELECT fence.fenced_append_text(${me}, ${2n ** 63n - 1n}, 'last')`);
+  }
+  assert.deepEqual(seen, [1n, 2n, 3n, 4n, 5n, 6n, 7n, 2n ** 63n - 1n]);
+});
+
+test('the detail is found whatever the names', async (t) => {
+  const key = `${newKey()} {b} {"code":"ZF002"}`, owner = await own(t, {}, connect, key);
+  await takeOver(owner);
+  await assert.rejects(owner.check(), (error) => error.detail.key === key);
+});
+
 test('a rollback takes the calls from inside with it, and no call from outside', async (t) => {
   const owner = await own(t);
   let entered;

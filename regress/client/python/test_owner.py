@@ -114,6 +114,38 @@ async def test_an_owner_writes_and_its_successor_continues(own, database):
 
 @everywhere
 @in_loop
+async def test_a_replay_holds_few_large_entries(own, database, monkeypatch):
+    monkeypatch.setenv("PGOPTIONS", "-c bytea_output=escape -c search_path=")
+    monkeypatch.setenv("PGCLIENTENCODING", "LATIN1")
+    payloads = [b"\0\xff\\"] * 3 + [b"x" * 2**20] * 8
+    async with own() as owner:
+        for payload in payloads:
+            await do(owner.append(payload))
+        entries = owner.read()
+        first = await entries.__anext__() if inspect.isasyncgen(entries) else next(entries)
+        # What is yielded after the trim was held in memory.
+        me = owner.epoch, owner.writer
+        database.rows("SELECT fenced_drop_prefix('bank', '7', ?, ?, 11)", *me)
+        database.rows("SELECT fenced_append('bank', '7', ?, ?, ?, ?)", *me, 2**63 - 1, b"last")
+        rest = [e async for e in entries] if inspect.isasyncgen(entries) else list(entries)
+    assert [entry.payload for entry in (first, *rest)] == payloads[:7] + [b"last"]
+
+
+@pytest.mark.parametrize("engine, awaits", [("sqlite", False)])
+@pytest.mark.parametrize("table", ["a {b}", 'a {"code":"ZF'])
+@in_loop
+async def test_the_detail_is_found_whatever_the_names(own, database, table):
+    quoted = '"' + table.replace('"', '""') + '"'
+    database.rows(f"CREATE TABLE {quoted}(id text PRIMARY KEY NOT NULL)")
+    database.rows("""SELECT fence_protect(?, 'bank', '["id"]')""", table)
+    async with own() as owner:
+        with pytest.raises(fencedb.FenceError) as raised, owner.transaction() as db:
+            db.execute(f"INSERT INTO {quoted} VALUES (?)", (table,))
+    assert (raised.value.code, raised.value.detail["key"]) == ("ZF005", table)
+
+
+@everywhere
+@in_loop
 async def test_an_error_rolls_back_and_stays_the_callers_own(own, database):
     async with own() as owner:
         with pytest.raises((psycopg.IntegrityError, sqlite3.IntegrityError)):

@@ -1,0 +1,120 @@
+#include "client/src/url.h"
+
+#include <charconv>
+#include <filesystem>
+#include <sstream>
+
+namespace fence {
+inline namespace client {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+[[noreturn]] void reject_memory() {
+  throw ProgrammingError(
+      "sqlite: URL must contain a file path, because connections cannot share an in-memory "
+      "database");
+}
+
+bool skip(std::string_view prefix, std::string* text) {
+  const bool found = text->rfind(prefix, 0) == 0;
+  text->erase(0, found ? prefix.size() : 0);
+  return found;
+}
+
+// A % that begins no escape stands for itself. So does %00, which would cut the path short.
+std::string decoded(const std::string& text) {
+  std::string plain;
+  for (size_t at = 0; at < text.size(); ++at) {
+    unsigned char byte = 0;
+    const char* digits = text.data() + at + 1;
+    const bool escape = text[at] == '%' && at + 2 < text.size() &&
+                        std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2 &&
+                        byte != 0;
+    plain += escape ? static_cast<char>(byte) : text[at];
+    at += escape ? 2 : 0;
+  }
+  return plain;
+}
+
+// Other parameters are meant for the application's driver. They never reach SQLite, where nolock or
+// immutable would switch off the locking that fencing depends on.
+void apply_parameters(const std::string& query, Place* place) {
+  std::istringstream parameters(query);
+  for (std::string one; std::getline(parameters, one, '&');) {
+    if (one == "mode=memory" || one == "vfs=memdb") {
+      reject_memory();
+    }
+    if (skip("mode=", &one)) {
+      if (one != "ro" && one != "rw" && one != "rwc") {
+        throw ProgrammingError("mode in a sqlite: URL must be ro, rw or rwc");
+      }
+      place->may_write = one != "ro";
+      place->may_create = one == "rwc";
+    }
+  }
+}
+
+// The length of the leading part that exists as it is written. Release 0.1.0 took ? and % for
+// ordinary characters, and a second file would give each key a second owner.
+size_t literal_length(const std::string& path) {
+  std::error_code ignored;
+  if (fs::exists(path, ignored)) {
+    return path.size();
+  }
+  size_t length = 0;
+  for (size_t slash = path.find('/');
+       slash != std::string::npos && fs::is_directory(path.substr(0, slash + 1), ignored);
+       slash = path.find('/', length)) {
+    length = slash + 1;
+  }
+  return length;
+}
+
+// rest: what follows the scheme.
+Place locate_file(std::string rest) {
+  if (literal_length(rest) == 0) {
+    skip("file:", &rest);
+  }
+  // Drivers agree that sqlite://app.db is relative, since a file has no host.
+  if (skip("//", &rest)) {
+    if (skip("localhost/", &rest)) {
+      rest.insert(0, "/");
+    } else if (rest.find('@') < rest.find_first_of("/?")) {
+      throw ProgrammingError(
+          "sqlite: URL must not contain a user or a host; hint: use sqlite:relative.db or "
+          "sqlite:/absolute.db");
+    }
+  }
+  Place place{Engine::sqlite, ""};
+  const size_t literal = literal_length(rest);
+  const size_t query = rest.find('?', literal);
+  if (query != std::string::npos) {
+    apply_parameters(rest.substr(query + 1), &place);
+  }
+  const std::string path = rest.substr(0, literal) + decoded(rest.substr(literal, query - literal));
+  if (path.empty() || path == ":memory:" || path == "/:memory:") {
+    reject_memory();
+  }
+  // Later connections must find the same file, wherever the process has gone by then.
+  place.name = fs::absolute(path);
+  return place;
+}
+
+}  // namespace
+
+Place locate(const std::string& url) {
+  if (std::string rest = url; url.find('\0') == std::string::npos) {
+    if (skip("postgresql://", &rest) || skip("postgres://", &rest)) {
+      return {Engine::postgresql, url};
+    }
+    if (skip("sqlite:", &rest) || skip("sqlite3:", &rest) || skip("file:", &rest)) {
+      return locate_file(rest);
+    }
+  }
+  throw ProgrammingError("database URL must begin with postgresql:// or sqlite:");
+}
+
+}  // namespace client
+}  // namespace fence
