@@ -19,8 +19,12 @@ COMMENT ON COLUMN fence_internal.request.flushed IS
 CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.request FOR EACH ROW EXECUTE FUNCTION fence_internal.guard();
 CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.request FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
 ALTER TABLE fence_internal.request ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
--- Changes nothing, but makes open sessions look up Fence's tables again.
-ALTER TABLE fence_internal.delegation SET (fillfactor = 50);
+CREATE UNLOGGED SEQUENCE fence_internal.delegations_ended CACHE 1;
+COMMENT ON SEQUENCE fence_internal.delegations_ended IS
+'Number of tokens that stood for no current delegation at the last count. At most delegation_counter minus this are held';
+-- This also makes open sessions look up Fence's tables again.
+-- Without deduplication, because a scan can mark a merged entry as dead only if all its rows are.
+CREATE INDEX delegation_holder ON fence_internal.delegation(holder, recalled_ms) WITH (deduplicate_items = off);
 
 -- For fence_install(). Creating the triggers again would lock every protected table exclusively.
 UPDATE pg_catalog.pg_trigger AS g SET tgnargs = 1, tgargs = convert_to(jsonb_build_object('namespace', p.namespace,
@@ -1460,7 +1464,8 @@ COMMENT ON COLUMN fence_internal.delegation.hash IS 'Hash of scope and key, used
 COMMENT ON COLUMN fence_internal.delegation.holder IS 'Hash of the holder UUID';
 COMMENT ON COLUMN fence_internal.delegation.first IS 'Counter of the delegation''s first token';
 COMMENT ON COLUMN fence_internal.delegation.counter IS 'Counter of the delegation''s latest token';
-COMMENT ON COLUMN fence_internal.delegation.recalled_ms IS 'Time of the recall, or 0 if the delegation was not recalled';
+COMMENT ON COLUMN fence_internal.delegation.recalled_ms IS
+'Time of the recall, or 0 if the delegation was not recalled. -1 hides a released one from searches by holder';
 COMMENT ON COLUMN fence_internal.delegation.recovery IS
 'Flag returned to the holder. True if the previous holder did not release the key in this incarnation';
 COMMENT ON COLUMN fence_internal.delegation.acquired IS

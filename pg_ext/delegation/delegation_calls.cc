@@ -61,7 +61,7 @@ FENCE_FUNCTION(fence_pg_release_all) {
   check_home({});
   const Life life = find_life();
   int64_t count = 0;
-  DelegationScan scan;
+  auto scan = DelegationScan::listed(&holder);
   while (scan.next()) {
     const Delegation& one = scan.stored().delegation;
     const Holding by = {holder, one.token()};
@@ -138,9 +138,9 @@ namespace {
 int64_t longest_of_now(std::string_view scope) {
   const Moment moment = moment_of(scope, find_life());
   int64_t longest = 0;
-  DelegationScan scan;
+  auto scan = DelegationScan::of_scope(scope);
   while (scan.next()) {
-    if (scan.name().ns == scope && is_held(scan.stored().delegation, moment)) {
+    if (is_held(scan.stored().delegation, moment)) {
       longest = Max(longest, scan.stored().delegation.deadline_ms - moment.now_ms);
     }
   }

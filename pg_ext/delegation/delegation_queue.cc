@@ -228,9 +228,9 @@ bool is_waited_for(const RecordName& name) {
 bool is_scope_waited_for(std::string_view scope) {
   bool found = false;
   if (find_holders(any_waiter_tag(), AccessExclusiveLock).count > 0) {
-    DelegationScan scan;
+    auto scan = DelegationScan::of_scope(scope);
     while (!found && scan.next()) {
-      found = scan.name().ns == scope && is_waited_for(scan.name());
+      found = is_waited_for(scan.name());
     }
     scan.end();
   }

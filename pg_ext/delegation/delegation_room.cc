@@ -1,6 +1,9 @@
+#include <utility>
+
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/owner_rights.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/record_store.h"
@@ -14,22 +17,22 @@ namespace fence {
 
 namespace {
 
-// What was counted last. Each new delegation takes a counter: as long as fewer of these were given
-// than there was room, there is room.
-struct Room {
+// What a count leaves behind: its counter minus the delegations that it found. Each new delegation
+// takes a counter, so at a later one no more than `counter - ended` are held.
+struct Count {
   Oid table = InvalidOid;
   WriterHash holder{};
-  int max_delegations = 0;
-  int max_of_holder = 0;
-  int64_t full_at = 0;  // counter
-};
-Room room;
+  int64_t ended = 0;
 
-bool is_known(const WriterHash& holder) {
-  return room.table == relations().delegation.table && room.holder == holder &&
-         room.max_delegations == settings.max_delegations &&
-         room.max_of_holder == settings.max_delegations_per_holder;
-}
+  // More ended than were given: the counter was set back, or a crash has reset it alone.
+  bool leaves_room(int64_t counter, int most) const {
+    return table == relations().delegation.table &&
+           ((ended <= counter && counter - ended < most) || !layer(Layer::cache_room));
+  }
+};
+Count of_all;
+// Two holders to a place, so that two who take turns never push each other out.
+Count of_holders[256][2];
 
 void refuse_full(const RecordName& name, const Reason& reason, int64_t cap) {
   Refusal refusal = about(name, reason, cap);
@@ -37,28 +40,55 @@ void refuse_full(const RecordName& name, const Reason& reason, int64_t cap) {
   raise_error(refusal);
 }
 
-void count_room(const RecordName& name, const WriterHash& holder, int64_t counter,
-                const Moment& moment) {
-  int all = 0;
-  int of_holder = 0;
-  DelegationScan scan;
+// holder: nullptr for everybody's.
+Count count_held(const RecordName& name, const WriterHash* holder, int64_t counter,
+                 const Moment& moment) {
+  int held = 0;
+  auto scan = DelegationScan::listed(holder);
   while (scan.next()) {
-    if (is_held(scan.stored().delegation, moment) && !same_record(scan.name(), name)) {
-      ++all;
-      of_holder += scan.stored().delegation.holder == holder ? 1 : 0;
+    const Delegation& one = scan.stored().delegation;
+    if (is_held(one, moment) && !same_record(scan.name(), name) &&
+        (holder == nullptr || one.holder == *holder)) {
+      ++held;
     }
   }
   scan.end();
-  if (all >= settings.max_delegations) {
-    refuse_full(name, reasons::too_many_delegations, settings.max_delegations);
+  const int most =
+      holder == nullptr ? settings.max_delegations : settings.max_delegations_per_holder;
+  if (held >= most) {
+    refuse_full(name,
+                holder == nullptr ? reasons::too_many_delegations : reasons::too_many_of_holder,
+                most);
   }
-  if (of_holder >= settings.max_delegations_per_holder) {
-    refuse_full(name, reasons::too_many_of_holder, settings.max_delegations_per_holder);
+  return {relations().delegation.table, holder == nullptr ? WriterHash() : *holder, counter - held};
+}
+
+// Sessions share this count, so that a new one need not look at the locks of all others.
+void check_room_of_all(const RecordName& name, int64_t counter, const Moment& moment) {
+  if (of_all.leaves_room(counter, settings.max_delegations)) {
+    return;
   }
-  room = {relations().delegation.table, holder, settings.max_delegations,
-          settings.max_delegations_per_holder,
-          counter +
-              Min(settings.max_delegations - all, settings.max_delegations_per_holder - of_holder)};
+  const Oid shared = relations().delegations_ended;
+  of_all = {relations().delegation.table, {}, OidIsValid(shared) ? last_value_of(shared) : 0};
+  if (of_all.leaves_room(counter, settings.max_delegations)) {
+    return;
+  }
+  of_all = count_held(name, nullptr, counter, moment);
+  if (OidIsValid(shared) && of_all.ended > 0) {
+    set_last_value(shared, of_all.ended);
+  }
+}
+
+void check_room_of(const WriterHash& holder, const RecordName& name, int64_t counter,
+                   const Moment& moment) {
+  Count* both = of_holders[holder.bytes[0]];
+  if (both[0].holder != holder) {
+    std::swap(both[0], both[1]);
+  }
+  if (both[0].holder != holder ||
+      !both[0].leaves_room(counter, settings.max_delegations_per_holder)) {
+    both[0] = count_held(name, &holder, counter, moment);
+  }
 }
 
 // A request that comes late finds its answer until then.
@@ -74,9 +104,8 @@ constexpr int rows_of_page = 25;
 
 void check_room(const RecordName& name, const WriterHash& holder, int64_t counter,
                 const Moment& moment) {
-  if (!is_known(holder) || (counter >= room.full_at && layer(Layer::cache_room))) {
-    count_room(name, holder, counter, moment);
-  }
+  check_room_of_all(name, counter, moment);
+  check_room_of(holder, name, counter, moment);
 }
 
 // Who did not release is remembered as long as there is room: the next holder has to know.

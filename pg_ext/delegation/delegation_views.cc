@@ -72,15 +72,22 @@ FENCE_FUNCTION(fence_pg_delegations) {
 FENCE_FUNCTION(fence_pg_pending) {
   const WriterHash holder = read_holder(Arguments(fcinfo), 0);
   Rows rows(fcinfo);
-  for_each_seen([&](const RecordName& name, const StoredDelegation& stored, const Moment& moment) {
-    const Delegation& one = stored.delegation;
-    if (one.holder == holder && is_held(one, moment) &&
+  if (RecoveryInProgress()) {
+    return 0;
+  }
+  const Life life = find_life();
+  auto scan = DelegationScan::listed(&holder);
+  while (scan.next()) {
+    const RecordName& name = scan.name();
+    const Delegation& one = scan.stored().delegation;
+    if (one.holder == holder && is_held(one, moment_of(name.ns, life)) && may_read(name.ns) &&
         (one.recalled_ms != 0 || is_waited_for(name))) {
       Datum values[3] = {text_datum(name.ns), text_datum(name.key), token_datum(one)};
       bool nulls[3] = {};
       rows.add(values, nulls);
     }
-  });
+  }
+  scan.end();
   return 0;
 }
 

@@ -208,7 +208,7 @@ int find_own_locks(const WriterHash& holder, RecordName** locks) {
   int room = 64;
   *locks = static_cast<RecordName*>(palloc(sizeof **locks * static_cast<size_t>(room)));
   const Life life = find_life();
-  DelegationScan scan;
+  auto scan = DelegationScan::listed(&holder);
   while (scan.next()) {
     const Delegation& one = scan.stored().delegation;
     const bool held = one.holder == holder && is_held(one, moment_of(scan.name().ns, life));

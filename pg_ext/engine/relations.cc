@@ -60,7 +60,8 @@ const OwnTable* find_known(Oid relation) {
 // Counts and nothing else: it may come in the middle of a call that uses the numbers.
 void on_relation_change(Datum, Oid relation) {
   if (looking_up || relation == InvalidOid || relation == known.distributed ||
-      relation == known.life_began || find_known(relation) != nullptr) {
+      relation == known.life_began || relation == known.delegations_ended ||
+      find_known(relation) != nullptr) {
     ++changes;
   }
 }
@@ -148,13 +149,15 @@ const Relations& relations() {
   found.home = find(shapes::home, schema);
   found.incarnation = find(shapes::incarnation, schema);
   found.life = find(shapes::life, schema);
-  found.delegation = find(shapes::delegation, schema);
   found.external_scope = find(shapes::external_scope, schema);
   found.token_floor = find(shapes::token_floor, schema);
   if (OidIsValid(get_relname_relid(shapes::request.name, schema))) {
     found.request = find(shapes::request, schema);
     found.lease = find(shapes::lease, schema);
   }
+  found.delegation =
+      find(found.format() == 1 ? shapes::delegation_of_format_1 : shapes::delegation, schema);
+  found.delegations_ended = get_relname_relid("delegations_ended", schema);
   found.delegation_counter = get_relname_relid("delegation_counter", schema);
   found.life_began = get_relname_relid("life_began", schema);
   known = found;

@@ -31,7 +31,7 @@ struct Relations {
   OwnTable home;
   OwnTable incarnation;
   OwnTable life;                  // as a standby does not have it
-  OwnTable delegation;            // (scope, key); likewise
+  OwnTable delegation;            // (scope, key); likewise; second: (holder, recalled_ms)
   OwnTable external_scope;        // (scope)
   OwnTable token_floor;           // (scope, key)
   OwnTable request;               // (mark, incarnation, counter); not in the schema of 0.1.0
@@ -39,6 +39,7 @@ struct Relations {
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
+  Oid delegations_ended = InvalidOid;  // not in the schema of 0.1.0
   Oid life_began = InvalidOid;
 
   // The format of the schema: 1 until a database of 0.1.0 has had ALTER EXTENSION fence UPDATE.
@@ -107,6 +108,7 @@ class IndexScan {
   void at_most(int64_t number);
   void above(int64_t number);
   void at_most_time(TimestampTz time);
+  void any() { ++column_; }
 
   void begin(Snapshot snapshot);
   bool next(ScanDirection direction = ForwardScanDirection);

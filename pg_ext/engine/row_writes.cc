@@ -110,7 +110,8 @@ void RowWriter::end() {
   table_close(table_, NoLock);
 }
 
-bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls) {
+bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls,
+                 ItemPointer new_place) {
   CheckCmdReplicaIdentity(table, CMD_UPDATE);
   TupleTableSlot* slot = table_slot_create(table, nullptr);
   const auto columns = static_cast<size_t>(RelationGetNumberOfAttributes(table));
@@ -131,6 +132,9 @@ bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool
   CommandCounterIncrement();
   if (result == TM_Ok) {
     fire_row_triggers(table, row, slot->tts_tid);
+    if (new_place != nullptr) {
+      *new_place = slot->tts_tid;
+    }
   }
   ExecDropSingleTupleTableSlot(slot);
   return result == TM_Ok;

@@ -36,7 +36,8 @@ class RowWriter {
 
 // Puts another row of the same key in the place of one that a scan of this transaction sees,
 // unless another transaction that is still open has touched that: then false, at once.
-bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls);
+bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls,
+                 ItemPointer new_place = nullptr);
 
 // Removes a row that a scan of this transaction sees, unless another transaction that is
 // still open has touched it: then false, at once. True where it is gone already.

@@ -274,7 +274,12 @@ const TableShape home = {"home", home_shape, home_columns, {"home_pkey", {1}}, {
 const TableShape incarnation = {
     "incarnation", incarnation_shape, incarnation_columns, {"incarnation_pkey", {1}}, {}};
 const TableShape life = {"life", life_shape, life_columns, {"life_pkey", {1}}, {}};
-const TableShape delegation = {
+const TableShape delegation = {"delegation",
+                               delegation_shape,
+                               delegation_columns,
+                               {"delegation_pkey", {1, 2}},
+                               {"delegation_holder", {4, 10}}};
+const TableShape delegation_of_format_1 = {
     "delegation", delegation_shape, delegation_columns, {"delegation_pkey", {1, 2}}, {}};
 const TableShape external_scope = {"external_scope",
                                    external_scope_shape,

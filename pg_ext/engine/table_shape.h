@@ -45,6 +45,7 @@ extern const TableShape home;
 extern const TableShape incarnation;
 extern const TableShape life;
 extern const TableShape delegation;
+extern const TableShape delegation_of_format_1;
 extern const TableShape external_scope;
 extern const TableShape token_floor;
 extern const TableShape request;

@@ -29,6 +29,10 @@ enum Column {
 };
 static_assert(column_count == delegation_columns, "as many as the table has");
 
+// In recalled_ms, which means nothing after a release. A partial index would be one that sessions
+// with the library of 0.1.0 refuse.
+constexpr int64_t unlisted_mark = -1;
+
 // Of a holder that cannot be: no call is his, and his deadline passes.
 StoredDelegation stored_of(TupleTableSlot* row) {
   StoredDelegation stored;
@@ -39,7 +43,8 @@ StoredDelegation stored_of(TupleTableSlot* row) {
   one.first = number_at(row, column_first);
   one.counter = number_at(row, column_counter);
   one.deadline_ms = number_at(row, column_deadline_ms);
-  one.recalled_ms = number_at(row, column_recalled_ms);
+  stored.unlisted = number_at(row, column_recalled_ms) == unlisted_mark;
+  one.recalled_ms = stored.unlisted ? 0 : number_at(row, column_recalled_ms);
   one.released = flag_at(row, column_released);
   one.recovery = flag_at(row, column_recovery);
   stored.acquired = static_cast<uint64_t>(number_at(row, column_acquired));
@@ -102,7 +107,8 @@ void write_delegation(const RecordName& name, const StoredDelegation& stored) {
   values[column_first] = Int64GetDatum(one.first);
   values[column_counter] = Int64GetDatum(one.counter);
   values[column_deadline_ms] = Int64GetDatum(one.deadline_ms);
-  values[column_recalled_ms] = Int64GetDatum(one.recalled_ms);
+  values[column_recalled_ms] =
+      Int64GetDatum(one.released && stored.unlisted ? unlisted_mark : one.recalled_ms);
   values[column_released] = BoolGetDatum(one.released);
   values[column_recovery] = BoolGetDatum(one.recovery);
   values[column_acquired] = Int64GetDatum(static_cast<int64_t>(stored.acquired));
@@ -129,11 +135,44 @@ DelegationScan::DelegationScan(BlockNumber page)
   }
 }
 
+// Unlike SnapshotAny, this one marks the index entries of dead rows, which later scans then skip.
+DelegationScan::DelegationScan(const IndexScan& keyed)
+    : table_(keyed.table()), snapshot_(RegisterSnapshot(GetLatestSnapshot())), by_index_(keyed) {
+  auto* not_dead = static_cast<Snapshot>(palloc0(sizeof(SnapshotData)));
+  InitNonVacuumableSnapshot(*not_dead, GlobalVisTestFor(table_));
+  by_index_->begin(not_dead);
+  row_ = by_index_->row();
+}
+
+DelegationScan DelegationScan::of_scope(std::string_view scope) {
+  IndexScan scan(relations().delegation);
+  scan.equal(scope);
+  return DelegationScan(scan);
+}
+
+DelegationScan DelegationScan::listed(const WriterHash* holder) {
+  if (relations().format() == 1) {
+    return {};
+  }
+  IndexScan scan(relations().delegation, &OwnTable::second);
+  if (holder == nullptr) {
+    scan.any();
+  } else {
+    scan.equal_bytes({reinterpret_cast<const char*>(holder->bytes), sizeof holder->bytes});
+  }
+  scan.above(unlisted_mark);
+  return DelegationScan(scan);
+}
+
+bool DelegationScan::next_version() {
+  return by_index_ ? by_index_->next() : table_scan_getnextslot(scan_, ForwardScanDirection, row_);
+}
+
 // With a snapshot of its own a scan would make serializable transactions depend on all of the
 // table.
 bool DelegationScan::next() {
   do {
-    if (!table_scan_getnextslot(scan_, ForwardScanDirection, row_)) {
+    if (!next_version()) {
       return false;
     }
   } while (!table_tuple_satisfies_snapshot(table_, row_, snapshot_));
@@ -143,8 +182,12 @@ bool DelegationScan::next() {
 }
 
 void DelegationScan::end() {
-  table_endscan(scan_);
   UnregisterSnapshot(snapshot_);
+  if (by_index_) {
+    by_index_->end();
+    return;
+  }
+  table_endscan(scan_);
   ExecDropSingleTupleTableSlot(row_);
   table_close(table_, NoLock);
 }

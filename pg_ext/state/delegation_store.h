@@ -3,11 +3,13 @@
 #define FENCE_PG_EXT_DELEGATION_STORE_H
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 #include "core/delegation/delegation.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
+#include "pg_ext/engine/relations.h"
 
 namespace fence {
 
@@ -19,6 +21,8 @@ struct StoredDelegation {
   // none.
   uint64_t flush_to = 0;
   std::string_view request;  // lives as long as the memory context; empty: none
+  // Only of a released one: DelegationScan::listed() does not come by it.
+  bool unlisted = false;
   ItemPointerData row{};
 };
 
@@ -39,16 +43,24 @@ class DelegationScan {
   DelegationScan() : DelegationScan(InvalidBlockNumber) {}
   // Of one page of the table, which it must have.
   explicit DelegationScan(BlockNumber page);
+  static DelegationScan of_scope(std::string_view scope);
+  // All that are not released, and a few that are; holder: nullptr for everybody's. The schema of
+  // 0.1.0 has no index for this and yields every row, so the caller must still check each.
+  static DelegationScan listed(const WriterHash* holder);
   bool next();
   const RecordName& name() const { return name_; }
   const StoredDelegation& stored() const { return stored_; }
   void end();
 
  private:
+  explicit DelegationScan(const IndexScan& keyed);
+  bool next_version();
+
   Relation table_;
   TupleTableSlot* row_;
   Snapshot snapshot_;
-  TableScanDesc scan_;
+  TableScanDesc scan_ = nullptr;
+  std::optional<IndexScan> by_index_;
   RecordName name_;
   StoredDelegation stored_;
 };

@@ -1,5 +1,8 @@
 #include "pg_ext/txn/released_locks.h"
 
+#include <cstring>
+#include <iterator>
+
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
@@ -34,6 +37,54 @@ void make_room_to_wake() {
       AllocSetContextCreate(TopTransactionContext, "fence wake", block, block, 8 * block);
 }
 
+// A released lock is unlisted, so that calls about its holder's locks do not pay for it. That takes
+// new index entries, and again at the next grant. So the few locks that this session releases again
+// and again stay listed, until another lock takes their place here.
+struct Released {
+  uint64_t hash;
+  char* scope;  // nullptr unless it was left listed
+  char* key;
+};
+Released lately[64];
+
+char* keep_text(std::string_view text) {
+  auto* copy = static_cast<char*>(MemoryContextAllocZero(TopMemoryContext, text.size() + 1));
+  return static_cast<char*>(std::memcpy(copy, text.data(), text.size()));
+}
+
+// The key is not locked while somebody holds it: his delegation_renew_all would leave it out.
+void unlist(const RecordName& name) {
+  if (!read_delegation(name).delegation.released ||
+      !try_hold_lock(key_tag(name.hash), ExclusiveLock)) {
+    return;
+  }
+  StoredDelegation stored = read_delegation(name);
+  if (!stored.delegation.released) {
+    let_go(key_tag(name.hash), ExclusiveLock);
+  } else if (!stored.unlisted) {
+    stored.unlisted = true;
+    write_delegation(name, stored);
+  }
+}
+
+bool stays_listed(const RecordName& name) {
+  Released& place = lately[name.hash % std::size(lately)];
+  const Released before = place;
+  if (before.hash == name.hash) {
+    if (before.scope == nullptr) {
+      place = {name.hash, keep_text(name.ns), keep_text(name.key)};
+    }
+    return true;
+  }
+  place = {name.hash, nullptr, nullptr};
+  if (before.scope != nullptr) {
+    unlist({before.scope, before.key, before.hash, Kind::delegation});
+    pfree(before.scope);
+    pfree(before.key);
+  }
+  return false;
+}
+
 }  // namespace
 
 // What this very transaction commits under it is flushed at once, and all before it.
@@ -61,6 +112,7 @@ void give_back(const Assertions& released, const Assertions& asserted) {
       ForceSyncCommit();
     }
     stored.delegation.released = true;
+    stored.unlisted = !stays_listed(one.name);
     stored.flush_to = wrote ? 0 : flush_position(stored, released.count());
     write_delegation(one.name, stored);
   }

@@ -97,11 +97,12 @@ def test_trim_of_another_session_is_heeded(home):
     assert outcome(home.append, 1, 4, by=writer) == "ZF013"
 
 
-def test_room_that_another_session_has_used_is_gone(home):
+@pytest.mark.parametrize("limit", ["max_delegations", "max_delegations_per_holder"])
+def test_room_that_another_session_has_used_is_gone(home, limit):
     """cache_room"""
-    holder = home.connect(options="-c fence.max_delegations=2")
+    holder = home.connect(options=f"-c fence.{limit}=2")
     Lock(holder, "a").grant(1)
-    Lock(home.observer, "b").grant(2)
+    Lock(home.observer, "b").grant(1)
     rewrite(home, "delegation")
     assert outcome(Lock(holder, "c").grant, 1) == "ZF011"
 

@@ -27,7 +27,7 @@ CREATE TABLE fence_internal.incarnation(
 );
 COMMENT ON TABLE fence_internal.incarnation IS 'Highest home incarnation under which this database has granted tokens';
 
--- The five that follow come and go together: a crash, a failover and a base backup empty them. So a
+-- The six that follow come and go together: a crash, a failover and a base backup empty them. So a
 -- grant writes no WAL but its commit record, and nobody waits for a flush.
 CREATE UNLOGGED TABLE fence_internal.life(
   incarnation bigint NOT NULL PRIMARY KEY,
@@ -65,12 +65,15 @@ CREATE UNLOGGED TABLE fence_internal.delegation(
   request text COLLATE "C",
   PRIMARY KEY (scope, key)
 ) WITH (fillfactor = 50);
+-- Without deduplication, because a scan can mark a merged entry as dead only if all its rows are.
+CREATE INDEX delegation_holder ON fence_internal.delegation(holder, recalled_ms) WITH (deduplicate_items = off);
 COMMENT ON TABLE fence_internal.delegation IS 'Latest delegation of each key, even if it has ended';
 COMMENT ON COLUMN fence_internal.delegation.hash IS 'Hash of scope and key, used in lock tags';
 COMMENT ON COLUMN fence_internal.delegation.holder IS 'Hash of the holder UUID';
 COMMENT ON COLUMN fence_internal.delegation.first IS 'Counter of the delegation''s first token';
 COMMENT ON COLUMN fence_internal.delegation.counter IS 'Counter of the delegation''s latest token';
-COMMENT ON COLUMN fence_internal.delegation.recalled_ms IS 'Time of the recall, or 0 if the delegation was not recalled';
+COMMENT ON COLUMN fence_internal.delegation.recalled_ms IS
+'Time of the recall, or 0 if the delegation was not recalled. -1 hides a released one from searches by holder';
 COMMENT ON COLUMN fence_internal.delegation.recovery IS
 'Flag returned to the holder. True if the previous holder did not release the key in this incarnation';
 COMMENT ON COLUMN fence_internal.delegation.acquired IS
@@ -97,6 +100,9 @@ COMMENT ON COLUMN fence_internal.request.flushed IS
 -- Outside transactions: what they have given or noted stays also where a grant is refused.
 CREATE UNLOGGED SEQUENCE fence_internal.delegation_counter CACHE 1;
 COMMENT ON SEQUENCE fence_internal.delegation_counter IS 'Source of the counter in delegation tokens';
+CREATE UNLOGGED SEQUENCE fence_internal.delegations_ended CACHE 1;
+COMMENT ON SEQUENCE fence_internal.delegations_ended IS
+'Number of tokens that stood for no current delegation at the last count. At most delegation_counter minus this are held';
 CREATE UNLOGGED SEQUENCE fence_internal.life_began CACHE 1;
 COMMENT ON SEQUENCE fence_internal.life_began IS
 'Time of the first grant request in this incarnation (lower 40 bits), and the session that recorded it';
