@@ -53,7 +53,7 @@ def test_status_of_many_keys(database: Any, url: str, monkeypatch: pytest.Monkey
         assert output_and_peak(url, f"status {form}", 19_000_000)[1] < 30
 
     def status(*words: str) -> str:
-        return subprocess.check_output([FENCE, "-d", url, "status", "-n", "1500", *words], text=True)
+        return subprocess.check_output([FENCE, "-d", url, "status", "-n1500", *words], text=True)
 
     spooled = status(), status("--json")
     assert [row["key"] for row in json.loads(spooled[1])["keys"]] == keys[:1500]

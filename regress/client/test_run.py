@@ -160,7 +160,8 @@ def test_a_takeover_ends_the_command(run, database):
     assert "got TERM" in program.said() and "ownership was lost: ZF001" in program.said()
 
 
-@pytest.mark.parametrize("key", ["a;b", "a; this handle is latched (permanently stopped): to continue, b"])
+@pytest.mark.parametrize("key", [
+    "a;b", "a; this handle is latched (permanently stopped): to continue, b"])
 def test_the_report_of_a_loss_keeps_a_key_with_a_semicolon(run, key):
     take_over = f"unset FENCE_WRITER; {FENCE} claim n '{key}' 9 >/dev/null; sleep 30"
     said = fence(f"run n '{key}' --lease {LEASE} -- sh -c \"{take_over}\"", status=3)
