@@ -1,9 +1,11 @@
-"""Appends and protected tables on SQLite, measured by separate programs."""
+"""Appends, reads and protected tables on SQLite."""
 import json
 import os
 import subprocess
 import tempfile
 from pathlib import Path
+
+import sqlite_driver
 
 PROGRAMS = {"sqlite": "SQLite: appends", "sqlite_protected": "SQLite: protected tables"}
 
@@ -18,3 +20,5 @@ def run(server, scale, report):
             report.say(f"### {title}")
             report.say(printed if "\n|" in printed else f"```text\n{printed}\n```")
             report.figures |= json.loads(figures.read_text())
+    with tempfile.TemporaryDirectory() as folder:
+        sqlite_driver.run(Path(folder), server.build / "sqlite/fence.so", scale.sqlite_rounds, report)
