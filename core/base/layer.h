@@ -121,7 +121,7 @@ enum class Layer {
   cache_home,          // PostgreSQL: and the membership
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
   cache_clock,         // PostgreSQL: and which run of the clock leases are counted in
-  cache_room,  // PostgreSQL: delegations are counted anew when the room of then may be used up
+  cache_room,          // delegations are counted anew when the room of then may be used up
 };
 
 // static: a test build compiles anew only the files that name a layer which it leaves out.

@@ -11,7 +11,6 @@
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/delegation_store.h"
-#include "sqlite_ext/state/lease_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
@@ -86,8 +85,7 @@ bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
     row.kind = "record gone";
     row.add(text_field(name.ns));
     row.add(text_field(name.key));
-    return write_row(connection, Sql::delete_record, row, failure) &&
-           (state.format < leases_format || purge_key_lease(connection, name, failure));
+    return write_row(connection, Sql::delete_record, row, failure);
   };
   if (!merge_floors(connection, call, &state, count, failure)) {
     return false;

@@ -142,7 +142,7 @@ struct PendingTable : RowsTable<PendingTable> {
         !prepare_rows(connection,
                       "SELECT scope, key, printf('%016x-%016x-%016x', epoch, incarnation, counter),"
                       " ?1 FROM main.fence_delegation_v1 d WHERE holder = ?2 AND released = 0"
-                      " AND epoch = ?3 AND incarnation = ?4 AND deadline_ms > ?5"
+                      " AND epoch = ?3 AND +incarnation = ?4 AND deadline_ms > ?5"
                       " AND (recalled_ms > ?5 - ?6 OR recalled_ms > 0 AND EXISTS ("
                       "SELECT 1 FROM main.fence_scope_v1 s WHERE s.scope = d.scope"
                       " AND effects = 'external')"

@@ -104,32 +104,16 @@ bool Grant::check_room(Failure* failure) noexcept {
   const bool counted = before.exists && !before.released && before.deadline_ms > now_ms &&
                        before.reign.incarnation == state_.home.life.incarnation;
   const WriterHash& holder = call_.lock.by.holder;
-  int64_t most = 0;
-  int64_t most_of_holder = 0;
-  int64_t stored = 0;
-  if (!read_setting(connection_, "max_delegations", &most, failure) ||
-      !read_setting(connection_, "max_delegations_per_holder", &most_of_holder, failure) ||
-      !count_stored(connection_, &stored, failure)) {
-    return false;
-  }
-  int64_t live = 0;
-  if (stored >= most && !counted) {
-    if (!count_live(connection_, state_.home, nullptr, now_ms, &live, failure)) {
-      return false;
-    }
-    if (live >= most) {
-      return refuse(reasons::too_many_delegations, most, failure);
-    }
-  }
-  if (stored >= most_of_holder && !(counted && before.holder == holder)) {
-    if (!count_live(connection_, state_.home, &holder, now_ms, &live, failure)) {
-      return false;
-    }
-    if (live >= most_of_holder) {
-      return refuse(reasons::too_many_of_holder, most_of_holder, failure);
-    }
-  }
-  return true;
+  const auto check = [&](const char* setting, const WriterHash* of, const Reason& reason) {
+    int64_t most = 0;
+    bool room = false;
+    return read_setting(connection_, setting, &most, failure) &&
+           has_room(connection_, state_.home, of, now_ms, most, &room, failure) &&
+           (room || refuse(reason, most, failure));
+  };
+  return (counted || check("max_delegations", nullptr, reasons::too_many_delegations)) &&
+         ((counted && before.holder == holder) ||
+          check("max_delegations_per_holder", &holder, reasons::too_many_of_holder));
 }
 
 bool Grant::check_quarantine(Failure* failure) noexcept {

@@ -73,6 +73,7 @@ struct Connection {
   int64_t incarnation_seen = 0;
   int64_t counter_seen = 0;
   LockWatch lock_watch;
+  AssertedKeys live_counts;  // see has_room
   OwedSynchronous owed_synchronous;
   // Of the refusal of a call: its space and an address live on while the call fails.
   ShardNames shard_names;

@@ -17,6 +17,9 @@ namespace {
   "SELECT scope, key, holder, epoch, incarnation, first, counter, deadline_ms, " \
   "recalled_ms, released, recovery, request, seal FROM main.fence_delegation_v1"
 
+// Leads SQLite to the index by holder, the only one that leaves released delegations out.
+#define WHERE_LIVE " WHERE +incarnation = ?1 AND +deadline_ms > ?2 AND released = 0"
+
 #define RECEIPT_ROWS                                                            \
   "SELECT counter, mark, epoch, incarnation, deadline_ms, recovery, seal FROM " \
   "main.fence_request_v1"
@@ -25,7 +28,8 @@ namespace {
 static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 
 // "= +?1": newer versions of SQLite plan by the value of a bare parameter, and so prepare the
-// statement anew whenever its bindings are cleared.
+// statement anew whenever its bindings are cleared. "+column" keeps it from choosing an index for
+// that column's sake.
 constexpr const char* texts[] = {
     "BEGIN IMMEDIATE",
     "COMMIT",
@@ -133,7 +137,7 @@ constexpr const char* texts[] = {
     "SELECT shard, epoch, seen, owner, writer, next, since_ms, seal FROM main.fence_shard_v1"
     " WHERE space = +?1 ORDER BY shard",
     "SELECT shard, epoch, seen, owner, writer, next, since_ms, seal FROM main.fence_shard_v1"
-    " WHERE space = +?1 AND owner = +?2 ORDER BY shard",
+    " WHERE space = +?1 AND owner = +?2 ORDER BY +shard",
     "INSERT INTO main.fence_shard_v1(space, shard, epoch, seen, owner, writer, next, since_ms, "
     "seal)"
     " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
@@ -175,16 +179,12 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_scope_v1 SET effects = ?2, longest_ms = ?3, before_ms = ?4,"
     " incarnation = ?5, seal = ?6 WHERE scope = +?1",
     DELEGATION_ROWS " WHERE scope = +?1 AND key = +?2",
-    "SELECT count(*) FROM main.fence_delegation_v1",
-    "SELECT count(*) FROM main.fence_delegation_v1"
-    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0",
-    "SELECT count(*) FROM main.fence_delegation_v1"
-    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0 AND holder = +?3",
-    "SELECT max(deadline_ms) FROM main.fence_delegation_v1"
-    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0 AND scope = +?3",
+    "SELECT 1 FROM main.fence_delegation_v1 LIMIT 1 OFFSET ?1",
+    "SELECT count(*) FROM main.fence_delegation_v1" WHERE_LIVE,
+    "SELECT count(*) FROM main.fence_delegation_v1" WHERE_LIVE " AND holder = +?3",
+    "SELECT max(deadline_ms) FROM main.fence_delegation_v1" WHERE_LIVE " AND +scope = ?3",
     DELEGATION_ROWS " WHERE holder = +?1 AND released = 0 ORDER BY scope, key",
-    DELEGATION_ROWS
-    " WHERE incarnation = +?1 AND deadline_ms > ?2 AND released = 0 ORDER BY holder",
+    DELEGATION_ROWS WHERE_LIVE " ORDER BY holder",
     DELEGATION_ROWS
     " WHERE (incarnation, deadline_ms) < (?1, ?2)"
     " ORDER BY incarnation, deadline_ms LIMIT ?3",
@@ -224,6 +224,7 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_lease_v1 SET epoch = ?3, writer = ?4, run = ?5, deadline_ms = ?6,"
     " length_ms = ?7, seal = ?8 WHERE namespace = +?1 AND key = +?2",
     "DELETE FROM main.fence_lease_v1 WHERE namespace = +?1 AND key = +?2",
+    "SELECT 1",
     "PRAGMA main.locking_mode",
     "PRAGMA main.user_version",
     "PRAGMA main.data_version",
@@ -315,6 +316,15 @@ bool Use::run() noexcept {
   while (step()) {
   }
   return ready() && rc_ == SQLITE_OK;
+}
+
+bool check_interrupt(Connection* connection, Failure* failure) noexcept {
+  Use use(connection, Sql::nothing);
+  if (use.step()) {
+    return true;
+  }
+  failure->pass_on(connection->db, use.rc());
+  return false;
 }
 
 void drop_statements(Connection* connection) noexcept {

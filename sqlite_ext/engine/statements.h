@@ -83,7 +83,7 @@ enum class Sql : unsigned char {
   insert_scope,
   update_scope,
   read_delegation,
-  count_delegations,       // all rows
+  more_delegations,        // are there more than so many rows?
   count_live_delegations,  // of a life, that had not lapsed at a time
   count_of_holder,         // likewise, his
   longest_of_scope,        // the last deadline of a scope in a life
@@ -110,6 +110,7 @@ enum class Sql : unsigned char {
   insert_lease,
   update_lease,
   delete_lease,
+  nothing,
   locking_mode,
   user_version,
   data_version,
@@ -147,6 +148,14 @@ class Use {
   int rc_ = SQLITE_OK;
   bool outer_armed_;
 };
+
+// Fails after sqlite3_interrupt, for loops that run no statement. It runs one, because
+// sqlite3_is_interrupted needs SQLite 3.41.
+bool check_interrupt(Connection* connection, Failure* failure) noexcept;
+// The same at every 1024th turn of a loop.
+inline bool check_interrupt(Connection* connection, int64_t turn, Failure* failure) noexcept {
+  return turn % 1024 != 1023 || check_interrupt(connection, failure);
+}
 
 // Finalizes what is cached. Called when the table that owns the statements goes.
 void drop_statements(Connection* connection) noexcept;

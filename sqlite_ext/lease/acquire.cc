@@ -245,12 +245,7 @@ bool Acquire::wait_and_take(Failure* failure) noexcept {
       *failure = Failure();
       sleep_briefly();
     }
-    if (failure->failed()) {
-      return false;
-    }
-    // Any statement that does not read main will do: it fails if the caller was interrupted.
-    if (Use probe(caller_, Sql::locking_mode); !probe.step()) {
-      failure->pass_on(caller_->db, probe.rc());
+    if (failure->failed() || !check_interrupt(caller_, failure)) {
       return false;
     }
   }

@@ -70,8 +70,9 @@ bool judge_entries(Connection* connection, const AppendCall& call, const LogStat
   for (int64_t i = 0; i < call.count; ++i) {
     NewEntry& entry = call.entries[i];
     Place place;
-    if (place_matters(entry.idx, log.end) &&
-        !read_place(connection, call.owner.name, entry.idx, entry.payload, &place, failure)) {
+    if (!(place_matters(entry.idx, log.end)
+              ? read_place(connection, call.owner.name, entry.idx, entry.payload, &place, failure)
+              : check_interrupt(connection, i, failure))) {
       return false;
     }
     const EntryVerdict verdict = judge_entry(entry.idx, log.end, place, call.owner.claimant.epoch,

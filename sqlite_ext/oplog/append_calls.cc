@@ -18,7 +18,7 @@ namespace {
 // The entries of a batch, in ascending order of idx.
 class Batch {
  public:
-  Batch() = default;
+  explicit Batch(Connection* connection) noexcept : connection_(connection) {}
   ~Batch() { sqlite3_free(entries_); }
   Batch(const Batch&) = delete;
   Batch& operator=(const Batch&) = delete;
@@ -33,6 +33,7 @@ class Batch {
   bool read_payloads(std::string_view frames, Failure* failure) noexcept;
   bool sort(Failure* failure) noexcept;
 
+  Connection* connection_;
   NewEntry* entries_ = nullptr;
   int64_t count_ = 0;
 };
@@ -43,6 +44,9 @@ bool Batch::read_idxs(std::string_view idxs, Failure* failure) noexcept {
   int64_t idx = 0;
   Step step = Step::value;
   while ((step = array.next(&idx)) == Step::value) {
+    if (!check_interrupt(connection_, count_, failure)) {
+      return false;
+    }
     if (count_ == capacity) {
       capacity = capacity == 0 ? 64 : capacity * 2;
       void* grown = sqlite3_realloc64(entries_, static_cast<size_t>(capacity) * sizeof(NewEntry));
@@ -69,6 +73,9 @@ bool Batch::read_payloads(std::string_view frames, Failure* failure) noexcept {
   std::string_view payload;
   Step step = Step::value;
   while ((step = payloads.next(&payload)) == Step::value) {
+    if (!check_interrupt(connection_, read, failure)) {
+      return false;
+    }
     if (read < count_) {
       entries_[read].payload = payload;
     }
@@ -167,7 +174,7 @@ bool read_batch(int count, sqlite3_value** values, AppendCall* call, Batch* batc
 bool append_many(Connection* connection, int count, sqlite3_value** values, int64_t* stored,
                  Failure* failure) noexcept {
   AppendCall call;
-  Batch batch;
+  Batch batch(connection);
   if (!read_owner_call(connection, values, &call.owner, failure) ||
       !read_batch(count, values, &call, &batch, failure)) {
     failure->name_key(call.owner.name.ns, call.owner.name.key);

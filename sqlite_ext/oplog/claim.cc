@@ -63,12 +63,14 @@ bool for_each_claim(Connection* connection, const Claims& claims, Act act,
 }
 
 // Would they be refused by what is stored now? Takes no lock. *reopens: none changes anything.
-bool judge_claims(Connection* connection, const Claims& claims, bool* reopens,
-                  Failure* failure) noexcept {
+// caller: given if connection is a side connection, which sqlite3_interrupt does not reach.
+bool judge_claims(Connection* connection, const Claims& claims, bool* reopens, Failure* failure,
+                  Connection* caller = nullptr) noexcept {
   *reopens = true;
+  int64_t turn = 0;
   const auto note = [&](const OwnerCall&, LogState*, ClaimAction action) {
     *reopens &= action == ClaimAction::reopen;
-    return true;
+    return caller == nullptr || check_interrupt(caller, turn++, failure);
   };
   return for_each_claim(connection, claims, note, failure);
 }
@@ -102,7 +104,7 @@ bool look_before_locking(Connection* connection, const Claims& claims, bool* reo
     Connection* side = opened.open(connection);
     Failure unused;  // a refusal is found again below, in the caller's snapshot
     if (side == nullptr ||
-        !(judge_claims(side, claims, reopens, &unused) ? *reopens : unused.dooms())) {
+        !(judge_claims(side, claims, reopens, &unused, connection) ? *reopens : unused.dooms())) {
       *reopens = false;
       return true;
     }

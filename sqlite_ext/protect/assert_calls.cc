@@ -113,7 +113,7 @@ bool assert_many(Connection* connection, OwnerCall* call, const TextList& keys,
   // First what is ZF012 of any of them, which comes before whose they are.
   for (int64_t i = 0; i < keys.count; ++i) {
     call->name.key = keys.texts[i];
-    if (!check_epoch_used(connection, *call, failure)) {
+    if (!check_interrupt(connection, i, failure) || !check_epoch_used(connection, *call, failure)) {
       return false;
     }
   }

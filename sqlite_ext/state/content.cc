@@ -6,6 +6,7 @@
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/state/lease_store.h"
 
 namespace fence {
 
@@ -85,7 +86,7 @@ bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& pu
   log->record.published = published;
   return store_record(connection, name, log, failure) &&
          remove_entries(connection, name, greatest_number, removed, failure) &&
-         remove_values(connection, name, failure);
+         remove_values(connection, name, failure) && drop_key_lease(connection, name, failure);
 }
 
 namespace {

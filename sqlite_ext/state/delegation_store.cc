@@ -232,37 +232,11 @@ bool read_outstanding(Connection* connection, const Home& home, int64_t after_ms
   return take_all(connection, &use, home.control.seal_key, arena, first, failure);
 }
 
-namespace {
-
-bool read_number(Connection* connection, Use* use, int64_t* number, Failure* failure) noexcept {
-  if (!use->step()) {
-    refuse_missing_row(connection, use->rc(), failure);
-    return false;
-  }
-  *number = sqlite3_column_int64(use->get(), 0);
-  return true;
-}
-
-}  // namespace
-
-// SQLite looks at each page only, not at each row.
-bool count_stored(Connection* connection, int64_t* count, Failure* failure) noexcept {
-  Use use(connection, Sql::count_delegations);
-  return read_number(connection, &use, count, failure);
-}
-
 bool forget_oldest(Connection* connection, Home* home, int64_t now_ms, Arena* arena,
                    Failure* failure) noexcept {
   constexpr int64_t most_kept = 1000;
   constexpr int64_t at_once = 2;  // more than come at once
-  int64_t count = 0;
   NamedDelegation* gone = nullptr;
-  if (!count_stored(connection, &count, failure)) {
-    return false;
-  }
-  if (count < most_kept) {
-    return true;
-  }
   const SealKey& seal_key = home->control.seal_key;
   {
     Use use(connection, Sql::oldest_delegations);
@@ -274,6 +248,15 @@ bool forget_oldest(Connection* connection, Home* home, int64_t now_ms, Arena* ar
     }
     if (!take_all(connection, &use, seal_key, arena, &gone, failure)) {
       return false;
+    }
+  }
+  if (gone != nullptr) {
+    Use many(connection, Sql::more_delegations);
+    if (many.ready()) {
+      bind_field(many.get(), 1, integer_field(most_kept - 1));
+    }
+    if (!many.step()) {
+      return check_read(connection, many, failure);
     }
   }
   for (; gone != nullptr; gone = gone->next) {
@@ -301,7 +284,40 @@ bool count_live(Connection* connection, const Home& home, const WriterHash* hold
       bind_field(use.get(), 3, blob_field(holder->bytes, sizeof holder->bytes));
     }
   }
-  return read_number(connection, &use, count, failure);
+  if (!use.step()) {
+    refuse_missing_row(connection, use.rc(), failure);
+    return false;
+  }
+  *count = sqlite3_column_int64(use.get(), 0);
+  return true;
+}
+
+// A delegation becomes live only with a new token. So there are at most as many as at the last
+// count plus the tokens issued since, whichever connection issued them.
+bool has_room(Connection* connection, const Home& home, const WriterHash* holder, int64_t now_ms,
+              int64_t most, bool* room, Failure* failure) noexcept {
+  constexpr size_t most_counts = 4096;
+  const Life& life = home.life;
+  const std::string_view in(reinterpret_cast<const char*>(&life.incarnation), sizeof(int64_t));
+  const std::string_view of(holder == nullptr ? "" : reinterpret_cast<const char*>(holder->bytes),
+                            holder == nullptr ? 0 : sizeof holder->bytes);
+  const int64_t tokens = layer(Layer::cache_room) ? life.counter : 0;
+  AssertedKeys& counts = connection->live_counts;
+  const int64_t* counted = counts.find(in, of);
+  *room = counted != nullptr && *counted + tokens < most;
+  if (*room) {
+    return true;
+  }
+  int64_t live = 0;
+  if (!count_live(connection, home, holder, now_ms, &live, failure)) {
+    return false;
+  }
+  if (counts.size() >= most_counts) {
+    counts.clear();
+  }
+  counts.push(in, of, live - tokens, 0);  // without memory the next grant counts again
+  *room = live < most;
+  return true;
 }
 
 bool read_scope(Connection* connection, const SealKey& seal_key, std::string_view scope,

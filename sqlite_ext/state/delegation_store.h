@@ -38,11 +38,12 @@ bool read_outstanding(Connection* connection, const Home& home, int64_t after_ms
 bool forget_oldest(Connection* connection, Home* home, int64_t now_ms, Arena* arena,
                    Failure* failure) noexcept;
 
-// How many rows there are, quickly, and how many are not over: of one holder, or with nullptr of
-// all.
-bool count_stored(Connection* connection, int64_t* count, Failure* failure) noexcept;
+// How many are not over: of one holder, or with nullptr of all.
 bool count_live(Connection* connection, const Home& home, const WriterHash* holder, int64_t now_ms,
                 int64_t* count, Failure* failure) noexcept;
+// Are they fewer than most? Seldom counts. Only under the write lock, in a transaction of Fence's.
+bool has_room(Connection* connection, const Home& home, const WriterHash* holder, int64_t now_ms,
+              int64_t most, bool* room, Failure* failure) noexcept;
 
 bool read_scope(Connection* connection, const SealKey& seal_key, std::string_view scope,
                 StoredScope* stored, bool* found, Failure* failure) noexcept;

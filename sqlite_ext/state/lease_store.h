@@ -14,8 +14,8 @@ bool read_key_lease(Connection* connection, const LogName& name, const LogState&
 bool store_key_lease(Connection* connection, const LogName& name, const SealKey& seal_key,
                      const KeyLease& lease, bool replaces, Failure* failure) noexcept;
 
-// Deletes the row, if there is one, of a key whose record has been purged.
-bool purge_key_lease(Connection* connection, const LogName& name, Failure* failure) noexcept;
+// Deletes the row, if there is one, of a key that has lost its owner: fence_leases reads all rows.
+bool drop_key_lease(Connection* connection, const LogName& name, Failure* failure) noexcept;
 
 // From the columns of Sql::read_lease. Returns whether the row is sound.
 bool take_key_lease(sqlite3_stmt* row, const SealKey& seal_key, const LogName& name,

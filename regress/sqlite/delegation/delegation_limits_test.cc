@@ -31,6 +31,18 @@ TEST_F(DelegationLimits, R67_are_reached_by_new_delegations_only) {
   EXPECT_OK(db, grant('a', "9"));
 }
 
+TEST_F(DelegationLimits, room_that_another_connection_has_used_is_gone) {
+  Database other(path, Setup::loaded);
+  ASSERT_OK(db,
+            "SELECT fence_config('max_delegations', 5),"
+            " fence_config('max_delegations_per_holder', 3);" +
+                grant('a', "1"));
+  ASSERT_OK(other, grant('a', "2") + ";" + grant('a', "3"));
+  EXPECT_EQ(outcome(grant('a', "4")), "ZF011");
+  ASSERT_OK(other, grant('b', "5") + ";" + grant('b', "6"));
+  EXPECT_EQ(outcome(grant('c', "7")), "ZF011");
+}
+
 TEST_F(DelegationLimits, R67_rows_that_are_over_are_forgotten_and_the_long_one_is_not) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL");
   ASSERT_OK(db, grant('a', "long", 300000));

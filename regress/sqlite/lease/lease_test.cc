@@ -160,8 +160,8 @@ TEST_F(Lease, that_was_changed_outside_is_reported_until_a_new_owner_has_one) {
   EXPECT_OK(db, script(claim("k", 2, w1), acquire()));
 }
 
-TEST_F(Lease, is_purged_with_its_key) {
-  ASSERT_OK(db, script(del("k", 1), purge()));
+TEST_F(Lease, is_deleted_with_its_key) {
+  ASSERT_OK(db, del("k", 1));
   EXPECT_EQ(db.value("SELECT count(*) FROM fence_lease_v1"), "0");
 }
 

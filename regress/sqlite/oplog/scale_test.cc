@@ -110,5 +110,49 @@ TEST_F(Scale, publishing_and_purging) {
   expect_few_pages(purge(1000 * 1000 * 1000), "0");
 }
 
+TEST_F(Scale, claiming_every_key_at_once) {
+  const std::string claims =
+      "(SELECT json_group_array(json_object('key', key, 'epoch', 1)) FROM oplog_keys('n', '', NULL,"
+      " 1000000))";
+  EXPECT_EQ(db->value("SELECT json_array_length(oplog_metadata_upsert_many('other', " + claims +
+                      ", " + quoted(w1) + ")) >= 99999"),
+            "1");
+  EXPECT_EQ(db->value("SELECT count(*) >= 99999 FROM oplog_metadata WHERE namespace = 'other'"),
+            "1");
+}
+
+// The pages that SQLite caches are no part of this.
+TEST_F(Scale, memory_stops_growing_with_the_keys_that_were_used) {
+  Database own(directory->file("big.db"), Setup::loaded);
+  ASSERT_OK(own, "PRAGMA synchronous = OFF; PRAGMA cache_size = 100");
+  const int64_t before = sqlite3_memory_used();
+  const auto use_keys = [&](int first, int last) {
+    for (int i = first; i < last; ++i) {
+      EXPECT_OK(own, "BEGIN; SELECT fence_assert('n', " + owner(key_name(i), 1) + "); COMMIT");
+      EXPECT_FALSE(own.exec(append(key_name(i), 0, w1, 10, "stale")).ok());
+      EXPECT_OK(own, "SELECT delegation_grant('s', 'k" + std::to_string(i) + "', '" +
+                         key_name(i).substr(3) + "00-0000-4000-8000-000000000001', 100, 0)");
+    }
+    for (int i = first; i < last; ++i) EXPECT_OK(own, append(key_name(i), 1, w1, 10, "x"));
+    return sqlite3_memory_used() - before;
+  };
+  const int64_t early = use_keys(0, 4500);
+  EXPECT_LT(early, 4 << 20);
+  EXPECT_LT(use_keys(4500, 13000), early + 100000);
+}
+
+TEST_F(Scale, a_replay_holds_one_entry_at_a_time) {
+  ASSERT_OK(*db, claim("large", 1, w1));
+  ASSERT_OK(*db, "INSERT INTO fenced_append SELECT 'n', " + owner("large", 1) +
+                     ", rowid, zeroblob(1 << 20) FROM fence_meta_v1 LIMIT 40");
+  const int64_t before = sqlite3_memory_used();
+  sqlite3_memory_highwater(1);
+  EXPECT_EQ(db->value("SELECT sum(length(payload)) >> 20 FROM (SELECT payload FROM"
+                      " oplog_read('n', 'large') ORDER BY idx)"),
+            "40");
+  EXPECT_GT(sqlite3_memory_highwater(0) - before, 1 << 20);
+  EXPECT_LT(sqlite3_memory_highwater(0) - before, 5 << 20);
+}
+
 }  // namespace
 }  // namespace fence::test

@@ -51,6 +51,12 @@ def test_conformance(build):
     succeed(python_of(build), variant.TOP / "regress/conformance/run.py")
 
 
+@pytest.mark.parametrize("build", ["python-oldest", "debian", "python"])
+def test_long_calls_stop_when_interrupted_and_change_nothing(build):
+    succeed(sys.executable if build == "debian" else python_of(build),
+            variant.TOP / "regress/sqlite/tools/interrupt_calls.py", variant.extension())
+
+
 def test_the_oldest_says_that_defensive_does_not_cover_it(tmp_path):
     said = ask(python_of("python-oldest"), tmp_path)
     assert said["engine_version"] == "3.34.0"

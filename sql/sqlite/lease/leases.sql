@@ -1,4 +1,4 @@
--- The newest lease of each key that has had one. It is valid only while the record names the same
+-- The newest lease of each key, until its release. It is valid only while the record names the same
 -- epoch and writer. run: the incarnation in fence_life_v1 on whose clock deadline_ms was read.
 -- length_ms: what remained when it was stored, and so how long it lasts in a later incarnation.
 CREATE TABLE main.fence_lease_v1(
@@ -43,19 +43,20 @@ CREATE TRIGGER main.fence_lease_delete BEFORE DELETE ON fence_lease_v1
 WHEN CASE WHEN 0 THEN 0
   WHEN fence_guard_v1('lease gone', OLD.namespace, OLD.key) IS NOT 1 THEN 1 -- layer: guard
   ELSE
-  EXISTS (SELECT 1 FROM fence_meta_v1 WHERE namespace = OLD.namespace AND key = OLD.key) OR -- layer: plain_half
+  EXISTS (SELECT 1 FROM fence_meta_v1 WHERE namespace = OLD.namespace AND key = OLD.key AND epoch = OLD.epoch AND writer = OLD.writer AND deleted_at IS NULL) OR -- layer: plain_half
   0 END
 BEGIN
-  SELECT RAISE(ABORT, 'ZF005 not_asserted: only fence_purge deletes from fence_lease_v1');
+  SELECT RAISE(ABORT, 'ZF005 not_asserted: only fence_release and fenced_delete delete from fence_lease_v1');
 END;
 
 -- The running leases; remaining_ms is lease_remaining_ms of core. The clock is NULL after a reboot
 -- and in a copy, until a call has recorded the new incarnation. For since_ms see Waiter.
+-- CROSS JOIN keeps SQLite from scanning the records of all keys.
 CREATE VIEW main.fence_leases AS
 SELECT namespace, key, epoch, lower(hex(substr(writer, 1, 4))) AS writer, remaining_ms,
   (SELECT count(*) FROM fence_waiter_v1 w WHERE w.scope = r.namespace AND w.key = r.key
     AND since_ms = 9223372036854775807 AND now_ms <= min(until_ms, seen_ms + 999)) AS waiters
 FROM (SELECT k.*, now_ms, min(length_ms, ifnull(CASE run WHEN incarnation THEN deadline_ms ELSE began_ms + length_ms END - now_ms, length_ms)) AS remaining_ms
   FROM (SELECT incarnation, began_ms, fence_clock_v1(boot, file) AS now_ms FROM fence_life_v1 LIMIT 1), fence_lease_v1 k
-  JOIN fence_meta_v1 m ON (m.namespace, m.key, m.epoch, m.writer) = (k.namespace, k.key, k.epoch, k.writer) AND m.deleted_at IS NULL) r
+  CROSS JOIN fence_meta_v1 m ON (m.namespace, m.key, m.epoch, m.writer) = (k.namespace, k.key, k.epoch, k.writer) AND m.deleted_at IS NULL) r
 WHERE remaining_ms > 0;
