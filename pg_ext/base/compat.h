@@ -104,6 +104,11 @@ inline SessionState find_state(const VirtualTransactionId& id) {
                                                 tracked == STATE_IDLEINTRANSACTION_ABORTED};
 }
 
+// That array, of MaxBackends slots.
+inline const volatile PgBackendStatus* all_statuses() {
+  return MyBEEntry - session_number(own_transaction()) + (PG_VERSION_NUM < 170000 ? 1 : 0);
+}
+
 inline LocalTransactionId transaction_of(const PGPROC* process) {
 #if PG_VERSION_NUM >= 170000
   return process->vxid.lxid;

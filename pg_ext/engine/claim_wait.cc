@@ -167,9 +167,13 @@ bool enter_claim_queue(uint64_t hash, Waiting waiting, int64_t deadline, const R
 
 bool has_open_claim(uint64_t hash) { return is_held_by_another(gate_tag(hash)); }
 
-void wait_for_open_claims(uint64_t hash, int64_t deadline, const Recheck& recheck) {
-  hold_behind_claims(gate_tag(hash), ShareLock, hash, Waiting::writer, deadline, recheck);
+bool wait_for_open_claims(uint64_t hash, int64_t deadline, const Recheck& recheck,
+                          Waiting waiting) {
+  if (!hold_behind_claims(gate_tag(hash), ShareLock, hash, waiting, deadline, recheck)) {
+    return false;
+  }
   let_go(gate_tag(hash), ShareLock);
+  return true;
 }
 
 bool wait_for_lone_claim(uint64_t hash) {

@@ -43,8 +43,13 @@ bool enter_claim_queue(uint64_t hash, Waiting waiting, int64_t deadline,
 // Whether another session has an open claim of the key, or is about to.
 bool has_open_claim(uint64_t hash);
 
-// Returns when no other session has an open claim of the key. 55P03 at the deadline.
-void wait_for_open_claims(uint64_t hash, int64_t deadline, const Recheck& recheck = {});
+// Returns when no other session has an open claim of the key. Gives up as enter_claim_queue().
+bool wait_for_open_claims(uint64_t hash, int64_t deadline, const Recheck& recheck = {},
+                          Waiting waiting = Waiting::writer);
+
+// A claim of more keys than the lock table holds keeps only their uncommitted records. It shows
+// itself as an open claim of this hash, of the transaction ID that stands in those rows.
+inline uint64_t row_claim_hash(TransactionId writer) { return ~uint64_t{writer}; }
 
 // Waits for a claim that is alone in its transaction, if there is one. Returns false at once if
 // there is an open claim.

@@ -139,6 +139,10 @@ struct Holders {
 Holders find_holders(const LOCKTAG& tag, LOCKMODE mode);
 bool contains(const Holders& holders, const VirtualTransactionId& id);
 
+// Whether another session of this database began before the library's file was installed, and so
+// may have loaded an earlier release.
+bool has_older_session();
+
 bool is_gone(const VirtualTransactionId& id);
 bool is_superusers(const VirtualTransactionId& id);
 

@@ -11,6 +11,7 @@
 #include "core/base/number.h"
 #include "core/base/ring_hash.h"
 #include "pg_ext/base/json.h"
+#include "pg_ext/base/rows.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/evidence.h"
@@ -119,12 +120,15 @@ class Claims {
       rule_ = check_owner_mode(calls_[0]);
       space_ = space_of(calls_[0].name.ns, rule_);
     }
-    for (int i = 0; i < count_; ++i) {
-      if (!look_unlocked(i)) {
-        return false;
-      }
+    if (!all(count_, [&](int i) { return look_unlocked(i); })) {
+      return false;
     }
-    if (!lock_all() || !take_all()) {
+    // In one order, so that two claims of the same keys do not wait in a circle.
+    std::sort(to_lock_, to_lock_ + lock_count_, [&](int a, int b) {
+      CHECK_FOR_INTERRUPTS();
+      return calls_[a].name.hash < calls_[b].name.hash;
+    });
+    if (!(scope_.holds_by_rows() ? take_in_turn() : lock_all() && take_all())) {
       for (int i = 0; i < locked_; ++i) {
         scope_.unlock_key(calls_[to_lock_[i]].name);
       }
@@ -140,6 +144,19 @@ class Claims {
   const Refusal& refusal() const { return refusal_; }
 
  private:
+  // Until a step answers false.
+  template <typename Step>
+  static bool all(int count, Step step) {
+    RowMemory memory;
+    bool going = true;
+    for (int i = 0; going && i < count; ++i) {
+      CHECK_FOR_INTERRUPTS();
+      going = memory.run([&] { return step(i); });
+    }
+    memory.end();
+    return going;
+  }
+
   bool look(const OwnerCall& call, Reading reading) {
     if (!judge_in_space(call, space_, &refusal_)) {
       return false;
@@ -168,18 +185,18 @@ class Claims {
     return true;
   }
 
-  // In one order, so that two claims of the same keys do not wait in a circle; and last, since who
-  // moves shards waits for this, Share of the space, in which no shard moves then.
+  bool lock(int i) {
+    return scope_.lock_key(calls_[i].name, Waiting::rival, claim_deadline(),
+                           [&] { return look(calls_[i], Reading::glance); });
+  }
+
+  // Last, since who moves shards waits for this, Share of the space, in which no shard moves then.
   bool lock_all() {
     if (scope_.is_open() && lock_count_ > 0) {
       check_room_for_keys(calls_[0].name, lock_count_);
     }
-    std::sort(to_lock_, to_lock_ + lock_count_,
-              [&](int a, int b) { return calls_[a].name.hash < calls_[b].name.hash; });
     for (; locked_ < lock_count_; ++locked_) {
-      const OwnerCall& call = calls_[to_lock_[locked_]];
-      if (!scope_.lock_key(call.name, Waiting::rival, claim_deadline(),
-                           [&] { return look(call, Reading::glance); })) {
+      if (!lock(to_lock_[locked_])) {
         return false;
       }
     }
@@ -189,33 +206,55 @@ class Claims {
     return true;
   }
 
-  // Nothing of an older epoch can become visible any more, so the end that is read now is the end.
-  bool take_all() {
-    if (lock_count_ == 0) {
-      return true;
-    }
+  void settle() {
     scope_.lock_domain();
     scope_.settle_rule(calls_[0].name.ns);
     rule_ = check_owner_mode(calls_[0]);
     check_same_space(calls_[0].name, rule_, space_);
-    std::sort(to_lock_, to_lock_ + lock_count_);
-    for (int n = 0; n < lock_count_; ++n) {
-      const OwnerCall& call = calls_[to_lock_[n]];
-      if (!look(call, Reading::locked)) {
-        return false;
-      }
-      if (verdict_.action == ClaimAction::take) {
-        scope_.check_takeover(call.name, record_);
-        last_[to_lock_[n]] = begin_epoch(call.name, call.claimant, &record_);
-      } else {
-        last_[to_lock_[n]] = last_of(find_log_end(call.name, record_));
-      }
-      scope_.own(call.name, call.claimant, rule_.mode);
-      if (scope_.is_open()) {
-        assert_shard(call, space_);
-      }
+  }
+
+  // Nothing of an older epoch can become visible any more, so the end that is read now is the end.
+  bool take(int i) {
+    const OwnerCall& call = calls_[i];
+    if (!look(call, Reading::locked)) {
+      return false;
+    }
+    const bool takes = verdict_.action == ClaimAction::take;
+    if (takes) {
+      scope_.check_takeover(call.name, record_);
+    } else if (scope_.holds_by_rows()) {
+      write_record(call.name, record_);  // the same writer came first; without a row it is not held
+    }
+    last_[i] = takes ? begin_epoch(call.name, call.claimant, &record_)
+                     : last_of(find_log_end(call.name, record_));
+    scope_.own(call.name, call.claimant, rule_.mode);
+    if (scope_.is_open()) {
+      assert_shard(call, space_);
     }
     return true;
+  }
+
+  bool take_all() {
+    if (lock_count_ == 0) {
+      return true;
+    }
+    settle();
+    std::sort(to_lock_, to_lock_ + lock_count_);
+    return all(lock_count_, [&](int n) { return take(to_lock_[n]); });
+  }
+
+  // A refusal leaves records written, so the caller must raise it.
+  bool take_in_turn() {
+    scope_.show_rows();
+    return all(lock_count_, [&](int n) {
+      if (!lock(to_lock_[n])) {
+        return false;
+      }
+      settle();
+      const bool taken = take(to_lock_[n]);
+      scope_.unlock_key(calls_[to_lock_[n]].name);
+      return taken;
+    });
   }
 
   ClaimScope scope_;
@@ -363,6 +402,7 @@ FENCE_FUNCTION(fence_pg_claim_many) {
   JsonResult json;
   json.put("[");
   for (int i = 0; i < list.count; ++i) {
+    CHECK_FOR_INTERRUPTS();
     put_claimed_key(list.calls[i].name.key, list.last[i], &json);
   }
   json.put("]");

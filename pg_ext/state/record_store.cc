@@ -3,7 +3,6 @@
 #include <cstring>
 
 #include "core/base/layer.h"
-#include "pg_ext/engine/claim_wait.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"
@@ -70,6 +69,8 @@ StoredRecord record_of(TupleTableSlot* row) {
   record.lineage = number_at(row, column_lineage);
   record.reset_last = number_at(row, column_reset_last);
   record.row = row->tts_tid;
+  record.changing =
+      (ExecFetchSlotHeapTuple(row, false, nullptr)->t_data->t_infomask & HEAP_XMAX_INVALID) == 0;
   if (!read_16_bytes(row, column_writer, record.writer.bytes)) {
     record.epoch = impossible_epoch;
     std::memset(record.writer.bytes, 0xff, sizeof record.writer.bytes);  // not nobody
@@ -187,7 +188,46 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   return record;
 }
 
+uint64_t find_row_claim(const RecordName& name) {
+  const Holders open = find_holders(any_open_claim_tag(), ExclusiveLock);
+  pfree(open.ids);
+  if (open.count == 0 || !layer(Layer::row_claim)) {
+    return 0;
+  }
+  SnapshotData dirty;
+  InitDirtySnapshot(dirty);
+  IndexScan scan(table_of(relations().record, name));
+  scan.equal(name.ns);
+  scan.equal(name.key);
+  scan.begin(&dirty);
+  uint64_t found = 0;
+  bool settled = false;
+  while (found == 0 && !settled && scan.next(BackwardScanDirection)) {
+    const TransactionId writer = TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax;
+    settled = !TransactionIdIsValid(writer);
+    if (!settled && has_open_claim(row_claim_hash(writer))) {
+      found = row_claim_hash(writer);
+    }
+  }
+  scan.end();
+  return found;
+}
+
+bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadline,
+                        const Recheck& recheck) {
+  // Again after a wait: the claim may have been rolled back to an earlier one of its transaction.
+  while (const uint64_t claim = find_row_claim(name)) {
+    if (!wait_for_open_claims(claim, deadline, recheck, waiting)) {
+      return false;
+    }
+  }
+  return true;
+}
+
 StoredRecord read_record(const RecordName& name, Reading reading) {
+  if (reading == Reading::locked) {
+    wait_for_row_claim(name, Waiting::writer, claim_deadline());
+  }
   const bool as_committed = layer(Layer::sees_committed) || reading == Reading::locked;
   StoredRecord record = as_committed ? find_current(name) : read_record_in_snapshot(name);
   if (record.exists || reading != Reading::unlocked) {

@@ -6,6 +6,7 @@
 #include "core/state/ownership.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
+#include "pg_ext/engine/claim_wait.h"
 
 namespace fence {
 
@@ -23,6 +24,7 @@ struct StoredRecord {
   int64_t reset_last = -1;     // greatest idx ever stored when the epoch was reset
   Maybe<Seal> published;       // of a deleted key: to where (core/oplog/publish.h)
   ItemPointerData row{};
+  bool changing = false;  // another transaction may have replaced the row: see find_row_claim()
 
   // Whether its claim still counts is judged anew by each call.
   Record ownership() const;
@@ -74,6 +76,13 @@ void flush_with_this_transaction();
 // What is committed now, whatever snapshot the caller has. Serializable transactions
 // do not come to depend on it.
 StoredRecord read_record(const RecordName& name, Reading reading);
+
+// For a caller that holds the key's lock: the row_claim_hash() of another transaction that holds
+// the key by its row, or 0. Read the record afterwards.
+uint64_t find_row_claim(const RecordName& name);
+// Until there is none; Reading::locked does this too. Gives up as enter_claim_queue().
+bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadline,
+                        const Recheck& recheck = {});
 
 // As the caller's snapshot has it; nor do they come to depend on that.
 StoredRecord read_record_in_snapshot(const RecordName& name);

@@ -25,13 +25,24 @@ const Reason snapshot_too_old = {
 
 const Reason too_many_keys = {Code::capacity,
                               "cannot claim, renew or release more than %n keys in one transaction",
-                              "commit more often, call oplog_metadata_upsert_many in autocommit "
-                              "mode, or raise max_locks_per_transaction"};
+                              "commit more often, claim them with one oplog_metadata_upsert_many, "
+                              "or raise max_locks_per_transaction"};
 
 LOCKTAG own_opener_tag(uint64_t hash) { return opener_tag(hash, compat::own_transaction()); }
 
+// An open claim takes four entries of the shared lock table. The table has spare capacity beyond
+// its nominal size, which is left to the other sessions.
+int64_t most_locked_keys() { return int64_t{max_locks_per_xact} * MaxBackends / 4; }
+
+bool has_room_for(int keys) {
+  return int64_t{transaction_state.locked_keys} + keys <= most_locked_keys();
+}
+
+// A session of release 0.1.0 would commit past a record that is being replaced.
+bool may_hold_by_rows() { return !has_older_session() || !layer(Layer::older_library); }
+
 // In place of an earlier assertion of the key.
-void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode) {
+void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode, bool locked) {
   watch_transaction();
   const bool again = is_claimed_here(name);
   const bool marked = transaction_state.assertions.count() < most_marked;
@@ -42,7 +53,7 @@ void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode)
   made->marked = marked;
   made->claim = made->place;
   made->space = bound_space_hash(name.ns);
-  if (!again) {
+  if (locked && !again) {
     count_key(made);
   }
   if (is_past_commit_check()) {
@@ -53,9 +64,29 @@ void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode)
 
 }  // namespace
 
-// A lone claim of many keys takes two locks a key and no more, so that 100,000 fit the lock table.
+// A lone claim of several keys takes only two locks a key.
 ClaimScope::ClaimScope(FunctionCallInfo call, int keys)
-    : open_(!is_alone()), goes_on_(open_ || (keys == 1 && !is_bare_call(call))) {}
+    : alone_(is_alone()),
+      by_rows_(keys > 1 && !has_room_for(keys) && may_hold_by_rows()),
+      open_(!alone_ || by_rows_),
+      goes_on_(open_ || (keys == 1 && !is_bare_call(call))) {}
+
+// The caller has the claim queue.
+void ClaimScope::show_open(uint64_t hash) const {
+  if (goes_on_) {
+    hold_lock_in_savepoint(own_opener_tag(hash), ExclusiveLock);
+  }
+  if (open_) {
+    hold_lock_in_savepoint(any_open_claim_tag(), RowShareLock);
+    hold_lock_in_savepoint(gate_tag(hash), ExclusiveLock);
+  }
+}
+
+void ClaimScope::show_rows() const {
+  const uint64_t hash = row_claim_hash(GetCurrentTransactionId());
+  hold_lock_in_savepoint(claim_queue_tag(hash), ExclusiveLock);
+  show_open(hash);
+}
 
 void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& record) const {
   const bool in_block = !in_autocommit() || in_pipeline();
@@ -67,10 +98,10 @@ void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& reco
 
 bool ClaimScope::lock_key(const RecordName& name, Waiting waiting, int64_t deadline,
                           const Recheck& recheck) {
-  if (open_) {
-    commit_before_report();
-  } else {
+  if (alone_) {
     begin_own_transaction();
+  } else {
+    commit_before_report();
   }
   const auto still_needed = [&] {
     check_earlier_assertion(name);
@@ -80,15 +111,13 @@ bool ClaimScope::lock_key(const RecordName& name, Waiting waiting, int64_t deadl
     return false;
   }
   hand_to_savepoint(claim_queue_tag(name.hash), ExclusiveLock);
-  if (goes_on_) {
-    hold_lock_in_savepoint(own_opener_tag(name.hash), ExclusiveLock);
-  }
-  if (open_) {
-    hold_lock_in_savepoint(any_open_claim_tag(), RowShareLock);
-    hold_lock_in_savepoint(gate_tag(name.hash), ExclusiveLock);
-  }
+  show_open(name.hash);
   if (layer(Layer::claim_lock)) {
     hold_lock_in_savepoint(key_tag(name.hash), ExclusiveLock);
+  }
+  if (!wait_for_row_claim(name, waiting, deadline, still_needed)) {
+    unlock_key(name);
+    return false;
   }
   check_earlier_assertion(name);
   return true;
@@ -133,7 +162,7 @@ NamespaceRule ClaimScope::settle_rule(std::string_view ns) const {
 
 void ClaimScope::own(const RecordName& name, const Claimant& claimant, Mode mode) const {
   if (goes_on_) {
-    assert_claimed(name, claimant, mode);
+    assert_claimed(name, claimant, mode, !by_rows_);
   }
 }
 
@@ -155,12 +184,9 @@ void check_earlier_assertion(const RecordName& name) {
   check_mode_now(name, earlier->mode, earlier->outside_space);
 }
 
-// An open claim takes four entries of the shared lock table. The table has spare capacity beyond
-// its nominal size, which is left to the other sessions.
 void check_room_for_keys(const RecordName& name, int keys) {
-  const int64_t most = int64_t{max_locks_per_xact} * MaxBackends / 4;
-  if (int64_t{transaction_state.locked_keys} + keys > most) {
-    raise_error(about(name, too_many_keys, most));
+  if (!has_room_for(keys)) {
+    raise_error(about(name, too_many_keys, most_locked_keys()));
   }
 }
 

@@ -1,6 +1,8 @@
 // How a call that changes the owner of keys holds them. The first claim of an autocommit statement
 // is alone: it commits at once and keeps every lock until then. Any other is open: it keeps only
 // the locks of its keys, under the current savepoint, and the commit checks the rest again.
+// A claim of more keys than the lock table holds is open too, but keeps not even those: it unlocks
+// each key once its record is written, and the next to lock the key finds the uncommitted row.
 #ifndef FENCE_PG_EXT_CLAIM_SCOPE_H
 #define FENCE_PG_EXT_CLAIM_SCOPE_H
 
@@ -17,6 +19,10 @@ class ClaimScope {
   ClaimScope(FunctionCallInfo call, int keys);
 
   bool is_open() const { return open_; }
+  bool holds_by_rows() const { return by_rows_; }
+
+  // If holds_by_rows(), before the first lock_key(): takes the locks that others wait on.
+  void show_rows() const;
 
   // ZF012 if the transaction's snapshot would hide what the key's previous owner commits before the
   // lock is granted.
@@ -38,11 +44,15 @@ class ClaimScope {
   void own(const RecordName& name, const Claimant& claimant, Mode mode) const;
 
  private:
+  void show_open(uint64_t hash) const;
+
+  bool alone_;
+  bool by_rows_;
   bool open_;
   bool goes_on_;  // the transaction may do more than this call
 };
 
-// Whether this transaction has claimed or deleted the key, and so holds Exclusive on it.
+// Whether this transaction has claimed or deleted the key, and so keeps others from it.
 bool is_claimed_here(const RecordName& name);
 
 // Raises the refusal that the commit would, if the transaction has asserted the key and lost it. A

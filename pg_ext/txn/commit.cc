@@ -13,6 +13,7 @@
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/shard_store.h"
+#include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/lease_changes.h"
 
 extern "C" {
@@ -135,7 +136,12 @@ StoredRecord CommitCheck::judge(const RecordName& name, const Claimant& claimant
 
 void CommitCheck::settle(const RecordName& name, const Claimant& claimant,
                          const FinalCheck& check) {
-  const StoredRecord record = judge(name, claimant, check);
+  StoredRecord record = judge(name, claimant, check);
+  if (record.changing) {
+    end();
+    wait_for_row_claim(name, Waiting::writer, monotonic_ms() + settings.commit_wait);
+    record = judge(name, claimant, check);
+  }
   if (check.trims) {
     end();  // a page is not pruned while it is being read
     fold_trim_marks(name, record);
@@ -172,7 +178,7 @@ void add_released(const Assertions& released, CommitLocks* locks) {
   for (int i = 0; i < released.count(); ++i) {
     const Assertion& one = released[i];
     if (one.name.kind == Kind::key) {
-      if (is_still_owned(one)) {
+      if (!is_claimed_here(one.name) && is_still_owned(one)) {
         locks->add(key_tag(one.name.hash), ExclusiveLock);
         any_key = true;
       }
@@ -226,7 +232,8 @@ const Assertion* find_claimed_elsewhere(const Assertions& asserted) {
 }
 
 // Share on all asserted keys (see commit_lock).
-void lock_all(const Assertions& asserted, const Assertions& released, bool many, int64_t deadline) {
+CommitLocks lock_all(const Assertions& asserted, const Assertions& released, bool many,
+                     int64_t deadline) {
   bool any_trims = false;
   CommitLocks locks(2 * asserted.count() + released.count() + 4);
   for (int i = 0; i < asserted.count(); ++i) {
@@ -261,6 +268,7 @@ void lock_all(const Assertions& asserted, const Assertions& released, bool many,
     wait_for_open_claims(claimed->name.hash, deadline, recheck);
     locks.hold_all(deadline, recheck);
   }
+  return locks;
 }
 
 // While this is held nothing else is waited for but the locks of lock_all, and nobody
@@ -294,27 +302,40 @@ void settle_claimed(const Assertion& claimed) {
   if (bound_space_hash(claimed.name.ns) != claimed.space && layer(Layer::claim_rule)) {
     raise_error(about(claimed.name, reasons::mode_changed));
   }
-  if (claimed.trims) {
-    fold_trim_marks(claimed.name, read_record(claimed.name, Reading::locked));
-  }
 }
 
-// modes_known: nothing about them has changed since they were looked at.
-void check_assertions(const Assertions& asserted, bool modes_known) {
+// modes_known: nothing about them has changed since they were looked at. Returns what
+// find_row_claim() says of the first key that is held so, or 0: all are the transaction's.
+uint64_t check_assertions(const Assertions& asserted, bool modes_known) {
   CommitCheck check;
   for (int i = 0; i < asserted.count(); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Assertion& one = asserted[i];
     if (needs_check(one)) {
       if (!modes_known) {
         check_mode_now(one.name, one.mode, one.outside_space);
       }
-      check.settle(one.name, one.claimant, check_of(one));
+      if (check.judge(one.name, one.claimant, check_of(one)).changing) {
+        check.end();
+        if (const uint64_t claim = find_row_claim(one.name)) {
+          return claim;
+        }
+        check.judge(one.name, one.claimant, check_of(one));  // it may just have committed
+      }
     } else if (!one.replaced) {
-      check.end();
       settle_claimed(one);
     }
   }
   check.end();
+  return 0;
+}
+
+void fold_trims(const Assertions& asserted) {
+  for (int i = 0; i < asserted.count(); ++i) {
+    if (asserted[i].trims && !asserted[i].replaced) {
+      fold_trim_marks(asserted[i].name, read_record(asserted[i].name, Reading::locked));
+    }
+  }
 }
 
 }  // namespace
@@ -334,9 +355,17 @@ bool lock_and_check(const Assertions& asserted, const Assertions& released) {
   if (many) {
     prepare_for_domain_lock(asserted);
   }
-  lock_all(asserted, released, many, deadline);
-  settle_rules();
-  check_assertions(asserted, many && before == settings_generation());
+  for (;;) {
+    const CommitLocks locks = lock_all(asserted, released, many, deadline);
+    settle_rules();
+    const uint64_t claim = check_assertions(asserted, many && before == settings_generation());
+    if (claim == 0) {
+      break;
+    }
+    locks.let_go_all();  // the claim may need them for its next keys
+    wait_for_open_claims(claim, deadline);
+  }
+  fold_trims(asserted);
   return many;
 }
 

@@ -116,6 +116,9 @@ void store_release(const Assertion& released) {
     return;
   }
   StoredRecord record = read_record(released.name, Reading::locked);
+  if (judge_owner(record.ownership(), released.claimant) != nullptr) {
+    return;  // the read has waited for a claim
+  }
   record.writer = nobody.writer;
   write_record(released.name, record);
   if (!flushes_late && layer(Layer::durable_claim)) {
