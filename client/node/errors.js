@@ -48,6 +48,7 @@ function refusalIn(error) {
     return null;
   }
   const code = message.slice(0, 5);
+  /** @type {Record<string, unknown>} */
   let detail = {};
   try {
     if (json.startsWith('{')) detail = JSON.parse(json);

@@ -25,7 +25,7 @@ const SQL = {
   append: call('fenced_append', 6),
   read: { sqlite: 'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)',
     // The server knows the length of a large payload without fetching it.
-    pg: "SELECT idx, epoch, pg_catalog.encode(payload, 'base64') FROM (SELECT *,"
+    pg: "SELECT idx::text, epoch::text, pg_catalog.encode(payload, 'base64') FROM (SELECT *,"
       + ' pg_catalog.sum(pg_catalog.length(payload)) OVER (ROWS UNBOUNDED PRECEDING) AS total'
       + ' FROM fence.oplog_read($1, $2, $3)) AS page'
       + ` WHERE total - pg_catalog.length(payload) < ${PAGE_BYTES}` },
