@@ -66,7 +66,6 @@ int64_t purge(std::string_view ns, TimestampTz deleted_before, int64_t* floor) {
   scan.at_most_time(deleted_before);
   scan.begin(SnapshotSelf);
   while (purged < most_purged && scan.next()) {
-    CHECK_FOR_INTERRUPTS();
     purged += purge_record(name_of(scan.row()), floor) ? 1 : 0;
   }
   scan.end();

@@ -128,6 +128,7 @@ void mend_triggers() {
   }
   const List* tables = list_protected();
   for (int i = 0; i < list_length(tables); ++i) {
+    CHECK_FOR_INTERRUPTS();
     mended += mend_protection_triggers(list_nth_oid(tables, i));
   }
   if (mended > 0) {

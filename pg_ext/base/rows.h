@@ -29,7 +29,7 @@ class Rows {
 };
 
 // For loops over any number of rows: what is allocated for one of them (a payload that was
-// read, a copy of one that is stored) goes before the next.
+// read, a copy of one that is stored) goes before the next, and a cancel ends the loop there.
 
 class RowMemory {
  public:
@@ -39,6 +39,7 @@ class RowMemory {
   // What step answers with must be a plain value.
   template <typename Step>
   auto run(Step step) {
+    CHECK_FOR_INTERRUPTS();
     MemoryContext outer = MemoryContextSwitchTo(context_);
     const auto answer = step();
     MemoryContextSwitchTo(outer);
@@ -50,6 +51,18 @@ class RowMemory {
  private:
   MemoryContext context_;
 };
+
+// Calls step(i) for each i below count, as such a loop, until it answers false.
+template <typename Step>
+bool all_steps(int count, Step step) {
+  RowMemory memory;
+  bool going = true;
+  for (int i = 0; going && i < count; ++i) {
+    going = memory.run([&] { return step(i); });
+  }
+  memory.end();
+  return going;
+}
 
 }  // namespace fence
 

@@ -192,6 +192,7 @@ FENCE_FUNCTION(fence_pg_renew_delegation) {
 namespace {
 
 int compare_names(const void* left, const void* right) {
+  CHECK_FOR_INTERRUPTS();
   const auto& one = *static_cast<const RecordName*>(left);
   const auto& other = *static_cast<const RecordName*>(right);
   const int by_scope = one.ns.compare(other.ns);

@@ -311,7 +311,10 @@ void IndexScan::forget_keys() {
   column_ = 0;
 }
 
-bool IndexScan::next(ScanDirection direction) { return index_getnext_slot(scan_, direction, row_); }
+bool IndexScan::next(ScanDirection direction) {
+  CHECK_FOR_INTERRUPTS();
+  return index_getnext_slot(scan_, direction, row_);
+}
 
 bool IndexScan::in_snapshot() const {
   return IsolationUsesXactSnapshot() || IsInParallelMode()

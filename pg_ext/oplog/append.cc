@@ -39,15 +39,10 @@ class Append {
 
 // Compares epoch and bytes only. Storing the writer would add 16 bytes to every entry.
 bool Append::all_stored() const {
-  RowMemory memory;
-  bool all = true;
-  for (int i = 0; i < append_.count && all; ++i) {
-    const Place place =
-        memory.run([&] { return find_own_place(append_.owner.name, append_.entries[i], epoch()); });
-    all = place.taken && place.same_bytes;
-  }
-  memory.end();
-  return all;
+  return all_steps(append_.count, [&](int i) {
+    const Place place = find_own_place(append_.owner.name, append_.entries[i], epoch());
+    return place.taken && place.same_bytes;
+  });
 }
 
 void Append::check_owner() {
@@ -165,7 +160,6 @@ int64_t Append::run() {
   if (done < append_.count) {
     RowMemory memory;
     while (done < append_.count) {
-      CHECK_FOR_INTERRUPTS();
       done += memory.run([&] { return store_run(append_.entries + done, append_.count - done); });
     }
     memory.end();

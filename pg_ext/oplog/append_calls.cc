@@ -65,6 +65,7 @@ Elements read_array(const Arguments& arguments, int argument, Oid type, int size
 }
 
 int compare_idx(const void* left, const void* right) {
+  CHECK_FOR_INTERRUPTS();
   const int64_t a = static_cast<const NewEntry*>(left)->idx;
   const int64_t b = static_cast<const NewEntry*>(right)->idx;
   return a < b ? -1 : a > b ? 1 : 0;
@@ -84,6 +85,7 @@ void read_batch(const Arguments& arguments, AppendCall* append) {
   auto* entries = static_cast<NewEntry*>(MemoryContextAllocHuge(
       CurrentMemoryContext, static_cast<Size>(idxs.count + 1) * sizeof(NewEntry)));
   for (int i = 0; i < idxs.count; ++i) {
+    CHECK_FOR_INTERRUPTS();
     entries[i].idx = DatumGetInt64(idxs.values[i]);
     entries[i].payload = DatumGetByteaPP(payloads.values[i]);
   }

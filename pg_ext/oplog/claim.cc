@@ -120,7 +120,7 @@ class Claims {
       rule_ = check_owner_mode(calls_[0]);
       space_ = space_of(calls_[0].name.ns, rule_);
     }
-    if (!all(count_, [&](int i) { return look_unlocked(i); })) {
+    if (!all_steps(count_, [&](int i) { return look_unlocked(i); })) {
       return false;
     }
     // In one order, so that two claims of the same keys do not wait in a circle.
@@ -144,19 +144,6 @@ class Claims {
   const Refusal& refusal() const { return refusal_; }
 
  private:
-  // Until a step answers false.
-  template <typename Step>
-  static bool all(int count, Step step) {
-    RowMemory memory;
-    bool going = true;
-    for (int i = 0; going && i < count; ++i) {
-      CHECK_FOR_INTERRUPTS();
-      going = memory.run([&] { return step(i); });
-    }
-    memory.end();
-    return going;
-  }
-
   bool look(const OwnerCall& call, Reading reading) {
     if (!judge_in_space(call, space_, &refusal_)) {
       return false;
@@ -240,13 +227,13 @@ class Claims {
     }
     settle();
     std::sort(to_lock_, to_lock_ + lock_count_);
-    return all(lock_count_, [&](int n) { return take(to_lock_[n]); });
+    return all_steps(lock_count_, [&](int n) { return take(to_lock_[n]); });
   }
 
   // A refusal leaves records written, so the caller must raise it.
   bool take_in_turn() {
     scope_.show_rows();
-    return all(lock_count_, [&](int n) {
+    return all_steps(lock_count_, [&](int n) {
       if (!lock(to_lock_[n])) {
         return false;
       }

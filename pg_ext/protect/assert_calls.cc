@@ -6,6 +6,7 @@
 #include "core/protect/protection.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/json.h"
+#include "pg_ext/base/rows.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/arguments.h"
@@ -171,13 +172,15 @@ FENCE_FUNCTION(fence_pg_assert_many) {
     check_home_for_write(call.name.ns);
   }
   // First what is ZF012 of any of them, which comes before whose they are.
-  for (int i = 0; i < keys.count; ++i) {
+  all_steps(keys.count, [&](int i) {
     assert_owner(keys.names[i], call.claimant, mode);
-  }
-  for (int i = 0; i < keys.count; ++i) {
+    return true;
+  });
+  all_steps(keys.count, [&](int i) {
     call.name = keys.names[i];
     assert_and_check(call, mode);
-  }
+    return true;
+  });
   PG_RETURN_VOID();
 }
 

@@ -121,6 +121,7 @@ void check_can_protect(Relation table, const List* tree, Protection* protection)
   check_owner_of_rows(table);
   check_relatives(table);
   for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
     Relation part = table_open(list_nth_oid(tree, i), NoLock);
     if (part->rd_rel->relkind == RELKIND_FOREIGN_TABLE) {
       refuse("one of its partitions is a foreign table");
@@ -229,6 +230,7 @@ List* lock_own_tree(Oid table) {
 
 void check_not_in_use(const List* tree, const char* call) {
   for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
     Relation table = table_open(list_nth_oid(tree, i), NoLock);
     CheckTableNotInUse(table, call);
     table_close(table, NoLock);

@@ -146,6 +146,7 @@ void enable(Oid oid, const TriggerShape& shape) {
 int count_weak(const List* tree, const TriggerShape& shape) {
   int weak = 0;
   for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Found found = find(list_nth_oid(tree, i), shape);
     weak += found.as_made && found.always ? 0 : 1;
   }
@@ -160,9 +161,11 @@ bool is_defined_as(Oid table, const Protection& protection) {
 void make_rows(const List* tree, const Protection& protection) {
   bool all_made = is_defined_as(list_nth_oid(tree, 0), protection);
   for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
     all_made = all_made && find(list_nth_oid(tree, i), rows).as_made;
   }
   for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Oid table = list_nth_oid(tree, i);
     if (!all_made) {
       drop_if_there(table, rows);
@@ -215,6 +218,7 @@ List* lock_tree(Oid table) {
 
 const char* find_foreign_trigger(const List* tree) {
   for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
     for (const TriggerShape* shape : {&rows, &truncates}) {
       const Found found = find(list_nth_oid(tree, i), *shape);
       if (OidIsValid(found.trigger) && !found.is_ours) {
@@ -229,6 +233,7 @@ void make_protection_triggers(const List* tree, const Protection& protection) {
   as_owner_of_fence([&] {
     make_rows(tree, protection);
     for (int i = 0; i < list_length(tree); ++i) {
+      CHECK_FOR_INTERRUPTS();
       make_truncate(list_nth_oid(tree, i));
     }
   });
@@ -252,6 +257,7 @@ void complete_protection_triggers(Oid table, bool restore) {
   const List* tree = find_all_inheritors(table, AccessShareLock, nullptr);
   as_owner_of_fence([&] {
     for (int i = 0; i < list_length(tree); ++i) {
+      CHECK_FOR_INTERRUPTS();
       complete(list_nth_oid(tree, i), restore);
     }
   });
@@ -260,6 +266,7 @@ void complete_protection_triggers(Oid table, bool restore) {
 void drop_protection_triggers(const List* tree) {
   as_owner_of_fence([&] {
     for (int i = 0; i < list_length(tree); ++i) {
+      CHECK_FOR_INTERRUPTS();
       drop_if_there(list_nth_oid(tree, i), rows);
       drop_if_there(list_nth_oid(tree, i), truncates);
     }

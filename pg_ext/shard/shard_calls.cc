@@ -29,6 +29,7 @@ void make_shards(std::string_view space, const SpaceRow& row, int64_t now_ms) {
   StoredShard shard;
   shard.since_ms = now_ms;
   for (int i = 0; i < row.shards; ++i) {
+    CHECK_FOR_INTERRUPTS();
     writer.store(i, shard);
   }
   writer.end();

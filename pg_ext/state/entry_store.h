@@ -39,7 +39,6 @@ void scan_entries(const RecordName& name, int64_t from, int64_t to, Snapshot sna
   scan.begin(snapshot);
   RowMemory memory;
   while (scan.next()) {
-    CHECK_FOR_INTERRUPTS();
     if (!memory.run([&] { return take(scan); })) {
       break;
     }

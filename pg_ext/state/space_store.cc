@@ -153,6 +153,7 @@ StoredShard stored_form(const LoadedSpace& loaded, int number) {
 bool store_shards(const LoadedSpace& loaded) {
   int changed = 0;
   for (int i = 0; i < loaded.space.shard_count; ++i) {
+    CHECK_FOR_INTERRUPTS();
     changed += loaded.space.shards[i].changed ? 1 : 0;
   }
   if (changed == 0) {
@@ -160,6 +161,7 @@ bool store_shards(const LoadedSpace& loaded) {
   }
   ShardWriter writer(loaded.name);
   for (int i = 0; i < loaded.space.shard_count; ++i) {
+    CHECK_FOR_INTERRUPTS();
     if (loaded.space.shards[i].changed) {
       writer.store(i, stored_form(loaded, i));
     }

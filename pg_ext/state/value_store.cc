@@ -160,7 +160,6 @@ void read_values_in_snapshot(const RecordName& name, const StoredRecord& record,
   scan.equal(name.key);
   scan.begin(SnapshotAny);
   while (scan.next(BackwardScanDirection)) {
-    CHECK_FOR_INTERRUPTS();
     if (!scan.in_snapshot() || !record.counts(number_at(scan.row(), column_epoch))) {
       continue;
     }

@@ -176,6 +176,7 @@ void add_released(const Assertions& released, CommitLocks* locks) {
   const Assertion* last_lock = nullptr;
   bool any_key = false;
   for (int i = 0; i < released.count(); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Assertion& one = released[i];
     if (one.name.kind == Kind::key) {
       if (!is_claimed_here(one.name) && is_still_owned(one)) {
@@ -223,6 +224,7 @@ void judge_all(const Assertions& asserted) {
 const Assertion* find_claimed_elsewhere(const Assertions& asserted) {
   const bool any = find_holders(any_open_claim_tag(), ExclusiveLock).count > 0;
   for (int i = 0; any && layer(Layer::gate_probe) && i < asserted.count(); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Assertion& one = asserted[i];
     if (needs_check(one) && one.name.kind == Kind::key && has_open_claim(one.name.hash)) {
       return &one;

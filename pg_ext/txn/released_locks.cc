@@ -94,6 +94,7 @@ void give_back(const Assertions& released, const Assertions& asserted) {
   }
   make_room_to_wake();
   for (int i = 0; i < released.count(); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Assertion& one = released[i];
     if (one.name.kind == Kind::key) {
       store_release(one);
@@ -161,6 +162,7 @@ void note_unflushed(const Assertions& asserted) {
   }
   const bool locked = asserted.count() <= most_marked;
   for (int i = 0; i < asserted.count(); ++i) {
+    CHECK_FOR_INTERRUPTS();
     const Assertion& one = asserted[i];
     if (one.name.kind == Kind::delegation && is_to_note(read_delegation(one.name)) &&
         !(locked && try_to_note(one))) {
