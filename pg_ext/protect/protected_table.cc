@@ -68,22 +68,14 @@ void take_columns(Relation table, const Protection& protection, ProtectedTable* 
   entry->columns = protection.columns;
 }
 
-template <size_t capacity>
-void take_text(std::string_view text, char (&into)[capacity], size_t* size) {
-  *size = text.size() < sizeof into ? text.size() : sizeof into;
-  if (*size > 0) {  // no text has no bytes to point to
-    std::memcpy(into, text.data(), *size);
-  }
-}
-
 void take_space(ProtectedTable* entry) {
   entry->shards = 0;
-  entry->space_size = 0;
+  entry->space_text.set({});
   // Where it is being restored, the space may be still to come.
   const bool by_shard = entry->authority == Authority::shard || entry->authority == Authority::any;
   if (entry->is_protected && !entry->restored && by_shard) {
-    take_text(shard_space_of(entry->ns()), entry->space_text, &entry->space_size);
-    entry->shards = entry->space_size > 0 ? shards_of_space(entry->space()) : 0;
+    entry->space_text.set(shard_space_of(entry->ns()));
+    entry->shards = entry->space().empty() ? 0 : shards_of_space(entry->space());
   }
 }
 
@@ -97,8 +89,8 @@ void look_up(Relation table, ProtectedTable* entry) {
   entry->authority = found.authority;
   entry->subscriber = found.subscriber;
   take_columns(table, found, entry);
-  take_text(found.ns, entry->ns_text, &entry->ns_size);
-  take_text(found.key, entry->key_text, &entry->key_size);
+  entry->ns_text.set(found.ns);
+  entry->key_text.set(found.key);
   take_space(entry);
   entry->generation = before;
 }
@@ -108,6 +100,15 @@ bool is_deterministic(Oid collation) {
 }
 
 }  // namespace
+
+// Bytes that were outgrown are not freed, since a caller may still look at them.
+void KeptText::set(std::string_view text) {
+  if (text.size() > room_) {
+    bytes_ = static_cast<char*>(MemoryContextAlloc(CacheMemoryContext, text.size()));
+    room_ = static_cast<uint32_t>(text.size());
+  }
+  size_ = static_cast<uint32_t>(text.copy(bytes_, text.size()));
+}
 
 AttrNumber find_column(Relation table, const char* name) {
   TupleDescData* columns = RelationGetDescr(table);
@@ -160,7 +161,8 @@ const ProtectedTable* find_protected(Relation table) {
   bool existed = false;
   auto* entry = static_cast<ProtectedTable*>(hash_search(known, &oid, HASH_ENTER, &existed));
   if (!existed) {
-    entry->generation = 0;
+    *entry = ProtectedTable();
+    entry->table = oid;
   }
   if (!is_current(Layer::cache_protection, entry->generation, protection_generation())) {
     look_up(table, entry);

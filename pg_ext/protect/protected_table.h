@@ -11,6 +11,19 @@
 
 namespace fence {
 
+// In the session's memory, which has one ProtectedTable for each table that it ever wrote to. Room
+// for the longest texts would make that six times as large.
+class KeptText {
+ public:
+  void set(std::string_view text);
+  std::string_view view() const { return {bytes_, size_}; }
+
+ private:
+  char* bytes_ = nullptr;
+  uint32_t size_ = 0;
+  uint32_t room_ = 0;
+};
+
 struct ProtectedTable {
   Oid table;            // a partition has an entry of its own: its columns are numbered anew
   uint64_t generation;  // right as of that many changes
@@ -21,18 +34,15 @@ struct ProtectedTable {
   int columns;  // 0: the key is constant
   AttrNumber attribute[most_key_columns];
   Oid type[most_key_columns];
-  size_t ns_size;
-  size_t key_size;
-  char ns_text[longest_name];
-  char key_text[longest_key];  // the constant one
+  KeptText ns_text;
+  KeptText key_text;  // the constant one
   // Of the namespace; 0 shards: it is bound to no space.
   int shards;
-  size_t space_size;
-  char space_text[longest_name];
+  KeptText space_text;
 
-  std::string_view ns() const { return {ns_text, ns_size}; }
-  std::string_view constant_key() const { return {key_text, key_size}; }
-  std::string_view space() const { return {space_text, space_size}; }
+  std::string_view ns() const { return ns_text.view(); }
+  std::string_view constant_key() const { return key_text.view(); }
+  std::string_view space() const { return space_text.view(); }
 };
 
 // Of an open table, looked up through its ancestors where it is a partition. ZF012 where a key

@@ -153,7 +153,6 @@ StoredShard stored_form(const LoadedSpace& loaded, int number) {
 bool store_shards(const LoadedSpace& loaded) {
   int changed = 0;
   for (int i = 0; i < loaded.space.shard_count; ++i) {
-    CHECK_FOR_INTERRUPTS();
     changed += loaded.space.shards[i].changed ? 1 : 0;
   }
   if (changed == 0) {

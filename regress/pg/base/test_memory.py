@@ -5,13 +5,15 @@ writes padding of its WAL that it never set. It sees blocks that the server took
 the system, so an overrun inside one of them stays unseen; what is read before it was
 set does not.
 
-And how much memory a call over a long log takes: none that grows with the log.
+And how much memory a call over a long log takes: none that grows with the log. Nor does a
+session grow with the keys that it has used.
 """
 import os
 import re
 import subprocess
 from pathlib import Path
 
+import psycopg
 import pytest
 from pgserver import Server
 from scene import owner
@@ -139,10 +141,10 @@ BATCH = (f"array_agg(i::bigint), array_agg(convert_to(rpad(md5(i::text), {SIZE},
          "md5(i::text || 'x')), 'UTF8'))")
 
 
-def most_memory(session):
+def most_memory(session, kind="VmPeak"):
     """In megabytes, what is shared with other sessions included: that does not change."""
     status = Path(f"/proc/{session.info.backend_pid}/status").read_text()
-    return int(re.search(r"VmPeak:\s+(\d+) kB", status)[1]) / 1024
+    return int(re.search(rf"{kind}:\s+(\d+) kB", status)[1]) / 1024
 
 
 def growth(scene, sql, *values):
@@ -170,3 +172,49 @@ def test_calls_over_a_long_log_hold_one_entry_at_a_time(scene):
     assert again < first + 20  # the arrays themselves; all payloads are 57 MB
     assert published < 20
     assert deleted < 20
+
+
+def test_a_timeout_stops_an_assertion_of_a_million_keys_before_it_has_taken_their_memory(scene):
+    scene.observer.execute("CREATE TABLE million(keys jsonb); ALTER TABLE million ALTER keys"
+                           " SET STORAGE EXTERNAL; INSERT INTO million"
+                           " SELECT jsonb_agg(i::text) FROM generate_series(1, 1000000) AS i")
+    session = scene.connect()
+    session.execute("SELECT fence.fence_version(); BEGIN; SET statement_timeout = '50ms'")
+    before = most_memory(session, "VmHWM")
+    with pytest.raises(psycopg.errors.QueryCanceled):
+        session.execute("SELECT fence.fence_assert_many('n', keys, 1, %s) FROM million", [W])
+    assert most_memory(session, "VmHWM") - before < 120  # all of them take 400
+
+
+KEYS = int(os.environ.get("FENCE_KEYS", 9000))  # three to a round
+TABLES = KEYS // 200
+ROUNDS = f"""DO $$ DECLARE ns text; k text; token text; BEGIN FOR i IN {{}}..{{}} LOOP
+  ns := 'used' || i % {TABLES}; k := i;
+  PERFORM fence.oplog_metadata_upsert(ns, k, 1, '{W}'); COMMIT;
+  PERFORM fence.fenced_append(ns, k, 1, '{W}', 0, 'p'); COMMIT;
+  BEGIN
+    PERFORM fence.fence_assert(ns, k, 1, '{W}');
+    EXECUTE format('INSERT INTO %I VALUES ($1)', ns) USING k;
+  EXCEPTION WHEN division_by_zero THEN END; COMMIT;
+  PERFORM fence.fence_acquire('acquired' || i, k); COMMIT;
+  token := fence.delegation_grant('scope' || i, k, '{W}', 60000, 0) ->> 'token'; COMMIT;
+  PERFORM fence.delegation_release('scope' || i, k, '{W}', token); COMMIT;
+END LOOP; END $$"""
+
+
+def test_a_session_does_not_grow_with_the_keys_and_namespaces_that_it_has_used(scene):
+    for i in range(TABLES):
+        scene.observer.execute(f"CREATE TABLE used{i}(k text NOT NULL)")
+        scene.ask("SELECT fence.fence_protect(%s, %s, '[\"k\"]')", f"used{i}", f"used{i}")
+    session = scene.connect(prepare_threshold=None)
+    before, used, rounds = most_memory(session, "RssAnon"), [], KEYS // 3
+    for first, last in (1, rounds // 3), (rounds // 3 + 1, rounds):
+        session.execute(ROUNDS.format(first, last))
+        used.append(scene.ask("SELECT sum(used_bytes) FROM pg_backend_memory_contexts", by=session))
+    grown = most_memory(session, "RssAnon") - before
+    cache = scene.ask("SELECT total_bytes FROM pg_backend_memory_contexts"
+                      " WHERE name = 'fence protected tables'", by=session)
+    print(f"{KEYS} keys, {TABLES} tables ({cache} bytes): {grown:.1f} MB, in contexts {used}")
+    assert cache < 800 * TABLES + 8192
+    assert used[1] - used[0] < 16_000  # the smallest allocation of each round would be 32 kB
+    assert grown < 16
