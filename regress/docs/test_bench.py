@@ -1,5 +1,8 @@
 """The harness of bench/ runs, and reckons rightly. No time is asserted."""
+import contextlib
 import json
+import re
+import sqlite3
 import subprocess
 import sys
 from pathlib import Path
@@ -9,7 +12,9 @@ import pytest
 BENCH = Path(__file__).resolve().parents[2] / "bench"
 sys.path.append(str(BENCH))
 from figure import Figure  # noqa: E402 (the line before is for these)
+from parts import scaling  # noqa: E402
 from rounds import interleave  # noqa: E402
+from scaling_calls import CALLS, UNMEASURED  # noqa: E402
 from stage import Stage  # noqa: E402
 from targets import TARGETS, judge  # noqa: E402
 from work import Work  # noqa: E402
@@ -58,6 +63,42 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
     assert figures["pg.append.dead_tuples"] == 0
     assert (tmp_path / "latest.md").read_text().strip() == done.stdout.strip()
     assert done.stdout.partition("### Targets")[2].count("\n|") == 2 + sum(key in figures for _, key, _ in TARGETS)
+
+
+@pytest.mark.parametrize("ratio, more_kb, allowed, verdict", [
+    (1.2, 100, False, ""), (3, 0, False, "**should be flat**"), (1, 5000, False, "**should be flat**"),
+    (10, 5000, True, "as its job"), (100, 0, True, "**above linear**")])
+def test_growth_is_judged_by_the_job(ratio, more_kb, allowed, verdict):
+    assert scaling.judge(ratio, more_kb, allowed) == verdict
+
+
+def public_names(server, engine):
+    if engine == "pg":
+        return set(server.sql("SELECT proname FROM pg_proc WHERE pronamespace = 'fence'::regnamespace UNION"
+                              " SELECT relname FROM pg_class WHERE relnamespace = 'fence'::regnamespace").split())
+    listed = ("SELECT name FROM pragma_function_list UNION SELECT name FROM pragma_module_list"
+              " UNION SELECT name FROM sqlite_schema WHERE type = 'view'")
+    with contextlib.closing(sqlite3.connect(":memory:", isolation_level=None)) as db:
+        before = set(db.execute(listed))
+        db.enable_load_extension(True)
+        db.load_extension(str(server.build / "sqlite/fence.so"))
+        db.execute("SELECT fence_install()")
+        return {name for name, in set(db.execute(listed)) - before if not name.endswith("_v1")}  # for triggers
+
+
+@pytest.mark.parametrize("engine", ["pg", "sqlite"])
+def test_a_run_of_scaling_has_every_public_name(server, engine):
+    called = set(re.findall(r"\w+", " ".join(call.cycle for call in CALLS if call.engine in ("", engine))))
+    assert public_names(server, engine) - called == set(UNMEASURED[engine])
+
+
+def test_a_run_of_scaling_makes_every_call(tmp_path):
+    done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "scaling"],
+                          capture_output=True, text=True, check=False, timeout=300)
+    assert done.returncode == 0, done.stderr
+    figures = json.loads((tmp_path / "latest.json").read_text())
+    assert {key for _, key, _ in TARGETS if key.startswith("scaling.")} == {
+        "scaling.pg.unexpected", "scaling.sqlite.unexpected"} <= set(figures)
 
 
 def test_a_session_without_work_does_none(server):
