@@ -118,6 +118,7 @@ enum class Layer {
   cache_partitions,    // PostgreSQL: so are the partitions of the entries
   cache_rules,         // PostgreSQL: and the rules of namespaces
   cache_rights,        // PostgreSQL: and who may write to them
+  cache_entrance,      // PostgreSQL: and to which shard space a namespace is bound
   cache_lineage,       // PostgreSQL: and which claims count
   cache_protection,    // PostgreSQL: and how a table is protected
   cache_home,          // PostgreSQL: and the membership

@@ -195,6 +195,25 @@ COMMENT ON FUNCTION fence_internal.home_state() IS
 COMMENT ON VIEW fence.delegations IS
 'Current delegations, with the holder''s fingerprint, the latest token and the time left. recovery is true if the previous holder did not release the key. The view is empty on a standby, because delegations are not replicated.';
 
+CREATE FUNCTION fence_internal.lock_names(hashes bigint[], of_delegations boolean)
+RETURNS TABLE(hash bigint, namespace text, key text, space text, shard integer, owner_hash bigint)
+STRICT ROWS 10 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock_names';
+COMMENT ON FUNCTION fence_internal.lock_names(bigint[], boolean) IS
+'Returns the key, shard or record lock that each lock tag hash stands for, if the caller may read it, and the hash of its owner';
+
+-- 20449 to 20454: the tags of key_lock.h.
+CREATE VIEW fence_internal.advisory_lock AS
+SELECT l.pid, l.objsubid AS tag, l.mode, l.classid::bigint << 32 | l.objid::bigint AS hash FROM pg_catalog.pg_locks AS l
+WHERE l.locktype = 'advisory' AND l.objsubid BETWEEN 20449 AND 20454 AND l.granted
+  AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database());
+COMMENT ON VIEW fence_internal.advisory_lock IS 'Locks that sessions of this database hold on keys, shards and record locks';
+
+CREATE OR REPLACE VIEW fence.delegation_waiters AS
+WITH l AS (SELECT * FROM fence_internal.advisory_lock WHERE tag = 20454)
+SELECT n.namespace AS scope, n.key, l.pid, a.usename AS role, a.application_name,
+  (pg_catalog.date_part('epoch', pg_catalog.clock_timestamp() - a.query_start) * 1000)::bigint AS waited_ms
+FROM l JOIN fence_internal.lock_names(ARRAY(SELECT hash FROM l), true) AS n ON n.hash = l.hash
+LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid;
 COMMENT ON VIEW fence.delegation_waiters IS 'Sessions that are waiting for a record lock, and how long each has waited.';
 
 COMMENT ON FUNCTION fence.fence_key("any") IS
@@ -643,6 +662,19 @@ COMMENT ON VIEW fence.oplog_status IS
 COMMENT ON VIEW fence.fenced_values IS
 'Named values of all keys, with the epoch under which each was stored (NULL for an unfenced write).';
 
+CREATE OR REPLACE VIEW fence.fence_holders AS
+WITH l AS (SELECT * FROM fence_internal.advisory_lock)
+SELECT l.pid, a.usename AS role, a.application_name, n.namespace COLLATE "C", n.key COLLATE "C",
+  CASE WHEN l.tag = 20452 THEN 'many'
+    WHEN (l.pid, n.owner_hash) IN (SELECT pid, hash FROM l WHERE tag = 20450) THEN 'current' ELSE 'superseded' END AS state,
+  a.xact_start AS since,
+  CASE WHEN a.wait_event_type = 'Client' THEN a.state_change END AS idle_since,
+  n.space, n.shard
+FROM l
+LEFT JOIN fence_internal.lock_names(ARRAY(SELECT hash FROM l WHERE tag = 20449 AND mode = 'AccessShareLock'), false) AS n
+  ON l.tag = 20449 AND n.hash = l.hash
+LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid
+WHERE l.mode = 'AccessShareLock' AND (n.hash IS NOT NULL OR l.tag = 20452);
 COMMENT ON VIEW fence.fence_holders IS
 'Open transactions that have asserted a key, a delegation or a shard. Each row shows whether the assertion is that of the current owner, and how long the transaction has been open and idle. A transaction with more than 64 keys shows its first 64 and one more row with the state many.';
 
@@ -1081,8 +1113,8 @@ BEGIN ATOMIC
   FROM (
     SELECT a.space, l.living, count(*) AS shards
     FROM fence_internal.assignments() AS a JOIN fence_internal.shard_space AS s ON s.space = a.space
-    CROSS JOIN LATERAL (SELECT EXISTS (SELECT FROM fence_internal.executors() AS e
-      WHERE e.space = a.space AND (e.remaining_ms > 0 OR e.remaining_ms IS NULL)) AS living OFFSET 0) AS l
+    CROSS JOIN LATERAL (SELECT a.space IN (SELECT e.space FROM fence_internal.executors() AS e
+      WHERE e.remaining_ms > 0 OR e.remaining_ms IS NULL) AS living) AS l
     WHERE CASE WHEN l.living THEN a.ownerless_ms > s.lease_ms ELSE coalesce(a.remaining_ms, 0) = 0 END
     GROUP BY a.space, l.living
   ) AS o
@@ -1299,7 +1331,7 @@ DECLARE
   -- By name, with every overload.
   reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
     may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
-    delegations, leases}';
+    delegations, leases, lock_names}';
   writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
     oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
     fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
@@ -1308,26 +1340,28 @@ DECLARE
     executor_register, executor_renew, executor_deregister, shard_release, shard_rebalance,
     delegation_grant, delegation_renew, delegation_renew_all, delegation_release, delegation_release_all,
     delegation_recall, delegation_assert, delegation_accept, delegation_pending}';
+  views name[] := '{oplog_metadata, oplog_entries, oplog_status, fenced_values, fence_namespaces, fence_protected,
+    fence_holders, fence_refusals, fence_stat, shard_assignments, executors, delegations, delegation_waiters, fence_leases}';
 BEGIN
   INSERT INTO fence_internal.access(role, namespace, may_write)
   SELECT grantee, grant_access.namespace, grant_access.may_write
   WHERE NOT EXISTS (
     SELECT FROM fence_internal.access AS a
-    WHERE a.role = grantee AND a.namespace IS NOT DISTINCT FROM grant_access.namespace
-      AND a.may_write = grant_access.may_write);
-  EXECUTE format('GRANT USAGE ON SCHEMA fence TO %I', role);
-  EXECUTE (SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I', string_agg(p.oid::regprocedure::text, ', '), role)
-    FROM pg_proc AS p
+    WHERE a.role = grantee AND a.may_write = grant_access.may_write
+      AND (a.namespace = grant_access.namespace OR a.namespace IS NULL AND grant_access.namespace IS NULL));
+  -- Only what is missing: each GRANT leaves a dead catalog row, which the next one has to pass.
+  EXECUTE coalesce((SELECT string_agg(format('GRANT %s ON %s TO %I', o.privilege, o.object, role), ';') FROM (
+    SELECT 'USAGE', 'SCHEMA fence', n.nspacl, n.nspowner FROM pg_namespace AS n WHERE n.nspname = 'fence'
+    UNION ALL
+    SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure), p.proacl, p.proowner FROM pg_proc AS p
     WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
-      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END));
-  EXECUTE format('GRANT SELECT ON fence.oplog_metadata, fence.oplog_entries, fence.oplog_status,'
-    ' fence.fenced_values, fence.fence_namespaces, fence.fence_protected, fence.fence_holders, fence.fence_refusals,'
-    ' fence.fence_stat, fence.shard_assignments, fence.executors, fence.delegations, fence.delegation_waiters,'
-    ' fence.fence_leases TO %I', role);
-  IF may_write THEN
-    -- SELECT for RETURNING; it shows nothing.
-    EXECUTE format('GRANT INSERT, SELECT ON fence.fenced_append TO %I', role);
-  END IF;
+      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END)
+    UNION ALL
+    -- SELECT on fenced_append is for RETURNING; it shows nothing.
+    SELECT w.privilege, c.oid::regclass::text, c.relacl, c.relowner FROM pg_class AS c, unnest('{SELECT, INSERT}'::text[]) AS w(privilege)
+    WHERE c.relnamespace = 'fence'::regnamespace
+      AND (c.relname = ANY (views) AND w.privilege = 'SELECT' OR c.relname = 'fenced_append' AND may_write)
+  ) AS o(privilege, object, acl, owner) WHERE (o.acl @> makeaclitem(grantee, o.owner, o.privilege, false)) IS NOT TRUE), '');
 END
 $$;
 COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS 'Implements fence_grant_writer and fence_grant_reader';
@@ -1557,14 +1591,15 @@ BEGIN
       WHERE old.pronamespace = p.pronamespace AND old.probin IS NOT NULL AND old.proname = CASE
         WHEN p.proname IN ('fence_acquire', 'try_fence_acquire', 'fence_renew', 'fence_release') THEN 'oplog_metadata_upsert'
         WHEN p.proname = 'fence_assert_keys' THEN 'fence_assert_many'
-        WHEN p.proname = 'leases' THEN 'extent'
+        WHEN p.proname IN ('leases', 'lock_names') THEN 'extent'
         ELSE regexp_replace(p.proname, '_text$', '') END AND old.oid <> p.oid) AS model
     FROM pg_proc AS p
     WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.oid <> ALL (current_setting('fence_update.old_functions')::oid[])
     UNION ALL
     SELECT 'pg_class', c.oid, format('TABLE %s', c.oid::regclass), c.relowner,
-      (SELECT old.relacl FROM pg_class AS old WHERE old.oid = 'fence.oplog_status'::regclass AND c.relkind = 'v')
-    FROM pg_class AS c WHERE c.oid IN ('fence.fence_leases'::regclass, 'fence_internal.lease'::regclass, 'fence_internal.request'::regclass)
+      (SELECT old.relacl FROM pg_class AS old WHERE old.oid = 'fence.oplog_status'::regclass AND c.relnamespace = old.relnamespace)
+    FROM pg_class AS c WHERE c.oid IN ('fence.fence_leases'::regclass, 'fence_internal.lease'::regclass, 'fence_internal.request'::regclass,
+      'fence_internal.advisory_lock'::regclass)
   LOOP
     EXECUTE format('REVOKE ALL ON %s FROM PUBLIC', one.object);
     DECLARE

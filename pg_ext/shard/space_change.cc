@@ -2,11 +2,13 @@
 
 #include "core/base/layer.h"
 #include "core/base/name.h"
+#include "core/base/recent_answers.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/space_store.h"
 #include "pg_ext/txn/access.h"
@@ -23,7 +25,22 @@ constexpr int column_shard_space = 3;
 // No namespace is called that: who may do something there may do it in all of them.
 constexpr std::string_view every_namespace;
 
+// The namespace by which a role last got into each space. It only says where to look first:
+// the binding and the right are checked each time.
+struct Entrance {
+  size_t size;
+  char ns[longest_name];
+};
+RecentAnswers<Entrance, longest_name> entrances;
+
 bool may_in_bound(std::string_view space, bool (*may)(std::string_view ns)) {
+  const auto is_open = [&](const Entrance& one) {
+    const std::string_view ns(one.ns, one.size);
+    return (shard_space_of(ns) == space || !layer(Layer::cache_entrance)) && may(ns);
+  };
+  if (entrances.find(space, is_open) != nullptr) {
+    return true;
+  }
   Relation table = open_table(relations().ns, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
@@ -31,6 +48,13 @@ bool may_in_bound(std::string_view space, bool (*may)(std::string_view ns)) {
   while (!found && table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     found = !is_null_at(row, column_shard_space) && bytes_at(row, column_shard_space) == space &&
             may(bytes_at(row, column_namespace));
+  }
+  if (found) {
+    Entrance entrance{};
+    const std::string_view ns = bytes_at(row, column_namespace);
+    entrance.size = Min(ns.size(), sizeof entrance.ns);
+    std::memcpy(entrance.ns, ns.data(), entrance.size);
+    entrances.keep(space, entrance);
   }
   table_endscan(scan);
   ExecDropSingleTupleTableSlot(row);

@@ -192,6 +192,16 @@ def test_right_that_was_revoked_is_gone(home):
     assert outcome(home.append, 1, 1, by=writer) == "42501"
 
 
+def test_space_closes_with_the_namespace_that_opened_it(home):
+    """cache_entrance"""
+    _, writer = home.writer_role("jobs")
+    home.ask("SELECT fence.shard_space_create('s', 1)")
+    home.ask("SELECT fence.fence_namespace_set('jobs', 'required', false, 's')")
+    assert home.ask("SELECT fence.shard_of('s', 'k')", by=writer) == 0
+    home.ask("SELECT fence.fence_namespace_set('jobs', 'required')")
+    assert outcome(home.ask, "SELECT fence.shard_of('s', 'k')", by=writer) == "42501"
+
+
 def test_database_that_has_become_a_copy_takes_no_write(home):
     """cache_lineage"""
     writer = home.connect()

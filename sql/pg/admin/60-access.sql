@@ -13,7 +13,7 @@ DECLARE
   -- By name, with every overload.
   reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
     may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
-    delegations, leases}';
+    delegations, leases, lock_names}';
   writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
     oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
     fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
@@ -22,26 +22,28 @@ DECLARE
     executor_register, executor_renew, executor_deregister, shard_release, shard_rebalance,
     delegation_grant, delegation_renew, delegation_renew_all, delegation_release, delegation_release_all,
     delegation_recall, delegation_assert, delegation_accept, delegation_pending}';
+  views name[] := '{oplog_metadata, oplog_entries, oplog_status, fenced_values, fence_namespaces, fence_protected,
+    fence_holders, fence_refusals, fence_stat, shard_assignments, executors, delegations, delegation_waiters, fence_leases}';
 BEGIN
   INSERT INTO fence_internal.access(role, namespace, may_write)
   SELECT grantee, grant_access.namespace, grant_access.may_write
   WHERE NOT EXISTS (
     SELECT FROM fence_internal.access AS a
-    WHERE a.role = grantee AND a.namespace IS NOT DISTINCT FROM grant_access.namespace
-      AND a.may_write = grant_access.may_write);
-  EXECUTE format('GRANT USAGE ON SCHEMA fence TO %I', role);
-  EXECUTE (SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I', string_agg(p.oid::regprocedure::text, ', '), role)
-    FROM pg_proc AS p
+    WHERE a.role = grantee AND a.may_write = grant_access.may_write
+      AND (a.namespace = grant_access.namespace OR a.namespace IS NULL AND grant_access.namespace IS NULL));
+  -- Only what is missing: each GRANT leaves a dead catalog row, which the next one has to pass.
+  EXECUTE coalesce((SELECT string_agg(format('GRANT %s ON %s TO %I', o.privilege, o.object, role), ';') FROM (
+    SELECT 'USAGE', 'SCHEMA fence', n.nspacl, n.nspowner FROM pg_namespace AS n WHERE n.nspname = 'fence'
+    UNION ALL
+    SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure), p.proacl, p.proowner FROM pg_proc AS p
     WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
-      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END));
-  EXECUTE format('GRANT SELECT ON fence.oplog_metadata, fence.oplog_entries, fence.oplog_status,'
-    ' fence.fenced_values, fence.fence_namespaces, fence.fence_protected, fence.fence_holders, fence.fence_refusals,'
-    ' fence.fence_stat, fence.shard_assignments, fence.executors, fence.delegations, fence.delegation_waiters,'
-    ' fence.fence_leases TO %I', role);
-  IF may_write THEN
-    -- SELECT for RETURNING; it shows nothing.
-    EXECUTE format('GRANT INSERT, SELECT ON fence.fenced_append TO %I', role);
-  END IF;
+      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END)
+    UNION ALL
+    -- SELECT on fenced_append is for RETURNING; it shows nothing.
+    SELECT w.privilege, c.oid::regclass::text, c.relacl, c.relowner FROM pg_class AS c, unnest('{SELECT, INSERT}'::text[]) AS w(privilege)
+    WHERE c.relnamespace = 'fence'::regnamespace
+      AND (c.relname = ANY (views) AND w.privilege = 'SELECT' OR c.relname = 'fenced_append' AND may_write)
+  ) AS o(privilege, object, acl, owner) WHERE (o.acl @> makeaclitem(grantee, o.owner, o.privilege, false)) IS NOT TRUE), '');
 END
 $$;
 COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS 'Implements fence_grant_writer and fence_grant_reader';

@@ -72,13 +72,24 @@ SELECT d.scope, d.key, d.holder, d.token, d.remaining_ms, d.recalled, d.recovery
 COMMENT ON VIEW fence.delegations IS
 'Current delegations, with the holder''s fingerprint, the latest token and the time left. recovery is true if the previous holder did not release the key. The view is empty on a standby, because delegations are not replicated.';
 
--- 20454: tag_waiter of key_lock.h.
-CREATE VIEW fence.delegation_waiters AS
-SELECT d.scope, d.key, l.pid, a.usename AS role, a.application_name,
-  (pg_catalog.date_part('epoch', pg_catalog.clock_timestamp() - a.query_start) * 1000)::bigint AS waited_ms
-FROM pg_catalog.pg_locks AS l
-JOIN fence_internal.delegations() AS d ON (l.classid::bigint << 32 | l.objid::bigint) = d.hash
-LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid
-WHERE l.locktype = 'advisory' AND l.objsubid = 20454 AND l.granted
+CREATE FUNCTION fence_internal.lock_names(hashes bigint[], of_delegations boolean)
+RETURNS TABLE(hash bigint, namespace text, key text, space text, shard integer, owner_hash bigint)
+STRICT ROWS 10 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock_names';
+COMMENT ON FUNCTION fence_internal.lock_names(bigint[], boolean) IS
+'Returns the key, shard or record lock that each lock tag hash stands for, if the caller may read it, and the hash of its owner';
+
+-- 20449 to 20454: the tags of key_lock.h.
+CREATE VIEW fence_internal.advisory_lock AS
+SELECT l.pid, l.objsubid AS tag, l.mode, l.classid::bigint << 32 | l.objid::bigint AS hash FROM pg_catalog.pg_locks AS l
+WHERE l.locktype = 'advisory' AND l.objsubid BETWEEN 20449 AND 20454 AND l.granted
   AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database());
+COMMENT ON VIEW fence_internal.advisory_lock IS 'Locks that sessions of this database hold on keys, shards and record locks';
+
+-- 20454: tag_waiter.
+CREATE VIEW fence.delegation_waiters AS
+WITH l AS (SELECT * FROM fence_internal.advisory_lock WHERE tag = 20454)
+SELECT n.namespace AS scope, n.key, l.pid, a.usename AS role, a.application_name,
+  (pg_catalog.date_part('epoch', pg_catalog.clock_timestamp() - a.query_start) * 1000)::bigint AS waited_ms
+FROM l JOIN fence_internal.lock_names(ARRAY(SELECT hash FROM l), true) AS n ON n.hash = l.hash
+LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid;
 COMMENT ON VIEW fence.delegation_waiters IS 'Sessions that are waiting for a record lock, and how long each has waited.';

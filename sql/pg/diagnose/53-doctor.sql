@@ -175,8 +175,8 @@ BEGIN ATOMIC
   FROM (
     SELECT a.space, l.living, count(*) AS shards
     FROM fence_internal.assignments() AS a JOIN fence_internal.shard_space AS s ON s.space = a.space
-    CROSS JOIN LATERAL (SELECT EXISTS (SELECT FROM fence_internal.executors() AS e
-      WHERE e.space = a.space AND (e.remaining_ms > 0 OR e.remaining_ms IS NULL)) AS living OFFSET 0) AS l
+    CROSS JOIN LATERAL (SELECT a.space IN (SELECT e.space FROM fence_internal.executors() AS e
+      WHERE e.remaining_ms > 0 OR e.remaining_ms IS NULL) AS living) AS l
     WHERE CASE WHEN l.living THEN a.ownerless_ms > s.lease_ms ELSE coalesce(a.remaining_ms, 0) = 0 END
     GROUP BY a.space, l.living
   ) AS o

@@ -54,26 +54,18 @@ COMMENT ON VIEW fence.fenced_values IS
 
 -- 20449, 20450 and 20452: tag_key, tag_claimant and many_tag() of key_lock.h.
 CREATE VIEW fence.fence_holders AS
-SELECT l.pid, a.usename AS role, a.application_name, coalesce(r.namespace, d.scope) AS namespace, coalesce(r.key, d.key) AS key,
-  CASE WHEN l.objsubid = 20452 THEN 'many' WHEN EXISTS (
-    SELECT FROM pg_catalog.pg_locks AS own
-    WHERE own.pid = l.pid AND own.locktype = 'advisory' AND own.database = l.database AND own.objsubid = 20450
-      AND (own.classid::bigint << 32 | own.objid::bigint) IN (r.claimant_hash, s.claimant_mark, CASE WHEN d.held THEN d.holder_hash END)
-  ) THEN 'current' ELSE 'superseded' END AS state,
+WITH l AS (SELECT * FROM fence_internal.advisory_lock)
+SELECT l.pid, a.usename AS role, a.application_name, n.namespace COLLATE "C", n.key COLLATE "C",
+  CASE WHEN l.tag = 20452 THEN 'many'
+    WHEN (l.pid, n.owner_hash) IN (SELECT pid, hash FROM l WHERE tag = 20450) THEN 'current' ELSE 'superseded' END AS state,
   a.xact_start AS since,
   CASE WHEN a.wait_event_type = 'Client' THEN a.state_change END AS idle_since,
-  s.space, s.shard
-FROM pg_catalog.pg_locks AS l
-LEFT JOIN fence_internal.records AS r
-  ON l.objsubid = 20449 AND (l.classid::bigint << 32 | l.objid::bigint) = r.hash
-LEFT JOIN fence_internal.assignments() AS s
-  ON l.objsubid = 20449 AND (l.classid::bigint << 32 | l.objid::bigint) = s.mark
-LEFT JOIN fence_internal.delegations() AS d
-  ON l.objsubid = 20449 AND (l.classid::bigint << 32 | l.objid::bigint) = d.hash
+  n.space, n.shard
+FROM l
+LEFT JOIN fence_internal.lock_names(ARRAY(SELECT hash FROM l WHERE tag = 20449 AND mode = 'AccessShareLock'), false) AS n
+  ON l.tag = 20449 AND n.hash = l.hash
 LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = l.pid
-WHERE l.locktype = 'advisory' AND l.mode = 'AccessShareLock' AND l.granted
-  AND (l.objsubid = 20449 AND (r.hash IS NOT NULL OR s.mark IS NOT NULL OR d.hash IS NOT NULL) OR l.objsubid = 20452)
-  AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database());
+WHERE l.mode = 'AccessShareLock' AND (n.hash IS NOT NULL OR l.tag = 20452);
 COMMENT ON VIEW fence.fence_holders IS
 'Open transactions that have asserted a key, a delegation or a shard. Each row shows whether the assertion is that of the current owner, and how long the transaction has been open and idle. A transaction with more than 64 keys shows its first 64 and one more row with the state many.';
 
