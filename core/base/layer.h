@@ -86,6 +86,7 @@ enum class Layer {
   earlier_writers,     // PostgreSQL: the next holder waits until those before him have gone
   row_triggers,        // PostgreSQL: writes to Fence's tables fire AFTER ROW triggers
   swapped_table,       // PostgreSQL: a table is not read with a snapshot older than its rewrite
+  no_predicate_locks,  // PostgreSQL: a serializable reader of a log makes no write fail
   single_insert,       // PostgreSQL: logical decoding shows no row that was taken back
   repeat_waits,        // a call that changes nothing waits for the disk and standbys too
   adopted_subscriber,  // PostgreSQL: an adopted subscriber takes no more rows from its publisher

@@ -643,7 +643,7 @@ $$;
 COMMENT ON FUNCTION fence_internal.guard_triggers() IS
 'Event trigger function that raises ZF012 for a trigger or rule that Fence''s writes would bypass, and ZF020 if a non-owner replaces fence_truncate';
 
-COMMENT ON FUNCTION fence_internal.record_table() IS 'Foreign data wrapper handler for fence_internal.records';
+COMMENT ON FUNCTION fence_internal.record_table() IS 'Handler of the foreign data wrapper fence_records';
 
 COMMENT ON FUNCTION fence_internal.entries(text, text) IS 'Returns all entries of a key in ascending order';
 
@@ -654,7 +654,7 @@ COMMENT ON FUNCTION fence_internal."values"(text, text) IS 'Returns the named va
 
 COMMENT ON VIEW fence.oplog_metadata IS 'Owner of each key, as its epoch and writer fingerprint.';
 
-COMMENT ON VIEW fence.oplog_entries IS 'Entries of all logs. Filter by namespace and key, or use oplog_read.';
+COMMENT ON VIEW fence.oplog_entries IS 'Entries of all logs.';
 
 COMMENT ON VIEW fence.oplog_status IS
 'All keys, including deleted ones, with their owner or floor, first and last idx, and number of entries. last_idx includes trimmed entries.';
@@ -1520,8 +1520,8 @@ COMMENT ON SERVER fence_appends IS 'The local database. Used only by fence.fence
 COMMENT ON FOREIGN TABLE fence.fenced_append IS
 'Appends each inserted row as the function fenced_append does, all rows of a statement or none. The table always appears empty.';
 COMMENT ON EVENT TRIGGER fence_partitions IS 'Makes new partitions of protected tables refuse TRUNCATE';
-COMMENT ON FOREIGN DATA WRAPPER fence_records IS 'Reads the ownership records of this database. Used only by fence_internal.records';
-COMMENT ON SERVER fence_records IS 'The local database. Used only by fence_internal.records';
+COMMENT ON FOREIGN DATA WRAPPER fence_records IS 'Reads Fence''s own tables for its views';
+COMMENT ON SERVER fence_records IS 'The local database. Used only by Fence''s views';
 COMMENT ON FOREIGN TABLE fence_internal.records IS
 'Ownership records that the caller may read, with the writer fingerprint (NULL if the key has no owner) and the lock tag hashes of the key and its owner';
 DO $$
@@ -1580,6 +1580,40 @@ BEGIN
 END
 $$;
 
+CREATE FOREIGN TABLE fence_internal.statuses(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  epoch bigint,
+  writer text,
+  deleted boolean,
+  first_idx bigint,
+  last_idx bigint,
+  length bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.statuses IS 'Rows of oplog_status that the caller may read';
+CREATE FOREIGN TABLE fence_internal.log_entries(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  idx bigint,
+  epoch bigint,
+  payload bytea
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.log_entries IS 'Rows of oplog_entries that the caller may read';
+CREATE FOREIGN TABLE fence_internal.named_values(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  name text,
+  epoch bigint,
+  value bytea
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.named_values IS 'Rows of fenced_values that the caller may read';
+CREATE OR REPLACE VIEW fence.oplog_entries AS
+SELECT * FROM fence_internal.log_entries;
+CREATE OR REPLACE VIEW fence.oplog_status AS
+SELECT namespace, key, epoch, writer, first_idx, last_idx, length, deleted FROM fence_internal.statuses;
+CREATE OR REPLACE VIEW fence.fenced_values AS
+SELECT * FROM fence_internal.named_values;
+
 -- Whoever may use a function or view of 0.1.0 may use its new forms.
 DO $$
 DECLARE
@@ -1600,6 +1634,7 @@ BEGIN
       (SELECT old.relacl FROM pg_class AS old WHERE old.oid = 'fence.oplog_status'::regclass AND c.relnamespace = old.relnamespace)
     FROM pg_class AS c WHERE c.oid IN ('fence.fence_leases'::regclass, 'fence_internal.lease'::regclass, 'fence_internal.request'::regclass,
       'fence_internal.advisory_lock'::regclass)
+      OR c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'f' AND c.relname <> 'records'
   LOOP
     EXECUTE format('REVOKE ALL ON %s FROM PUBLIC', one.object);
     DECLARE

@@ -149,21 +149,19 @@ inline IndexScanDesc begin_index_scan(Relation table, Relation index, Snapshot s
 #endif
 }
 
-// The only way to read a foreign table of ours.
-inline Path* foreign_scan_path(PlannerInfo* root, RelOptInfo* relation, Cost startup, Cost total) {
+// inner: whose cost, order and parameters the path has. The path keeps it in fdw_private.
+inline Path* foreign_scan_path(PlannerInfo* root, Path* inner) {
+  return &create_foreignscan_path(root, inner->parent, nullptr, inner->rows,
 #if PG_VERSION_NUM >= 180000
-  ForeignPath* path =
-      create_foreignscan_path(root, relation, nullptr, relation->rows, 0, startup, total, NIL,
-                              relation->lateral_relids, nullptr, NIL, NIL);
-#elif PG_VERSION_NUM >= 170000
-  ForeignPath* path =
-      create_foreignscan_path(root, relation, nullptr, relation->rows, startup, total, NIL,
-                              relation->lateral_relids, nullptr, NIL, NIL);
-#else
-  ForeignPath* path = create_foreignscan_path(root, relation, nullptr, relation->rows, startup,
-                                              total, NIL, relation->lateral_relids, nullptr, NIL);
+                                  0,
 #endif
-  return &path->path;
+                                  inner->startup_cost, inner->total_cost, inner->pathkeys,
+                                  PATH_REQ_OUTER(inner), nullptr,
+#if PG_VERSION_NUM >= 170000
+                                  NIL,
+#endif
+                                  list_make1(inner))
+              ->path;
 }
 
 // An index may keep pages from one insert to the next.

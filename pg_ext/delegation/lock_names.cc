@@ -49,10 +49,10 @@ class Search {
     while (const void* hash = hash_seq_search(&all)) {
       IndexScan scan(own, &OwnTable::second);
       scan.equal(*static_cast<const int64_t*>(hash));
-      scan.begin(SnapshotAny);
+      scan.begin(GetActiveSnapshot());
       while (scan.next()) {
         const RecordName name = name_of(scan.row());
-        if (scan.in_snapshot() && take(name.hash) && may_read(name.ns)) {
+        if (take(name.hash) && may_read(name.ns)) {
           const StoredRecord record = record_of(scan.row());
           add(name, claimant_hash(name.hash, {record.epoch, record.writer}));
         }
@@ -63,9 +63,9 @@ class Search {
 
   void find_shards() {
     IndexScan scan(relations().shard_space);
-    scan.begin(SnapshotAny);
+    scan.begin(GetActiveSnapshot());
     while (goes_on() && scan.next()) {
-      const int shards = scan.in_snapshot() ? space_of(scan.row()).shards : 0;
+      const int shards = space_of(scan.row()).shards;
       RecordName name = shard_name(space_name_of(scan.row()), 0);
       for (int i = 0; i < shards && goes_on(); ++i) {
         const ShardText number(i);

@@ -118,6 +118,26 @@ const OwnTable& table_of(const OwnTable& whole, const RecordName& name) {
   return partition(found);
 }
 
+int count_parts(const OwnTable& whole) {
+  if (whole.spread != Spread::partitions) {
+    return 1;
+  }
+  Relation table = open_table(whole, AccessShareLock);
+  const int count = RelationGetPartitionDesc(table, false)->nparts;
+  table_close(table, NoLock);
+  return count;
+}
+
+const OwnTable& part_of(const OwnTable& whole, int number) {
+  if (whole.spread != Spread::partitions) {
+    return whole;
+  }
+  Relation table = open_table(whole, AccessShareLock);
+  const Oid found = RelationGetPartitionDesc(table, false)->oids[number];
+  table_close(table, NoLock);
+  return partition(found);
+}
+
 int count_entry_partitions() {
   const int count = list_length(find_inheritance_children(relations().entry.table, NoLock));
   return relations().entry.spread == Spread::partitions ? count : 1;

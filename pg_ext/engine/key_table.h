@@ -24,6 +24,10 @@ inline const OwnTable& entry_table(const RecordName& name) {
   return table_of(relations().entry, name);
 }
 
+// The tables that hold the rows of one of relations(): its partitions, or else itself.
+int count_parts(const OwnTable& whole);
+const OwnTable& part_of(const OwnTable& whole, int number);
+
 // 1: it has none.
 int count_entry_partitions();
 

@@ -292,14 +292,29 @@ void IndexScan::at_most_time(TimestampTz time) {
   add(BTLessEqualStrategyNumber, F_TIMESTAMPTZ_LE, InvalidOid, TimestampTzGetDatum(time));
 }
 
+// Only scans with an MVCC snapshot take predicate locks, and only at SERIALIZABLE. There the scan
+// finds all versions, and next() picks the visible ones.
 void IndexScan::begin(Snapshot snapshot) {
+  if (IsMVCCSnapshot(snapshot)) {
+    const bool stale = !IsolationUsesXactSnapshot() && !IsInParallelMode() && misses_swap(snapshot);
+    reading_ = RegisterSnapshot(stale ? GetLatestSnapshot() : snapshot);
+    snapshot =
+        IsolationIsSerializable() && layer(Layer::no_predicate_locks) ? SnapshotAny : reading_;
+  }
   row_ = table_slot_create(table_, nullptr);
   compare_quickly(index_);
   scan_ = compat::begin_index_scan(table_, index_, snapshot, count_);
   rescan();
 }
 
-void IndexScan::rescan() { index_rescan(scan_, keys_, count_, nullptr, 0); }
+void IndexScan::use_keys(ScanKey keys, int count) {
+  given_keys_ = keys;
+  count_ = count;
+}
+
+void IndexScan::rescan() {
+  index_rescan(scan_, given_keys_ != nullptr ? given_keys_ : keys_, count_, nullptr, 0);
+}
 
 void IndexScan::forget_keys() {
   for (int i = 0; i < count_; ++i) {
@@ -312,22 +327,25 @@ void IndexScan::forget_keys() {
 }
 
 bool IndexScan::next(ScanDirection direction) {
-  CHECK_FOR_INTERRUPTS();
-  return index_getnext_slot(scan_, direction, row_);
-}
-
-bool IndexScan::in_snapshot() const {
-  return IsolationUsesXactSnapshot() || IsInParallelMode()
-             ? table_tuple_satisfies_snapshot(table_, row_, GetActiveSnapshot())
-             : is_seen_by(GetActiveSnapshot());
+  bool found = false;
+  do {
+    CHECK_FOR_INTERRUPTS();
+    found = index_getnext_slot(scan_, direction, row_);
+  } while (found && reading_ != nullptr && scan_->xs_snapshot == SnapshotAny &&
+           !table_tuple_satisfies_snapshot(table_, row_, reading_));
+  return found;
 }
 
 // pg_repack swaps in a copy whose rows it has written itself, so a snapshot from before the swap
 // misses committed rows. An ordinary statement takes its snapshot after its table locks. A function
 // gets the snapshot first, and must take another if the table was altered in between.
+bool IndexScan::misses_swap(Snapshot snapshot) const {
+  return XidInMVCCSnapshot(altered_by_, snapshot) &&
+         !TransactionIdIsCurrentTransactionId(altered_by_) && layer(Layer::swapped_table);
+}
+
 bool IndexScan::is_seen_by(Snapshot snapshot) const {
-  if (after_lock_ == nullptr && XidInMVCCSnapshot(altered_by_, snapshot) &&
-      !TransactionIdIsCurrentTransactionId(altered_by_) && layer(Layer::swapped_table)) {
+  if (after_lock_ == nullptr && misses_swap(snapshot)) {
     after_lock_ = RegisterSnapshot(GetLatestSnapshot());
   }
   return table_tuple_satisfies_snapshot(table_, row_,
@@ -337,6 +355,7 @@ bool IndexScan::is_seen_by(Snapshot snapshot) const {
 void IndexScan::end() {
   UnregisterSnapshot(after_lock_);
   index_endscan(scan_);
+  UnregisterSnapshot(reading_);
   ExecDropSingleTupleTableSlot(row_);
   index_close(index_, AccessShareLock);
   table_close(table_, NoLock);

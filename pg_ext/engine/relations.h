@@ -77,6 +77,12 @@ const OwnTable* find_own_table(Oid table);
 // ZF012 where it is not as this library knows it. Looked at once after each change of it.
 Relation open_table(const OwnTable& own, LOCKMODE lock);
 
+// To plan a search. Also opens the empty table that Citus leaves in place of a distributed one.
+inline Relation open_table_or_shell(const OwnTable& own) {
+  return own.spread == Spread::nodes ? table_open(own.table, AccessShareLock)
+                                     : open_table(own, AccessShareLock);
+}
+
 // Rises with each change of rights, of roles, of who is member of what, of the rules of
 // namespaces, of what is protected, and of the lineage: what was read of them under another
 // number must be read anew.
@@ -109,16 +115,17 @@ class IndexScan {
   void above(int64_t number);
   void at_most_time(TimestampTz time);
   void any() { ++column_; }
+  // Instead of all of the above. The keys must last until the scan ends or gets others.
+  void use_keys(ScanKey keys, int count);
 
+  // It takes no predicate locks, through which a serializable reader could make a good write fail.
   void begin(Snapshot snapshot);
   bool next(ScanDirection direction = ForwardScanDirection);
   // Begins anew; after forget_keys() and other keys of the same kind: with these.
   void rescan();
   void forget_keys();
   void end();
-  // Whether the caller's snapshot sees the row; for scans with SnapshotAny.
-  bool in_snapshot() const;
-  // The same of another one.
+  // Whether a snapshot sees the row; for scans with SnapshotAny.
   bool is_seen_by(Snapshot snapshot) const;
 
   TupleTableSlot* row() const { return row_; }
@@ -126,14 +133,17 @@ class IndexScan {
 
  private:
   void add(StrategyNumber strategy, RegProcedure procedure, Oid collation, Datum value);
+  bool misses_swap(Snapshot snapshot) const;
 
   Relation table_;
   TransactionId altered_by_;
   mutable Snapshot after_lock_ = nullptr;
+  Snapshot reading_ = nullptr;  // if it is an MVCC snapshot
   Relation index_;
   IndexScanDesc scan_ = nullptr;
   TupleTableSlot* row_ = nullptr;
   ScanKeyData keys_[5];
+  ScanKey given_keys_ = nullptr;
   int count_ = 0;
   int column_ = 0;
 };

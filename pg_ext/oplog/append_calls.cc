@@ -170,7 +170,8 @@ int takes_inserts(Relation) { return 1 << CMD_INSERT; }
 void set_size(PlannerInfo*, RelOptInfo* relation, Oid) { relation->rows = 1; }
 
 void add_paths(PlannerInfo* root, RelOptInfo* relation, Oid) {
-  add_path(relation, compat::foreign_scan_path(root, relation, 0, 0));
+  add_path(relation, compat::foreign_scan_path(
+                         root, create_seqscan_path(root, relation, relation->lateral_relids, 0)));
 }
 
 ForeignScan* make_plan(PlannerInfo*, RelOptInfo* relation, Oid, ForeignPath*, List* targets,

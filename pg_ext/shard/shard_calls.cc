@@ -146,9 +146,9 @@ struct Clock {
 template <typename Take>
 void for_each_space(Take take) {
   IndexScan scan(relations().shard_space);
-  scan.begin(SnapshotAny);
+  scan.begin(GetActiveSnapshot());
   while (scan.next()) {
-    if (!scan.in_snapshot() || !may_see_space(space_name_of(scan.row()))) {
+    if (!may_see_space(space_name_of(scan.row()))) {
       continue;
     }
     const SpaceRow row = space_of(scan.row());

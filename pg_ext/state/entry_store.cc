@@ -42,11 +42,13 @@ bool has_payload(TupleTableSlot* row, const NewEntry& entry) {
   return toast_raw_datum_size(stored) - VARHDRSZ == wanted.size() && bytes_of(stored) == wanted;
 }
 
-void read_entry(TupleTableSlot* row, Datum values[3], bool nulls[3]) {
-  values[0] = Int64GetDatum(number_at(row, entry_column::idx));
-  values[1] = Int64GetDatum(number_at(row, entry_column::epoch));
-  nulls[1] = number_at(row, entry_column::epoch) < 0;
-  values[2] = slot_getattr(row, entry_column::payload + 1, &nulls[2]);
+void add_entry(TupleTableSlot* row, Rows* result) {
+  slot_getallattrs(row);
+  const Datum* stored = row->tts_values;
+  Datum values[] = {stored[entry_column::idx], stored[entry_column::epoch],
+                    stored[entry_column::payload]};
+  bool nulls[] = {false, DatumGetInt64(stored[entry_column::epoch]) < 0, false};
+  result->add(values, nulls);
 }
 
 Place find_place(const RecordName& name, const NewEntry& wanted, const StoredRecord& record) {

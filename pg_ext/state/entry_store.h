@@ -66,7 +66,7 @@ int64_t epoch_of_entry(TupleTableSlot* row);
 const bytea* payload_of_entry(TupleTableSlot* row);
 bool has_payload(TupleTableSlot* row, const NewEntry& entry);
 // (idx, epoch or NULL where it is an unfenced one, payload)
-void read_entry(TupleTableSlot* row, Datum values[3], bool nulls[3]);
+void add_entry(TupleTableSlot* row, Rows* result);
 
 // Stores entries of one key and epoch: as the executor would, without a plan.
 

@@ -79,11 +79,16 @@ Removal remove_values(const RecordName& name, const StoredRecord& record);
 // Removes those of earlier lives, or all where the key is deleted.
 Removal remove_old_values(const RecordName& name, const StoredRecord& record);
 
-// Calls take for each value in the caller's snapshot, without telling the server's
-// serializable machinery. What it is given is good until it returns.
-using TakeValue = void (*)(void* context, Datum value_name, int64_t epoch, Datum value);
-void read_values_in_snapshot(const RecordName& name, const StoredRecord& record, TakeValue take,
-                             void* context);
+// A row of the table. Its Datums point into the row.
+struct ValueRow {
+  Datum name;
+  int64_t epoch;
+  Datum value;  // 0: removed
+};
+ValueRow value_of(TupleTableSlot* row);
+
+// Whether the row is the current value of its name in the caller's snapshot.
+bool is_value_in_snapshot(const RecordName& name, const StoredRecord& record, const ValueRow& row);
 
 }  // namespace fence
 

@@ -178,11 +178,9 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   IndexScan scan(table_of(relations().record, name));
   scan.equal(name.ns);
   scan.equal(name.key);
-  scan.begin(SnapshotAny);
-  while (!record.exists && scan.next(BackwardScanDirection)) {
-    if (scan.in_snapshot()) {
-      record = record_of(scan.row());
-    }
+  scan.begin(GetActiveSnapshot());
+  if (scan.next(BackwardScanDirection)) {
+    record = record_of(scan.row());
   }
   scan.end();
   return record;

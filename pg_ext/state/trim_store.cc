@@ -32,8 +32,7 @@ void scan_marks(const RecordName& name, int64_t epoch, Snapshot snapshot, Take t
 int64_t find_newest(const RecordName& name, const StoredRecord& record, Snapshot snapshot) {
   int64_t trimmed = record.trimmed;
   scan_marks(name, INT64_MAX, snapshot, [&](const IndexScan& scan) {
-    const bool found = (snapshot != SnapshotAny || scan.in_snapshot()) &&
-                       record.counts(number_at(scan.row(), column_epoch));
+    const bool found = record.counts(number_at(scan.row(), column_epoch));
     if (found) {
       trimmed = Max(trimmed, number_at(scan.row(), column_trimmed));
     }
@@ -59,7 +58,7 @@ void fold_trim_marks(const RecordName& name, const StoredRecord& record) {
 }
 
 int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& record) {
-  return find_newest(name, record, SnapshotAny);
+  return find_newest(name, record, GetActiveSnapshot());
 }
 
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {

@@ -1,6 +1,4 @@
-#include <cstring>
-
-#include "core/base/name.h"
+#include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/key_content.h"
@@ -150,32 +148,28 @@ Removal remove_old_values(const RecordName& name, const StoredRecord& record) {
                             [&](int64_t epoch) { return !record.lives || !record.counts(epoch); });
 }
 
-// Backwards: of each name the newest epoch comes first.
-void read_values_in_snapshot(const RecordName& name, const StoredRecord& record, TakeValue take,
-                             void* context) {
-  char decided[longest_name];  // the name whose newest row was met
-  size_t decided_size = 0;
+ValueRow value_of(TupleTableSlot* row) {
+  slot_getallattrs(row);
+  return {row->tts_values[column_name], number_at(row, column_epoch),
+          is_null_at(row, column_value) ? 0 : row->tts_values[column_value]};
+}
+
+bool is_value_in_snapshot(const RecordName& name, const StoredRecord& record, const ValueRow& row) {
+  if (!record.lives || !record.counts(row.epoch) || row.value == 0) {
+    return false;
+  }
   IndexScan scan(table_of(relations().value, name));
   scan.equal(name.ns);
   scan.equal(name.key);
-  scan.begin(SnapshotAny);
-  while (scan.next(BackwardScanDirection)) {
-    if (!scan.in_snapshot() || !record.counts(number_at(scan.row(), column_epoch))) {
-      continue;
-    }
-    const std::string_view value_name = bytes_at(scan.row(), column_name);
-    if (value_name == std::string_view(decided, decided_size) || value_name.size() > longest_name) {
-      continue;
-    }
-    decided_size = value_name.size();
-    std::memcpy(decided, value_name.data(), decided_size);
-    if (!is_null_at(scan.row(), column_value)) {
-      slot_getallattrs(scan.row());
-      take(context, scan.row()->tts_values[column_name], number_at(scan.row(), column_epoch),
-           scan.row()->tts_values[column_value]);
-    }
+  scan.equal(bytes_of(row.name));
+  scan.above(row.epoch);
+  scan.begin(GetActiveSnapshot());
+  bool superseded = false;
+  while (!superseded && scan.next()) {
+    superseded = record.counts(number_at(scan.row(), column_epoch));
   }
   scan.end();
+  return !superseded;
 }
 
 }  // namespace fence

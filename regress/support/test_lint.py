@@ -10,7 +10,7 @@ from pgserver import TOP
 
 # A folder may include itself and those before it. The last is the root of the tree.
 ORDER = ["base", "engine", "state", "txn", "oplog", "shard", "delegation", "lease", "protect",
-         "admin", "diagnose", "."]
+         "admin", "diagnose", "view", "."]
 # Connection holds a Transaction and the ProtectedTables by value.
 EXCEPTIONS = {("sqlite_ext/engine/connection.h", "sqlite_ext/txn/transaction.h"),
               ("sqlite_ext/engine/connection.h", "sqlite_ext/protect/protected_tables.h")}

@@ -76,6 +76,6 @@ def test_a_call_touches_what_it_names(big, sql):
 
 def test_the_plan_says_what_is_read(big):
     plan, _ = big("SELECT * FROM fence.oplog_metadata WHERE namespace = 'big' AND key = 'key050002'")
-    assert (plan["Node Type"], plan["Reads"], plan["Actual Rows"]) == ("Foreign Scan", "one key", 1)
+    assert (plan["Index"], plan["Index Columns"], plan["Actual Rows"]) == ("record_pkey", ["namespace", "key"], 1)
     plan, pages = big("SELECT count(*) FROM fence.oplog_metadata WHERE namespace = 'seed'")
-    assert plan["Plans"][0]["Reads"] == "the keys of one namespace" and pages < PAGES
+    assert plan["Plans"][0]["Index Columns"] == ["namespace"] and pages < PAGES

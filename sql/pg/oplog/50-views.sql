@@ -1,14 +1,13 @@
--- What users look at. Each shows the namespaces that the caller may read. They stand on
--- functions and a foreign table of Fence's own, so that a serializable reader makes no
--- good append or claim fail.
+-- The views of logs and owners. Each reads a foreign table that shows only the caller's namespaces:
+-- see pg_ext/view/view_table.h.
 
 CREATE FUNCTION fence_internal.record_table()
 RETURNS fdw_handler LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_record_table';
-COMMENT ON FUNCTION fence_internal.record_table() IS 'Foreign data wrapper handler for fence_internal.records';
+COMMENT ON FUNCTION fence_internal.record_table() IS 'Handler of the foreign data wrapper fence_records';
 CREATE FOREIGN DATA WRAPPER fence_records HANDLER fence_internal.record_table NO VALIDATOR;
-COMMENT ON FOREIGN DATA WRAPPER fence_records IS 'Reads the ownership records of this database. Used only by fence_internal.records';
+COMMENT ON FOREIGN DATA WRAPPER fence_records IS 'Reads Fence''s own tables for its views';
 CREATE SERVER fence_records FOREIGN DATA WRAPPER fence_records;
-COMMENT ON SERVER fence_records IS 'The local database. Used only by fence_internal.records';
+COMMENT ON SERVER fence_records IS 'The local database. Used only by Fence''s views';
 CREATE FOREIGN TABLE fence_internal.records(
   namespace text COLLATE "C",
   key text COLLATE "C",
@@ -20,6 +19,35 @@ CREATE FOREIGN TABLE fence_internal.records(
 ) SERVER fence_records;
 COMMENT ON FOREIGN TABLE fence_internal.records IS
 'Ownership records that the caller may read, with the writer fingerprint (NULL if the key has no owner) and the lock tag hashes of the key and its owner';
+CREATE FOREIGN TABLE fence_internal.statuses(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  epoch bigint,
+  writer text,
+  deleted boolean,
+  first_idx bigint,
+  last_idx bigint,
+  length bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.statuses IS 'Rows of oplog_status that the caller may read';
+CREATE FOREIGN TABLE fence_internal.log_entries(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  idx bigint,
+  epoch bigint,
+  payload bytea
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.log_entries IS 'Rows of oplog_entries that the caller may read';
+CREATE FOREIGN TABLE fence_internal.named_values(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  name text,
+  epoch bigint,
+  value bytea
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.named_values IS 'Rows of fenced_values that the caller may read';
+
+-- No view uses these three, but a dump of 0.1.0 grants them.
 CREATE FUNCTION fence_internal.entries(namespace text, key text)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_entries';
 COMMENT ON FUNCTION fence_internal.entries(text, text) IS 'Returns all entries of a key in ascending order';
@@ -36,19 +64,16 @@ SELECT namespace, key, epoch, writer FROM fence_internal.records WHERE NOT delet
 COMMENT ON VIEW fence.oplog_metadata IS 'Owner of each key, as its epoch and writer fingerprint.';
 
 CREATE VIEW fence.oplog_entries AS
-SELECT r.namespace, r.key, e.idx, e.epoch, e.payload
-FROM fence_internal.records AS r, LATERAL fence_internal.entries(r.namespace, r.key) AS e;
-COMMENT ON VIEW fence.oplog_entries IS 'Entries of all logs. Filter by namespace and key, or use oplog_read.';
+SELECT * FROM fence_internal.log_entries;
+COMMENT ON VIEW fence.oplog_entries IS 'Entries of all logs.';
 
 CREATE VIEW fence.oplog_status AS
-SELECT r.namespace, r.key, r.epoch, r.writer, e.first_idx, e.last_idx, e.length, r.deleted
-FROM fence_internal.records AS r, LATERAL fence_internal.extent(r.namespace, r.key) AS e;
+SELECT namespace, key, epoch, writer, first_idx, last_idx, length, deleted FROM fence_internal.statuses;
 COMMENT ON VIEW fence.oplog_status IS
 'All keys, including deleted ones, with their owner or floor, first and last idx, and number of entries. last_idx includes trimmed entries.';
 
 CREATE VIEW fence.fenced_values AS
-SELECT r.namespace, r.key, v.name, v.epoch, v.value
-FROM fence_internal.records AS r, LATERAL fence_internal."values"(r.namespace, r.key) AS v;
+SELECT * FROM fence_internal.named_values;
 COMMENT ON VIEW fence.fenced_values IS
 'Named values of all keys, with the epoch under which each was stored (NULL for an unfenced write).';
 

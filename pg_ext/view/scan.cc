@@ -1,0 +1,216 @@
+#include "pg_ext/view/scan.h"
+
+#include <new>
+
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/key_table.h"
+
+extern "C" {
+#include "executor/nodeIndexscan.h"
+}
+
+namespace fence {
+
+namespace {
+
+// Finds the text that an index column must equal.
+bool find_equality(const ScanKeyData* keys, int count, AttrNumber column, std::string_view* text) {
+  for (const ScanKeyData* key = keys; key < keys + count; ++key) {
+    if (key->sk_attno == column && key->sk_flags == 0 && key->sk_subtype == TEXTOID &&
+        key->sk_strategy == BTEqualStrategyNumber) {
+      *text = bytes_of(key->sk_argument);
+      return true;
+    }
+  }
+  return false;
+}
+
+void compare_namespace(ScanKey key, StrategyNumber strategy, RegProcedure function, char* text) {
+  ScanKeyEntryInitialize(key, 0, 1, strategy, TEXTOID, C_COLLATION_OID, function,
+                         PointerGetDatum(text));
+}
+
+}  // namespace
+
+void ViewScan::Cursor::start(const OwnTable& table, ScanKey keys, int count, Snapshot snapshot) {
+  if (scan_ != nullptr && count == count_ && RelationGetRelid(scan_->table()) == table.table) {
+    scan_->use_keys(keys, count);
+    scan_->rescan();
+    return;
+  }
+  end();
+  scan_ = new (palloc(sizeof(IndexScan))) IndexScan(table);
+  count_ = count;
+  scan_->use_keys(keys, count);
+  scan_->begin(snapshot);
+}
+
+TupleTableSlot* ViewScan::Cursor::next(ScanDirection direction) {
+  return scan_->next(direction) ? scan_->row() : nullptr;
+}
+
+void ViewScan::Cursor::end() {
+  if (scan_ != nullptr) {
+    scan_->end();
+    pfree(scan_);
+    scan_ = nullptr;
+  }
+}
+
+ViewScan::ViewScan(const ViewTable& view, ForeignScanState* node, List* searches,
+                   ScanDirection direction, void* memo)
+    : view_(view),
+      memo_(memo),
+      snapshot_(node->ss.ps.state->es_snapshot),
+      direction_(direction),
+      parameters_(CreateExprContext(node->ss.ps.state)),
+      search_count_(list_length(searches)) {
+  searches_ = static_cast<Search*>(palloc0(sizeof(Search) * search_count_));
+  const OwnTable& sample = part_of(relations().*view.source, 0);
+  Relation table = open_table_or_shell(sample);
+  Relation index = index_open(sample.key, AccessShareLock);
+  int most_keys = 0;
+  for (int i = 0; i < search_count_; ++i) {
+    Search& search = searches_[i];
+    ExecIndexBuildScanKeys(&node->ss.ps, index, static_cast<List*>(list_nth(searches, i)), false,
+                           &search.keys, &search.count, &search.parameters, &search.parameter_count,
+                           nullptr, nullptr);
+    most_keys = Max(most_keys, search.count);
+  }
+  index_close(index, AccessShareLock);
+  table_close(table, NoLock);
+  keys_ = static_cast<ScanKey>(palloc(sizeof(ScanKeyData) * (most_keys + 2)));
+  initStringInfo(&namespace_);
+}
+
+TupleTableSlot* ViewScan::next() {
+  while (reading_ || start_next()) {
+    TupleTableSlot* row = rows_.next(direction_);
+    reading_ = row != nullptr;
+    // For each row, because a cursor can outlive a privilege.
+    if (reading_ && view_.may_see(namespace_of(row)) && !was_returned(row)) {
+      return row;
+    }
+  }
+  return nullptr;
+}
+
+bool ViewScan::start_next() {
+  do {
+    by_namespace_ = by_namespace_ && next_namespace();
+    if (by_namespace_) {
+      break;
+    }
+    if (!next_table()) {
+      return false;
+    }
+    // A search of each namespace in turn can use the conditions on later columns, and skips the
+    // namespaces of other roles.
+    const Search& search = searches_[search_];
+    by_namespace_ = search.count > 0 ? search.keys[0].sk_attno > 1 : !view_.shows_all();
+    resetStringInfo(&namespace_);
+  } while (by_namespace_);
+  start_search();
+  return true;
+}
+
+// Moves to the next partition, or else to the next search.
+bool ViewScan::next_table() {
+  const OwnTable& whole = relations().*view_.source;
+  if (parts_left_ == 0) {
+    if (search_ + 1 == search_count_) {
+      return false;
+    }
+    const Search& search = searches_[++search_];
+    ExecIndexEvalRuntimeKeys(parameters_, search.parameters, search.parameter_count);
+    RecordName name{};
+    if (whole.spread != Spread::none && find_equality(search.keys, search.count, 2, &name.key)) {
+      table_ = &table_of(whole, name);
+      return true;
+    }
+    parts_left_ = count_parts(whole);
+  }
+  table_ = &part_of(whole, --parts_left_);
+  return true;
+}
+
+bool ViewScan::next_namespace() {
+  std::string_view found;
+  do {
+    ScanKeyData beyond;
+    if (namespace_.len == 0) {
+      ScanKeyEntryInitialize(&beyond, SK_ISNULL | SK_SEARCHNOTNULL, 1, InvalidStrategy, InvalidOid,
+                             InvalidOid, InvalidOid, 0);
+    } else if (direction_ == ForwardScanDirection) {
+      compare_namespace(&beyond, BTGreaterStrategyNumber, F_TEXT_GT, namespace_.data);
+    } else {
+      compare_namespace(&beyond, BTLessStrategyNumber, F_TEXT_LT, namespace_.data);
+    }
+    // Any row will do, so there is no need to pass over deleted ones.
+    namespaces_.start(*table_, &beyond, 1, SnapshotAny);
+    TupleTableSlot* row = namespaces_.next(direction_);
+    if (row == nullptr) {
+      return false;
+    }
+    found = namespace_of(row);
+    resetStringInfo(&namespace_);
+    appendStringInfoSpaces(&namespace_, VARHDRSZ);
+    appendBinaryStringInfo(&namespace_, found.data(), static_cast<int>(found.size()));
+    SET_VARSIZE(namespace_.data, namespace_.len);
+  } while (!view_.may_see(found));
+  return true;
+}
+
+void ViewScan::start_search() {
+  const Search& search = searches_[search_];
+  int count = 0;
+  if (by_namespace_) {
+    compare_namespace(&keys_[count++], BTEqualStrategyNumber, F_TEXTEQ, namespace_.data);
+  }
+  for (int i = 0; i < search.count; ++i) {
+    keys_[count++] = search.keys[i];
+  }
+  RecordName name{};
+  if (view_.find_start != nullptr && find_equality(keys_, count, 1, &name.ns) &&
+      find_equality(keys_, count, 2, &name.key)) {
+    ScanKeyInit(&keys_[count++], 3, BTGreaterEqualStrategyNumber, F_INT8GE,
+                Int64GetDatum(view_.find_start(name, memo_)));
+  }
+  rows_.start(*table_, keys_, count, snapshot_);
+}
+
+bool ViewScan::was_returned(TupleTableSlot* row) {
+  if (search_count_ == 1) {
+    return false;
+  }
+  const uint32 place[] = {row->tts_tableOid, ItemPointerGetBlockNumber(&row->tts_tid),
+                          ItemPointerGetOffsetNumber(&row->tts_tid)};
+  if (returned_ == nullptr) {
+    HASHCTL layout{};
+    layout.keysize = layout.entrysize = sizeof place;
+    layout.hcxt = parameters_->ecxt_per_tuple_memory;
+    returned_ = hash_create("fence view rows", 16, &layout, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+  }
+  bool found = false;
+  hash_search(returned_, place, HASH_ENTER, &found);
+  return found;
+}
+
+std::string_view ViewScan::namespace_of(TupleTableSlot* row) const {
+  return bytes_at(row, table_->shape->key.columns[0] - 1);
+}
+
+void ViewScan::restart() {
+  ResetExprContext(parameters_);
+  returned_ = nullptr;
+  search_ = -1;
+  parts_left_ = 0;
+  by_namespace_ = reading_ = false;
+}
+
+void ViewScan::end() {
+  rows_.end();
+  namespaces_.end();
+}
+
+}  // namespace fence
