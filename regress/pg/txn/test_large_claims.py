@@ -108,6 +108,32 @@ def test_an_acquire_goes_on_from_the_claimed_epoch(many):
     assert epochs(many) == {2: LARGE - 1, 3: 1}
 
 
+def test_a_write_without_an_epoch_and_a_purge_do_not_pass_the_claim(many):
+    many.ask("SELECT fence.fence_namespace_set('both', 'optional')")
+    append = f"SELECT fence.fenced_append('both', '{many.name(0)}', NULL, NULL, 1, 'p')"
+    many.ask(append.replace(many.name(0), many.name(1)))
+    many.ask("SELECT fence.fenced_delete('both', %s, NULL, NULL)", many.name(1))
+    claim = many.connect()
+    claim.execute("BEGIN; " + claim_sql(many, 2).replace("'n'", "'both'"))
+    calls = [start_waiting(many, sql) for sql in (append, "SELECT fence.fence_purge('both', 0)")]
+    assert not any(call.done() for call in calls)
+    assert commit(claim) is None
+    assert [call.get() for call in calls] == ["SELECT 1"] * 2
+    assert epochs(many) == {2: LARGE}
+
+
+def test_keys_of_a_shard_space_are_claimed_only_while_the_shards_stay(many):
+    many.observer.execute("SELECT fence.shard_space_create('space', 100)")
+    many.ask("SELECT fence.fence_namespace_set('bound', 'required', false, 'space')")
+    many.ask("SELECT fence.executor_register('space', %s, %s, 'a')", owner(9), owner(0))
+    assert len(many.ask(claim_sql(many, 0).replace("'n'", "'bound'"))) == LARGE
+    claim = many.connect()
+    claim.execute("BEGIN; " + claim_sql(many, 0, first=LARGE).replace("'n'", "'bound'"))
+    many.ask("SELECT fence.executor_deregister('space', %s)", owner(9))
+    assert commit(claim) == "ZF002"
+    assert epochs(many) == {0: LARGE}
+
+
 def test_a_rollback_frees_the_keys_that_no_earlier_claim_holds(many):
     many.claim_all()
     claim = many.connect()
