@@ -139,19 +139,7 @@ struct PendingTable : RowsTable<PendingTable> {
     if (!read_holder(arguments.values[0], &holder, failure) ||
         !read_bytes(arguments.values[0], reasons::bad_holder, &spelled, failure) ||
         !read_home_now(connection, &arena, &state, failure) ||
-        !prepare_rows(connection,
-                      "SELECT scope, key, printf('%016x-%016x-%016x', epoch, incarnation, counter),"
-                      " ?1 FROM main.fence_delegation_v1 d WHERE holder = ?2 AND released = 0"
-                      " AND epoch = ?3 AND +incarnation = ?4 AND deadline_ms > ?5"
-                      " AND (recalled_ms > ?5 - ?6 OR recalled_ms > 0 AND EXISTS ("
-                      "SELECT 1 FROM main.fence_scope_v1 s WHERE s.scope = d.scope"
-                      " AND effects = 'external')"
-                      " OR recalled_ms = 0 AND EXISTS ("
-                      "SELECT 1 FROM main.fence_waiter_v1 w WHERE w.scope = d.scope"
-                      " AND w.key = d.key AND until_ms >= ?5 AND seen_ms > ?5 - ?7"
-                      " AND since_ms <= seen_ms))"
-                      " ORDER BY scope, key",
-                      &cursor->rows, failure)) {
+        !open_rows(connection, Sql::pending, cursor, failure)) {
       return false;
     }
     const Moment& moment = state.moment;

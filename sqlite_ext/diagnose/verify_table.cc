@@ -21,6 +21,8 @@ struct VerifyCursor {
 };
 
 struct VerifyTable : RowsTable<VerifyTable> {
+  using Cursor = VerifyCursor;
+
   // The arguments have names of their own: namespace and key are columns of the answer.
   static constexpr const char* columns =
       "CREATE TABLE x(severity TEXT, object TEXT, problem TEXT, namespace TEXT, key TEXT,"
@@ -38,15 +40,6 @@ struct VerifyTable : RowsTable<VerifyTable> {
     const int rc = RowsTable::best_index(table, info);
     info->orderByConsumed = 0;  // the rows come in no order of a column
     return rc;
-  }
-
-  static int open(sqlite3_vtab*, sqlite3_vtab_cursor** cursor) noexcept {
-    void* memory = sqlite3_malloc(sizeof(VerifyCursor));
-    if (memory == nullptr) {
-      return SQLITE_NOMEM;
-    }
-    *cursor = &(new (memory) VerifyCursor())->base;
-    return SQLITE_OK;
   }
 
   static void drop_verifier(VerifyCursor* cursor) noexcept {

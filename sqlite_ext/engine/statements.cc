@@ -24,6 +24,10 @@ namespace {
   "SELECT counter, mark, epoch, incarnation, deadline_ms, recovery, seal FROM " \
   "main.fence_request_v1"
 
+#define LIST_KEYS(key)                                                                \
+  "SELECT key, ?1, ?2, ?3, ?4 FROM main.fence_meta_v1 WHERE namespace = +?1 AND " key \
+  " >= +?5 AND key IS NOT ?3 AND deleted_at IS NULL ORDER BY " key " LIMIT +?4"
+
 #define FOUR(row) row "," row "," row "," row
 static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 
@@ -224,6 +228,18 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_lease_v1 SET epoch = ?3, writer = ?4, run = ?5, deadline_ms = ?6,"
     " length_ms = ?7, seal = ?8 WHERE namespace = +?1 AND key = +?2",
     "DELETE FROM main.fence_lease_v1 WHERE namespace = +?1 AND key = +?2",
+    "SELECT idx, epoch, payload FROM main.fence_oplog_v1"
+    " WHERE namespace = +?1 AND key = +?2 AND idx BETWEEN +?3 AND +?4 ORDER BY idx LIMIT +?5",
+    LIST_KEYS("key"),
+    LIST_KEYS("key COLLATE fence_bytes"),
+    "SELECT scope, key, printf('%016x-%016x-%016x', epoch, incarnation, counter), ?1"
+    " FROM main.fence_delegation_v1 d WHERE holder = +?2 AND released = 0 AND epoch = ?3"
+    " AND +incarnation = ?4 AND deadline_ms > ?5 AND (recalled_ms > ?5 - ?6"
+    " OR recalled_ms > 0 AND EXISTS (SELECT 1 FROM main.fence_scope_v1 s WHERE s.scope = d.scope"
+    " AND effects = 'external')"
+    " OR recalled_ms = 0 AND EXISTS (SELECT 1 FROM main.fence_waiter_v1 w WHERE w.scope = d.scope"
+    " AND w.key = d.key AND until_ms >= ?5 AND seen_ms > ?5 - ?7 AND since_ms <= seen_ms))"
+    " ORDER BY scope, key",
     "SELECT 1",
     "PRAGMA main.locking_mode",
     "PRAGMA main.user_version",
@@ -316,6 +332,22 @@ bool Use::run() noexcept {
   while (step()) {
   }
   return ready() && rc_ == SQLITE_OK;
+}
+
+sqlite3_stmt* Use::lend(Sql sql) noexcept {
+  connection_->statements[static_cast<size_t>(sql)] = nullptr;
+  return statement_;
+}
+
+void take_back(Connection* connection, Sql sql, sqlite3_stmt* lent) noexcept {
+  sqlite3_stmt*& cached = connection->statements[static_cast<size_t>(sql)];
+  if (lent == nullptr || cached != nullptr || !connection->statements_owned) {
+    sqlite3_finalize(lent);
+    return;
+  }
+  sqlite3_reset(lent);
+  sqlite3_clear_bindings(lent);
+  cached = lent;
 }
 
 bool check_interrupt(Connection* connection, Failure* failure) noexcept {

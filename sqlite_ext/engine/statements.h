@@ -110,6 +110,10 @@ enum class Sql : unsigned char {
   insert_lease,
   update_lease,
   delete_lease,
+  read_entries,     // the rows of oplog_read,
+  list_keys,        // oplog_keys,
+  list_utf16_keys,  // the same in a file of UTF-16,
+  pending,          // and delegation_pending
   nothing,
   locking_mode,
   user_version,
@@ -141,6 +145,8 @@ class Use {
   bool step() noexcept;
   // Runs to the end without looking at rows; true when it got there.
   bool run() noexcept;
+  // Takes the statement out of the cache, for a cursor: several may be open at once.
+  sqlite3_stmt* lend(Sql sql) noexcept;
 
  private:
   Connection* connection_;
@@ -148,6 +154,9 @@ class Use {
   int rc_ = SQLITE_OK;
   bool outer_armed_;
 };
+
+// Caches a statement that was lent, or else finalizes it. It may be nullptr.
+void take_back(Connection* connection, Sql sql, sqlite3_stmt* lent) noexcept;
 
 // Fails after sqlite3_interrupt, for loops that run no statement. It runs one, because
 // sqlite3_is_interrupted needs SQLite 3.41.

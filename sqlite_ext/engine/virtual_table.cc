@@ -2,16 +2,14 @@
 
 namespace fence {
 
-bool prepare_rows(Connection* connection, const char* sql, sqlite3_stmt** rows,
-                  Failure* failure) noexcept {
-  const bool outer_armed = connection->armed;
-  connection->armed = true;
-  const int rc = sqlite3_prepare_v2(connection->db, sql, -1, rows, nullptr);
-  connection->armed = outer_armed;
-  if (rc != SQLITE_OK) {
-    refuse_unreadable(connection, sqlite3_extended_errcode(connection->db), failure);
+bool open_rows(Connection* connection, Sql sql, RowsCursor* cursor, Failure* failure) noexcept {
+  Use use(connection, sql);
+  if (!use.ready()) {
+    refuse_unreadable(connection, use.rc(), failure);
   }
-  return rc == SQLITE_OK;
+  cursor->sql = sql;
+  cursor->rows = use.lend(sql);
+  return use.ready();
 }
 
 void bind_copy(sqlite3_stmt* rows, int position, std::string_view text) noexcept {

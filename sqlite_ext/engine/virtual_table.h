@@ -4,6 +4,7 @@
 #define FENCE_SQLITE_EXT_VIRTUAL_TABLE_H
 
 #include <cstring>
+#include <new>
 
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
@@ -175,7 +176,8 @@ constexpr int64_t default_max = 1000;
 
 struct RowsCursor {
   sqlite3_vtab_cursor base;
-  sqlite3_stmt* rows;
+  sqlite3_stmt* rows;  // lent by the connection
+  Sql sql;
   bool at_row;
 };
 
@@ -195,8 +197,7 @@ struct Arguments {
   }
 };
 
-bool prepare_rows(Connection* connection, const char* sql, sqlite3_stmt** rows,
-                  Failure* failure) noexcept;
+bool open_rows(Connection* connection, Sql sql, RowsCursor* cursor, Failure* failure) noexcept;
 
 // A copy: the values of a call live only as long as the call.
 void bind_copy(sqlite3_stmt* rows, int position, std::string_view text) noexcept;
@@ -205,6 +206,8 @@ void bind_copy(sqlite3_stmt* rows, int position, std::string_view text) noexcept
 // Failure*) prepares and binds; ended(RowsCursor*) may end it before its last row.
 template <typename Table>
 struct RowsTable : VirtualTable {
+  using Cursor = RowsCursor;
+
   static RowsCursor* cursor_of(sqlite3_vtab_cursor* cursor) noexcept {
     return reinterpret_cast<RowsCursor*>(cursor);
   }
@@ -244,17 +247,16 @@ struct RowsTable : VirtualTable {
   }
 
   static int open(sqlite3_vtab*, sqlite3_vtab_cursor** cursor) noexcept {
-    auto* made = static_cast<RowsCursor*>(sqlite3_malloc(sizeof(RowsCursor)));
-    if (made == nullptr) {
+    void* memory = sqlite3_malloc(sizeof(typename Table::Cursor));
+    if (memory == nullptr) {
       return SQLITE_NOMEM;
     }
-    std::memset(made, 0, sizeof *made);
-    *cursor = &made->base;
+    *cursor = &(new (memory) typename Table::Cursor())->base;
     return SQLITE_OK;
   }
 
   static int close(sqlite3_vtab_cursor* cursor) noexcept {
-    sqlite3_finalize(cursor_of(cursor)->rows);
+    take_back(connection_of(cursor->pVtab), cursor_of(cursor)->sql, cursor_of(cursor)->rows);
     sqlite3_free(cursor);
     return SQLITE_OK;
   }
@@ -262,7 +264,7 @@ struct RowsTable : VirtualTable {
   static int filter(sqlite3_vtab_cursor* base, int given, const char*, int,
                     sqlite3_value** values) noexcept {
     RowsCursor* cursor = cursor_of(base);
-    sqlite3_finalize(cursor->rows);
+    take_back(connection_of(base->pVtab), cursor->sql, cursor->rows);
     cursor->rows = nullptr;
     Failure failure;
     // A table is asked outside of any call of Fence, and its first step may prepare once more.

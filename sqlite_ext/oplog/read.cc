@@ -33,11 +33,21 @@ struct Bounds {
   int64_t max = default_max;
 };
 
+// The arguments stay here, because SQLite would copy them for every row of the statement.
+struct ReadCursor : RowsCursor {
+  Bounds bounds;
+  char ns[longest_name];
+  char key[longest_key];
+};
+
 struct ReadTable : RowsTable<ReadTable> {
+  using Cursor = ReadCursor;
+
   static constexpr const char* columns =
       "CREATE TABLE x(idx INTEGER, epoch INTEGER, payload BLOB, namespace TEXT HIDDEN,"
       " key TEXT HIDDEN, from_idx INTEGER HIDDEN, to_idx INTEGER HIDDEN, max INTEGER HIDDEN)";
   static constexpr int visible_columns = 3;
+  static constexpr int epoch_column = 1;
 
   // In the order of the arguments.
   enum Argument : int { arg_namespace, arg_key, arg_from, arg_to, arg_max };
@@ -62,22 +72,53 @@ struct ReadTable : RowsTable<ReadTable> {
 
   static bool start(Connection* connection, const Arguments<argument_count>& arguments,
                     RowsCursor* cursor, Failure* failure) noexcept {
-    Bounds bounds;
+    auto* own = static_cast<ReadCursor*>(cursor);
+    Bounds& bounds = own->bounds = Bounds();
     if (!read_bounds(arguments, &bounds, failure) || !check_installed(connection, failure) ||
-        !prepare_rows(connection,
-                      "SELECT idx, CASE WHEN epoch >= 0 THEN epoch END, payload, ?1, ?2, ?3, ?4, ?5"
-                      " FROM main.fence_oplog_v1 WHERE namespace = ?1 AND key = ?2"
-                      " AND idx BETWEEN ?3 AND ?4 ORDER BY idx LIMIT ?5",
-                      &cursor->rows, failure)) {
+        !open_rows(connection, Sql::read_entries, cursor, failure)) {
       failure->name_key(bounds.name.ns, bounds.name.key);
       return false;
     }
-    bind_copy(cursor->rows, 1, bounds.name.ns);
-    bind_copy(cursor->rows, 2, bounds.name.key);
+    bounds.name = {copy_bytes(bounds.name.ns, own->ns), copy_bytes(bounds.name.key, own->key)};
+    bind_field(cursor->rows, 1, text_field(bounds.name.ns));
+    bind_field(cursor->rows, 2, text_field(bounds.name.key));
     sqlite3_bind_int64(cursor->rows, 3, bounds.from);
     sqlite3_bind_int64(cursor->rows, 4, bounds.to);
     sqlite3_bind_int64(cursor->rows, 5, bounds.max);
     return true;
+  }
+
+  // sqlite3_result_value would allocate anew for each payload. The epoch of an unfenced entry is
+  // stored as -1.
+  static void put_stored(sqlite3_context* context, sqlite3_value* value, int number) noexcept {
+    const int type = sqlite3_value_type(value);
+    if (type == SQLITE_INTEGER) {
+      const int64_t integer = sqlite3_value_int64(value);
+      if (integer >= 0 || number != epoch_column) {
+        sqlite3_result_int64(context, integer);
+      }
+    } else if (const void* bytes = type == SQLITE_BLOB ? sqlite3_value_blob(value) : nullptr) {
+      sqlite3_result_blob(context, bytes, sqlite3_value_bytes(value), SQLITE_TRANSIENT);
+    } else {
+      sqlite3_result_value(context, value);
+    }
+  }
+
+  static int column(sqlite3_vtab_cursor* base, sqlite3_context* context, int number) noexcept {
+    if (number < visible_columns) {
+      put_stored(context, sqlite3_column_value(cursor_of(base)->rows, number), number);
+      return SQLITE_OK;
+    }
+    const Bounds& bounds = static_cast<ReadCursor*>(cursor_of(base))->bounds;
+    const int argument = number - visible_columns;
+    if (argument < arg_from) {
+      const std::string_view name = argument == arg_key ? bounds.name.key : bounds.name.ns;
+      sqlite3_result_text(context, name.data(), static_cast<int>(name.size()), SQLITE_TRANSIENT);
+    } else {
+      const int64_t numbers[] = {bounds.from, bounds.to, bounds.max};
+      sqlite3_result_int64(context, numbers[argument - arg_from]);
+    }
+    return SQLITE_OK;
   }
 
   static int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* rowid) noexcept {
@@ -155,14 +196,7 @@ struct KeysTable : RowsTable<KeysTable> {
     bool utf8 = true;
     if (!read_range(arguments, &range, failure) || !check_installed(connection, failure) ||
         !is_utf8_file(connection, &utf8, failure) ||
-        !prepare_rows(
-            connection,
-            utf8 ? "SELECT key, ?1, ?2, ?3, ?4 FROM main.fence_meta_v1 WHERE namespace = ?1"
-                   " AND key >= ?5 AND key IS NOT ?3 AND deleted_at IS NULL ORDER BY key LIMIT ?4"
-                 : "SELECT key, ?1, ?2, ?3, ?4 FROM main.fence_meta_v1 WHERE namespace = ?1"
-                   " AND key COLLATE fence_bytes >= ?5 AND key IS NOT ?3 AND deleted_at IS NULL"
-                   " ORDER BY key COLLATE fence_bytes LIMIT ?4",
-            &cursor->rows, failure)) {
+        !open_rows(connection, utf8 ? Sql::list_keys : Sql::list_utf16_keys, cursor, failure)) {
       failure->name_key(range.ns, {});
       return false;
     }
