@@ -120,7 +120,7 @@ def test_sqlite_has_these_scalar_functions_with_as_many_arguments(lite):
             required = sum("=" not in argument for argument in arguments)
             documented |= {(name, count) for count in range(required, len(arguments) + 1)}
     offered = added(lite, "SELECT name, narg FROM pragma_function_list")
-    # Only Fence's own triggers and views call the versioned ones.
+    # Only Fence's own SQL calls the versioned ones.
     assert documented == {row for row in offered if not row[0].endswith("_v1")}
 
 

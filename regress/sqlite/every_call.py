@@ -90,7 +90,7 @@ OTHERS = {
     "fence_version", "fence_fingerprint", "fence_key", "fence_blobs", "fence_capabilities",
     "fence_verify", "fence_doctor", "fence_refusals", "fence_stat",
     "fence", "fence_statements", "fence_transaction", "fence_guard_v1", "fence_check_v1",
-    "fence_clock_v1",
+    "fence_clock_v1", "fence_read_ahead_v1",
 }
 
 

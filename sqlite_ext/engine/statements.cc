@@ -229,7 +229,8 @@ constexpr const char* texts[] = {
     " length_ms = ?7, seal = ?8 WHERE namespace = +?1 AND key = +?2",
     "DELETE FROM main.fence_lease_v1 WHERE namespace = +?1 AND key = +?2",
     "SELECT idx, epoch, payload FROM main.fence_oplog_v1"
-    " WHERE namespace = +?1 AND key = +?2 AND idx BETWEEN +?3 AND +?4 ORDER BY idx LIMIT +?5",
+    " WHERE namespace = +?1 AND key = +?2 AND idx BETWEEN +?3 AND +?4"
+    " AND (+?6 OR fence_read_ahead_v1(?5, idx, epoch, payload) IS NULL) ORDER BY idx",
     LIST_KEYS("key"),
     LIST_KEYS("key COLLATE fence_bytes"),
     "SELECT scope, key, printf('%016x-%016x-%016x', epoch, incarnation, counter), ?1"

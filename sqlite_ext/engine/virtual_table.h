@@ -175,10 +175,10 @@ int register_module(Connection* connection, const char* name) noexcept {
 constexpr int64_t default_max = 1000;
 
 struct RowsCursor {
-  sqlite3_vtab_cursor base;
-  sqlite3_stmt* rows;  // lent by the connection
-  Sql sql;
-  bool at_row;
+  sqlite3_vtab_cursor base{};
+  sqlite3_stmt* rows = nullptr;  // lent by the connection
+  Sql sql = Sql::nothing;
+  bool at_row = false;
 };
 
 // The values of the arguments that are given, by number; nullptr: not given.
@@ -251,7 +251,7 @@ struct RowsTable : VirtualTable {
     if (memory == nullptr) {
       return SQLITE_NOMEM;
     }
-    *cursor = &(new (memory) typename Table::Cursor())->base;
+    *cursor = &(new (memory) typename Table::Cursor)->base;
     return SQLITE_OK;
   }
 
@@ -273,7 +273,7 @@ struct RowsTable : VirtualTable {
     if (!Table::start(connection_of(base->pVtab), arguments, cursor, &failure)) {
       return failure.raise(base->pVtab);
     }
-    return next(base);
+    return Table::next(base);
   }
 
   static int next(sqlite3_vtab_cursor* base) noexcept {

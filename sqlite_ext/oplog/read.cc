@@ -12,6 +12,7 @@
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/oplog/read_ahead.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -38,6 +39,11 @@ struct ReadCursor : RowsCursor {
   Bounds bounds;
   char ns[longest_name];
   char key[longest_key];
+  int64_t left = 0;  // of max
+  // The entries in `ahead` come first, then the statement's own row if it has one.
+  ReadAhead ahead;
+  bool has_own_row = false;
+  bool reads_ahead = true;
 };
 
 struct ReadTable : RowsTable<ReadTable> {
@@ -47,7 +53,7 @@ struct ReadTable : RowsTable<ReadTable> {
       "CREATE TABLE x(idx INTEGER, epoch INTEGER, payload BLOB, namespace TEXT HIDDEN,"
       " key TEXT HIDDEN, from_idx INTEGER HIDDEN, to_idx INTEGER HIDDEN, max INTEGER HIDDEN)";
   static constexpr int visible_columns = 3;
-  static constexpr int epoch_column = 1;
+  enum Column : int { col_idx, col_epoch, col_payload };
 
   // In the order of the arguments.
   enum Argument : int { arg_namespace, arg_key, arg_from, arg_to, arg_max };
@@ -84,45 +90,87 @@ struct ReadTable : RowsTable<ReadTable> {
     bind_field(cursor->rows, 2, text_field(bounds.name.key));
     sqlite3_bind_int64(cursor->rows, 3, bounds.from);
     sqlite3_bind_int64(cursor->rows, 4, bounds.to);
-    sqlite3_bind_int64(cursor->rows, 5, bounds.max);
+    sqlite3_bind_pointer(cursor->rows, 5, &own->ahead, ReadAhead::pointer_type, nullptr);
+    own->left = bounds.max;
+    own->ahead.restart(0);
+    own->has_own_row = false;
+    own->reads_ahead = true;
     return true;
   }
 
-  // sqlite3_result_value would allocate anew for each payload. The epoch of an unfenced entry is
-  // stored as -1.
-  static void put_stored(sqlite3_context* context, sqlite3_value* value, int number) noexcept {
-    const int type = sqlite3_value_type(value);
-    if (type == SQLITE_INTEGER) {
-      const int64_t integer = sqlite3_value_int64(value);
-      if (integer >= 0 || number != epoch_column) {
-        sqlite3_result_int64(context, integer);
-      }
-    } else if (const void* bytes = type == SQLITE_BLOB ? sqlite3_value_blob(value) : nullptr) {
-      sqlite3_result_blob(context, bytes, sqlite3_value_bytes(value), SQLITE_TRANSIENT);
+  // A row that is not kept is read twice. So reading ahead ends with the first large payload.
+  static void notice_large_payload(ReadCursor* cursor) noexcept {
+    int64_t idx = 0;
+    if (cursor->reads_ahead && cursor->has_own_row &&
+        sqlite3_column_bytes(cursor->rows, col_payload) > ReadAhead::most_bytes &&
+        read_integer(cursor->rows, col_idx, &idx) && idx < cursor->bounds.to) {
+      cursor->reads_ahead = false;
+      sqlite3_reset(cursor->rows);
+      sqlite3_bind_int64(cursor->rows, 3, idx + 1);
+      sqlite3_bind_int(cursor->rows, 6, 1);
+    }
+  }
+
+  static int next(sqlite3_vtab_cursor* base) noexcept {
+    auto* cursor = static_cast<ReadCursor*>(cursor_of(base));
+    int rc = SQLITE_OK;
+    --cursor->left;
+    if (cursor->ahead.current() != nullptr) {
+      cursor->ahead.advance();
+    } else if (cursor->left >= 0) {
+      notice_large_payload(cursor);
+      cursor->ahead.restart(cursor->left);
+      rc = RowsTable::next(base);
+      cursor->has_own_row = cursor->at_row;
+    }
+    cursor->at_row =
+        cursor->left >= 0 && (cursor->has_own_row || cursor->ahead.current() != nullptr);
+    return rc;
+  }
+
+  // The epoch of an unfenced entry is stored as -1.
+  static void put_number(sqlite3_context* context, int column, int64_t number) noexcept {
+    if (number >= 0 || column != col_epoch) {
+      sqlite3_result_int64(context, number);
+    }
+  }
+
+  // Not inlined, so that the usual case needs no stack frame.
+  [[gnu::noinline]] static void put_other(const ReadCursor& cursor, sqlite3_context* context,
+                                          int column) noexcept {
+    const Bounds& bounds = cursor.bounds;
+    const int argument = column - visible_columns;
+    int64_t number = 0;
+    if (argument >= arg_from) {
+      const int64_t numbers[] = {bounds.from, bounds.to, bounds.max};
+      sqlite3_result_int64(context, numbers[argument - arg_from]);
+    } else if (argument >= 0) {
+      const std::string_view name = argument == arg_key ? bounds.name.key : bounds.name.ns;
+      sqlite3_result_text(context, name.data(), static_cast<int>(name.size()), SQLITE_TRANSIENT);
+    } else if (read_integer(cursor.rows, column, &number)) {
+      put_number(context, column, number);
     } else {
-      sqlite3_result_value(context, value);
+      sqlite3_result_value(context, sqlite3_column_value(cursor.rows, column));
     }
   }
 
   static int column(sqlite3_vtab_cursor* base, sqlite3_context* context, int number) noexcept {
-    if (number < visible_columns) {
-      put_stored(context, sqlite3_column_value(cursor_of(base)->rows, number), number);
-      return SQLITE_OK;
-    }
-    const Bounds& bounds = static_cast<ReadCursor*>(cursor_of(base))->bounds;
-    const int argument = number - visible_columns;
-    if (argument < arg_from) {
-      const std::string_view name = argument == arg_key ? bounds.name.key : bounds.name.ns;
-      sqlite3_result_text(context, name.data(), static_cast<int>(name.size()), SQLITE_TRANSIENT);
+    const auto* cursor = static_cast<ReadCursor*>(cursor_of(base));
+    const ReadAhead::Entry* entry = cursor->ahead.current();
+    if (entry == nullptr || number >= visible_columns) {
+      put_other(*cursor, context, number);
+    } else if (number == col_payload) {
+      sqlite3_result_blob(context, entry->payload, entry->size, SQLITE_TRANSIENT);
     } else {
-      const int64_t numbers[] = {bounds.from, bounds.to, bounds.max};
-      sqlite3_result_int64(context, numbers[argument - arg_from]);
+      put_number(context, number, number == col_idx ? entry->idx : entry->epoch);
     }
     return SQLITE_OK;
   }
 
   static int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* rowid) noexcept {
-    *rowid = sqlite3_column_int64(cursor_of(base)->rows, 0);
+    const auto* cursor = static_cast<ReadCursor*>(cursor_of(base));
+    const ReadAhead::Entry* entry = cursor->ahead.current();
+    *rowid = entry != nullptr ? entry->idx : sqlite3_column_int64(cursor->rows, col_idx);
     return SQLITE_OK;
   }
 };
@@ -130,7 +178,10 @@ struct ReadTable : RowsTable<ReadTable> {
 }  // namespace
 
 int register_read_table(Connection* connection) noexcept {
-  return register_module<ReadTable>(connection, "oplog_read");
+  const int rc = sqlite3_create_function_v2(connection->db, "fence_read_ahead_v1", 4,
+                                            SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr,
+                                            ReadAhead::keep, nullptr, nullptr, nullptr);
+  return rc == SQLITE_OK ? register_module<ReadTable>(connection, "oplog_read") : rc;
 }
 
 // oplog_keys(namespace, prefix, after, max): the keys that live, in the order of

@@ -84,6 +84,39 @@ TEST_F(Read, gives_at_most_max_entries_and_1000_by_default) {
   EXPECT_EQ(db.value(filled(count, ", 0, NULL, 1200")), "1200|1|1200");
 }
 
+// Small entries are read ahead in runs, which an empty or large payload or a full buffer ends.
+TEST_F(Read, agrees_with_the_view_on_payloads_of_every_size) {
+  ASSERT_OK(db,
+            "SELECT fence_namespace_set('m', 'optional'), oplog_metadata_upsert('m', 'k', 3, " +
+                quoted(w1) +
+                ");"
+                "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 400)"
+                " INSERT INTO fenced_append SELECT 'm', 'k', iif(i % 3, 3, NULL), iif(i % 3, " +
+                quoted(w1) +
+                ", NULL),"
+                " 2 * i, CAST(CASE WHEN i IN (250, 251, 399) THEN printf('%20000d', i) WHEN i = "
+                "150 THEN ''"
+                " WHEN i BETWEEN 160 AND 200 THEN printf('%3000d', i) ELSE i END AS BLOB) FROM n");
+  for (const int from : {0, 299, 500, 504}) {
+    for (const int max : {0, 1, 2, 64, 65, 66, 1000}) {
+      const std::string bounds = std::to_string(from) + ", 798, " + std::to_string(max);
+      EXPECT_TRUE(db.rows("SELECT rowid, * FROM oplog_read('m', 'k', " + bounds + ")") ==
+                  db.rows("SELECT idx, idx, epoch, payload FROM oplog_entries WHERE namespace = 'm'"
+                          " AND idx >= " +
+                          std::to_string(from) + " ORDER BY idx LIMIT " + std::to_string(max)))
+          << bounds;
+    }
+  }
+}
+
+TEST_F(Read, serves_several_cursors_at_once) {
+  for (int run = 0; run < 2; ++run) {
+    EXPECT_EQ(db.rows("SELECT a.idx, b.idx FROM oplog_read('n', 'k', 0, 6) a,"
+                      " oplog_read('n', 'k', a.idx + 1, 6) b"),
+              (Rows{"0|4", "0|6", "4|6"}));
+  }
+}
+
 TEST_F(Read, takes_NULL_for_the_default) {
   EXPECT_EQ(idxs("'n', 'k', NULL, NULL, NULL"), all);
   EXPECT_EQ(idxs("'n', 'k', NULL, 4"), (Rows{"0", "4"}));
