@@ -5,6 +5,7 @@ import json
 import uuid
 
 import psycopg
+from stage import wal_usage
 
 
 class Session:
@@ -28,8 +29,7 @@ class Session:
 
     def usage(self):
         """(flushes, bytes of WAL) of the server, this session's included."""
-        self.connection.execute("SELECT pg_stat_force_next_flush()")
-        return self.connection.execute("SELECT wal_sync, wal_bytes::bigint FROM pg_stat_wal").fetchone()
+        return wal_usage(self.connection)
 
     def processes(self):
         return [self.connection.info.backend_pid]

@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import json
+from typing import Any
 
 import psycopg
 from load import Load
@@ -17,6 +18,14 @@ WARM_UP = 8
 
 def chunks(items):
     return (items[start:start + CHUNK] for start in range(0, len(items), CHUNK))
+
+
+def wal_usage(connection: psycopg.Connection[Any]) -> Any:
+    """(flushes, bytes) of the server's WAL, that session's included."""
+    flushes = ("wal_sync" if connection.info.server_version < 180000 else
+               "(SELECT sum(fsyncs)::bigint FROM pg_stat_io WHERE object = 'wal' AND context = 'normal')")
+    connection.execute("SELECT pg_stat_force_next_flush()")
+    return connection.execute(f"SELECT {flushes}, wal_bytes::bigint FROM pg_stat_wal").fetchone()
 
 
 class Stage(contextlib.ExitStack):
@@ -84,5 +93,4 @@ class Stage(contextlib.ExitStack):
 
     def wal(self):
         """(flushes, bytes) of the server, as far as its sessions have reported them."""
-        self.sql("SELECT pg_stat_force_next_flush()")
-        return self.sql("SELECT wal_sync, wal_bytes::bigint FROM pg_stat_wal").fetchone()
+        return wal_usage(self.session)

@@ -3,10 +3,14 @@ import dataclasses
 
 import plot
 from figure import Figure, highest, lowest
+from pgserver import Server
+from psycopg_load import PsycopgLoad
+from report import Report
 from rounds import compare, join
-from stage import Stage
-from variants import ALL, BY_HAND, TITLES, changed
-from work import HOT, OWN
+from scale import Scale
+from stage import KEYS, Stage
+from variants import ALL, BY_HAND, PAIR, TITLES, changed
+from work import HOT, OWN, key_of
 
 SHARING = {"own": (OWN, "one key per client"), "hot": (HOT, "one hot key")}
 SYNC = {"on": "", "off": ".async"}
@@ -69,7 +73,23 @@ def sum_up(report, own):
                         lowest(one["fence"].rate / one[name].rate for one in own[sync].values()))
 
 
+def from_psycopg(server: Server, scale: Scale, report: Report) -> None:
+    rows = []
+    with Stage(server, PAIR) as stage:
+        stage.claim([key_of(number) for number in range(KEYS, scale.rows)])
+        stage.fill(range(KEYS, scale.rows), range(1))
+        stage.sql("VACUUM fence_internal.record, fence_internal.entry, floor")
+        for case, keys in ("one_key", 1), ("random_key", scale.rows):
+            loads = {name: PsycopgLoad(stage, work) for name, work in changed(PAIR, keys=keys).items()}
+            floor, fence = compare(stage, loads, dataclasses.replace(scale, rounds=4 * scale.rounds)).values()
+            rows.append((keys, floor.cpu_us.median, fence.cpu_us.median,
+                         report.note(f"pg.psycopg.{case}.cpu_ratio", fence.cpu_us / floor.cpu_us)))
+    report.table("Append from psycopg, to a random key", ("keys", "baseline CPU µs", "Fence", "ratio"), rows,
+                 "One new connection with psycopg's defaults, synchronous_commit off.")
+
+
 def run(server, scale, report):
+    from_psycopg(server, scale, report)
     panels = []
     for sharing, (keys, words) in SHARING.items():
         found = measure(server, scale, keys)

@@ -55,7 +55,7 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
     assert {key for _, key, _ in TARGETS if key.startswith("acquire.")} <= set(figures)
     # Only the hand-written renewal waits for the disk.
     assert figures["acquire.fence.renew.flushes"] < 0.5 < figures["acquire.table.renew.flushes"]
-    for key in ("pg.append.cpu_ratio", "pg.batch100.cpu_ratio"):
+    for key in ("pg.append.cpu_ratio", "pg.batch100.cpu_ratio", "pg.psycopg.random_key.cpu_ratio"):
         assert 0 < figures[f"{key}.min"] <= figures[key] <= figures[f"{key}.max"]
     # A row lock shows that they would be seen.
     for trace in ("wal_extra_bytes", "dirty_record_pages"):
