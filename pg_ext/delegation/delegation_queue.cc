@@ -45,6 +45,9 @@ class Waiter {
       return settle(turn);
     }
     stand_in_queue(turn);
+    if (!shown_ && is_to_take(turn) && take_key(&turn)) {
+      return settle(turn);  // nobody was in the queue, and take_key() has looked again
+    }
     for (;;) {
       ResetLatch(MyLatch);
       check_still_asked();
@@ -87,7 +90,7 @@ class Waiter {
     if (!request_.id.empty()) {
       asking_.receipt = read_receipt(request_.mark()).receipt;
     }
-    asking_.contended = !first_ && is_waited_for(request_.name);
+    asking_.contended = !first_ && !turn.stored.delegation.released && is_waited_for(request_.name);
     turn.verdict = judge_grant(turn.stored.delegation, asking_, life.clean, turn.moment);
     return turn;
   }

@@ -1,4 +1,6 @@
 // delegation_grant, _renew and _renew_all: how a holder comes to a key, and keeps it.
+#include <algorithm>
+
 #include "core/base/argument.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
@@ -136,11 +138,30 @@ GrantReceipt grant(const GrantRequest& request, const Turn& turn) {
   return receipt;
 }
 
+JsonbValue json_string(std::string_view text) {
+  JsonbValue value;
+  value.type = jbvString;
+  value.val.string = {static_cast<int>(text.size()), const_cast<char*>(text.data())};
+  return value;
+}
+
+// What put_grant() spells. To parse that text would be a sixth of a grant's work.
 Datum answer(const GrantReceipt& receipt) {
-  JsonResult json;
-  put_grant(receipt.token, receipt.deadline_ms - boottime_ms(), receipt.recovery, home_now().name,
-            &json);
-  return json.as_jsonb();
+  const auto token = spell_token(receipt.token);
+  char left[MAXINT8LEN + 1];
+  pg_lltoa(std::max<int64_t>(receipt.deadline_ms - boottime_ms(), 0), left);
+  JsonbValue recovery;
+  recovery.type = jbvBool;
+  recovery.val.boolean = receipt.recovery;
+  // In the order of jsonb: shorter names first.
+  JsonbPair members[] = {{json_string("home"), json_string(home_now().name), 0},
+                         {json_string("token"), json_string(token.view()), 1},
+                         {json_string("recovery"), recovery, 2},
+                         {json_string("remaining_ms"), json_string(left), 3}};
+  JsonbValue object;
+  object.type = jbvObject;
+  object.val.object = {lengthof(members), members};
+  return JsonbPGetDatum(JsonbValueToJsonb(&object));
 }
 
 }  // namespace

@@ -16,18 +16,30 @@ struct KnownPlace {
   ItemPointerData place;
   uint16 tag;  // more bits of the hash: spares the look at a page of another name
 };
-// 256 kB, of which a session has only the pages that it has used.
-constexpr size_t places_kept = 32768;
-KnownPlace known[places_kept];
+// The places that a name can have: one cache line.
+struct alignas(64) Bucket {
+  KnownPlace places[8];
+};
+// 4 MB, of which a session has only the pages that it has used.
+constexpr size_t bucket_count = 65536;
+Bucket known[bucket_count];
+size_t places_used = 0;
 
-uint16 tag_of(const RecordName& name) { return static_cast<uint16>(name.hash >> 48); }
+uint16 tag_of(uint64_t hash) { return static_cast<uint16>(hash >> 48); }
 
-// To ask for the size is a system call. The server keeps the last answer until the file is cut
-// short or exchanged, which the lock of the table has brought word of.
-bool has_page(Relation table, BlockNumber page) {
-  const BlockNumber at_least = RelationGetSmgr(table)->smgr_cached_nblocks[MAIN_FORKNUM];
-  return (at_least != InvalidBlockNumber && page < at_least) ||
-         page < RelationGetNumberOfBlocks(table) || !layer(Layer::cache_page);
+// The place with the tag, else the first unused one; nullptr: others have them all.
+KnownPlace* find_place(uint64_t hash) {
+  for (KnownPlace& one : known[hash % bucket_count].places) {
+    if (one.tag == tag_of(hash) || !ItemPointerIsValid(&one.place)) {
+      return &one;
+    }
+  }
+  return nullptr;
+}
+
+void keep(KnownPlace* one, uint64_t hash, const ItemPointerData& place) {
+  places_used += ItemPointerIsValid(&one->place) ? 0 : 1;
+  *one = {place, tag_of(hash)};
 }
 
 // A row that is still at hand keeps its page pinned, so it has not moved: its header tells.
@@ -58,12 +70,50 @@ void make_room(Relation table, BlockNumber page) {
 }  // namespace
 
 ItemPointerData recall_place(const RecordName& name) {
-  const KnownPlace& one = known[name.hash % places_kept];
-  return one.tag == tag_of(name) ? one.place : ItemPointerData();
+  const KnownPlace* one = find_place(name.hash);
+  return one == nullptr ? ItemPointerData() : one->place;
 }
 
 void remember_place(const RecordName& name, const ItemPointerData& place) {
-  known[name.hash % places_kept] = {place, tag_of(name)};
+  KnownPlace* one = find_place(name.hash);
+  keep(one != nullptr ? one : &known[name.hash % bucket_count].places[tag_of(name.hash) % 8],
+       name.hash, place);
+}
+
+// Not for a session with few keys, whose memory it would fill, nor where most would be pushed out.
+void remember_neighbours(Relation table, const ItemPointerData& place) {
+  constexpr size_t few = 512;
+  if (places_used < few || places_used > bucket_count * 4) {
+    return;
+  }
+  const BlockNumber block = ItemPointerGetBlockNumber(&place);
+  const Buffer buffer = ReadBuffer(table, block);
+  LockBuffer(buffer, BUFFER_LOCK_SHARE);
+  Page page = BufferGetPage(buffer);
+  const auto last = static_cast<OffsetNumber>(PageGetMaxOffsetNumber(page));
+  for (OffsetNumber offset = FirstOffsetNumber; offset <= last; ++offset) {
+    ItemId item = PageGetItemId(page, offset);
+    HeapTupleData row{};
+    row.t_data = reinterpret_cast<HeapTupleHeader>(page + ItemIdGetOffset(item));
+    if (!ItemIdIsNormal(item) || (row.t_data->t_infomask & HEAP_XMAX_INVALID) == 0) {
+      continue;
+    }
+    bool is_null = false;
+    const uint64_t hash = DatumGetUInt64(heap_getattr(&row, 3, RelationGetDescr(table), &is_null));
+    KnownPlace* one = find_place(hash);
+    if (one != nullptr && !ItemPointerIsValid(&one->place)) {
+      keep(one, hash, place_at(block, offset));
+    }
+  }
+  UnlockReleaseBuffer(buffer);
+}
+
+// To ask for the size is a system call. The server keeps the last answer until the file is cut
+// short or exchanged, which the lock of the relation has brought word of.
+bool has_page(Relation relation, BlockNumber page) {
+  const BlockNumber at_least = RelationGetSmgr(relation)->smgr_cached_nblocks[MAIN_FORKNUM];
+  return (at_least != InvalidBlockNumber && page < at_least) ||
+         page < RelationGetNumberOfBlocks(relation) || !layer(Layer::cache_page);
 }
 
 bool fetch_from_place(Relation table, ItemPointerData place, TupleTableSlot* row) {
@@ -80,14 +130,17 @@ bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData pl
   return (bytes_at(row, 1) == name.key && bytes_at(row, 0) == name.ns) || !layer(Layer::cache_name);
 }
 
-void store_at_place(Relation table, ItemPointerData replaced, Datum* values, bool* nulls) {
+ItemPointerData store_at_place(Relation table, ItemPointerData replaced, Datum* values,
+                               bool* nulls) {
+  ItemPointerData new_place{};
   if (ItemPointerIsValid(&replaced)) {
     make_room(table, ItemPointerGetBlockNumber(&replaced));
-    if (replace_row(table, replaced, values, nulls)) {
-      return;
+    if (replace_row(table, replaced, values, nulls, &new_place)) {
+      return new_place;
     }
   }
   store_row(table, replaced, values, nulls);  // which waits, or says why it cannot be replaced
+  return new_place;
 }
 
 void RowImage::take(Relation table, TupleTableSlot* row, const RecordName& name) {
@@ -95,7 +148,7 @@ void RowImage::take(Relation table, TupleTableSlot* row, const RecordName& name)
   const char* begin = reinterpret_cast<char*>(slot->base.tuple->t_data);
   const size_t size = slot->base.tuple->t_len;
   const auto is_inside = [&](std::string_view text) {
-    return text.data() > begin && text.data() < begin + size;
+    return text.empty() || (text.data() > begin && text.data() < begin + size);
   };
   size_ = 0;
   if (size > sizeof bytes_ || !is_inside(name.ns) || !is_inside(name.key)) {
@@ -110,8 +163,11 @@ void RowImage::take(Relation table, TupleTableSlot* row, const RecordName& name)
     return;
   }
   generation_ = settings_generation();
-  name_.ns = {bytes_ + (name.ns.data() - begin), name.ns.size()};
-  name_.key = {bytes_ + (name.key.data() - begin), name.key.size()};
+  const auto in_copy = [&](std::string_view text) {
+    return text.empty() ? std::string_view()
+                        : std::string_view(bytes_ + (text.data() - begin), text.size());
+  };
+  name_ = {in_copy(name.ns), in_copy(name.key)};
   table_ = RelationGetRelid(table);
   file_ = compat::file_of(table);
   buffer_ = slot->buffer;

@@ -10,10 +10,21 @@
 
 namespace fence {
 
+inline ItemPointerData place_at(BlockNumber page, OffsetNumber offset) {
+  return {{static_cast<uint16>(page >> 16), static_cast<uint16>(page)}, offset};
+}
+
 // Not valid: none is known.
 ItemPointerData recall_place(const RecordName& name);
 // Another name may lose its place for it.
 void remember_place(const RecordName& name, const ItemPointerData& place);
+
+// The index had to be asked for the row at that place. A session to which that keeps happening
+// remembers the other rows of the page, too. table: one whose third column is the hash of the name.
+void remember_neighbours(Relation table, const ItemPointerData& place);
+
+// Whether a place that was remembered is still inside the table or index.
+bool has_page(Relation relation, BlockNumber page);
 
 // Puts into row what is committed now, or this transaction's own, of the row that stands or stood
 // at that place. False where there is none: ask the index. Serializable transactions do not come to
@@ -24,8 +35,10 @@ bool fetch_from_place(Relation table, ItemPointerData place, TupleTableSlot* row
 bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData place,
                       TupleTableSlot* row);
 
-// As store_row, for rows that are found by their place and replaced again and again.
-void store_at_place(Relation table, ItemPointerData replaced, Datum* values, bool* nulls);
+// As store_row, for rows that are found by their place and replaced again and again. Returns
+// the new place, if it is known.
+ItemPointerData store_at_place(Relation table, ItemPointerData replaced, Datum* values,
+                               bool* nulls);
 
 // A copy of a row that was live, and the buffer that it stood in. Whoever replaces or removes a row
 // writes to its header first: while the buffer shows the same bytes the row is live still, which
@@ -33,7 +46,7 @@ void store_at_place(Relation table, ItemPointerData replaced, Datum* values, boo
 
 class RowImage {
  public:
-  // row: fetched from one of the tables of relations(); name: its bytes stand in the row. Of a row
+  // row: fetched from one of the tables of relations(); name: empty, or in the row. Of a row
   // that is not known to be committed, or that somebody is changing, nothing is kept.
   void take(Relation table, TupleTableSlot* row, const RecordName& name);
 

@@ -1,5 +1,6 @@
 #include "pg_ext/state/delegation_store.h"
 
+#include "core/base/name.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_place.h"
 #include "pg_ext/engine/row_writes.h"
@@ -62,12 +63,24 @@ RecordName name_of_row(TupleTableSlot* row) {
           static_cast<uint64_t>(number_at(row, column_hash)), Kind::delegation};
 }
 
+// A grant reads its row again after each lock.
+struct {
+  RowImage image;
+  StoredDelegation stored;
+  char request[longest_name];
+} last_read;
+
 bool find_from_place(const RecordName& name, StoredDelegation* stored) {
   Relation table = open_table(relations().delegation, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   const bool found = fetch_from_place(table, name, recall_place(name), row);
   if (found) {
     *stored = stored_of(row);
+  }
+  if (found && stored->request.size() <= sizeof last_read.request) {
+    last_read.image.take(table, row, name_of_row(row));
+    last_read.stored = *stored;
+    stored->request.copy(last_read.request, sizeof last_read.request);
   }
   ExecDropSingleTupleTableSlot(row);
   table_close(table, NoLock);
@@ -78,6 +91,11 @@ bool find_from_place(const RecordName& name, StoredDelegation* stored) {
 
 StoredDelegation read_delegation(const RecordName& name) {
   StoredDelegation stored;
+  if (last_read.image.is_present(name)) {
+    stored = last_read.stored;
+    stored.request = {pnstrdup(last_read.request, stored.request.size()), stored.request.size()};
+    return stored;
+  }
   const bool found =
       find_from_place(name, &stored) ||
       find_current_row(
@@ -115,7 +133,10 @@ void write_delegation(const RecordName& name, const StoredDelegation& stored) {
   values[column_flush_to] = Int64GetDatum(static_cast<int64_t>(stored.flush_to));
   nulls[column_request] = stored.request.empty();
   values[column_request] = text_datum(stored.request);
-  store_at_place(table, stored.row, values, nulls);
+  const ItemPointerData place = store_at_place(table, stored.row, values, nulls);
+  if (ItemPointerIsValid(&place)) {
+    remember_place(name, place);
+  }
   table_close(table, NoLock);
 }
 

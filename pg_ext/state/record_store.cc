@@ -139,6 +139,9 @@ StoredRecord RecordReader::fetch(const RecordName& name, const ItemPointerData& 
     record.lineage ^= mark_of(own);
     remember_place(name, record.row);
   }
+  if (record.exists && place.ip_posid == InvalidOffsetNumber) {
+    remember_neighbours(table_, record.row);
+  }
   return record;
 }
 

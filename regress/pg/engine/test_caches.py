@@ -131,6 +131,19 @@ def test_copy_of_the_record_ends_with_the_next_claim(home, in_block):
     assert outcome(writer.execute, "COMMIT" if in_block else home.append_sql(1, 4)) == "ZF001"
 
 
+def test_copies_of_a_delegation_and_of_the_life_end_with_their_rows(home):
+    """cache_image"""
+    holder, lock = home.connect(), Lock(home.observer, "a")
+    token = lock.grant(1).token
+    lock.write(1, token, "first", by=holder)
+    lock.release(1, token)
+    assert outcome(lock.write, 1, token, "late", by=holder) == "ZF008"
+    token = lock.grant(1).token
+    lock.write(1, token, "second", by=holder)
+    home.observer.execute(past_guards("life", "DELETE FROM fence_internal.life"))
+    assert outcome(lock.write, 1, token, "late", by=holder) == "ZF008"
+
+
 def test_record_is_not_copied_while_it_is_being_replaced(home):
     """cache_settled: a commit writes nothing to the row."""
     writer, other = appender(home), home.connect()

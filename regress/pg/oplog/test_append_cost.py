@@ -75,3 +75,14 @@ def test_claims_and_trims_do_not_make_the_table_of_records_grow(scene):
     for epoch in range(2, 300):
         scene.claim(epoch)
     assert scene.ask("SELECT pg_relation_size('fence_internal.record')") == 8192
+
+
+def test_new_session_with_many_keys_finds_most_records_without_the_index(scene: Scene) -> None:
+    scene.ask("SELECT fence.oplog_metadata_upsert_many('many', jsonb_agg(jsonb_build_object("
+              "'key', i::text, 'epoch', 1)), %s) FROM generate_series(1, 3000) AS i", owner(1))
+    session = scene.connect()
+    session.execute("BEGIN")
+    session.execute("SELECT fence.fenced_append('many', i::text, 1, %s, 0, 'p')"
+                    " FROM generate_series(1, 3000) AS i ORDER BY md5(i::text)", [owner(1)])
+    scans = "SELECT pg_stat_get_xact_numscans('fence_internal.record_pkey'::regclass)"
+    assert 0 < scene.ask(scans, by=session) < 600
