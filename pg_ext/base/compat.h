@@ -5,6 +5,7 @@
 #include "pg_ext/base/server.h"
 
 extern "C" {
+#include "access/nbtree.h"
 #include "catalog/pg_class.h"
 #if PG_VERSION_NUM >= 180000
 #include "commands/explain_format.h"
@@ -162,6 +163,18 @@ inline Path* foreign_scan_path(PlannerInfo* root, Path* inner) {
 #endif
                                   list_make1(inner))
               ->path;
+}
+
+// Locks the first leaf on which the key can be, for writing.
+inline BTStack lock_leaf([[maybe_unused]] Relation table, Relation btree, BTScanInsert key,
+                         Buffer* leaf) {
+#if PG_VERSION_NUM >= 170000
+  return _bt_search(btree, table, key, leaf, BT_WRITE);
+#elif PG_VERSION_NUM >= 160000
+  return _bt_search(btree, table, key, leaf, BT_WRITE, nullptr);
+#else
+  return _bt_search(btree, key, leaf, BT_WRITE, nullptr);
+#endif
 }
 
 // An index may keep pages from one insert to the next.

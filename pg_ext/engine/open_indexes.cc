@@ -1,6 +1,7 @@
 #include "pg_ext/engine/open_indexes.h"
 
 #include "pg_ext/base/compat.h"
+#include "pg_ext/engine/leaf_insert.h"
 
 extern "C" {
 #include "access/nbtree.h"
@@ -25,7 +26,7 @@ void OpenIndexes::open(Relation table) {
   }
 }
 
-bool OpenIndexes::add(ItemPointer place, const Datum* values) const {
+bool OpenIndexes::add(const RecordName& name, ItemPointer place, const Datum* values) const {
   bool conflict = false;
   for (int i = 0; i < count_; ++i) {
     const FormData_pg_index* form = all_[i].relation->rd_index;
@@ -39,6 +40,7 @@ bool OpenIndexes::add(ItemPointer place, const Datum* values) const {
       key[column] = values[form->indkey.values[column] - 1];
     }
     const bool alone =
+        (form->indisprimary && insert_into_leaf(table_, all_[i].relation, name, key, *place)) ||
         index_insert(all_[i].relation, key, nulls, place, table_,
                      unique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO, false, all_[i].info);
     conflict = conflict || (unique && !alone);
@@ -62,16 +64,19 @@ namespace {
 Datum compare_texts(FunctionCallInfo call) {
   const char* left = DatumGetPointer(call->args[0].value);
   const char* right = DatumGetPointer(call->args[1].value);
-  const auto is_short = [](const char* one) {
-    return VARATT_IS_SHORT(one) && !VARATT_IS_EXTERNAL(one);
+  const auto is_plain = [](const char* one) {
+    return VARATT_IS_SHORT(one) ? !VARATT_IS_EXTERNAL(one) : !VARATT_IS_COMPRESSED(one);
   };
-  if (call->fncollation != C_COLLATION_OID || !is_short(left) || !is_short(right)) {
+  if (call->fncollation != C_COLLATION_OID || !is_plain(left) || !is_plain(right)) {
     return bttextcmp(call);
   }
-  const int left_size = static_cast<int>(VARSIZE_SHORT(left) - VARHDRSZ_SHORT);
-  const int right_size = static_cast<int>(VARSIZE_SHORT(right) - VARHDRSZ_SHORT);
-  const int order =
-      std::memcmp(left + VARHDRSZ_SHORT, right + VARHDRSZ_SHORT, Min(left_size, right_size));
+  const auto size_of = [](const char* one) {
+    return static_cast<int>(VARATT_IS_SHORT(one) ? VARSIZE_SHORT(one) - VARHDRSZ_SHORT
+                                                 : VARSIZE(one) - VARHDRSZ);
+  };
+  const int left_size = size_of(left);
+  const int right_size = size_of(right);
+  const int order = std::memcmp(VARDATA_ANY(left), VARDATA_ANY(right), Min(left_size, right_size));
   return Int32GetDatum(order != 0 ? order : left_size - right_size);
 }
 

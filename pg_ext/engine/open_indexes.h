@@ -3,6 +3,7 @@
 #ifndef FENCE_PG_EXT_OPEN_INDEXES_H
 #define FENCE_PG_EXT_OPEN_INDEXES_H
 
+#include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
 
 namespace fence {
@@ -13,7 +14,7 @@ class OpenIndexes {
   void open(Relation table);
   // For the row at that place. values: of all its columns, none NULL. Returns whether there may be
   // another row of the same key, which is no error and is not waited for.
-  bool add(ItemPointer place, const Datum* values) const;
+  bool add(const RecordName& name, ItemPointer place, const Datum* values) const;
   void end() const;
 
  private:
