@@ -145,7 +145,7 @@ void add(const Delegation& one, int64_t left_ms, Drain* drain) {
 Drain find_outstanding() {
   Drain drain;
   const Life life = find_life();
-  DelegationScan scan;
+  auto scan = DelegationScan::listed(nullptr);
   while (scan.next()) {
     const Delegation& one = scan.stored().delegation;
     const Moment moment = moment_of(scan.name().ns, life);

@@ -32,7 +32,7 @@ GROUPS = {
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/base/test_memory.py*", "pg/oplog/test_scale.py*", "docs/test_demo_pg.py*",
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
-        "pg/txn/test_large_claims.py*",
+        "pg/txn/test_large_claims.py*", "*::test_index_stays_sound_*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
         "client/test_cli_memory.py*", "client/test_cli.py::test_modes_of_a_file*",
