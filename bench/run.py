@@ -21,8 +21,8 @@ from scale import SCALES  # noqa: E402
 from work import PAYLOAD_BYTES  # noqa: E402
 
 # Each has run(server, scale, report).
-WITH_TARGETS = ("append", "batch", "traces", "instructions", "claims", "refusals", "protect", "acquire", "locks",
-                "sqlite")
+WITH_TARGETS = ("append", "batch", "reads", "traces", "instructions", "claims", "refusals", "protect", "acquire",
+                "locks", "sqlite")
 OTHERS = ("blocks", "services", "leases", "layout", "growth", "scaling", "clients")
 PARTS = {name: importlib.import_module(f"parts.{name}") for name in WITH_TARGETS + OTHERS}
 

@@ -32,6 +32,11 @@ TARGETS = [
     ("… vs COPY", "pg.batch100.cpu_over_copy", "< 1"),
     ("batch of 1000, CPU vs multi-row INSERT", "pg.batch1000.cpu_ratio", "<= 0.75"),
     ("… vs COPY", "pg.batch1000.cpu_over_copy", "< 1"),
+    *((f"{what} by the views, CPU vs plain table{how}", f"pg.read.{name}{end}.cpu_ratio", f"<= {most}")
+      for what, name, most in (("one entry", "entry", 2), ("last ten", "last_ten", 2), ("last_idx", "last_idx", 2),
+                               ("ten owners", "owners", 3))
+      for how, end in (("", ""), (", not prepared", ".planned"))),
+    ("replay of 1000 entries, CPU vs plain SELECT", "pg.read.replay.cpu_ratio", "<= 1.1"),
     ("claim while 16 clients append, p50 ms", "pg.claim.hot16.p50_ms", "<= 10"),
     ("… maximum, ms", "pg.claim.hot16.p100_ms", "<= 1000"),
     ("claim during a commit of 100,000 keys, p50 ms", "pg.claim.commit100000.p50_ms", "<= 200"),

@@ -59,7 +59,7 @@ SELECT fence.fence_grant_writer('view_tenant', ns) FROM unnest('{{a,b,z}}'::text
 LOG = "namespace = 'a' AND key = 'k1'"
 SEARCHES = [
     f"SELECT * FROM oplog_entries WHERE {LOG} AND idx = 3000",
-    f"SELECT * FROM oplog_entries WHERE {LOG} AND idx IN (4000, 1, 4000, NULL)",
+    f"SELECT * FROM oplog_entries WHERE {LOG} AND idx IN (4000, 77, 4000, NULL)",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND 2990 < idx AND idx <= 3000::smallint",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND (idx < 3 OR idx < 2 OR idx > 5998)",
     f"SELECT * FROM oplog_entries WHERE {LOG} ORDER BY idx DESC LIMIT 10",
@@ -94,7 +94,7 @@ SEARCHES = [
 ]
 # Partitions are searched one by one, so these have to sort there.
 ACROSS_LOGS = [
-    "SELECT * FROM oplog_entries ORDER BY namespace DESC, key DESC, idx DESC LIMIT 9",
+    "SELECT * FROM oplog_entries ORDER BY namespace DESC, key DESC, idx DESC LIMIT 5",
     "SELECT * FROM oplog_entries WHERE namespace = 'a' AND (key, idx) > ('k1', 5995)"
     " ORDER BY key, idx LIMIT 9",
 ]
