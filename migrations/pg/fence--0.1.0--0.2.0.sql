@@ -23,6 +23,7 @@ CREATE UNLOGGED SEQUENCE fence_internal.delegations_ended CACHE 1;
 COMMENT ON SEQUENCE fence_internal.delegations_ended IS
 'Number of tokens that stood for no current delegation at the last count. At most delegation_counter minus this are held';
 -- This also makes open sessions look up Fence's tables again.
+CREATE INDEX access_namespace ON fence_internal.access(namespace);
 -- Without deduplication, because a scan can mark a merged entry as dead only if all its rows are.
 CREATE INDEX delegation_holder ON fence_internal.delegation(holder, recalled_ms) WITH (deduplicate_items = off);
 

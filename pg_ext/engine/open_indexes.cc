@@ -80,7 +80,28 @@ Datum compare_texts(FunctionCallInfo call) {
   return Int32GetDatum(order != 0 ? order : left_size - right_size);
 }
 
+Datum match_texts(FunctionCallInfo call) {
+  const char* left = DatumGetPointer(call->args[0].value);
+  const char* right = DatumGetPointer(call->args[1].value);
+  const auto is_plain = [](const char* one) {
+    return !VARATT_IS_EXTERNAL(one) && !VARATT_IS_COMPRESSED(one);
+  };
+  if (call->fncollation != C_COLLATION_OID || !is_plain(left) || !is_plain(right)) {
+    return texteq(call);
+  }
+  return BoolGetDatum(std::string_view(VARDATA_ANY(left), VARSIZE_ANY_EXHDR(left)) ==
+                      std::string_view(VARDATA_ANY(right), VARSIZE_ANY_EXHDR(right)));
+}
+
 }  // namespace
+
+void match_quickly(ScanKey keys, int count) {
+  for (ScanKey key = keys; key < keys + count; ++key) {
+    if (key->sk_func.fn_oid == F_TEXTEQ) {
+      key->sk_func.fn_addr = match_texts;
+    }
+  }
+}
 
 void compare_quickly(Relation btree) {
   for (AttrNumber column = 1; column <= IndexRelationGetNumberOfKeyAttributes(btree); ++column) {

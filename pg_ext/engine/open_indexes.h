@@ -35,6 +35,8 @@ class OpenIndexes {
 // An operator class is no option: a primary key cannot have one, and the index would then depend on
 // the library.
 void compare_quickly(Relation btree);
+// Likewise for the equality keys of a scan, which it checks against every index entry it reads.
+void match_quickly(ScanKey keys, int count);
 
 }  // namespace fence
 

@@ -139,7 +139,6 @@ const Relations& relations() {
   found.value = find(shapes::value, schema);
   find_spread(&found, schema);
   found.ns = find(shapes::ns, schema);
-  found.access = find(shapes::access, schema);
   found.lineage = find(shapes::lineage, schema);
   found.install = find(shapes::install, schema);
   found.protected_table = find(shapes::protected_table, schema);
@@ -155,6 +154,7 @@ const Relations& relations() {
     found.request = find(shapes::request, schema);
     found.lease = find(shapes::lease, schema);
   }
+  found.access = find(found.format() == 1 ? shapes::access_of_format_1 : shapes::access, schema);
   found.delegation =
       find(found.format() == 1 ? shapes::delegation_of_format_1 : shapes::delegation, schema);
   found.delegations_ended = get_relname_relid("delegations_ended", schema);
@@ -262,6 +262,12 @@ void IndexScan::equal_bytes(std::string_view bytes) {
   add(BTEqualStrategyNumber, F_BYTEAEQ, InvalidOid, text_datum(bytes));
 }
 
+void IndexScan::is_null() {
+  ScanKeyEntryInitialize(&keys_[count_++], SK_ISNULL | SK_SEARCHNULL,
+                         static_cast<AttrNumber>(++column_), InvalidStrategy, InvalidOid,
+                         InvalidOid, InvalidOid, 0);
+}
+
 void IndexScan::at_least(std::string_view text) {
   ++column_;
   add(BTGreaterEqualStrategyNumber, F_TEXT_GE, C_COLLATION_OID, text_datum(text));
@@ -313,7 +319,9 @@ void IndexScan::use_keys(ScanKey keys, int count) {
 }
 
 void IndexScan::rescan() {
-  index_rescan(scan_, given_keys_ != nullptr ? given_keys_ : keys_, count_, nullptr, 0);
+  ScanKey keys = given_keys_ != nullptr ? given_keys_ : keys_;
+  match_quickly(keys, count_);
+  index_rescan(scan_, keys, count_, nullptr, 0);
 }
 
 void IndexScan::forget_keys() {

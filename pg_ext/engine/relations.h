@@ -21,7 +21,7 @@ struct Relations {
   OwnTable trim_mark;  // (namespace, key, epoch)
   OwnTable value;      // (namespace, key, name, epoch)
   OwnTable ns;         // (namespace)
-  OwnTable access;
+  OwnTable access;     // second: (namespace); not in the schema of 0.1.0
   OwnTable lineage;
   OwnTable install;
   OwnTable protected_table;
@@ -108,6 +108,7 @@ class IndexScan {
   void equal(int64_t number);
   void equal_oid(Oid oid);
   void equal_bytes(std::string_view bytes);
+  void is_null();
   void at_least(std::string_view text);
   void above(std::string_view text);
   void at_least(int64_t number);

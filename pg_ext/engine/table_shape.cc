@@ -257,7 +257,12 @@ const TableShape trim_mark = {
 const TableShape value = {"value", value_shape, value_columns, {"value_pkey", {1, 2, 3, 4}}, {}};
 const TableShape ns = {
     "namespace", namespace_shape, namespace_columns, {"namespace_pkey", {1}}, {}};
-const TableShape access = {
+const TableShape access = {"access",
+                           access_shape,
+                           access_columns,
+                           {"access_role_namespace_may_write_key", {1, 2, 3}},
+                           {"access_namespace", {2}}};
+const TableShape access_of_format_1 = {
     "access", access_shape, access_columns, {"access_role_namespace_may_write_key", {1, 2, 3}}, {}};
 const TableShape lineage = {
     "lineage", lineage_shape, lineage_columns, {"lineage_pkey", {1, 2, 5}}, {}};

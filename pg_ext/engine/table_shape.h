@@ -35,6 +35,7 @@ extern const TableShape trim_mark;
 extern const TableShape value;
 extern const TableShape ns;
 extern const TableShape access;
+extern const TableShape access_of_format_1;
 extern const TableShape lineage;
 extern const TableShape install;
 extern const TableShape protected_table;

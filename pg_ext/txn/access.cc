@@ -40,18 +40,31 @@ bool gives(TupleTableSlot* row, std::string_view ns, Right right) {
   return has_privs_of_role(GetUserId(), DatumGetObjectId(row->tts_values[column_role]));
 }
 
-bool is_granted(std::string_view ns, Right right) {
-  Relation table = open_table(relations().access, AccessShareLock);
-  TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
+bool has_grant(IndexScan* scan, std::string_view ns, Right right) {
+  scan->begin(SnapshotSelf);
   bool found = false;
-  while (!found && table_scan_getnextslot(scan, ForwardScanDirection, row)) {
-    found = gives(row, ns, right);
+  while (!found && scan->next()) {
+    found = gives(scan->row(), ns, right);
   }
-  table_endscan(scan);
-  ExecDropSingleTupleTableSlot(row);
-  table_close(table, AccessShareLock);
+  scan->end();
   return found;
+}
+
+bool is_granted(std::string_view ns, Right right) {
+  if (relations().format() == 1) {
+    IndexScan all(relations().access);
+    return has_grant(&all, ns, right);
+  }
+  IndexScan named(relations().access, &OwnTable::second);
+  named.equal(ns);
+  const bool found = has_grant(&named, ns, right);
+  named.forget_keys();  // a view asks about any number of namespaces in one memory context
+  if (found) {
+    return true;
+  }
+  IndexScan for_all(relations().access, &OwnTable::second);
+  for_all.is_null();
+  return has_grant(&for_all, ns, right);
 }
 
 struct Answer {

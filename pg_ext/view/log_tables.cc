@@ -102,9 +102,7 @@ bool fill_entry(const ViewRow& row) {
   return log_of(name_in(row), row.memo).shows(row.stored);
 }
 
-int64_t find_first_entry(const RecordName& name, void* memo) {
-  return log_of(name, memo).trimmed + (log_of(name, memo).trimmed < INT64_MAX ? 1 : 0);
-}
+int64_t find_trim_point(const RecordName& name, void* memo) { return log_of(name, memo).trimmed; }
 
 bool fill_value(const ViewRow& row) {
   const RecordName name = name_in(row);
@@ -139,7 +137,7 @@ ViewTable views::statuses() {
 ViewTable views::entries() {
   ViewTable view = describe("log_entries", &Relations::entry, entry_types, 3, fill_entry);
   view.memo_size = sizeof(LastKey);
-  view.find_start = find_first_entry;
+  view.find_start = find_trim_point;
   return view;
 }
 

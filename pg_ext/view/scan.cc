@@ -173,8 +173,10 @@ void ViewScan::start_search() {
   RecordName name{};
   if (view_.find_start != nullptr && find_equality(keys_, count, 1, &name.ns) &&
       find_equality(keys_, count, 2, &name.key)) {
-    ScanKeyInit(&keys_[count++], 3, BTGreaterEqualStrategyNumber, F_INT8GE,
+    MemoryContext outer = MemoryContextSwitchTo(parameters_->ecxt_per_tuple_memory);
+    ScanKeyInit(&keys_[count++], 3, BTGreaterStrategyNumber, F_INT8GT,
                 Int64GetDatum(view_.find_start(name, memo_)));
+    MemoryContextSwitchTo(outer);
   }
   rows_.start(*table_, keys_, count, snapshot_);
 }

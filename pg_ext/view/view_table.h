@@ -56,8 +56,8 @@ struct ViewTable {
   // Optional: columns that are filled in only for rows that pass the query's other conditions.
   ColumnSet expensive = 0;
   void (*fill_expensive)(const ViewRow& row) = nullptr;
-  // Optional: the lowest value that the third key column shows for this name. A search for one key
-  // starts there, and so skips deleted rows that VACUUM has not removed.
+  // Optional: a number that the third key column exceeds in all rows of this name. A search for one
+  // key starts there, and so skips deleted rows that VACUUM has not removed.
   int64_t (*find_start)(const RecordName& name, void* memo) = nullptr;
 
   // No grant names the empty namespace, so only a reader of all namespaces may see it.

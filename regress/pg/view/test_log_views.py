@@ -191,3 +191,17 @@ def test_a_generic_plan_takes_each_call_s_parameters(tenant):
         found = [tenant.execute(sql, values, prepare=True).fetchall() for values in (
             ("a", "k1", 9), ("a", None, 9), ("a", "k7", 0), ("hidden", "k1", 9), ("z", "k7", 1))]
     assert found == [[(b"k19",)], [], [], [], [(b"k71",)]]
+
+
+def test_a_tenant_pays_little_for_each_namespace_of_other_roles(tenant):
+    with tenant.transaction(force_rollback=True):
+        tenant.execute("""
+            SET LOCAL ROLE NONE;
+            INSERT INTO fence_internal.access
+            SELECT 'pg_monitor', 'n' || i, true FROM generate_series(1, 4000) AS i;
+            INSERT INTO fence_internal.record
+            SELECT 'n' || i, key, fence_internal.record_hash('n' || i, key), epoch, writer, NULL,
+              -1, -1, born, timeline, lineage
+            FROM fence_internal.record, generate_series(1, 4000) AS i WHERE namespace = 'seed';
+            SET LOCAL ROLE view_tenant""")
+        assert pages(tenant, "fence", "SELECT count(*) FROM oplog_metadata") < 4000 * 12

@@ -220,6 +220,7 @@ CREATE TABLE fence_internal.access(
   may_write boolean NOT NULL,
   UNIQUE (role, namespace, may_write)
 );
+CREATE INDEX access_namespace ON fence_internal.access(namespace);
 -- It has no primary key, since a namespace may be NULL; without either nothing could be
 -- deleted where it is published.
 ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
