@@ -192,8 +192,11 @@ bool KnownLogs::follows_own_commit(sqlite3* db) noexcept {
 // Has anything but appends changed something? Counts from here on.
 bool KnownLogs::take_changes(Connection* connection) noexcept {
   const auto changes = static_cast<uint32_t>(sqlite3_total_changes(connection->db));
-  const Maybe<int64_t> schema = schema_version(connection);
-  bool changed = own_rows_ > 0 || !schema.known || !schema_.known || schema.value != schema_.value;
+  // Between appends in autocommit, a change of the schema is a commit: see follows_own_commit.
+  const bool asks = connection->transaction.enlisted();
+  const Maybe<int64_t> schema = asks ? schema_version(connection) : Maybe<int64_t>();
+  bool changed =
+      own_rows_ > 0 || (asks && (!schema.known || !schema_.known || schema.value != schema_.value));
   if (changes != changes_) {
     changed |= changes != changes_ + virtual_rows_;
     virtual_rows_ = 0;
