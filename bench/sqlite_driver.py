@@ -71,8 +71,8 @@ def fill(fenced: sqlite3.Connection, plain: sqlite3.Connection) -> None:
 
 
 def reader(db: sqlite3.Connection, sql: str) -> Call:
-    starts = itertools.cycle([(idx,) for idx in range(1, ENTRIES - 1000, 7919)]
-                             if "?1" in sql else [()])
+    starts = itertools.cycle([[idx] if "?1" in sql else []
+                              for idx in range(1, ENTRIES - 1000, 7919)])
     return lambda: db.execute(sql, next(starts)).fetchall()
 
 
