@@ -125,9 +125,22 @@ COMMENT ON FUNCTION fence_internal.assignments() IS
 
 COMMENT ON FUNCTION fence_internal.executors() IS 'Returns the executor leases of all spaces that the caller may read';
 
+CREATE FOREIGN TABLE fence_internal.assigned_shards(
+  space text, shard integer, epoch bigint, executor text, writer text, address text,
+  remaining_ms bigint, ownerless_ms bigint, revoke_ms bigint, next text
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.assigned_shards IS 'Rows of shard_assignments that the caller may read';
+CREATE OR REPLACE VIEW fence.shard_assignments AS
+SELECT * FROM fence_internal.assigned_shards;
 COMMENT ON VIEW fence.shard_assignments IS
 'Owner and epoch of each shard, with executors and writers as fingerprints; epoch is NULL if the shard never had an owner. remaining_ms is the time left on the owner''s lease (NULL if it was stored under another boot), ownerless_ms and revoke_ms are the times since the shard lost its owner or was recalled, and next is the executor that will receive it.';
 
+CREATE FOREIGN TABLE fence_internal.live_executors(
+  space text, executor text, writer text, address text, remaining_ms bigint, shards bigint, revoking bigint, replacements bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.live_executors IS 'Rows of executors that the caller may read';
+CREATE OR REPLACE VIEW fence.executors AS
+SELECT * FROM fence_internal.live_executors;
 COMMENT ON VIEW fence.executors IS
 'Executor leases, with the numbers of owned shards, recalled shards and recent replacements at the address. remaining_ms is 0 for an expired lease that has not been cleaned up, and NULL if the lease was stored under another boot.';
 
@@ -193,6 +206,12 @@ COMMENT ON FUNCTION fence_internal.delegations() IS
 COMMENT ON FUNCTION fence_internal.home_state() IS
 'Returns the state of the membership, whether this version supports it, the token counter, and the highest counter granted (NULL on a standby)';
 
+CREATE FOREIGN TABLE fence_internal.held_delegations(
+  scope text, key text, holder text, token text, remaining_ms bigint, recalled boolean, recovery boolean
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.held_delegations IS 'Rows of delegations that the caller may read';
+CREATE OR REPLACE VIEW fence.delegations AS
+SELECT * FROM fence_internal.held_delegations;
 COMMENT ON VIEW fence.delegations IS
 'Current delegations, with the holder''s fingerprint, the latest token and the time left. recovery is true if the previous holder did not release the key. The view is empty on a standby, because delegations are not replicated.';
 
@@ -240,12 +259,12 @@ RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_release_key';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
 'Releases the key when the transaction commits, and wakes the first waiter. Entries and values remain, and later writes under this epoch are refused. Returns false if the caller is not the owner.';
 
-CREATE FUNCTION fence_internal.leases()
-RETURNS TABLE(namespace text, key text, epoch bigint, writer text, remaining_ms bigint, waiters bigint)
-LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_leases';
-COMMENT ON FUNCTION fence_internal.leases() IS 'Returns the rows of fence_leases that the caller may read';
-
-CREATE VIEW fence.fence_leases AS SELECT * FROM fence_internal.leases();
+CREATE FOREIGN TABLE fence_internal.leases(
+  namespace text COLLATE "C", key text COLLATE "C", epoch bigint, writer text, remaining_ms bigint, waiters bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.leases IS 'Rows of fence_leases that the caller may read';
+CREATE VIEW fence.fence_leases AS
+SELECT * FROM fence_internal.leases;
 COMMENT ON VIEW fence.fence_leases IS
 'Running leases, with the owner''s epoch and writer fingerprint, the time left, and the number of sessions waiting in fence_acquire.';
 
@@ -260,6 +279,12 @@ COMMENT ON FUNCTION fence.fence_reset(text, text, bigint) IS
 
 COMMENT ON FUNCTION fence_internal.may_read(text) IS 'Returns whether the caller may read the namespace';
 
+CREATE FOREIGN TABLE fence_internal.namespaces(
+  namespace text COLLATE "C", mode text, identical_repeat boolean, shard_space text COLLATE "C", floor bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.namespaces IS 'Rows of fence_namespaces that the caller may read';
+CREATE OR REPLACE VIEW fence.fence_namespaces AS
+SELECT namespace, mode, identical_repeat, shard_space, nullif(floor, -1) AS floor FROM fence_internal.namespaces;
 COMMENT ON VIEW fence.fence_namespaces IS 'Namespaces that were configured or purged. floor is the highest epoch of any purged key.';
 
 COMMENT ON FUNCTION fence.membership_install(bigint, jsonb, jsonb) IS
@@ -1332,7 +1357,7 @@ DECLARE
   -- By name, with every overload.
   reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
     may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
-    delegations, leases, lock_names}';
+    delegations}';
   writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
     oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
     fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
@@ -1626,7 +1651,6 @@ BEGIN
       WHERE old.pronamespace = p.pronamespace AND old.probin IS NOT NULL AND old.proname = CASE
         WHEN p.proname IN ('fence_acquire', 'try_fence_acquire', 'fence_renew', 'fence_release') THEN 'oplog_metadata_upsert'
         WHEN p.proname = 'fence_assert_keys' THEN 'fence_assert_many'
-        WHEN p.proname IN ('leases', 'lock_names') THEN 'extent'
         ELSE regexp_replace(p.proname, '_text$', '') END AND old.oid <> p.oid) AS model
     FROM pg_proc AS p
     WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.oid <> ALL (current_setting('fence_update.old_functions')::oid[])
@@ -1650,3 +1674,5 @@ BEGIN
   END LOOP;
 END
 $$;
+
+GRANT EXECUTE ON FUNCTION fence_internal.lock_names(bigint[], boolean) TO PUBLIC;

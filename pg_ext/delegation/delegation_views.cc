@@ -1,5 +1,5 @@
-// What the views delegations and delegation_waiters show, delegation_pending, and
-// membership_drain_status. A standby has none: delegations are not logged.
+// delegation_pending, membership_drain_status, and the state that fence_doctor checks. A standby
+// has no delegations, because they are not logged.
 #include "core/base/argument.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/json.h"
@@ -21,52 +21,9 @@ namespace fence {
 
 namespace {
 
-// Calls take(name, stored, moment) for each that the caller may see.
-template <typename Take>
-void for_each_seen(Take take) {
-  if (RecoveryInProgress()) {
-    return;
-  }
-  const Life life = find_life();
-  DelegationScan scan;
-  while (scan.next()) {
-    const Moment moment = moment_of(scan.name().ns, life);
-    if (may_read(scan.name().ns)) {
-      take(scan.name(), scan.stored(), moment);
-    }
-  }
-  scan.end();
-}
-
-int64_t left_of(const Delegation& one, const Moment& moment) {
-  return end_of(one, moment) - moment.now_ms;
-}
-
 Datum token_datum(const Delegation& one) { return text_datum(spell_token(one.token()).view()); }
 
 }  // namespace
-
-// () -> (scope, key, holder, token, remaining_ms, recalled, recovery, held, hash, holder_hash)
-FENCE_FUNCTION(fence_pg_delegations) {
-  Rows rows(fcinfo);
-  for_each_seen([&](const RecordName& name, const StoredDelegation& stored, const Moment& moment) {
-    const Delegation& one = stored.delegation;
-    const uint64_t holder_hash = claimant_hash(name.hash, tenure_of(one.holder, stored.acquired));
-    Datum values[10] = {text_datum(name.ns),
-                        text_datum(name.key),
-                        CStringGetTextDatum(fingerprint(one.holder).text),
-                        token_datum(one),
-                        Int64GetDatum(left_of(one, moment)),
-                        BoolGetDatum(one.recalled_ms != 0),
-                        BoolGetDatum(one.recovery),
-                        BoolGetDatum(is_held(one, moment)),
-                        Int64GetDatum(static_cast<int64_t>(name.hash)),
-                        Int64GetDatum(static_cast<int64_t>(holder_hash))};
-    bool nulls[10] = {};
-    rows.add(values, nulls);
-  });
-  return 0;
-}
 
 // (holder) -> (scope, key, token)
 FENCE_FUNCTION(fence_pg_pending) {

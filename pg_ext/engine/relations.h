@@ -185,7 +185,10 @@ bool is_own_row(TupleTableSlot* row);
 // SnapshotAny and is_seen_by(), so that a serializable transaction comes to depend on nothing.
 class FreshSnapshot {
  public:
-  FreshSnapshot() : snapshot_(RegisterSnapshot(GetLatestSnapshot())) {}
+  // A view may be part of a parallel query, which cannot take another snapshot.
+  FreshSnapshot()
+      : snapshot_(
+            RegisterSnapshot(IsInParallelMode() ? GetActiveSnapshot() : GetLatestSnapshot())) {}
   Snapshot get() const { return snapshot_; }
   void end() { UnregisterSnapshot(snapshot_); }
 

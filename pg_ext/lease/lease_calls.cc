@@ -1,7 +1,6 @@
-// fence_renew, fence_release and the view fence_leases. A renewal or release is stored by the
+// fence_renew and fence_release. A renewal or release is stored by the
 // commit (txn/lease_changes.h), so a client that freezes after the call holds no row.
 #include "pg_ext/base/json.h"
-#include "pg_ext/base/rows.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
@@ -61,46 +60,6 @@ FENCE_FUNCTION(fence_pg_release_key) {
   release_with_commit(call.name, call.claimant);
   commit_before_report();
   PG_RETURN_BOOL(true);
-}
-
-// () -> (namespace, key, epoch, writer, remaining_ms, waiters)
-FENCE_FUNCTION(fence_pg_leases) {
-  Rows rows(fcinfo);
-  const LeaseClock clock = find_lease_clock();
-  RowMemory memory;
-  FreshSnapshot fresh;
-  IndexScan scan(relations().lease);
-  scan.begin(SnapshotAny);
-  const auto add_if_running = [&] {
-    const RecordName name = lease_name_of(scan.row());
-    const KeyLease lease = lease_of(scan.row()).lease;
-    const int64_t remaining_ms =
-        may_read(name.ns)
-            ? lease_remaining_ms(read_record(name, Reading::glance).ownership(), lease, clock)
-            : 0;
-    if (remaining_ms > 0) {
-      Datum values[] = {
-          text_datum(name.ns),
-          text_datum(name.key),
-          Int64GetDatum(lease.owner.epoch),
-          CStringGetTextDatum(fingerprint(lease.owner.writer).text),
-          Int64GetDatum(remaining_ms),
-          Int64GetDatum(find_holders(waiter_tag(name.hash), AccessExclusiveLock).count)};
-      bool nulls[lengthof(values)] = {};
-      rows.add(values, nulls);
-    }
-    return true;
-  };
-  while (scan.next()) {
-    CHECK_FOR_INTERRUPTS();
-    if (scan.is_seen_by(fresh.get())) {
-      memory.run(add_if_running);
-    }
-  }
-  scan.end();
-  fresh.end();
-  memory.end();
-  return 0;
 }
 
 }  // namespace fence

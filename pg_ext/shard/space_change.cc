@@ -8,7 +8,6 @@
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/lineage.h"
-#include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/space_store.h"
 #include "pg_ext/txn/access.h"
@@ -25,22 +24,7 @@ constexpr int column_shard_space = 3;
 // No namespace is called that: who may do something there may do it in all of them.
 constexpr std::string_view every_namespace;
 
-// The namespace by which a role last got into each space. It only says where to look first:
-// the binding and the right are checked each time.
-struct Entrance {
-  size_t size;
-  char ns[longest_name];
-};
-RecentAnswers<Entrance, longest_name> entrances;
-
 bool may_in_bound(std::string_view space, bool (*may)(std::string_view ns)) {
-  const auto is_open = [&](const Entrance& one) {
-    const std::string_view ns(one.ns, one.size);
-    return (shard_space_of(ns) == space || !layer(Layer::cache_entrance)) && may(ns);
-  };
-  if (entrances.find(space, is_open) != nullptr) {
-    return true;
-  }
   Relation table = open_table(relations().ns, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
@@ -49,21 +33,34 @@ bool may_in_bound(std::string_view space, bool (*may)(std::string_view ns)) {
     found = !is_null_at(row, column_shard_space) && bytes_at(row, column_shard_space) == space &&
             may(bytes_at(row, column_namespace));
   }
-  if (found) {
-    Entrance entrance{};
-    const std::string_view ns = bytes_at(row, column_namespace);
-    entrance.size = Min(ns.size(), sizeof entrance.ns);
-    std::memcpy(entrance.ns, ns.data(), entrance.size);
-    entrances.keep(space, entrance);
-  }
   table_endscan(scan);
   ExecDropSingleTupleTableSlot(row);
   table_close(table, AccessShareLock);
   return found;
 }
 
+// may_in_bound() reads all namespaces, and a view asks for each row.
+struct Entrance {
+  Oid role;
+  bool (*may)(std::string_view ns);
+  uint64_t generation;
+  bool open;
+};
+RecentAnswers<Entrance, longest_name> entrances;
+
 bool may_in_space(std::string_view space, bool (*may)(std::string_view ns)) {
-  return may(every_namespace) || may_in_bound(space, may);
+  if (may(every_namespace)) {  // it also takes notice of other sessions' changes
+    return true;
+  }
+  const Entrance* known = entrances.find(space, [&](const Entrance& one) {
+    return one.role == GetUserId() && one.may == may &&
+           is_current(Layer::cache_entrance, one.generation);
+  });
+  if (known != nullptr) {
+    return known->open;
+  }
+  const uint64_t generation = settings_generation();
+  return entrances.keep(space, {GetUserId(), may, generation, may_in_bound(space, may)}).open;
 }
 
 [[noreturn]] void deny(std::string_view space, const char* functions) {

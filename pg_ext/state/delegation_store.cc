@@ -34,8 +34,39 @@ static_assert(column_count == delegation_columns, "as many as the table has");
 // with the library of 0.1.0 refuse.
 constexpr int64_t unlisted_mark = -1;
 
+RecordName name_of_row(TupleTableSlot* row) {
+  return {bytes_at(row, column_scope), bytes_at(row, column_key),
+          static_cast<uint64_t>(number_at(row, column_hash)), Kind::delegation};
+}
+
+// A grant reads its row again after each lock.
+struct {
+  RowImage image;
+  StoredDelegation stored;
+  char request[longest_name];
+} last_read;
+
+bool find_from_place(const RecordName& name, StoredDelegation* stored) {
+  Relation table = open_table(relations().delegation, AccessShareLock);
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  const bool found = fetch_from_place(table, name, recall_place(name), row);
+  if (found) {
+    *stored = delegation_of(row);
+  }
+  if (found && stored->request.size() <= sizeof last_read.request) {
+    last_read.image.take(table, row, name_of_row(row));
+    last_read.stored = *stored;
+    stored->request.copy(last_read.request, sizeof last_read.request);
+  }
+  ExecDropSingleTupleTableSlot(row);
+  table_close(table, NoLock);
+  return found;
+}
+
+}  // namespace
+
 // Of a holder that cannot be: no call is his, and his deadline passes.
-StoredDelegation stored_of(TupleTableSlot* row) {
+StoredDelegation delegation_of(TupleTableSlot* row) {
   StoredDelegation stored;
   Delegation& one = stored.delegation;
   one.exists = true;
@@ -58,37 +89,6 @@ StoredDelegation stored_of(TupleTableSlot* row) {
   return stored;
 }
 
-RecordName name_of_row(TupleTableSlot* row) {
-  return {bytes_at(row, column_scope), bytes_at(row, column_key),
-          static_cast<uint64_t>(number_at(row, column_hash)), Kind::delegation};
-}
-
-// A grant reads its row again after each lock.
-struct {
-  RowImage image;
-  StoredDelegation stored;
-  char request[longest_name];
-} last_read;
-
-bool find_from_place(const RecordName& name, StoredDelegation* stored) {
-  Relation table = open_table(relations().delegation, AccessShareLock);
-  TupleTableSlot* row = table_slot_create(table, nullptr);
-  const bool found = fetch_from_place(table, name, recall_place(name), row);
-  if (found) {
-    *stored = stored_of(row);
-  }
-  if (found && stored->request.size() <= sizeof last_read.request) {
-    last_read.image.take(table, row, name_of_row(row));
-    last_read.stored = *stored;
-    stored->request.copy(last_read.request, sizeof last_read.request);
-  }
-  ExecDropSingleTupleTableSlot(row);
-  table_close(table, NoLock);
-  return found;
-}
-
-}  // namespace
-
 StoredDelegation read_delegation(const RecordName& name) {
   StoredDelegation stored;
   if (last_read.image.is_present(name)) {
@@ -104,7 +104,7 @@ StoredDelegation read_delegation(const RecordName& name) {
             scan->equal(name.ns);
             scan->equal(name.key);
           },
-          [&](TupleTableSlot* row) { stored = stored_of(row); }, BackwardScanDirection);
+          [&](TupleTableSlot* row) { stored = delegation_of(row); }, BackwardScanDirection);
   if (found) {
     remember_place(name, stored.row);
   }
@@ -198,7 +198,7 @@ bool DelegationScan::next() {
     }
   } while (!table_tuple_satisfies_snapshot(table_, row_, snapshot_));
   name_ = name_of_row(row_);
-  stored_ = stored_of(row_);
+  stored_ = delegation_of(row_);
   return true;
 }
 

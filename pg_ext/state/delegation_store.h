@@ -26,6 +26,9 @@ struct StoredDelegation {
   ItemPointerData row{};
 };
 
+// A row of the table, as a scan of any kind found it.
+StoredDelegation delegation_of(TupleTableSlot* row);
+
 // What is committed now, whatever the snapshot, or this transaction's own. It stands still under
 // the lock of the key only.
 StoredDelegation read_delegation(const RecordName& name);

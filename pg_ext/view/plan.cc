@@ -62,9 +62,11 @@ IndexOptInfo* describe_index(RelOptInfo* relation, Relation foreign_table, Relat
   index->indexoid = RelationGetRelid(real);
   index->reltablespace = real->rd_rel->reltablespace;
   index->rel = relation;
-  index->pages = RelationGetNumberOfBlocks(real);
   index->tuples = relation->tuples;
-  index->tree_height = _bt_getrootheight(real);
+  if (!source.view->is_absent()) {
+    index->pages = RelationGetNumberOfBlocks(real);
+    index->tree_height = _bt_getrootheight(real);
+  }
   index->ncolumns = index->nkeycolumns = count;
   index->indexkeys = zeroed<int>(count);
   index->indexcollations = zeroed<Oid>(count);
@@ -79,7 +81,7 @@ IndexOptInfo* describe_index(RelOptInfo* relation, Relation foreign_table, Relat
     // Some view columns have the database's collation. Their index still serves = and LIKE.
     const bool same_order = column->attcollation == real->rd_indcollation[i];
     index->opfamily[i] = same_order ? real->rd_opfamily[i] : TEXT_PATTERN_BTREE_FAM_OID;
-    index->opcintype[i] = real->rd_opcintype[i];
+    index->opcintype[i] = column->atttypid;
     Var* variable = makeVar(static_cast<int>(relation->relid), column->attnum, column->atttypid, -1,
                             column->attcollation, 0);
     index->indextlist =
@@ -107,7 +109,9 @@ void set_size(PlannerInfo* root, RelOptInfo* relation, Oid oid) {
 
   Relation table = open_table_or_shell(*source->sample);
   Relation index = index_open(source->sample->key, AccessShareLock);
-  estimate_rel_size(table, nullptr, &relation->pages, &relation->tuples, &relation->allvisfrac);
+  if (!source->view->is_absent()) {
+    estimate_rel_size(table, nullptr, &relation->pages, &relation->tuples, &relation->allvisfrac);
+  }
   relation->tuples *= count_parts(whole);
   relation->pages *= count_parts(whole);
   relation->indexlist = list_make1(describe_index(relation, foreign_table, index));
@@ -174,9 +178,19 @@ void add_paths(PlannerInfo* root, RelOptInfo* relation, Oid) {
   }
 }
 
-// Changes a text_pattern_ops comparison into the same comparison under COLLATE "C".
+// Changes a text_pattern_ops comparison into the same comparison under COLLATE "C", and one of an
+// integer column into that of the bigint which is stored.
 template <typename Comparison>
 void compare_as_index_does(Comparison* comparison) {
+  Oid left = InvalidOid;
+  Oid right = InvalidOid;
+  op_input_types(comparison->opno, &left, &right);
+  if (left == INT4OID) {
+    const int kind = get_op_opfamily_strategy(comparison->opno, INTEGER_BTREE_FAM_OID);
+    comparison->opno =
+        get_opfamily_member(INTEGER_BTREE_FAM_OID, INT8OID, right, static_cast<int16>(kind));
+    comparison->opfuncid = get_opcode(comparison->opno);
+  }
   const int strategy = get_op_opfamily_strategy(comparison->opno, TEXT_PATTERN_BTREE_FAM_OID);
   if (strategy != InvalidStrategy) {
     comparison->opno =
@@ -193,7 +207,7 @@ Expr* index_column(const IndexOptInfo* index, int column) {
 }
 
 // The planner has already put the indexed column on the left. Returns nullptr for a row comparison
-// by text_pattern_ops, which then has to be checked on each row.
+// that would need such a change, which then has to be checked on each row.
 Expr* to_index_condition(const IndexOptInfo* index, const IndexClause* clause, const Expr* given) {
   auto* condition = static_cast<Expr*>(copyObjectImpl(given));
   Expr* column = index_column(index, clause->indexcol);
@@ -209,7 +223,8 @@ Expr* to_index_condition(const IndexOptInfo* index, const IndexClause* clause, c
     auto* rows = castNode(RowCompareExpr, condition);
     for (int i = 0; i < list_length(rows->largs); ++i) {
       const int position = list_nth_int(clause->indexcols, i);
-      if (index->opfamily[position] == TEXT_PATTERN_BTREE_FAM_OID) {
+      if (index->opfamily[position] == TEXT_PATTERN_BTREE_FAM_OID ||
+          index->opcintype[position] == INT4OID) {
         return nullptr;
       }
       lfirst(list_nth_cell(rows->largs, i)) = index_column(index, position);

@@ -84,6 +84,12 @@ ViewScan::ViewScan(const ViewTable& view, ForeignScanState* node, List* searches
 }
 
 TupleTableSlot* ViewScan::next() {
+  if (view_.is_absent()) {
+    return nullptr;
+  }
+  if (view_.shows_latest && !latest_) {
+    snapshot_ = latest_.emplace().get();
+  }
   while (reading_ || start_next()) {
     TupleTableSlot* row = rows_.next(direction_);
     reading_ = row != nullptr;
@@ -213,6 +219,9 @@ void ViewScan::restart() {
 void ViewScan::end() {
   rows_.end();
   namespaces_.end();
+  if (latest_) {
+    latest_->end();
+  }
 }
 
 }  // namespace fence

@@ -2,6 +2,8 @@
 #ifndef FENCE_PG_EXT_VIEW_SCAN_H
 #define FENCE_PG_EXT_VIEW_SCAN_H
 
+#include <optional>
+
 #include "pg_ext/view/view_table.h"
 
 extern "C" {
@@ -54,6 +56,7 @@ class ViewScan {
   const ViewTable& view_;
   void* memo_;
   Snapshot snapshot_;
+  std::optional<FreshSnapshot> latest_;
   ScanDirection direction_;
   ExprContext* parameters_;  // reset by restart()
   Search* searches_;

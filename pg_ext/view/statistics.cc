@@ -39,7 +39,8 @@ HeapTuple blank_namespaces(const ViewTable& view, HeapTuple statistics, AttStats
 }  // namespace
 
 HeapTuple copy_statistics(const ViewTable& view, const OwnTable& source, AttrNumber column) {
-  if (column < 1 || column > view.key_columns) {
+  // An integer column is stored as bigint.
+  if (column < 1 || column > view.key_columns || view.types[column - 1] == INT4OID) {
     return nullptr;
   }
   HeapTuple statistics = SearchSysCacheCopy3(STATRELATTINH, ObjectIdGetDatum(source.table),

@@ -9,7 +9,12 @@
 
 #include <string_view>
 
+#include "core/base/writer.h"
 #include "pg_ext/engine/relations.h"
+
+extern "C" {
+#include "access/xlog.h"
+}
 
 namespace fence {
 
@@ -31,6 +36,9 @@ struct ViewRow {
     nulls[column] = false;
   }
   void set_number(int column, int64_t number) const { set(column, Int64GetDatum(number)); }
+  void set_fingerprint(int column, const WriterHash& hash) const {
+    set(column, CStringGetTextDatum(fingerprint(hash).text));
+  }
   // Leaves NULL for -1, which is how the tables store "none".
   void set_unless_negative(int column, int64_t number) const {
     values[column] = Int64GetDatum(number);
@@ -59,7 +67,12 @@ struct ViewTable {
   // Optional: a number that the third key column exceeds in all rows of this name. A search for one
   // key starts there, and so skips deleted rows that VACUUM has not removed.
   int64_t (*find_start)(const RecordName& name, void* memo) = nullptr;
+  // Leases and locks are shown as they are now, also to a transaction with an older snapshot.
+  bool shows_latest = false;
+  bool unlogged = false;
 
+  // A standby has no files of an unlogged table.
+  bool is_absent() const { return unlogged && RecoveryInProgress(); }
   // No grant names the empty namespace, so only a reader of all namespaces may see it.
   bool shows_all() const { return may_see(""); }
 };
@@ -69,6 +82,11 @@ ViewTable records();
 ViewTable statuses();
 ViewTable entries();
 ViewTable values();
+ViewTable leases();
+ViewTable delegations();
+ViewTable namespaces();
+ViewTable shards();
+ViewTable executors();
 }  // namespace views
 
 // ZF012 if the foreign table is not one of those above, with their column types: a superuser can

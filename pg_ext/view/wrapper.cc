@@ -121,8 +121,9 @@ void explain(ForeignScanState* node, ExplainState* explanation) {
 }  // namespace
 
 const ViewTable& view_table_of(Relation foreign_table) {
-  static const ViewTable all[] = {views::records(), views::statuses(), views::entries(),
-                                  views::values()};
+  static const ViewTable all[] = {views::records(),    views::statuses(), views::entries(),
+                                  views::values(),     views::leases(),   views::delegations(),
+                                  views::namespaces(), views::shards(),   views::executors()};
   const ViewTable* found = all;
   for (const ViewTable& one : all) {
     if (std::strcmp(one.name, RelationGetRelationName(foreign_table)) == 0) {

@@ -19,9 +19,10 @@ CREATE FUNCTION fence_internal.may_read(namespace text)
 RETURNS boolean STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_may_read';
 COMMENT ON FUNCTION fence_internal.may_read(text) IS 'Returns whether the caller may read the namespace';
 
--- A barrier: a cheap function of the caller's in WHERE would be shown the other rows first,
--- and an operator the statistics. The other views stand on what filters by itself.
-CREATE VIEW fence.fence_namespaces WITH (security_barrier) AS
-SELECT n.namespace, n.mode, n.identical_repeat, n.shard_space, nullif(n.floor, -1) AS floor
-FROM fence_internal.namespace AS n WHERE fence_internal.may_read(n.namespace);
+CREATE FOREIGN TABLE fence_internal.namespaces(
+  namespace text COLLATE "C", mode text, identical_repeat boolean, shard_space text COLLATE "C", floor bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.namespaces IS 'Rows of fence_namespaces that the caller may read';
+CREATE VIEW fence.fence_namespaces AS
+SELECT namespace, mode, identical_repeat, shard_space, nullif(floor, -1) AS floor FROM fence_internal.namespaces;
 COMMENT ON VIEW fence.fence_namespaces IS 'Namespaces that were configured or purged. floor is the highest epoch of any purged key.';

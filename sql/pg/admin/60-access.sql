@@ -13,7 +13,7 @@ DECLARE
   -- By name, with every overload.
   reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
     may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
-    delegations, leases, lock_names}';
+    delegations}';
   writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
     oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
     fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
@@ -110,3 +110,6 @@ REVOKE ALL ON SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
 -- can name the function without USAGE on its schema, and on a table that is not protected it
 -- refuses to work.
 GRANT EXECUTE ON FUNCTION fence_internal.check_row() TO PUBLIC;
+-- Nor can anybody name this one, and it returns only what the caller may read. Two views call it,
+-- also for the roles of a restored dump of 0.1.0, which does not grant it.
+GRANT EXECUTE ON FUNCTION fence_internal.lock_names(bigint[], boolean) TO PUBLIC;

@@ -56,6 +56,7 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_drain_status';
 COMMENT ON FUNCTION fence.membership_drain_status() IS
 'Reports whether this home can be removed, as {"complete", "waiting_for", "outstanding", "remaining_ms", "holders"}. waiting_for is "leaving" while the home still grants locks, "delegations" while some are held, "quarantine" while those of an earlier incarnation may be in use externally, and otherwise null. For administrators.';
 
+-- No view uses it, but a dump of 0.1.0 grants it.
 CREATE FUNCTION fence_internal.delegations()
 RETURNS TABLE(scope text, key text, holder text, token text, remaining_ms bigint, recalled boolean, recovery boolean, held boolean,
   hash bigint, holder_hash bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_delegations';
@@ -67,8 +68,12 @@ RETURNS TABLE(epoch bigint, active boolean, sound boolean, counter bigint, highe
 COMMENT ON FUNCTION fence_internal.home_state() IS
 'Returns the state of the membership, whether this version supports it, the token counter, and the highest counter granted (NULL on a standby)';
 
+CREATE FOREIGN TABLE fence_internal.held_delegations(
+  scope text, key text, holder text, token text, remaining_ms bigint, recalled boolean, recovery boolean
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.held_delegations IS 'Rows of delegations that the caller may read';
 CREATE VIEW fence.delegations AS
-SELECT d.scope, d.key, d.holder, d.token, d.remaining_ms, d.recalled, d.recovery FROM fence_internal.delegations() AS d WHERE d.held;
+SELECT * FROM fence_internal.held_delegations;
 COMMENT ON VIEW fence.delegations IS
 'Current delegations, with the holder''s fingerprint, the latest token and the time left. recovery is true if the previous holder did not release the key. The view is empty on a standby, because delegations are not replicated.';
 

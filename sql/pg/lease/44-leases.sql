@@ -20,11 +20,11 @@ RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_release_key';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
 'Releases the key when the transaction commits, and wakes the first waiter. Entries and values remain, and later writes under this epoch are refused. Returns false if the caller is not the owner.';
 
-CREATE FUNCTION fence_internal.leases()
-RETURNS TABLE(namespace text, key text, epoch bigint, writer text, remaining_ms bigint, waiters bigint)
-LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_leases';
-COMMENT ON FUNCTION fence_internal.leases() IS 'Returns the rows of fence_leases that the caller may read';
-
-CREATE VIEW fence.fence_leases AS SELECT * FROM fence_internal.leases();
+CREATE FOREIGN TABLE fence_internal.leases(
+  namespace text COLLATE "C", key text COLLATE "C", epoch bigint, writer text, remaining_ms bigint, waiters bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.leases IS 'Rows of fence_leases that the caller may read';
+CREATE VIEW fence.fence_leases AS
+SELECT * FROM fence_internal.leases;
 COMMENT ON VIEW fence.fence_leases IS
 'Running leases, with the owner''s epoch and writer fingerprint, the time left, and the number of sessions waiting in fence_acquire.';

@@ -39,7 +39,8 @@ RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assert_shard';
 COMMENT ON FUNCTION fence.fence_assert_shard(text, integer, bigint, text) IS
 'Lets the rest of the transaction write the rows of a shard''s keys in tables protected by shard or any, provided that the writer owns the shard at this epoch now and at commit. Raises ZF001, ZF002, ZF004 or (after a failover) ZF007 and marks the transaction rollback-only if it does not. Raises ZF010 for an unknown shard, and ZF012 for an unknown space, outside a transaction block, or for a second epoch of the same shard.';
 
--- A barrier: as with fence_namespaces.
+-- A barrier: a cheap function of the caller's in WHERE would be shown the other rows first, and an
+-- operator the statistics.
 CREATE VIEW fence.fence_protected WITH (security_barrier) AS
 SELECT p.relation, p.namespace, p.key_columns, p.key, p.authority AS by, p.subscriber
 FROM fence_internal.protected AS p WHERE fence_internal.may_read(p.namespace);

@@ -46,14 +46,21 @@ RETURNS TABLE(space text, executor text, writer text, address text, remaining_ms
 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_executors';
 COMMENT ON FUNCTION fence_internal.executors() IS 'Returns the executor leases of all spaces that the caller may read';
 
+CREATE FOREIGN TABLE fence_internal.assigned_shards(
+  space text, shard integer, epoch bigint, executor text, writer text, address text,
+  remaining_ms bigint, ownerless_ms bigint, revoke_ms bigint, next text
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.assigned_shards IS 'Rows of shard_assignments that the caller may read';
 CREATE VIEW fence.shard_assignments AS
-SELECT a.space, a.shard, a.epoch, a.executor, a.writer, a.address, a.remaining_ms, a.ownerless_ms, a.revoke_ms, a.next
-FROM fence_internal.assignments() AS a;
+SELECT * FROM fence_internal.assigned_shards;
 COMMENT ON VIEW fence.shard_assignments IS
 'Owner and epoch of each shard, with executors and writers as fingerprints; epoch is NULL if the shard never had an owner. remaining_ms is the time left on the owner''s lease (NULL if it was stored under another boot), ownerless_ms and revoke_ms are the times since the shard lost its owner or was recalled, and next is the executor that will receive it.';
 
+CREATE FOREIGN TABLE fence_internal.live_executors(
+  space text, executor text, writer text, address text, remaining_ms bigint, shards bigint, revoking bigint, replacements bigint
+) SERVER fence_records;
+COMMENT ON FOREIGN TABLE fence_internal.live_executors IS 'Rows of executors that the caller may read';
 CREATE VIEW fence.executors AS
-SELECT e.space, e.executor, e.writer, e.address, e.remaining_ms, e.shards, e.revoking, e.replacements
-FROM fence_internal.executors() AS e;
+SELECT * FROM fence_internal.live_executors;
 COMMENT ON VIEW fence.executors IS
 'Executor leases, with the numbers of owned shards, recalled shards and recent replacements at the address. remaining_ms is 0 for an expired lease that has not been cleaned up, and NULL if the lease was stored under another boot.';

@@ -31,6 +31,12 @@ def crowded_database(server):
         for space in ("s", "small"):
             admin.execute("SELECT fence_namespace_set(%s, 'required', false, %s)", [space, space])
         admin.execute("SELECT oplog_metadata_upsert('n', 'mine', 1, %s)", [owner(1)])
+        admin.execute("SELECT shard_space_create('hidden', 300)")
+        admin.execute("SELECT executor_register('hidden', %s, %s, 'host')", [owner(2), owner(1)])
+        admin.execute("SELECT fence_acquire('hidden', 'k7', 3600000)")
+        admin.execute("SELECT delegation_grant('hidden', 'k7', %s, 300000, 0)", [owner(2)])
+        admin.execute("CREATE TABLE public.job AS SELECT 'k' || i AS key, i AS shard"
+                      " FROM generate_series(5, 6) AS i; GRANT SELECT ON public.job TO tenant; ANALYZE")
         admin.execute("SELECT fence_grant_writer('tenant', unnest('{n,s,small}'::text[]))")
         yield admin
     server.sql("DROP DATABASE crowded")
@@ -57,6 +63,28 @@ def rows_read(admin, sql, before=None, role="tenant"):
     ("SELECT shard_of('small', 'k') < 2", [(True,)]),
     ("SELECT * FROM delegation_waiters", []),
     ("SELECT * FROM fence_holders", []),
+    *((f"SELECT key FROM {view} {clause}", wanted)
+      for view, ns in (("fence_leases", "namespace"), ("delegations", "scope"))
+      for clause, wanted in (
+          (f"WHERE {ns} = 'n' AND key = 'k7'", [("k7",)]),
+          (f"WHERE {ns} = 'hidden'", []),
+          ("WHERE key = 'k7'", [("k7",)]),
+          (f"WHERE {ns} = 'n' AND key IN ('k5', 'k7', 'none') ORDER BY key", [("k5",), ("k7",)]),
+          (f"WHERE {ns} = 'n' AND key LIKE 'k1999%'", [("k1999",)]),
+          (f"JOIN public.job USING (key) WHERE {ns} = 'n' ORDER BY 1", [("k5",), ("k6",)]))),
+    ("SELECT key FROM fence_leases WHERE namespace = 'n' ORDER BY key DESC LIMIT 1", [("k999",)]),
+    *((f"SELECT shard, address FROM shard_assignments {clause}", [(i, "host0") for i in shards])
+      for clause, shards in (
+          ("WHERE space = 's' AND shard = 7", [7]),
+          ("WHERE space = 's' AND shard IN (7, -1, 9)", [7, 9]),
+          ("WHERE space = 's' AND shard >= 4294967296", []),
+          ("WHERE space = 's' AND shard < 2::smallint AND (shard, epoch) > (0, 9)", [1]),
+          ("WHERE shard = 7", [7]),
+          ("WHERE space = 's' ORDER BY shard DESC LIMIT 2", [MANY - 1, MANY - 2]),
+          ("JOIN public.job USING (shard) WHERE space = 's' ORDER BY 1", [5, 6]))),
+    ("SELECT address, shards FROM executors WHERE space = 'small'", [("host", 2)]),
+    ("SELECT space FROM executors WHERE space = 'hidden'", []),
+    ("SELECT shard_space FROM fence_namespaces WHERE namespace IN ('s', 'other7')", [("s",)]),
 ])
 def test_a_query_reads_what_it_names(admin, sql, wanted):
     result, read = rows_read(admin, sql)
@@ -70,6 +98,44 @@ def test_holders_are_found_by_their_locks(admin, assertion, wanted):
     result, read = rows_read(admin, "SELECT namespace, key, space, shard, state FROM fence_holders",
                              f"SELECT {assertion}")
     assert result == [wanted] and read < FEW
+
+
+@pytest.mark.parametrize("view", ["fence_leases", "delegations", "shard_assignments", "executors",
+                                  "fence_namespaces"])
+def test_a_reader_sees_nothing_hidden_and_takes_no_predicate_lock(admin, view):
+    seen = []
+    admin.add_notice_handler(note := lambda notice: seen.append(notice.message_primary))
+    with admin.transaction(force_rollback=True):
+        admin.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        admin.execute("CREATE FUNCTION public.leak(text) RETURNS boolean LANGUAGE plpgsql COST 1e-9"
+                      " AS $$BEGIN RAISE NOTICE '%', $1; RETURN true; END$$")
+        admin.execute("SET LOCAL ROLE tenant")
+        [[count]] = admin.execute(f"SELECT count(*) FROM {view} AS v WHERE public.leak(v::text)")
+        assert not admin.execute("SELECT FROM pg_locks WHERE mode = 'SIReadLock'").fetchall()
+    admin.remove_notice_handler(note)
+    assert len(seen) == count > 0
+    assert not [row for row in seen if row.startswith(("(hidden", "(other"))]
+
+
+def test_leases_and_locks_are_shown_as_they_are_now(admin):
+    both = ("SELECT key FROM fence_leases WHERE key = 'new'"
+            " UNION ALL SELECT key FROM delegations WHERE key = 'new'")
+    with psycopg.connect(admin.info.dsn, autocommit=True) as other, admin.transaction():
+        admin.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        assert admin.execute(both).fetchall() == []
+        other.execute("SELECT fence_acquire('n', 'new')")
+        other.execute("SELECT delegation_grant('n', 'new', %s, 60000, 0)", [owner(3)])
+        assert admin.execute(both).fetchall() == [("new",), ("new",)]
+
+
+def test_they_can_be_part_of_a_parallel_query(admin):
+    joined = ("SELECT count(*) FROM public.job JOIN fence_leases AS l USING (key)"
+              " JOIN delegations AS d USING (key) WHERE key = 'k5'")
+    with admin.transaction():
+        for name in ("parallel_setup_cost", "parallel_tuple_cost", "min_parallel_table_scan_size"):
+            admin.execute(f"SET LOCAL {name} = 0")
+        assert "Gather" in str(admin.execute(f"EXPLAIN {joined}").fetchall())
+        assert admin.execute(joined).fetchone() == (1,)
 
 
 def test_the_doctor_reads_each_shard_a_few_times(admin):

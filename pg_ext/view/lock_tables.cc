@@ -1,0 +1,94 @@
+// The foreign tables behind fence_leases, delegations and fence_namespaces. Their columns are in
+// the order of the views.
+#include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/lease_store.h"
+#include "pg_ext/state/record_store.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/view/view_table.h"
+
+namespace fence {
+
+namespace {
+
+enum LeaseColumn { lease_epoch = 2, lease_writer, lease_remaining, lease_waiters };
+constexpr Oid lease_types[] = {TEXTOID, TEXTOID, INT8OID, TEXTOID, INT8OID, INT8OID};
+
+bool fill_lease(const ViewRow& row) {
+  const KeyLease lease = lease_of(row.stored).lease;
+  const Record if_still_owner = {RecordState::live, lease.owner.epoch, lease.owner.writer};
+  const int64_t remaining_ms = lease_remaining_ms(if_still_owner, lease, find_lease_clock());
+  if (remaining_ms == 0) {
+    return false;
+  }
+  const RecordName name = lease_name_of(row.stored);
+  if (judge_owner(read_record(name, Reading::glance).ownership(), lease.owner) != nullptr) {
+    return false;
+  }
+  row.set_number(lease_epoch, lease.owner.epoch);
+  row.set_fingerprint(lease_writer, lease.owner.writer);
+  row.set_number(lease_remaining, remaining_ms);
+  if (row.needs(lease_waiters)) {
+    row.set_number(lease_waiters, find_holders(waiter_tag(name.hash), AccessExclusiveLock).count);
+  }
+  return true;
+}
+
+enum LockColumn { lock_holder = 2, lock_token, lock_remaining, lock_recalled, lock_recovery };
+constexpr Oid lock_types[] = {TEXTOID, TEXTOID, TEXTOID, TEXTOID, INT8OID, BOOLOID, BOOLOID};
+
+// memo: the Life, which costs more than a row. Its incarnation is 0 until it was read.
+bool fill_delegation(const ViewRow& row) {
+  const Delegation one = delegation_of(row.stored).delegation;
+  if (one.released) {
+    return false;
+  }
+  auto* life = static_cast<Life*>(row.memo);
+  if (life->incarnation == 0) {
+    *life = find_life();
+  }
+  const Moment moment = moment_of(bytes_of(row.values[0]), *life);
+  row.set_fingerprint(lock_holder, one.holder);
+  row.set(lock_token, text_datum(spell_token(one.token()).view()));
+  row.set_number(lock_remaining, end_of(one, moment) - moment.now_ms);
+  row.set(lock_recalled, BoolGetDatum(one.recalled_ms != 0));
+  row.set(lock_recovery, BoolGetDatum(one.recovery));
+  return is_held(one, moment);
+}
+
+// The same columns as fence_internal.namespace has.
+constexpr Oid namespace_types[] = {TEXTOID, TEXTOID, BOOLOID, TEXTOID, INT8OID};
+
+bool fill_namespace(const ViewRow& row) {
+  for (int i = 1; i < namespace_columns; ++i) {
+    row.values[i] = row.stored->tts_values[i];
+    row.nulls[i] = row.stored->tts_isnull[i];
+  }
+  return true;
+}
+
+}  // namespace
+
+ViewTable views::leases() {
+  ViewTable view = {"leases", &Relations::lease, lease_types, lengthof(lease_types),
+                    2,        may_read,          fill_lease};
+  view.shows_latest = true;
+  return view;
+}
+
+ViewTable views::delegations() {
+  ViewTable view = {
+      "held_delegations", &Relations::delegation, lock_types,  lengthof(lock_types), 2,
+      may_read,           fill_delegation,        sizeof(Life)};
+  view.shows_latest = view.unlogged = true;
+  return view;
+}
+
+ViewTable views::namespaces() {
+  return {"namespaces", &Relations::ns, namespace_types, namespace_columns, 1,
+          may_read,     fill_namespace};
+}
+
+}  // namespace fence
