@@ -202,6 +202,17 @@ ROUNDS = f"""DO $$ DECLARE ns text; k text; token text; BEGIN FOR i IN {{}}..{{}
 END LOOP; END $$"""
 
 
+def growth_without_fence(scene):
+    """What the server itself keeps of as many tables."""
+    for i in range(TABLES):
+        scene.observer.execute(f"CREATE TABLE plain{i}(k text NOT NULL)")
+    session = scene.connect(prepare_threshold=None)
+    before = most_memory(session, "RssAnon")
+    for i in range(TABLES):
+        session.execute(f"INSERT INTO plain{i} VALUES ('k')")
+    return most_memory(session, "RssAnon") - before
+
+
 def test_a_session_does_not_grow_with_the_keys_and_namespaces_that_it_has_used(scene):
     for i in range(TABLES):
         scene.observer.execute(f"CREATE TABLE used{i}(k text NOT NULL)")
@@ -211,7 +222,7 @@ def test_a_session_does_not_grow_with_the_keys_and_namespaces_that_it_has_used(s
     for first, last in (1, rounds // 3), (rounds // 3 + 1, rounds):
         session.execute(ROUNDS.format(first, last))
         used.append(scene.ask("SELECT sum(used_bytes) FROM pg_backend_memory_contexts", by=session))
-    grown = most_memory(session, "RssAnon") - before
+    grown = most_memory(session, "RssAnon") - before - growth_without_fence(scene)
     cache = scene.ask("SELECT total_bytes FROM pg_backend_memory_contexts"
                       " WHERE name = 'fence protected tables'", by=session)
     print(f"{KEYS} keys, {TABLES} tables ({cache} bytes): {grown:.1f} MB, in contexts {used}")
