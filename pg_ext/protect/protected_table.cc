@@ -107,7 +107,10 @@ void KeptText::set(std::string_view text) {
     bytes_ = static_cast<char*>(MemoryContextAlloc(CacheMemoryContext, text.size()));
     room_ = static_cast<uint32_t>(text.size());
   }
-  size_ = static_cast<uint32_t>(text.copy(bytes_, text.size()));
+  size_ = static_cast<uint32_t>(text.size());
+  if (size_ > 0) {  // no text has no bytes to point to
+    std::memcpy(bytes_, text.data(), size_);
+  }
 }
 
 AttrNumber find_column(Relation table, const char* name) {

@@ -179,7 +179,11 @@ def test_a_timeout_stops_an_assertion_of_a_million_keys_before_it_has_taken_thei
                            " SET STORAGE EXTERNAL; INSERT INTO million"
                            " SELECT jsonb_agg(i::text) FROM generate_series(1, 1000000) AS i")
     session = scene.connect()
-    session.execute("SELECT fence.fence_version(); BEGIN; SET statement_timeout = '50ms'")
+    scene.claim(1)
+    session.execute("BEGIN")
+    # The first call of a session reads catalogs, where the server itself would see the timeout.
+    session.execute("SELECT fence.fence_assert('n', %s, 1, %s)", [scene.key, owner(1)])
+    session.execute("SELECT jsonb_array_length(keys) FROM million; SET statement_timeout = '50ms'")
     before = most_memory(session, "VmHWM")
     with pytest.raises(psycopg.errors.QueryCanceled):
         session.execute("SELECT fence.fence_assert_many('n', keys, 1, %s) FROM million", [W])
