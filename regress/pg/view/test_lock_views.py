@@ -36,7 +36,8 @@ def crowded_database(server):
         admin.execute("SELECT fence_acquire('hidden', 'k7', 3600000)")
         admin.execute("SELECT delegation_grant('hidden', 'k7', %s, 300000, 0)", [owner(2)])
         admin.execute("CREATE TABLE public.job AS SELECT 'k' || i AS key, i AS shard"
-                      " FROM generate_series(5, 6) AS i; GRANT SELECT ON public.job TO tenant; ANALYZE")
+                      " FROM generate_series(5, 6) AS i")
+        admin.execute("GRANT SELECT ON public.job TO tenant; ANALYZE")
         admin.execute("SELECT fence_grant_writer('tenant', unnest('{n,s,small}'::text[]))")
         yield admin
     server.sql("DROP DATABASE crowded")
