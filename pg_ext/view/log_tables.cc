@@ -70,23 +70,23 @@ void fill_extent(const ViewRow& row) {
 // The key that the scan met last. Its rows are adjacent in the index, and the snapshot does not
 // change during the query.
 struct LastKey {
-  char name[longest_name + 1 + longest_key];  // namespace, NUL, key
-  size_t size;
+  char ns[longest_name];
+  char key[longest_key];
+  RecordName name;  // points into the two above
   LogView log;
 };
 
 const LogView& log_of(const RecordName& name, void* memo) {
   auto* last = static_cast<LastKey*>(memo);
-  const std::string_view known(last->name, last->size);
-  const size_t size = name.ns.size() + 1 + name.key.size();
-  if (size != known.size() || known.substr(0, name.ns.size()) != name.ns ||
-      known[name.ns.size()] != '\0' || known.substr(name.ns.size() + 1) != name.key) {
+  if (last->name.ns.empty() || !same_record(last->name, name)) {
     last->log = view_log(name, read_record_in_snapshot(name));
-    last->size = size <= sizeof last->name ? size : 0;  // a query may ask for any text
-    if (last->size > 0) {
-      std::memcpy(last->name, name.ns.data(), name.ns.size());
-      last->name[name.ns.size()] = '\0';
-      std::memcpy(last->name + name.ns.size() + 1, name.key.data(), name.key.size());
+    // A query may ask for any text.
+    const bool fits = name.ns.size() <= longest_name && name.key.size() <= longest_key;
+    last->name = {};
+    if (fits) {
+      std::memcpy(last->ns, name.ns.data(), name.ns.size());
+      std::memcpy(last->key, name.key.data(), name.key.size());
+      last->name = {{last->ns, name.ns.size()}, {last->key, name.key.size()}};
     }
   }
   return last->log;

@@ -61,7 +61,6 @@ SEARCHES = [
     f"SELECT * FROM oplog_entries WHERE {LOG} AND idx = 3000",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND idx IN (4000, 77, 4000, NULL)",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND 2990 < idx AND idx <= 3000::smallint",
-    f"SELECT * FROM oplog_entries WHERE {LOG} AND (idx < 3 OR idx < 2 OR idx > 5998)",
     f"SELECT * FROM oplog_entries WHERE {LOG} ORDER BY idx DESC LIMIT 10",
     f"SELECT min(idx), max(idx) FROM oplog_entries WHERE {LOG}",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND idx = (SELECT max(id) FROM job)",
@@ -92,8 +91,9 @@ SEARCHES = [
     f"SELECT * FROM fenced_values WHERE {LOG} AND name = 'v3000'",
     f"SELECT * FROM fenced_values WHERE {LOG} AND name LIKE 'v300%'",
 ]
-# Partitions are searched one by one, so these have to sort there.
-ACROSS_LOGS = [
+# With partitions these read more: the estimates come from one partition, and all are read in turn.
+UNPARTITIONED = [
+    f"SELECT * FROM oplog_entries WHERE {LOG} AND (idx = 77 OR idx > 5999 OR idx > 5998)",
     "SELECT * FROM oplog_entries ORDER BY namespace DESC, key DESC, idx DESC LIMIT 5",
     "SELECT * FROM oplog_entries WHERE namespace = 'a' AND (key, idx) > ('k1', 5995)"
     " ORDER BY key, idx LIMIT 9",
@@ -127,6 +127,8 @@ def tenant_connection(server, partitions):
         connection.execute(f"SET fence.entry_partitions = {partitions}; CREATE EXTENSION fence")
         connection.execute("SELECT fence.oplog_metadata_upsert('seed', 'k', 1, %s)", [owner(1)])
         connection.execute("CREATE ROLE view_tenant;" + FILL.format(writer=owner(1)))
+        # A sample of all rows makes the plans repeatable.
+        connection.execute("SET default_statistics_target = 300")
         connection.execute("ANALYZE; SET ROLE view_tenant; SET jit = off")
         yield connection
     server.sql("DROP DATABASE views")
@@ -154,12 +156,12 @@ def pages(connection, schema, sql):
 @pytest.mark.parametrize("isolation", ["read committed", "serializable"])
 def test_views_return_the_rows_of_a_plain_table(tenant, isolation):
     tenant.execute(f"SET default_transaction_isolation = '{isolation}'")
-    for sql in SEARCHES + ACROSS_LOGS + WITHOUT_NAMESPACE + SCANS:
+    for sql in SEARCHES + UNPARTITIONED + WITHOUT_NAMESPACE + SCANS:
         assert rows(tenant, "fence", sql) == rows(tenant, "plain", sql), sql
 
 
 def test_searches_use_the_index(tenant, partitions):
-    for sql in SEARCHES + (ACROSS_LOGS if partitions == 1 else []):
+    for sql in SEARCHES + (UNPARTITIONED if partitions == 1 else []):
         # Beside each key's rows, a view reads its ownership record and trim marks.
         assert pages(tenant, "fence", sql) <= 4 * pages(tenant, "plain", sql) + 30, sql
     for sql in WITHOUT_NAMESPACE:
@@ -205,3 +207,39 @@ def test_a_tenant_pays_little_for_each_namespace_of_other_roles(tenant):
             FROM fence_internal.record, generate_series(1, 4000) AS i WHERE namespace = 'seed';
             SET LOCAL ROLE view_tenant""")
         assert pages(tenant, "fence", "SELECT count(*) FROM oplog_metadata") < 4000 * 12
+
+
+def test_a_search_starts_after_the_trimmed_entries(tenant):
+    sql = f"SELECT idx FROM oplog_entries WHERE {LOG} ORDER BY idx LIMIT 1"
+    with tenant.transaction(force_rollback=True):
+        tenant.execute("SELECT fence.fenced_drop_prefix('a', 'k1', 3, %s, 5990)", [owner(1)])
+        assert rows(tenant, "fence", sql) == [(5991,)]
+        assert pages(tenant, "fence", sql) < 20
+
+
+def test_a_cursor_keeps_its_snapshot_and_not_its_privileges(tenant):
+    with tenant.transaction(force_rollback=True):
+        tenant.execute("DECLARE c CURSOR FOR SELECT namespace, key, idx FROM fence.oplog_entries"
+                       " WHERE key = 'k2' ORDER BY namespace, idx")
+        assert tenant.execute("FETCH 1 FROM c").fetchall() == [("a", "k2", 0)]
+        tenant.execute("SELECT fence.fenced_drop_prefix('b', 'k2', 3, %s, 1)", [owner(1)])
+        tenant.execute("SET LOCAL ROLE NONE; SELECT fence.fence_revoke_writer('view_tenant', 'a');"
+                       " SET LOCAL ROLE view_tenant")
+        assert tenant.execute("FETCH 2 FROM c").fetchall() == [("b", "k2", 0), ("b", "k2", 1)]
+
+
+@pytest.mark.parametrize("source", [
+    "fence.oplog_entries", "fence.oplog_status AS s WHERE s.length >= 0", "fence.fenced_values",
+    "generate_series(1, 8000) AS i, LATERAL (SELECT FROM fence.oplog_entries"
+    " WHERE namespace = 'a' AND key = 'k' || i ORDER BY idx LIMIT 1) AS first"])
+def test_a_scan_keeps_nothing_for_the_keys_it_has_passed(tenant, source):
+    def used():
+        return tenant.execute("SELECT sum(used_bytes) FROM pg_backend_memory_contexts"
+                              " WHERE name IN ('ExecutorState', 'ExprContext')").fetchone()[0]
+
+    with tenant.transaction(force_rollback=True):
+        tenant.execute(f"SET LOCAL ROLE NONE; DECLARE c NO SCROLL CURSOR FOR SELECT FROM {source}")
+        tenant.execute("MOVE 10 IN c")
+        before = used()
+        assert tenant.execute("MOVE ALL IN c").rowcount > 7900
+        assert used() - before < 50_000
