@@ -8,7 +8,7 @@ const Reason bad_namespace = {Code::out_of_range, "namespace %f",
 const Reason bad_key = {Code::out_of_range, "key %f",
                         "pass UTF-8 text of 1 to 1024 bytes without NUL"};
 const Reason bad_epoch = {
-    Code::out_of_range, "epoch is not an integer in the valid range",
+    Code::out_of_range, "epoch must be an integer from 0 to 9223372036854775807",
     "pass an integer from 0 to 9223372036854775807, as a number or as decimal text"};
 const Reason bad_writer = {Code::out_of_range, "writer is not a valid UUID",
                            "pass the writer that fence_acquire returned, or a random UUID "
@@ -17,31 +17,28 @@ const Reason no_claimant = {Code::out_of_range, "epoch is NULL and writer is not
                             "pass the epoch and writer of your claim, or set the namespace to mode "
                             "unfenced or optional to write without them"};
 const Reason bad_idx = {
-    Code::out_of_range, "idx is not an integer in the valid range",
+    Code::out_of_range, "idx must be an integer from 0 to 9223372036854775807",
     "pass an integer from 0 to 9223372036854775807, as a number or as decimal text"};
 const Reason bad_payload = {Code::out_of_range, "payload is not binary data or text",
                             "pass binary data or text, which may be empty but not NULL"};
 const Reason bad_expected_last = {
-    Code::out_of_range, "expected_last is not an integer in the valid range",
+    Code::out_of_range, "expected_last must be an integer from -1 to 9223372036854775807",
     "pass the expected last idx, -1 for an empty log, or NULL to skip the check"};
-const Reason bad_range = {Code::out_of_range,
-                          "from_idx, to_idx or max is not an integer in the valid range",
-                          "pass an integer from 0 to 9223372036854775807, or NULL for the default"};
-const Reason bad_claims = {Code::out_of_range, "element %n of claims is invalid",
-                           "pass a JSON array of objects with the members key and epoch"};
+const Reason bad_range = {
+    Code::out_of_range,
+    "from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807",
+    "pass an integer from 0 to 9223372036854775807, or NULL for the default"};
 // A duplicate key could mean "the higher epoch" or "in this order", so it is refused.
 const Reason repeated_claim = {Code::out_of_range, "duplicate key in element %n of claims",
                                "list each key only once"};
-const Reason idxs_no_array = {
-    Code::out_of_range, "idxs is not a JSON array of integers",
-    "pass JSON text with one array of integers from 0 to 9223372036854775807"};
 const Reason bad_idxs = {Code::out_of_range, "element %n of idxs is not a valid idx",
                          "pass an array of integers from 0 to 9223372036854775807"};
 const Reason bad_array = {Code::out_of_range, "idxs or payloads is not a one-dimensional array",
                           "pass two one-dimensional arrays of the same length"};
 const Reason bad_payloads = {Code::out_of_range, "element %n of payloads is NULL",
                              "pass binary data, which may be empty but not NULL"};
-const Reason bad_timeout = {Code::out_of_range, "timeout_ms is not an integer in the valid range",
+const Reason bad_timeout = {Code::out_of_range,
+                            "timeout_ms must be an integer from 0 to 9223372036854775807",
                             "pass the longest time to wait in milliseconds, or 0 for no wait"};
 const Reason bad_frames = {Code::out_of_range, "payload %n is truncated",
                            "build payloads with fence_blobs, or prefix each payload with its "
@@ -52,10 +49,10 @@ const Reason different_lengths = {Code::out_of_range, "idxs and payloads have di
                                   "pass one payload for each idx"};
 const Reason setting_unknown = {Code::out_of_range, "unrecognized setting",
                                 "use a setting listed in docs/reference/settings.md"};
-const Reason setting_out_of_range = {
-    Code::out_of_range, "value is outside the valid range for this setting",
-    "use a value in the range listed in docs/reference/settings.md"};
-const Reason bad_through = {Code::out_of_range, "through_idx is not an integer in the valid range",
+const Reason setting_out_of_range = {Code::out_of_range, "setting %f",
+                                     "pass a value in that range"};
+const Reason bad_through = {Code::out_of_range,
+                            "through_idx must be an integer from 0 to 9223372036854775807",
                             "pass the highest idx to trim, from 0 to 9223372036854775807"};
 const Reason bad_value_name = {Code::out_of_range, "value name %f",
                                "pass UTF-8 text of 1 to 255 bytes without NUL"};
@@ -67,7 +64,7 @@ const Reason bad_staged_namespace = {Code::out_of_range, "staged_namespace %f",
 const Reason bad_staged_key = {Code::out_of_range, "staged_key %f",
                                "pass UTF-8 text of 1 to 1024 bytes without NUL"};
 const Reason bad_published_last = {
-    Code::out_of_range, "expected_last is not an integer in the valid range",
+    Code::out_of_range, "expected_last must be an integer from 0 to 9223372036854775807",
     "pass the last idx of the staged log, which must start at idx 1"};
 const Reason same_key = {Code::out_of_range, "cannot publish a key to itself",
                          "stage the log under a different key, then publish it"};
@@ -81,7 +78,7 @@ const Reason bad_mode = {Code::out_of_range, "unrecognized namespace mode",
 const Reason bad_identical_repeat = {Code::out_of_range, "identical_repeat is not a boolean",
                                      "pass true or false (1 or 0 on SQLite)"};
 const Reason bad_age = {
-    Code::out_of_range, "older_than_ms is not an integer in the valid range",
+    Code::out_of_range, "older_than_ms must be an integer from 0 to 9223372036854775807",
     "pass the minimum time since deletion in milliseconds, or 0 to purge all deleted keys"};
 const Reason bad_key_column = {
     Code::out_of_range, "key column %n %f",
@@ -108,18 +105,7 @@ const Reason bad_executor = {Code::out_of_range, "executor is not a valid UUID",
                              "pass a new random UUID for each executor lease"};
 const Reason bad_address = {Code::out_of_range, "address %f",
                             "pass UTF-8 text of 1 to 255 bytes without NUL"};
-const Reason bad_held = {Code::out_of_range,
-                         "previous or claimed is not an array, or its element %n is invalid",
-                         "pass a JSON array of objects with the members shard (an integer) and "
-                         "epoch (an integer or decimal text)"};
-const Reason bad_fenced = {Code::out_of_range,
-                           "fenced is not an array, or its element %n is invalid",
-                           "pass a JSON array of objects with the members shard and epoch, adding "
-                           "other_writer set to true after a ZF002 refusal"};
-const Reason bad_shard_list = {Code::out_of_range,
-                               "shards is not an array, or its element %n is invalid",
-                               "pass a JSON array of shard numbers, which start at 0"};
-const Reason bad_shard_number = {Code::out_of_range, "shard is not an integer in the valid range",
+const Reason bad_shard_number = {Code::out_of_range, "shard must be an integer from 0 to 16383",
                                  "pass a shard number, which starts at 0"};
 const Reason bad_shard = {Code::out_of_range,
                           "shard number is out of range for a shard space with %n shards",
@@ -140,14 +126,9 @@ const Reason bad_request_id = {
     "pass text of 1 to 255 bytes that is unique to this request, or NULL"};
 const Reason bad_node = {Code::out_of_range, "node name %f",
                          "pass UTF-8 text of 1 to 255 bytes without NUL"};
-const Reason bad_membership_epoch = {Code::out_of_range,
-                                     "membership epoch is not an integer in the valid range",
-                                     "pass an integer from 1 to 9223372036854775807"};
-const Reason bad_homes = {Code::out_of_range, "homes is not an array, or its element %n is invalid",
-                          "pass a JSON array of at most 1024 names, each of 1 to 255 bytes"};
-const Reason bad_participants = {
-    Code::out_of_range, "participants is not an array, or its element %n is invalid",
-    "pass a JSON array of at most 1024 names, each of 1 to 255 bytes, or NULL to allow any node"};
+const Reason bad_membership_epoch = {
+    Code::out_of_range, "membership epoch must be an integer from 1 to 9223372036854775807",
+    "pass an integer from 1 to 9223372036854775807"};
 const Reason bad_digest = {
     Code::out_of_range, "digest %f",
     "pass the digest that membership_current() returns on another home, or NULL to skip the check"};

@@ -16,12 +16,10 @@ extern const Reason bad_idx;
 extern const Reason bad_payload;
 extern const Reason bad_expected_last;
 extern const Reason bad_range;       // from_idx, to_idx or max of a read
-extern const Reason bad_claims;      // %n: which element, from 1
 extern const Reason repeated_claim;  // %n: which element, from 1
-extern const Reason idxs_no_array;
-extern const Reason bad_idxs;      // %n: which element, from 1
-extern const Reason bad_array;     // of more than one dimension, or none at all
-extern const Reason bad_payloads;  // %n: which element, from 1
+extern const Reason bad_idxs;        // %n: which element, from 1
+extern const Reason bad_array;       // of more than one dimension, or none at all
+extern const Reason bad_payloads;    // %n: which element, from 1
 extern const Reason bad_timeout;
 extern const Reason bad_frames;    // %n: which element, from 1
 extern const Reason repeated_idx;  // %n: the idx
@@ -49,10 +47,7 @@ extern const Reason bad_shards;  // how many
 extern const Reason bad_lease_ms;
 extern const Reason bad_revoke_ms;
 extern const Reason bad_executor;
-extern const Reason bad_address;     // %f
-extern const Reason bad_held;        // %n: which element, from 1; 0: it is no array
-extern const Reason bad_fenced;      // likewise
-extern const Reason bad_shard_list;  // likewise
+extern const Reason bad_address;  // %f
 extern const Reason bad_shard_number;
 extern const Reason bad_shard;  // %n: how many the space has
 extern const Reason bad_scope;  // %f
@@ -62,10 +57,8 @@ extern const Reason bad_wait_ms;
 extern const Reason bad_request_id;  // %f
 extern const Reason bad_node;        // %f
 extern const Reason bad_membership_epoch;
-extern const Reason bad_homes;         // %n: which element, from 1; 0: it is no array
-extern const Reason bad_participants;  // likewise
-extern const Reason bad_digest;        // %f
-extern const Reason bad_home_name;     // %f
+extern const Reason bad_digest;     // %f
+extern const Reason bad_home_name;  // %f
 extern const Reason bad_effects;
 
 // For bad_key_column, where its type is the fault.

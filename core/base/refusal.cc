@@ -2,6 +2,8 @@
 
 #include <cstring>
 
+#include "core/base/escape.h"
+
 namespace fence {
 
 namespace {
@@ -40,13 +42,7 @@ constexpr std::string_view hint_mark = "; hint: ";
 
 // Readers find the JSON at the first brace, and control characters could forge lines in a log.
 bool is_safe_in_message(std::string_view character) noexcept {
-  const auto within = [&](std::string_view least, std::string_view most) {
-    return character >= least && character <= most;
-  };
-  return character >= " " && character != "{" && character != "}" &&
-         !within("\x7f", "\xc2\x9f") &&  // DEL and the C1 controls
-         // Line separators and overrides of direction.
-         !within("\xe2\x80\xa8", "\xe2\x80\xae");  // NOLINT(misc-misleading-bidirectional)
+  return !is_control(character) && character != "{" && character != "}";
 }
 
 // A user's text, with "?" for what is unsafe or not UTF-8, cut between characters after at most
@@ -128,7 +124,7 @@ void put_template(const char* text, const Refusal& refusal, TextSink* out) noexc
         put_plain(refusal.fault, SIZE_MAX, out);  // it may contain the name of a table
         break;
       case 'v':
-        out->put(refusal.fault);
+        put_escaped(refusal.fault, out);
         break;
       case 'h':
         put_shard(refusal, out);
@@ -161,7 +157,7 @@ void put_name(const char* member, std::string_view name, TextSink* out) noexcept
   if (name.empty()) {
     out->put("null");
   } else {
-    out->put_json(name);
+    put_quoted(name, out);
   }
 }
 

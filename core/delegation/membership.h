@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "core/base/json_text.h"
+#include "core/base/limit.h"
 #include "core/base/name.h"
 #include "core/base/refusal.h"
 #include "core/base/siphash.h"
@@ -18,9 +19,6 @@ namespace fence {
 // hashes or locks in another way refuses it.
 constexpr int ring_version = 1;
 constexpr int lock_protocol_version = 1;
-
-// Each grant goes through all names.
-constexpr int most_members = 1024;
 
 // Who arbitrates: the newest epoch that this database was told of, staged or active, never both. No
 // older one comes back.

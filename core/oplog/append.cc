@@ -2,6 +2,7 @@
 
 #include <cstddef>
 
+#include "core/base/limit.h"
 #include "core/base/number.h"
 
 namespace fence {
@@ -57,8 +58,6 @@ namespace {
 bool is_white_space(char c) noexcept { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; }
 
 bool is_digit(char c) noexcept { return c >= '0' && c <= '9'; }
-
-constexpr size_t frame_header_size = 4;
 
 }  // namespace
 
@@ -129,21 +128,21 @@ Step IdxArray::next(int64_t* value) noexcept {
 Step FramedPayloads::next(std::string_view* payload) noexcept {
   if (failed_) return Step::fault;
   if (rest_.empty()) return Step::end;
-  if (rest_.size() < frame_header_size) {
+  if (rest_.size() < payload_header_size) {
     failed_ = true;
     return Step::fault;
   }
   size_t length = 0;
-  for (size_t i = 0; i < frame_header_size; ++i) {
+  for (size_t i = 0; i < payload_header_size; ++i) {
     length = length << 8 | static_cast<unsigned char>(rest_[i]);
   }
   // Compared by subtraction: a sum could wrap where size_t has 32 bits.
-  if (length > rest_.size() - frame_header_size) {
+  if (length > rest_.size() - payload_header_size) {
     failed_ = true;
     return Step::fault;
   }
-  *payload = std::string_view(rest_.data() + frame_header_size, length);
-  rest_.remove_prefix(frame_header_size + length);
+  *payload = std::string_view(rest_.data() + payload_header_size, length);
+  rest_.remove_prefix(payload_header_size + length);
   return Step::value;
 }
 

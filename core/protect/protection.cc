@@ -25,15 +25,9 @@ const Reason bad_row_key = {Code::out_of_range, "key of the row %f",
 const Reason assert_outside = {Code::configuration,
                                "assertions can only be made inside a transaction block",
                                "run BEGIN before the assertion, and COMMIT after the writes"};
-const Reason bad_keys = {
-    Code::out_of_range, "element %n of keys is not a valid key",
-    "pass an array of strings of 1 to 1024 bytes (fence_assert_keys also accepts integers)"};
 const Reason relation_not_utf8 = {Code::out_of_range, "table name is not valid UTF-8",
                                   "pass the name of a table"};
 const Reason bad_relation = {Code::out_of_range, "table name is NULL", "pass the name of a table"};
-const Reason bad_key_columns = {
-    Code::out_of_range, "key_columns is not a JSON array of at most 32 distinct column names",
-    "pass an array such as [\"id\"], or [] together with a constant key"};
 const Reason bad_constant_key = {Code::out_of_range, "constant key %f",
                                  "pass UTF-8 text of 1 to 1024 bytes without NUL"};
 const Reason no_key = {Code::out_of_range, "either key_columns or a constant key is required",

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/base/limit.h"
 #include "core/base/name.h"
 #include "core/base/refusal.h"
 
@@ -25,9 +26,6 @@ enum class Subscriber : unsigned char {
   apply,   // they were checked where they come from
 };
 
-// A row's key is made of so many columns at most, as a primary key is on PostgreSQL.
-constexpr int most_key_columns = 32;
-
 // False, the result untouched, where nothing has that name.
 bool parse_authority(std::string_view name, Authority* authority) noexcept;
 bool parse_subscriber(std::string_view name, Subscriber* subscriber) noexcept;
@@ -46,10 +44,8 @@ extern const Reason no_space_of_table;        // %f: the table
 extern const Reason no_truncate;              // %f: the table
 extern const Reason bad_row_key;              // %f: what is wrong with it
 extern const Reason assert_outside;           // a transaction block
-extern const Reason bad_keys;  // %n: which element of an array, from 1; 0: there is none
 extern const Reason bad_relation;
 extern const Reason relation_not_utf8;
-extern const Reason bad_key_columns;
 extern const Reason bad_constant_key;  // %f
 extern const Reason bad_authority;
 extern const Reason bad_subscriber;

@@ -454,6 +454,21 @@ VALUES
   ('writer_asynchronous', 'info', 'has synchronous_commit off, so a crash can lose its acknowledged entries (but not its claims)');
 COMMENT ON VIEW fence_internal.weakness IS 'Severity and text of each kind of fence_doctor finding';
 
+CREATE FUNCTION fence_internal.escaped(message text) RETURNS text IMMUTABLE STRICT LANGUAGE sql
+RETURN (SELECT coalesce(string_agg(CASE WHEN c.letter ~ E'[\\u0001-\\u001f\\u007f-\\u009f\\u061c\\u200e\\u200f\\u2028-\\u202e\\u2066-\\u2069]'
+    THEN E'\\u' || lpad(to_hex(ascii(c.letter)), 4, '0') ELSE c.letter END, '' ORDER BY c.place), '')
+  FROM string_to_table(message COLLATE "C", NULL) WITH ORDINALITY AS c(letter, place));
+COMMENT ON FUNCTION fence_internal.escaped(text) IS
+'Returns a text for a message, with control characters and marks of direction written as JSON escapes';
+
+CREATE OR REPLACE FUNCTION fence_internal.raise_error(code text, message text, hint text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE EXCEPTION '%', fence_internal.escaped(message) USING ERRCODE = code, HINT = hint,
+    DETAIL = format('{"code":"%s","namespace":null,"key":null,"asserted_epoch":null,"stored_epoch":null,'
+      '"asserted_writer":null,"stored_writer":null,"already_stored":null,"deleted":null}', code);
+END
+$$;
 COMMENT ON FUNCTION fence_internal.raise_error(text, text, text) IS
 'Raises a ZF error that concerns no key, with the standard JSON detail';
 
@@ -464,7 +479,7 @@ DECLARE
   message text := format('guard_broken: statement weakens a protected table: %s', problem);
 BEGIN
   IF (SELECT r.rolsuper FROM pg_roles AS r WHERE r.rolname = actor) THEN
-    RAISE WARNING '%', message USING ERRCODE = 'ZF020', HINT = 'run fence_doctor to see what needs repair';
+    RAISE WARNING '%', fence_internal.escaped(message) USING ERRCODE = 'ZF020', HINT = 'run fence_doctor to see what needs repair';
   ELSE
     PERFORM fence_internal.raise_error('ZF020', message, 'run fence_unprotect, the change and fence_protect in one transaction, or ask a superuser to make the change');
   END IF;
@@ -845,6 +860,30 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.own_guard_faults() IS 'Returns findings about the triggers on Fence''s tables';
 
+CREATE OR REPLACE FUNCTION fence_internal.foreign_part_repair(own regclass, fault text)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT p.repair FROM (
+    SELECT format('constraint %I of %I.%I', o.conname, n.nspname, c.relname) AS part,
+      format('ALTER TABLE %I.%I DROP CONSTRAINT %I', n.nspname, c.relname, o.conname) AS repair
+    FROM pg_catalog.pg_constraint AS o JOIN pg_catalog.pg_class AS c ON c.oid = o.conrelid
+    JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+    WHERE $1 IN (o.conrelid, o.confrelid) AND o.coninhcount = 0
+    UNION ALL
+    SELECT format('index %I.%I', n.nspname, c.relname), format('DROP INDEX %I.%I', n.nspname, c.relname)
+    FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
+    JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+    WHERE i.indrelid = $1 AND NOT c.relispartition
+    UNION ALL
+    SELECT format('table %I.%I, which inherits from fence_internal.%I', n.nspname, c.relname, own.relname),
+      format('ALTER TABLE %I.%I NO INHERIT fence_internal.%I', n.nspname, c.relname, own.relname)
+    FROM pg_catalog.pg_inherits AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
+    JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+    JOIN pg_catalog.pg_class AS own ON own.oid = i.inhparent
+    WHERE i.inhparent = $1
+  ) AS p
+  WHERE position('have the ' || fence_internal.escaped(p.part) || ', which Fence did not make' IN $2) > 0 LIMIT 1;
+END;
 COMMENT ON FUNCTION fence_internal.foreign_part_repair(regclass, text) IS
 'Returns the SQL that removes the extra object named by fence_internal.table_fault, or NULL for other faults';
 
@@ -1402,11 +1441,11 @@ BEGIN
   WHERE a.role = grantee AND a.may_write = revoke_access.may_write
     AND (revoke_access.namespace IS NULL OR a.namespace = revoke_access.namespace);
   IF NOT FOUND THEN
-    RAISE NOTICE 'role % does not have this grant', role;
+    RAISE NOTICE 'role % does not have this grant', fence_internal.escaped(role);
   END IF;
   IF EXISTS (SELECT FROM fence_internal.access AS a
       WHERE a.role = grantee AND a.may_write = revoke_access.may_write AND a.namespace IS NULL) THEN
-    RAISE NOTICE 'role % still has a grant for all namespaces', role;
+    RAISE NOTICE 'role % still has a grant for all namespaces', fence_internal.escaped(role);
   END IF;
   -- The owner's rights come from no grant.
   PERFORM FROM fence_internal.access AS a WHERE a.role = grantee

@@ -5,6 +5,7 @@
 #include "core/base/number.h"
 #include "pg_ext/base/json.h"
 #include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/json_argument.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lineage.h"
@@ -17,22 +18,9 @@ namespace fence {
 
 namespace {
 
-NameList read_names(const Arguments& arguments, int argument, const Reason& fault) {
-  if (arguments.is_null(argument)) {
-    arguments.refuse(fault);
-  }
-  const JsonArray array(arguments.datum(argument));
-  if (!array.is_array() || array.count() > most_members) {
-    arguments.refuse(fault);
-  }
-  const int count = array.count();
-  auto* names = static_cast<std::string_view*>(
-      palloc(sizeof(std::string_view) * static_cast<size_t>(count + 1)));
-  for (int i = 0; i < count; ++i) {
-    if (!array.text_at(i, &names[i]) || check_name(names[i]) != NameFault::none) {
-      arguments.refuse(fault, i + 1);
-    }
-  }
+NameList read_names(const Arguments& arguments, int argument, const ListRule& rule) {
+  int count = 0;
+  auto* names = JsonList(arguments, argument, rule).read<std::string_view>(take_name, &count);
   return pack_names(names, count, static_cast<char*>(palloc(packed_room(count) + 1)));
 }
 
@@ -44,10 +32,10 @@ int64_t read_epoch(const Arguments& arguments) {
 Membership read_membership(const Arguments& arguments) {
   Membership wanted;
   wanted.epoch = read_epoch(arguments);
-  wanted.homes = read_names(arguments, 1, reasons::bad_homes);
+  wanted.homes = read_names(arguments, 1, lists::homes);
   wanted.any_node = arguments.is_null(2);
   if (!wanted.any_node) {
-    wanted.participants = read_names(arguments, 2, reasons::bad_participants);
+    wanted.participants = read_names(arguments, 2, lists::participants);
   }
   return wanted;
 }

@@ -1,6 +1,7 @@
 #include "pg_ext/engine/arguments.h"
 
 #include "core/base/argument.h"
+#include "core/base/limit.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
 #include "core/base/recent_answers.h"
@@ -134,7 +135,11 @@ std::string_view Arguments::payload(int argument, const Reason& fault) const {
   if (is_null(argument)) {
     refuse(fault);
   }
-  return bytes_of(datum(argument));
+  const std::string_view bytes = bytes_of(datum(argument));
+  if (bytes.size() > longest_pg_payload) {
+    refuse(reasons::long_payload, longest_pg_payload);
+  }
+  return bytes;
 }
 
 void Arguments::refuse_missing_epoch() const { refuse(reasons::owner_epoch_missing); }

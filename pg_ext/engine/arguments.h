@@ -91,6 +91,8 @@ class Arguments {
   WriterHash writer(int argument, const Reason& fault) const;
   std::string_view payload(int argument, const Reason& fault) const;
 
+  // What errors name.
+  const RecordName& name_so_far() const { return name_; }
   [[noreturn]] void refuse(const Reason& fault, int64_t number = 0) const;
 
  private:

@@ -1,5 +1,6 @@
 #include "pg_ext/engine/failure.h"
 
+#include "core/base/escape.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/evidence.h"
 
@@ -147,14 +148,24 @@ void log_reset(std::string_view ns, std::string_view key, int64_t before, int64_
   char detail[message_capacity];
   TextSink sink(detail, sizeof detail);
   sink.put("{\"namespace\":");
-  sink.put_json(ns);
+  put_quoted(ns, &sink);
   sink.put(",\"key\":");
-  sink.put_json(key);
+  put_quoted(key, &sink);
   sink.put('}');
   ereport(LOG,
           (errmsg("fence_reset lowered the epoch of a key from " INT64_FORMAT " to " INT64_FORMAT,
                   before, epoch),
            errdetail_internal("%s", detail)));
+}
+
+const char* quoted_for_client(std::string_view name) {
+  char utf8[6 * longest_name + 3];
+  TextSink quoted(utf8, sizeof utf8);
+  put_quoted(name, &quoted);
+  char shown[sizeof utf8];
+  TextSink sink(shown, sizeof shown);
+  put_for_client({utf8, quoted.size()}, &sink);
+  return pstrdup(shown);
 }
 
 void raise_busy() {

@@ -27,6 +27,9 @@ void amend_error(const Refusal& refusal);
 // encoding may lack.
 void put_for_client(std::string_view text, TextSink* out);
 
+// A namespace or the like, escaped and in quotes, for a message that is not a refusal's.
+const char* quoted_for_client(std::string_view name);
+
 // One LOG line about an epoch that an administrator lowered.
 void log_reset(std::string_view ns, std::string_view key, int64_t before, int64_t epoch);
 

@@ -3,6 +3,7 @@
 #include <cstdlib>
 
 #include "core/base/argument.h"
+#include "core/base/limit.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/oplog/append.h"
@@ -22,6 +23,14 @@ namespace fence {
 
 namespace {
 
+bytea* read_payload(const Arguments& arguments, Datum given) {
+  bytea* payload = DatumGetByteaPP(given);
+  if (VARSIZE_ANY_EXHDR(payload) > longest_pg_payload) {
+    arguments.refuse(reasons::long_payload, longest_pg_payload);
+  }
+  return payload;
+}
+
 void append_one(FunctionCallInfo call, Arguments arguments, NewEntry* entry) {
   check_not_doomed();
   AppendCall append;
@@ -30,7 +39,7 @@ void append_one(FunctionCallInfo call, Arguments arguments, NewEntry* entry) {
   if (arguments.is_null(5)) {
     arguments.refuse(reasons::bad_payload);
   }
-  entry->payload = DatumGetByteaPP(arguments.datum(5));
+  entry->payload = read_payload(arguments, arguments.datum(5));
   append.entries = entry;
   append.count = 1;
   run_append(call, append);
@@ -51,6 +60,9 @@ Elements read_array(const Arguments& arguments, int argument, Oid type, int size
   ArrayType* array = DatumGetArrayTypeP(arguments.datum(argument));
   if (ARR_NDIM(array) > 1) {
     arguments.refuse(reasons::bad_array);
+  }
+  if (ARR_NDIM(array) == 1 && ARR_DIMS(array)[0] > most_batch_entries) {
+    arguments.refuse(reasons::many_entries, most_batch_entries);
   }
   Elements elements;
   bool* nulls = nullptr;
@@ -84,10 +96,15 @@ void read_batch(const Arguments& arguments, AppendCall* append) {
   }
   auto* entries = static_cast<NewEntry*>(MemoryContextAllocHuge(
       CurrentMemoryContext, static_cast<Size>(idxs.count + 1) * sizeof(NewEntry)));
+  size_t bytes = 0;
   for (int i = 0; i < idxs.count; ++i) {
     CHECK_FOR_INTERRUPTS();
     entries[i].idx = DatumGetInt64(idxs.values[i]);
-    entries[i].payload = DatumGetByteaPP(payloads.values[i]);
+    entries[i].payload = read_payload(arguments, payloads.values[i]);
+    bytes += payload_header_size + VARSIZE_ANY_EXHDR(entries[i].payload);
+  }
+  if (bytes > longest_batch) {
+    arguments.refuse(reasons::long_batch, longest_batch);
   }
   qsort(entries, static_cast<size_t>(idxs.count), sizeof *entries, compare_idx);
   for (int i = 1; i < idxs.count; ++i) {

@@ -15,6 +15,7 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/evidence.h"
+#include "pg_ext/engine/json_argument.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/lineage.h"
@@ -292,21 +293,6 @@ bool claim_one(FunctionCallInfo fcinfo, LastIdx* last, Refusal* refusal) {
   return owned;
 }
 
-// One {"key", "epoch"}.
-bool read_claim(const JsonbValue& element, OwnerCall* call) {
-  const JsonbValue* key = json_member(element, "key");
-  const JsonbValue* epoch = json_member(element, "epoch");
-  if (key == nullptr || key->type != jbvString || check_key(json_text(*key)) != NameFault::none ||
-      epoch == nullptr || !is_json_number(*epoch)) {
-    return false;
-  }
-  const ParsedNumber number = parse_decimal(json_digits(*epoch));
-  call->name.key = json_text(*key);
-  call->name.hash = record_hash(call->name.ns, call->name.key);
-  call->claimant.epoch = number.value;
-  return number.ok;
-}
-
 struct ClaimList {
   OwnerCall* calls = nullptr;
   LastIdx* last = nullptr;
@@ -314,29 +300,22 @@ struct ClaimList {
 };
 
 ClaimList read_claims(const Arguments& arguments, const OwnerCall& common) {
+  const auto take = [&](const JsonElement& element, OwnerCall* call) {
+    *call = common;
+    return take_claim(element, &call->name.key, &call->claimant.epoch);
+  };
   ClaimList list;
-  if (arguments.is_null(1)) {
-    arguments.refuse(reasons::bad_claims, 1);
-  }
-  const JsonArray claims(arguments.datum(1));
-  if (!claims.is_array()) {
-    arguments.refuse(reasons::bad_claims, 1);
-  }
-  const auto room = static_cast<size_t>(claims.count()) + 1;
-  list.calls = static_cast<OwnerCall*>(palloc_extended(sizeof(OwnerCall) * room, MCXT_ALLOC_HUGE));
-  list.last = static_cast<LastIdx*>(
-      palloc_extended(sizeof(LastIdx) * room, MCXT_ALLOC_HUGE | MCXT_ALLOC_ZERO));
+  list.calls = JsonList(arguments, 1, lists::claims).read<OwnerCall>(take, &list.count);
+  list.last = static_cast<LastIdx*>(palloc0(sizeof(LastIdx) * static_cast<size_t>(list.count + 1)));
   Assertions seen;
-  for (int i = 0; i < claims.count(); ++i) {
-    OwnerCall call = common;
-    if (!read_claim(*claims.at(i), &call)) {
-      arguments.refuse(reasons::bad_claims, i + 1);
-    }
-    if (seen.find(call.name) != nullptr) {
+  for (int i = 0; i < list.count; ++i) {
+    CHECK_FOR_INTERRUPTS();
+    OwnerCall* call = &list.calls[i];
+    call->name.hash = record_hash(call->name.ns, call->name.key);
+    if (seen.find(call->name) != nullptr) {
       arguments.refuse(reasons::repeated_claim, i + 1);
     }
-    seen.add(call.name, call.claimant, 0);
-    list.calls[list.count++] = call;
+    seen.add(call->name, call->claimant, 0);
   }
   return list;
 }

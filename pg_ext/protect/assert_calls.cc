@@ -5,11 +5,11 @@
 #include "core/base/name.h"
 #include "core/protect/protection.h"
 #include "pg_ext/base/clock.h"
-#include "pg_ext/base/json.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/json_argument.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/shard/space_change.h"
 #include "pg_ext/state/delegation_call.h"
@@ -44,25 +44,14 @@ struct KeyList {
 };
 
 KeyList read_keys(const Arguments& arguments, std::string_view ns) {
+  const auto take = [&](const JsonElement& element, RecordName* name) {
+    const Taken taken = take_key(element, &name->key);
+    name->ns = ns;
+    name->hash = taken.fault == nullptr ? record_hash(ns, name->key) : 0;
+    return taken;
+  };
   KeyList list;
-  if (arguments.is_null(1)) {
-    arguments.refuse(reasons::bad_keys, 0);
-  }
-  const JsonArray keys(arguments.datum(1));
-  if (!keys.is_array()) {
-    arguments.refuse(reasons::bad_keys, 0);
-  }
-  const auto size = sizeof(RecordName) * static_cast<size_t>(keys.count() + 1);
-  list.names = static_cast<RecordName*>(palloc_extended(size, MCXT_ALLOC_HUGE));
-  for (; list.count < keys.count(); ++list.count) {
-    RecordName name;
-    name.ns = ns;
-    if (!keys.text_at(list.count, &name.key) || check_key(name.key) != NameFault::none) {
-      arguments.refuse(reasons::bad_keys, list.count + 1);
-    }
-    name.hash = record_hash(name.ns, name.key);
-    list.names[list.count] = name;
-  }
+  list.names = JsonList(arguments, 1, lists::keys).read<RecordName>(take, &list.count);
   return list;
 }
 

@@ -1,9 +1,9 @@
 // fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
 #include "core/base/argument.h"
 #include "pg_ext/base/compat.h"
-#include "pg_ext/base/json.h"
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/failure.h"
+#include "pg_ext/engine/json_argument.h"
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/protect/protected_table.h"
@@ -19,6 +19,7 @@ extern "C" {
 #include "commands/tablecmds.h"
 #include "storage/lmgr.h"
 #include "utils/syscache.h"
+#include "utils/varlena.h"
 }
 
 namespace fence {
@@ -95,8 +96,28 @@ void check_own_protection(Relation part, Relation table) {
   }
 }
 
+// A name that exists as it is given comes before what it spells in SQL, such as "Id" or ID.
+void respell_column(Relation table, Protection* protection, int i) {
+  NameData* name = &protection->column[i];
+  List* parts = NIL;
+  if (find_column(table, NameStr(*name)) == InvalidAttrNumber &&
+      SplitIdentifierString(pstrdup(NameStr(*name)), '.', &parts) && list_length(parts) == 1 &&
+      find_column(table, static_cast<const char*>(linitial(parts))) != InvalidAttrNumber) {
+    namestrcpy(name, static_cast<const char*>(linitial(parts)));
+  }
+  for (int j = 0; j < i; ++j) {
+    if (strcmp(NameStr(*name), NameStr(protection->column[j])) == 0) {
+      ListFault fault;
+      Refusal refusal = fault.of_element(lists::key_columns, i, "is a duplicate");
+      refusal.ns = protection->ns;
+      raise_error(refusal);
+    }
+  }
+}
+
 void check_columns(Relation table, Protection* protection) {
   for (int i = 0; i < protection->columns; ++i) {
+    respell_column(table, protection, i);
     const char* name = NameStr(protection->column[i]);
     const AttrNumber attribute = find_column(table, name);
     if (attribute == InvalidAttrNumber) {
@@ -149,28 +170,22 @@ Oid relation_argument(const Arguments& arguments) {
 
 // A JSON array of different names.
 void read_key_columns(const Arguments& arguments, int argument, Protection* wanted) {
-  if (arguments.is_null(argument)) {
-    arguments.refuse(reasons::bad_key_columns);
-  }
-  const JsonArray names(arguments.datum(argument));
-  if (!names.is_array() || names.count() > most_key_columns) {
-    arguments.refuse(reasons::bad_key_columns);
-  }
-  for (int i = 0; i < names.count(); ++i) {
-    std::string_view name;
-    if (!names.text_at(i, &name) || name.empty() || name.size() >= NAMEDATALEN) {
-      arguments.refuse(reasons::bad_key_columns);
+  const auto take = [&](const JsonElement& element, std::string_view* name) {
+    Taken taken = take_name(element, name);
+    if (taken.fault != nullptr || name->size() >= NAMEDATALEN) {
+      return name->size() >= NAMEDATALEN ? Taken{"is longer than 63 bytes"} : taken;
     }
-    NameData* column = &wanted->column[i];
+    NameData* column = &wanted->column[wanted->columns];
     std::memset(column, 0, sizeof *column);
-    std::memcpy(column->data, name.data(), name.size());
-    for (int j = 0; j < i; ++j) {
-      if (strcmp(column->data, wanted->column[j].data) == 0) {
-        arguments.refuse(reasons::bad_key_columns);
+    std::memcpy(column->data, name->data(), name->size());
+    for (int i = 0; i < wanted->columns; ++i) {
+      if (strcmp(column->data, wanted->column[i].data) == 0) {
+        taken.fault = "is a duplicate";
       }
     }
-  }
-  wanted->columns = names.count();
+    return taken;
+  };
+  JsonList(arguments, argument, lists::key_columns).read<std::string_view>(take, &wanted->columns);
 }
 
 // (namespace, key_columns, key, by, subscriber)

@@ -33,7 +33,7 @@ FENCE_FUNCTION(fence_pg_register) {
   registration.id = name.id;
   registration.writer = arguments.writer(2);
   registration.address = arguments.name(3, reasons::bad_address);
-  const HeldShards previous = read_held_shards(arguments, 4);
+  const HeldShards previous = read_held_shards(arguments, 4, lists::previous);
   registration.previous = previous.shards;
   registration.previous_count = previous.count;
   begin_space_call(space);
@@ -114,7 +114,7 @@ FENCE_FUNCTION(fence_pg_renew) {
   RenewCall call;
   call.space = read_space_name(arguments);
   call.name = read_executor_name(arguments);
-  call.claimed = read_held_shards(arguments, 2);
+  call.claimed = read_held_shards(arguments, 2, lists::claimed);
   call.conflicts = read_conflicts(arguments, 3);
   begin_space_call(call.space);
   if (is_out_of_date(find_space(call.space)) || has_news(call)) {

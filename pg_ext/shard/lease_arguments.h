@@ -3,6 +3,7 @@
 #ifndef FENCE_PG_EXT_LEASE_ARGUMENTS_H
 #define FENCE_PG_EXT_LEASE_ARGUMENTS_H
 
+#include "core/shard/shard_report.h"
 #include "core/shard/shard_space.h"
 #include "pg_ext/engine/arguments.h"
 
@@ -23,7 +24,7 @@ struct HeldShards {
   int count = 0;
 };
 // [{"shard", "epoch"}]; NULL is empty.
-HeldShards read_held_shards(const Arguments& arguments, int argument);
+HeldShards read_held_shards(const Arguments& arguments, int argument, const ListRule& rule);
 
 struct Conflicts {
   Conflict* conflicts = nullptr;

@@ -64,11 +64,8 @@ bool may_in_space(std::string_view space, bool (*may)(std::string_view ns)) {
 }
 
 [[noreturn]] void deny(std::string_view space, const char* functions) {
-  char shown[6 * longest_name + 1];
-  TextSink sink(shown, sizeof shown);
-  put_for_client(space, &sink);
   ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                  errmsg("permission denied for shard space \"%s\"", shown),
+                  errmsg("permission denied for shard space %s", quoted_for_client(space)),
                   errhint("Ask an administrator to call %s for all namespaces, or for one that is "
                           "bound to this shard space.",
                           functions),

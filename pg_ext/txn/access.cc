@@ -94,11 +94,8 @@ bool may(std::string_view ns, Right right) {
 }
 
 void deny(std::string_view ns, const char* function) {
-  char shown[6 * longest_name + 1];
-  TextSink sink(shown, sizeof shown);
-  put_for_client(ns, &sink);
   ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-                  errmsg("permission denied for namespace \"%s\"", shown),
+                  errmsg("permission denied for namespace %s", quoted_for_client(ns)),
                   errhint("Ask an administrator to call %s.", function), errhidestmt(true),
                   errhidecontext(true)));  // the writer stands in both
 }

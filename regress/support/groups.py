@@ -19,6 +19,9 @@ GROUPS = {
         # These show that another test can fail, with a build or a model that is wrong.
         "*without_the_check*", "*without_a_check*", "*notices_a_wrong_rule*", "*two_builds*",
         "stress/test_soak.py*", "sqlite/newest/*",
+        # Gigabytes of arguments.
+        "*::test_what_users_bring_*", "*::test_large_input_*Bytes in*",
+        "*::test_large_input_*Entries in*", "*::test_large_input_*Keys in*",
         # One attempt for each allocation, step or byte. CI runs them under the sanitizers.
         "*::RepairMemory.*", "*::DoctorMemory.*", "*/MemoryAtUpgrade.*", "*::CancelledUpgrade.*",
         "*::CancelledInstall.*", "*::VerifyReading.finds_every*", "*::VerifyReading.survives*",
@@ -34,6 +37,7 @@ GROUPS = {
         "pg/view/test_lock_views.py*", "docs/test_demo_pg.py*",
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "pg/txn/test_large_claims.py*", "*::test_index_stays_sound_*",
+        "conformance/test_arguments.py*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
         "client/test_cli_memory.py*", "client/test_cli.py::test_modes_of_a_file*",

@@ -1,5 +1,6 @@
 // Administration: purge, reset and anchor.
 #include "core/base/argument.h"
+#include "core/base/escape.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
 #include "core/state/mode.h"
@@ -120,10 +121,13 @@ bool reset_locked(Connection* connection, const LogName& name, int64_t epoch, in
 }
 
 void log_reset(const LogName& name, int64_t before, int64_t epoch) noexcept {
-  sqlite3_log(SQLITE_NOTICE, "fence_reset: epoch %lld lowered to %lld, namespace %.*s, key %.*s",
-              static_cast<long long>(before), static_cast<long long>(epoch),
-              static_cast<int>(name.ns.size()), name.ns.data(), static_cast<int>(name.key.size()),
-              name.key.data());
+  char names[message_capacity];
+  TextSink sink(names, sizeof names);
+  put_escaped(name.ns, &sink);
+  sink.put(", key ");
+  put_escaped(name.key, &sink);
+  sqlite3_log(SQLITE_NOTICE, "fence_reset: epoch %lld lowered to %lld, namespace %s",
+              static_cast<long long>(before), static_cast<long long>(epoch), names);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "core/base/argument.h"
+#include "core/base/number.h"
 #include "core/state/lineage.h"
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/engine/arguments.h"
@@ -74,13 +75,37 @@ bool set_min_generation(Connection* connection, const int64_t* value, int64_t* n
   return true;
 }
 
+// Refuses what is not a number in the setting's range.
+bool read_value(sqlite3_value* given, std::string_view name, int64_t* value,
+                Failure* failure) noexcept {
+  static constexpr SettingRule of_connection[] = {
+      {"authorizer", 0, 0, 1}, {"defensive", 1, 0, 1}, {"min_generation", 0, 0, greatest_number}};
+  const SettingRule* rule = find_setting(name);
+  for (const SettingRule& one : of_connection) {
+    rule = name == one.name ? &one : rule;
+  }
+  if (rule == nullptr) {
+    return refuse(failure, reasons::setting_unknown);
+  }
+  Failure unused;
+  if (read_number(given, reasons::setting_out_of_range, value, &unused) &&
+      setting_in_range(*rule, *value)) {
+    return true;
+  }
+  char words[128];
+  sqlite3_snprintf(sizeof words, words, "%s must be an integer from %lld to %lld", rule->name,
+                   static_cast<long long>(rule->least), static_cast<long long>(rule->most));
+  Refusal refusal;
+  refusal.reason = &reasons::setting_out_of_range;
+  refusal.fault = words;
+  failure->refuse(refusal);
+  return false;
+}
+
 bool configure(Connection* connection, std::string_view name, const int64_t* value, int64_t* now,
                Failure* failure) noexcept {
   const bool is_authorizer = name == "authorizer";
   if (is_authorizer || name == "defensive") {
-    if (value != nullptr && *value > 1) {
-      return refuse(failure, reasons::setting_out_of_range);
-    }
     return is_authorizer ? switch_slot(connection, value, now)
                          : switch_defensive(connection, value, now);
   }
@@ -93,9 +118,6 @@ bool configure(Connection* connection, std::string_view name, const int64_t* val
   }
   if (value == nullptr) {
     return check_installed(connection, failure) && read_setting(connection, name, now, failure);
-  }
-  if (!setting_in_range(*rule, *value)) {
-    return refuse(failure, reasons::setting_out_of_range);
   }
   *now = *value;
   return write_stored(connection, *rule, *value, failure);
@@ -112,7 +134,7 @@ void fence_config(sqlite3_context* context, int count, sqlite3_value** values) {
   const CallScope scope(connection, &failure,
                         count > 1 ? WhenDoomed::refused : WhenDoomed::answered);
   if (!scope.entered() || !read_name(values[0], reasons::setting_unknown, &name, &failure) ||
-      (count > 1 && !read_number(values[1], reasons::setting_out_of_range, &value, &failure)) ||
+      (count > 1 && !read_value(values[1], name, &value, &failure)) ||
       !configure(connection, name, count > 1 ? &value : nullptr, &now, &failure)) {
     failure.raise(context);
     return;

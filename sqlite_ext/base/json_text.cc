@@ -1,7 +1,5 @@
 #include "sqlite_ext/base/json_text.h"
 
-#include <cstring>
-
 namespace fence {
 
 namespace {
@@ -31,33 +29,6 @@ void JsonResult::finish() noexcept {
   sqlite3_result_text(context_, sqlite3_str_finish(text_), size, sqlite3_free);
   sqlite3_result_subtype(context_, json_subtype);
   text_ = nullptr;
-}
-
-bool is_json_array(std::string_view json) noexcept {
-  for (const char c : json) {
-    if (c != ' ' && c != '\t' && c != '\n' && c != '\r') {
-      return c == '[';
-    }
-  }
-  return false;
-}
-
-bool has_nul(std::string_view json) noexcept {
-  static const char escaped[] = "\\u0000";
-  constexpr size_t size = sizeof escaped - 1;
-  for (size_t i = 0; i < json.size(); ++i) {
-    if (json[i] == '\0') {
-      return true;
-    }
-    if (json[i] != '\\') {
-      continue;
-    }
-    if (json.size() - i >= size && std::memcmp(json.data() + i, escaped, size) == 0) {
-      return true;
-    }
-    ++i;  // a backslash of its own, or another escape
-  }
-  return false;
 }
 
 }  // namespace fence

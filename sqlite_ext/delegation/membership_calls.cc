@@ -9,6 +9,7 @@
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/json_argument.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -26,38 +27,18 @@ bool read_epoch(sqlite3_value* value, int64_t* epoch, Failure* failure) noexcept
 }
 
 // A JSON array of names.
-bool read_names(Connection* connection, sqlite3_value* value, const Reason& fault, Arena* arena,
+bool read_names(Connection* connection, sqlite3_value* value, const ListRule& rule, Arena* arena,
                 NameList* names, Failure* failure) noexcept {
-  std::string_view json;
   TextList list;
-  if (sqlite3_value_type(value) != SQLITE_TEXT) {
-    return refuse(fault, 0, failure);
-  }
-  if (!read_bytes(value, fault, &json, failure) ||
-      !read_texts(connection, json, arena, &list, failure)) {
+  if (!read_list(connection, value, rule, take_name, arena, &list, failure)) {
     return false;
   }
-  const bool is_array = !list.fault.known || list.fault.value > 0;
-  for (int64_t i = 0; is_array && i < list.count; ++i) {
-    if (i == most_members || check_name(list.texts[i]) != NameFault::none) {
-      list.fault = i + 1;  // at or before the one that is known
-      break;
-    }
-  }
-  if (list.fault.known) {
-    return refuse(fault, list.fault.value, failure);
-  }
-  const auto count = static_cast<int>(list.count);
-  auto* sorted = arena->make<std::string_view>(static_cast<size_t>(count) + 1);
-  auto* packed = static_cast<char*>(arena->allocate(packed_room(count) + 1));
-  if (sorted == nullptr || packed == nullptr) {
+  auto* packed = static_cast<char*>(arena->allocate(packed_room(list.count) + 1));
+  if (packed == nullptr) {
     failure->out_of_memory();
     return false;
   }
-  for (int i = 0; i < count; ++i) {
-    sorted[i] = list.texts[i];
-  }
-  *names = pack_names(sorted, count, packed);
+  *names = pack_names(list.items, list.count, packed);
   return true;
 }
 
@@ -66,8 +47,8 @@ bool read_membership(Connection* connection, int count, sqlite3_value** values, 
                      Membership* wanted, Failure* failure) noexcept {
   wanted->any_node = count < 3 || sqlite3_value_type(values[2]) == SQLITE_NULL;
   return read_epoch(values[0], &wanted->epoch, failure) &&
-         read_names(connection, values[1], reasons::bad_homes, arena, &wanted->homes, failure) &&
-         (wanted->any_node || read_names(connection, values[2], reasons::bad_participants, arena,
+         read_names(connection, values[1], lists::homes, arena, &wanted->homes, failure) &&
+         (wanted->any_node || read_names(connection, values[2], lists::participants, arena,
                                          &wanted->participants, failure));
 }
 

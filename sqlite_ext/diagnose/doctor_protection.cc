@@ -151,12 +151,11 @@ bool ProtectionDoctor::look_at_changed(const ProtectionRow& row) noexcept {
   }
   TextList columns;
   bool possible = false;
-  if (!read_key_columns(connection_, row.stored.key_columns, &arena_, &columns, &possible,
-                        failure_)) {
+  if (!read_stored_columns(connection_, row.stored.key_columns, &arena_, &columns, &possible,
+                           failure_)) {
     return false;
   }
-  possible &= row.possible &&
-              judge_key_choice(row.stored.key.known, static_cast<int>(columns.count)) == nullptr;
+  possible &= row.possible && judge_key_choice(row.stored.key.known, columns.count) == nullptr;
   TableState state;
   if (possible && !state.read(connection_, row, file_, schema_, failure_)) {
     return false;

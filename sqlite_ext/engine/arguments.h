@@ -83,19 +83,6 @@ bool read_claimant(sqlite3_value** values, OwnerCall* call, Failure* failure,
 // For calls that need an epoch in every mode: ZF012 where it is NULL.
 bool check_epoch_given(const OwnerCall& call, Failure* failure) noexcept;
 
-// The texts of a JSON array.
-
-struct TextList {
-  const std::string_view* texts = nullptr;
-  int64_t count = 0;
-  // The first element that is no text, or has a NUL, from 1; 0: it is no JSON array at all.
-  Maybe<int64_t> fault;
-};
-
-// Reads them into an arena. Where list->fault is known the rest is not read. False: failed.
-bool read_texts(Connection* connection, std::string_view json, Arena* arena, TextList* list,
-                Failure* failure, Sql elements = Sql::texts) noexcept;
-
 }  // namespace fence
 
 #endif

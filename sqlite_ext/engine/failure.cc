@@ -3,6 +3,7 @@
 #include <cstring>
 #include <new>
 
+#include "core/base/escape.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/sqlite.h"
 #include "sqlite_ext/engine/clock.h"
@@ -73,7 +74,7 @@ void Failure::pass_on(sqlite3* db, int rc) noexcept {
   const int extended = sqlite3_extended_errcode(db);
   rc_ = (extended & 0xff) == (rc & 0xff) ? extended : rc;
   TextSink sink(message_, sizeof message_);
-  sink.put(sqlite3_errmsg(db));
+  put_escaped(sqlite3_errmsg(db), &sink);  // it may name a table or column
   if (rc_ == SQLITE_BUSY_SNAPSHOT) {
     sink.put(
         ": this transaction or unfinished SELECT has an outdated snapshot and cannot write; run "

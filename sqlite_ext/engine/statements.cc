@@ -9,9 +9,6 @@ namespace fence {
 namespace {
 
 // Every table is named with its schema: a TEMP table of the same name is not ours.
-// The elements of a JSON array. From 3.42 on json_each() reads JSON5 as well; json_valid() knows
-// JSON only. Before that it says no where memory runs out, too: a second time that is an error.
-#define FROM_ELEMENTS " FROM json_each(iif(json_valid(?1) OR json_valid(?1), ?1, '['))"
 
 #define DELEGATION_ROWS                                                          \
   "SELECT scope, key, holder, epoch, incarnation, first, counter, deadline_ms, " \
@@ -116,13 +113,6 @@ constexpr const char* texts[] = {
     "SELECT value FROM main.fence_setting_v1 WHERE name = +?1",
     "INSERT INTO main.fence_setting_v1(name, value) VALUES (?1, ?2)",
     "UPDATE main.fence_setting_v1 SET value = ?2 WHERE name = +?1",
-    "SELECT type = 'object' AND json_type(value, '$.key') = 'text'"
-    " AND json_type(value, '$.epoch') IN ('integer', 'real', 'text'),"
-    " json_extract(value, '$.key'), json_extract(value, '$.epoch'), value" FROM_ELEMENTS,
-    "SELECT type = 'text', value" FROM_ELEMENTS,
-    // An integer beyond 64 bits has the type 'integer' and a REAL value.
-    "SELECT type IN ('text', 'integer') AND typeof(value) = type,"
-    " CAST(value AS TEXT)" FROM_ELEMENTS,
     "SELECT relation, namespace, key_columns, key, authority, subscriber, seal"
     " FROM main.fence_protected_v1 ORDER BY relation",
     "INSERT INTO main.fence_protected_v1(relation, namespace, key_columns, key, authority,"
@@ -156,11 +146,6 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_executor_v1 SET writer = ?3, address = ?4, tenure = ?5, deadline_ms = ?6,"
     " replacements = ?7, replaced_ms = ?8, seal = ?9 WHERE space = +?1 AND executor = +?2",
     "DELETE FROM main.fence_executor_v1 WHERE space = +?1 AND executor = +?2",
-    "SELECT type = 'object', json_type(value, '$.shard') IN ('integer', 'real', 'text')"
-    " AND json_type(value, '$.epoch') IN ('integer', 'real', 'text', 'null'),"
-    " json_extract(value, '$.shard'), json_extract(value, '$.epoch'),"
-    " json_type(value, '$.other_writer'), value" FROM_ELEMENTS,
-    "SELECT type IN ('integer', 'real', 'text'), value" FROM_ELEMENTS,
     "SELECT key, epoch FROM main.fence_meta_v1 WHERE namespace = +?1",
     "SELECT c.format, c.seal_key, c.generation, h.name, h.epoch, h.active, h.homes, h.participants,"
     " h.ring, h.protocol, h.seal, l.incarnation, l.counter, l.clean, l.began_ms, l.boot, l.file,"

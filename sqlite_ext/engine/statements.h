@@ -50,9 +50,6 @@ enum class Sql : unsigned char {
   read_setting,
   insert_setting,
   update_setting,
-  claims,  // the elements of a JSON array of claims
-  texts,   // the elements of a JSON array of texts
-  keys,    // likewise, of texts and integers
   protections,
   insert_protection,
   update_protection,
@@ -70,8 +67,6 @@ enum class Sql : unsigned char {
   insert_executor,
   update_executor,
   delete_executor,
-  reported,   // the elements of a JSON array of shards with their epochs
-  numbers,    // the elements of a JSON array of numbers
   epochs,     // the keys of a namespace with the epochs of their records
   read_home,  // control row, home and life
   insert_home,

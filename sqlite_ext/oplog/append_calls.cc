@@ -5,9 +5,11 @@
 
 #include "core/base/argument.h"
 #include "core/base/layer.h"
+#include "core/base/limit.h"
 #include "core/oplog/append.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/json_argument.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/oplog/append.h"
 
@@ -36,6 +38,7 @@ class Batch {
   Connection* connection_;
   NewEntry* entries_ = nullptr;
   int64_t count_ = 0;
+  ListFault fault_;
 };
 
 bool Batch::read_idxs(std::string_view idxs, Failure* failure) noexcept {
@@ -45,6 +48,10 @@ bool Batch::read_idxs(std::string_view idxs, Failure* failure) noexcept {
   Step step = Step::value;
   while ((step = array.next(&idx)) == Step::value) {
     if (!check_interrupt(connection_, count_, failure)) {
+      return false;
+    }
+    if (count_ == most_batch_entries) {
+      failure->refuse(reasons::many_entries, most_batch_entries);
       return false;
     }
     if (count_ == capacity) {
@@ -60,11 +67,18 @@ bool Batch::read_idxs(std::string_view idxs, Failure* failure) noexcept {
     entry.idx = idx;
     entries_[count_++] = entry;
   }
-  if (step == Step::fault) {
-    failure->refuse(array.opened() ? reasons::bad_idxs : reasons::idxs_no_array, count_ + 1);
-    return false;
+  if (step != Step::fault) {
+    return true;
   }
-  return true;
+  // A fault of syntax, such as a trailing comma, is not an element's.
+  JsonShape shape;
+  const Refusal syntax = check_json_list(idxs, lists::idxs, &shape, &fault_);
+  if (syntax.refused()) {
+    failure->refuse(syntax);
+  } else {
+    failure->refuse(reasons::bad_idxs, count_ + 1);
+  }
+  return false;
 }
 
 bool Batch::read_payloads(std::string_view frames, Failure* failure) noexcept {
@@ -155,8 +169,11 @@ bool read_expected_last(sqlite3_value* value, Maybe<int64_t>* expected, Failure*
 bool read_batch(int count, sqlite3_value** values, AppendCall* call, Batch* batch,
                 Failure* failure) noexcept {
   std::string_view idxs;
-  if (sqlite3_value_type(values[4]) != SQLITE_TEXT || !read_payload(values[4], &idxs, failure)) {
-    failure->refuse(reasons::idxs_no_array);
+  if (!read_json(values[4], &idxs, failure)) {
+    return false;
+  }
+  if (static_cast<size_t>(sqlite3_value_bytes(values[5])) > longest_batch) {
+    failure->refuse(reasons::long_batch, longest_batch);
     return false;
   }
   std::string_view frames;
@@ -227,7 +244,12 @@ void fence_blobs(sqlite3_context* context, int count, sqlite3_value** values) {
       failure.raise(context);
       return;
     }
-    size += 4 + payload.size();
+    size += payload_header_size + payload.size();
+    if (size > longest_batch) {
+      failure.refuse(reasons::long_batch, longest_batch);
+      failure.raise(context);
+      return;
+    }
   }
   auto* frames = static_cast<unsigned char*>(sqlite3_malloc64(size + 1));
   if (frames == nullptr) {

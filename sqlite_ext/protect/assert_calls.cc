@@ -12,6 +12,7 @@
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/json_argument.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/state/shard_store.h"
 #include "sqlite_ext/txn/transaction.h"
@@ -80,28 +81,21 @@ bool assert_key(Connection* connection, const OwnerCall& call, Failure* failure)
          remember_epoch(connection, call, failure);
 }
 
-bool read_keys(Connection* connection, sqlite3_value* value, Sql elements, Arena* arena,
-               TextList* keys, Failure* failure) noexcept {
-  std::string_view json;
-  if (sqlite3_value_type(value) != SQLITE_TEXT) {
-    failure->refuse(reasons::bad_keys, 0);
-    return false;
+// An integer is the key with its decimal text.
+Taken take_key_or_integer(const JsonElement& element, Arena* arena,
+                          std::string_view* key) noexcept {
+  if (element.value.kind == JsonValue::Kind::text) {
+    return take_key(element, key);
   }
-  if (!read_bytes(value, reasons::bad_keys, &json, failure) ||
-      !read_texts(connection, json, arena, keys, failure, elements)) {
-    return false;
+  if (!element.value.integer.known) {
+    return {"is not a string or a 64-bit integer"};
   }
-  const bool is_array = !keys->fault.known || keys->fault.value > 0;
-  for (int64_t i = 0; is_array && i < keys->count; ++i) {
-    if (check_key(keys->texts[i]) != NameFault::none) {
-      keys->fault = i + 1;  // at or before the one that is known
-      break;
-    }
-  }
-  if (keys->fault.known) {
-    failure->refuse(reasons::bad_keys, keys->fault.value);
-  }
-  return !keys->fault.known;
+  KeyDigits digits;
+  TextSink sink(digits, sizeof digits);
+  sink.put_number(element.value.integer.value);
+  const char* copy = arena->copy({digits, sink.size()});
+  *key = {copy, copy == nullptr ? 0 : sink.size()};
+  return {};
 }
 
 // Named by the call where no key is to blame.
@@ -112,7 +106,7 @@ bool assert_many(Connection* connection, OwnerCall* call, const TextList& keys,
   }
   // First what is ZF012 of any of them, which comes before whose they are.
   for (int64_t i = 0; i < keys.count; ++i) {
-    call->name.key = keys.texts[i];
+    call->name.key = keys.items[i];
     if (!check_interrupt(connection, i, failure) || !check_epoch_used(connection, *call, failure)) {
       return false;
     }
@@ -124,7 +118,7 @@ bool assert_many(Connection* connection, OwnerCall* call, const TextList& keys,
   AssertedKeys* asserted = &connection->transaction.keys;
   const size_t before = asserted->size();
   for (int64_t i = 0; i < keys.count; ++i) {
-    call->name.key = keys.texts[i];
+    call->name.key = keys.items[i];
     if (!assert_key(connection, *call, failure)) {
       asserted->shrink_to(before);
       return false;
@@ -226,16 +220,19 @@ void fence_assert(sqlite3_context* context, int, sqlite3_value** values) {
 namespace {
 
 // (namespace, keys, epoch, writer): all of them or none.
-void assert_array(sqlite3_context* context, sqlite3_value** values, Sql elements) noexcept {
+void assert_array(sqlite3_context* context, sqlite3_value** values, bool with_integers) noexcept {
   Connection* connection = connection_of(context);
   Arena arena;
   TextList keys;
   OwnerCall call;
   Failure failure;
   const CallScope scope(connection, &failure);
+  const auto take = [&](const JsonElement& element, std::string_view* key) {
+    return with_integers ? take_key_or_integer(element, &arena, key) : take_key(element, key);
+  };
   const auto read = [&] {
     return read_name(values[0], reasons::bad_namespace, &call.name.ns, &failure) &&
-           read_keys(connection, values[1], elements, &arena, &keys, &failure) &&
+           read_list(connection, values[1], lists::keys, take, &arena, &keys, &failure) &&
            read_claimant(values + 2, &call, &failure);
   };
   if (!scope.entered() || !read() || !assert_many(connection, &call, keys, &failure)) {
@@ -247,11 +244,11 @@ void assert_array(sqlite3_context* context, sqlite3_value** values, Sql elements
 }  // namespace
 
 void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
-  assert_array(context, values, Sql::texts);
+  assert_array(context, values, false);
 }
 
 void fence_assert_keys(sqlite3_context* context, int, sqlite3_value** values) {
-  assert_array(context, values, Sql::keys);
+  assert_array(context, values, true);
 }
 
 // fence_key: the text of a key of several columns.

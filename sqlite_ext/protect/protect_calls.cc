@@ -8,6 +8,7 @@
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/protect/spelled_name.h"
 #include "sqlite_ext/state/home_store.h"
 #include "sqlite_ext/state/shard_store.h"
 #include "sqlite_ext/txn/write_scope.h"
@@ -53,20 +54,11 @@ bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* fa
   return is_utf8(*relation) || refuse(reasons::relation_not_utf8, "", failure);
 }
 
-// A JSON array of different names.
 bool read_columns(Connection* connection, sqlite3_value* value, ProtectCall* call,
                   Failure* failure) noexcept {
-  std::string_view json;
-  if (sqlite3_value_type(value) != SQLITE_TEXT ||
-      !read_bytes(value, reasons::bad_key_columns, &json, failure)) {
-    return refuse(reasons::bad_key_columns, "", failure);
-  }
-  bool sound = false;
-  if (!read_key_columns(connection, json, &call->arena, &call->columns, &sound, failure)) {
-    return false;
-  }
-  call->wanted.key_columns = json;
-  return sound || refuse(reasons::bad_key_columns, "", failure);
+  return read_json(value, &call->wanted.key_columns, failure) &&
+         read_key_columns(connection, call->wanted.key_columns, &call->arena, &call->columns,
+                          failure);
 }
 
 // (by, subscriber), of which the call may have none.
@@ -105,7 +97,7 @@ bool read_call(Connection* connection, int count, sqlite3_value** values, Protec
     }
     wanted->key = key;
   }
-  const Reason* reason = judge_key_choice(wanted->key.known, static_cast<int>(call->columns.count));
+  const Reason* reason = judge_key_choice(wanted->key.known, call->columns.count);
   return reason == nullptr ? read_policies(count, values, call, failure)
                            : refuse(*reason, "", failure);
 }
@@ -243,7 +235,9 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   if (!read_control(connection, &control, failure) || !check_protects(control, failure) ||
       !read_protections(connection, control, &call->arena, &rows, failure) ||
       !schema.read(connection, failure) ||
-      !shape.read(connection, call->wanted.relation, nullptr, failure) ||
+      !(call->replayed ? shape.read(connection, call->wanted.relation, nullptr, failure)
+                       : read_spelled_table(connection, &call->wanted, &call->columns, &shape,
+                                            &call->arena, failure)) ||
       !sql.make(connection, call->wanted, shape, identity_of(control.seal_key), failure)) {
     return false;
   }
@@ -282,6 +276,18 @@ bool unprotect_locked(Connection* connection, std::string_view relation, Arena* 
     return false;
   }
   const ProtectionRow* row = find_protection(rows, relation);
+  if (row == nullptr) {
+    // A table of exactly that name must not make another one lose its protection.
+    TableShape named;
+    if (!named.read(connection, relation, nullptr, failure)) {
+      return false;
+    }
+    row = named.exists() ? nullptr : find_protection(rows, spelled_table(relation, arena));
+  }
+  if (arena->failed()) {
+    failure->out_of_memory();
+    return false;
+  }
   if (row == nullptr) {
     return refuse_about(reasons::not_protected, shortened_name(relation), arena, failure);
   }

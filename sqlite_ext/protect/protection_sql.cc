@@ -66,15 +66,17 @@ const char* ProtectionSql::put_words(const char* format, std::string_view name) 
 
 bool ProtectionSql::take_columns(Connection* connection, Failure* failure) noexcept {
   TextList names;
-  if (!read_texts(connection, protection_->key_columns, &arena_, &names, failure)) {
+  bool sound = false;
+  if (!read_stored_columns(connection, protection_->key_columns, &arena_, &names, &sound,
+                           failure)) {
     return false;
   }
   sqlite3_str* json = sqlite3_str_new(connection->db);
-  for (int64_t i = 0; i < names.count && i < most_key_columns && fault_ == nullptr; ++i) {
-    const int column = shape_->find_column(names.texts[i]);
+  for (int64_t i = 0; i < names.count && fault_ == nullptr; ++i) {
+    const int column = shape_->find_column(names.items[i]);
     if (column < 0) {
-      lost_column_ = names.texts[i];
-      fault_ = put_words("column %.*s does not exist", names.texts[i]);
+      lost_column_ = names.items[i];
+      fault_ = put_words("column %.*s does not exist", names.items[i]);
     } else if (shape_->column(column).generated) {
       fault_ =
           put_words("its key column \"%.*s\" is a generated column", shape_->column(column).name);

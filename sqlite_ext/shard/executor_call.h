@@ -4,10 +4,12 @@
 
 #include "core/base/writer.h"
 #include "core/shard/shard.h"
+#include "core/shard/shard_report.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/json_argument.h"
 #include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
@@ -34,30 +36,17 @@ bool take_answer(const LoadedSpace& loaded, int self, Arena* arena, LeaseAnswer*
 // The JSON arrays of a call about shards: what an executor says it holds, what it was refused,
 // which shards it gives up.
 
-struct Connection;
+using HeldList = ItemList<HeldShard>;
+using ConflictList = ItemList<Conflict>;
+using ShardList = ItemList<int>;
 
-struct HeldList {
-  HeldShard* items = nullptr;
-  int count = 0;
-};
-struct ConflictList {
-  Conflict* items = nullptr;
-  int count = 0;
-};
-struct ShardList {
-  int* items = nullptr;
-  int count = 0;
-};
-
-// Each reads a value of a call into an arena; NULL is an empty array. ZF010 for what is no array of
-// such elements. Left out are elements with a number that cannot be: a report must not fail a
-// renewal.
-bool read_held(Connection* connection, sqlite3_value* value, Arena* arena, HeldList* list,
-               Failure* failure) noexcept;
-bool read_conflicts(Connection* connection, sqlite3_value* value, Arena* arena, ConflictList* list,
-                    Failure* failure) noexcept;
-bool read_shard_list(Connection* connection, sqlite3_value* value, Arena* arena, ShardList* list,
-                     Failure* failure) noexcept;
+// As read_list, but NULL is an empty array.
+template <typename Item, typename Take>
+bool read_report(Connection* connection, sqlite3_value* value, const ListRule& rule, Take take,
+                 Arena* arena, ItemList<Item>* list, Failure* failure) noexcept {
+  return sqlite3_value_type(value) == SQLITE_NULL ||
+         read_list(connection, value, rule, take, arena, list, failure);
+}
 
 }  // namespace fence
 

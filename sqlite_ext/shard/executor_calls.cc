@@ -81,7 +81,8 @@ bool read_register(Connection* connection, int count, sqlite3_value** values, Ar
   if (!read_executor_call(values, &call->executor, failure) ||
       !read_writer(values[2], &call->wanted.writer, failure) ||
       !read_name(values[3], reasons::bad_address, &call->wanted.address, failure) ||
-      (count > 4 && !read_held(connection, values[4], arena, &call->previous, failure))) {
+      (count > 4 && !read_report(connection, values[4], lists::previous, take_held, arena,
+                                 &call->previous, failure))) {
     return false;
   }
   call->wanted.id = call->executor.id;
@@ -126,9 +127,8 @@ void shard_release(sqlite3_context* context, int, sqlite3_value** values) {
   const CallScope scope(connection, &failure);
   const auto read = [&] {
     return read_executor_call(values, &call, &failure) &&
-           (sqlite3_value_type(values[2]) != SQLITE_NULL ||
-            refuse(reasons::bad_shard_list, &failure)) &&
-           read_shard_list(connection, values[2], &arena, &list, &failure);
+           read_list(connection, values[2], lists::shards, take_shard_number, &arena, &list,
+                     &failure);
   };
   const auto act = [&](LoadedSpace* loaded, Failure* refused) {
     ShardSpace* space = &loaded->space;

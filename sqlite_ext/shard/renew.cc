@@ -26,8 +26,10 @@ struct RenewCall {
 bool read_renew(Connection* connection, int count, sqlite3_value** values, Arena* arena,
                 RenewCall* call, Failure* failure) noexcept {
   return read_executor_call(values, &call->executor, failure) &&
-         (count < 3 || read_held(connection, values[2], arena, &call->claimed, failure)) &&
-         (count < 4 || read_conflicts(connection, values[3], arena, &call->fenced, failure));
+         (count < 3 || read_report(connection, values[2], lists::claimed, take_held, arena,
+                                   &call->claimed, failure)) &&
+         (count < 4 || read_report(connection, values[3], lists::fenced, take_conflict, arena,
+                                   &call->fenced, failure));
 }
 
 // What a renewal looks at: the lease, and the shards that are its own.

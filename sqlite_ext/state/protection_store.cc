@@ -163,18 +163,25 @@ bool remove_protections(Connection* connection, const ProtectionRow* rows, std::
 }
 
 bool read_key_columns(Connection* connection, std::string_view json, Arena* arena,
-                      TextList* columns, bool* sound, Failure* failure) noexcept {
-  if (!read_texts(connection, json, arena, columns, failure)) {
-    return false;
-  }
-  *sound = !columns->fault.known && columns->count <= most_key_columns;
-  for (int64_t i = 0; *sound && i < columns->count; ++i) {
-    *sound = check_name(columns->texts[i]) == NameFault::none;
-    for (int64_t j = 0; *sound && j < i; ++j) {
-      *sound = sqlite3_stricmp(columns->texts[i].data(), columns->texts[j].data()) != 0;
+                      TextList* columns, Failure* failure) noexcept {
+  const auto take = [&](const JsonElement& element, std::string_view* name) {
+    Taken taken = take_name(element, name);
+    for (int i = 0; taken.fault == nullptr && i < columns->count; ++i) {
+      taken.fault = same_name(columns->items[i], *name) ? "is a duplicate" : nullptr;
     }
+    return taken;
+  };
+  return read_list(connection, json, lists::key_columns, take, arena, columns, failure);
+}
+
+bool read_stored_columns(Connection* connection, std::string_view json, Arena* arena,
+                         TextList* columns, bool* sound, Failure* failure) noexcept {
+  Failure fault;
+  *sound = read_key_columns(connection, json, arena, columns, &fault);
+  if (arena->failed()) {
+    failure->out_of_memory();
   }
-  return true;
+  return !arena->failed();
 }
 
 }  // namespace fence

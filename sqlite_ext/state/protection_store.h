@@ -4,6 +4,7 @@
 
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/json_argument.h"
 #include "sqlite_ext/state/control_store.h"
 
 namespace fence {
@@ -41,9 +42,12 @@ bool remove_protection(Connection* connection, std::string_view relation,
 bool remove_protections(Connection* connection, const ProtectionRow* rows, std::string_view table,
                         const ProtectionRow* kept, Failure* failure) noexcept;
 
-// Reads the columns of a key. sound: they are a JSON array of different names.
+// Reads the columns of a key, a JSON array of different names.
 bool read_key_columns(Connection* connection, std::string_view json, Arena* arena,
-                      TextList* columns, bool* sound, Failure* failure) noexcept;
+                      TextList* columns, Failure* failure) noexcept;
+// The same where anything else is no error, but makes *sound false.
+bool read_stored_columns(Connection* connection, std::string_view json, Arena* arena,
+                         TextList* columns, bool* sound, Failure* failure) noexcept;
 
 }  // namespace fence
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/base/argument.h"
+#include "core/base/json_list.h"
 #include "core/base/name.h"
 #include "core/base/refusal.h"
 #include "core/delegation/delegation.h"
@@ -49,9 +50,9 @@ const Reason* const all_reasons[] = {
     &reasons::bad_payload,
     &reasons::bad_expected_last,
     &reasons::bad_range,
-    &reasons::bad_claims,
+    &lists::claims.reason,
     &reasons::repeated_claim,
-    &reasons::idxs_no_array,
+    &lists::idxs.reason,
     &reasons::bad_idxs,
     &reasons::bad_frames,
     &reasons::repeated_idx,

@@ -133,7 +133,7 @@ EXCEPTION WHEN OTHERS THEN
 END
 $$;
 SELECT try_column(name) FROM unnest(ARRAY['nullable', 'ch', 'num', 'ts', 'js', 'by', 'dom', 'en', 'ar', 'f8', 'nm', 'dt', 'od', 'cs',
-  'Quoted "name', 'missing', 'OK', 'ctid', 'tableoid', 'xmin']) AS name;
+  'Quoted "name', 'missing', '"OK"', 'ctid', 'tableoid', 'xmin']) AS name;
 SELECT count(*) FROM fence_protected WHERE relation = 'odd'::regclass;
 SELECT fence_protect('odd', 'pk', '["ok", "nullable"]');
 SELECT try_column('ok');

@@ -204,14 +204,14 @@ TEST_F(AppendMany, says_which_element_is_no_idx_or_that_there_is_no_array) {
     return message.substr(0, message.find(';'));
   };
   for (const char* none : {"''", "'abc'", "'{}'", "'7'", "7", "NULL", "x'5b335d'"}) {
-    EXPECT_EQ(said(none), "ZF010 out_of_range: idxs is not a JSON array of integers") << none;
+    EXPECT_EQ(said(none), "ZF010 out_of_range: idxs is not a JSON array") << none;
   }
-  for (const char* first : {"'['", "'[x]'", "'[-1]'", "' [,3]'", "'[3'"}) {
-    EXPECT_EQ(said(first), "ZF010 out_of_range: element 1 of idxs is not a valid idx") << first;
-  }
-  for (const char* second : {"'[3,]'", "'[3,x]'", "'[3]x'"}) {
-    EXPECT_EQ(said(second), "ZF010 out_of_range: element 2 of idxs is not a valid idx") << second;
-  }
+  EXPECT_EQ(said("'[-1]'"), "ZF010 out_of_range: element 1 of idxs is not a valid idx");
+  EXPECT_EQ(said("'[3,1.5]'"), "ZF010 out_of_range: element 2 of idxs is not a valid idx");
+  EXPECT_EQ(said("'[3,]'"), "ZF010 out_of_range: idxs has a trailing comma at byte 3");
+  EXPECT_EQ(said("'[3,x]'"), "ZF010 out_of_range: idxs is not valid JSON at byte 4");
+  EXPECT_EQ(said("'[3'"), "ZF010 out_of_range: idxs ends unexpectedly at byte 3");
+  EXPECT_EQ(said("'[3]x'"), "ZF010 out_of_range: idxs has more text after the array at byte 4");
 }
 
 TEST_F(AppendMany, refuses_a_repeated_idx_before_anything_is_written) {

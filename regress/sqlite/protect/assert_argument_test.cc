@@ -22,11 +22,11 @@ class AssertArgument : public ProtectedTable {
     EXPECT_REFUSED(db, set("mine", 9), "ZF005", auth);
     EXPECT_OK(db, "COMMIT");
   }
-  void expect_keys_refused(const std::string& json, int element) {
+  void expect_keys_refused(const std::string& json, const std::string& words) {
     SCOPED_TRACE(json.substr(0, 100));
     expect_refused("fence_assert_many",
                    {Value::text("n"), Value::text(json), Value::integer(1), Value::text(w1)},
-                   "element " + std::to_string(element) + " of keys is not a valid key");
+                   words);
   }
   void expect_asserts(const std::string& function, const std::vector<Value>& values,
                       const std::string& key = "mine") {
@@ -79,9 +79,9 @@ TEST_F(AssertArgument, epoch_comes_in_the_spellings_of_drivers) {
         Value::text(""), Value::text("9223372036854775808"), Value::blob("1"),
         Value::text(std::string("1\0", 2))}) {
     expect_refused("fence_assert", {n, mine, epoch, me},
-                   "epoch is not an integer in the valid range");
+                   "epoch must be an integer from 0 to 9223372036854775807");
     expect_refused("fence_assert_many", {n, Value::text("[\"mine\"]"), epoch, me},
-                   "epoch is not an integer in the valid range");
+                   "epoch must be an integer from 0 to 9223372036854775807");
   }
 }
 
@@ -108,25 +108,30 @@ TEST_F(AssertArgument, M8_writer_is_the_writer_and_nothing_that_can_be_read) {
 TEST_F(AssertArgument, keys_are_a_json_array_of_keys) {
   for (const Value& value :
        {Value::null(), Value::integer(1), Value::real(1.5), Value::blob("[\"mine\"]")}) {
-    expect_refused("fence_assert_many", {n, value, one, me},
-                   "element 0 of keys is not a valid key");
+    expect_refused("fence_assert_many", {n, value, one, me}, "keys is not a JSON array");
   }
-  for (const std::string json :
-       {"", " ", "[", "[\"mine\"", "[\"mine\"]]", "[\"mine\",]", "[,\"mine\"]", "[\"mine\"] x",
-        "{}", "\"mine\"", "null", "7", "mine", "[mine]"}) {
-    expect_keys_refused(json, 0);
+  for (const std::string json : {"", " ", "{}", "\"mine\"", "null", "7", "mine"}) {
+    expect_keys_refused(json, "keys is not a JSON array");
   }
-  expect_keys_refused(R"(["mine", 7])", 2);
-  expect_keys_refused(R"([7, "mine"])", 1);
-  expect_keys_refused(R"(["mine", null])", 2);
-  expect_keys_refused(R"(["mine", true, 7])", 2);
-  expect_keys_refused(R"([["mine"], "mine"])", 1);
-  expect_keys_refused(R"(["mine", {"a": "mine", "b": "mine"}, 7])", 2);
-  expect_keys_refused(R"(["mine", "", 7])", 2);
-  expect_keys_refused("[\"mine\", \"" + std::string(1025, 'k') + "\"]", 2);
-  expect_keys_refused("[\"mine\", \"\xff\"]", 2);
-  expect_keys_refused(R"(["mine", "\ud800"])", 2);
-  expect_keys_refused(std::string(900, '[') + std::string(900, ']'), 1);
+  expect_keys_refused("[", "keys ends unexpectedly at byte 2");
+  expect_keys_refused(R"(["mine")", "keys ends unexpectedly at byte 8");
+  expect_keys_refused(R"(["mine"]])", "keys has more text after the array at byte 9");
+  expect_keys_refused(R"(["mine"] x)", "keys has more text after the array at byte 10");
+  expect_keys_refused(R"(["mine", ])", "keys has a trailing comma at byte 8");
+  expect_keys_refused(R"([,"mine"])", "keys is not valid JSON at byte 2");
+  expect_keys_refused("[mine]", "keys is not valid JSON at byte 2");
+  expect_keys_refused("[\"mine\", \"\xff\"]", "keys is not valid UTF-8 at byte 11");
+  expect_keys_refused(R"(["mine", "\ud800"])", "keys has an unpaired surrogate at byte 11");
+  expect_keys_refused(R"(["mine", "\x41"])", "keys has an invalid escape at byte 11");
+  for (const std::string element : {"7", "null", "true, 7", R"(["mine"])", R"({"a": "mine"}, 7)"}) {
+    expect_keys_refused("[\"mine\", " + element + "]", "element 2 of keys is not a string");
+  }
+  expect_keys_refused(R"([7, "mine"])", "element 1 of keys is not a string");
+  expect_keys_refused(R"(["mine", "", 7])", "element 2 of keys is empty");
+  expect_keys_refused("[\"mine\", \"" + std::string(1025, 'k') + "\"]",
+                      "element 2 of keys is longer than 1024 bytes");
+  expect_keys_refused(std::string(900, '[') + std::string(900, ']'),
+                      "element 1 of keys is not a string");
 }
 
 TEST_F(AssertArgument, fence_assert_keys_takes_texts_and_integers) {
@@ -135,24 +140,18 @@ TEST_F(AssertArgument, fence_assert_keys_takes_texts_and_integers) {
   EXPECT_OK(db, "UPDATE job SET id = -7 WHERE id = 'mine'; ROLLBACK");
   for (const std::string element : {"1.5", "9223372036854775808", "true", "null", "[7]"}) {
     expect_refused("fence_assert_keys", {n, Value::text("[\"mine\", " + element + "]"), one, me},
-                   "element 2 of keys is not a valid key");
+                   "element 2 of keys is not a string or a 64-bit integer");
   }
 }
 
-// SQLite's JSON functions end a string at a NUL, and the text as well.
 TEST_F(AssertArgument, nul_in_the_keys_is_refused_and_named) {
-  expect_keys_refused(R"(["mine\u0000"])", 1);
-  expect_keys_refused(R"(["\u0000mine"])", 1);
-  expect_keys_refused(R"(["mine", "also", "\u0000"])", 3);
-  expect_keys_refused(R"(["mine", "a,b", "x\u0000"])", 3);
-  expect_keys_refused(R"(["mine", "\"a\",\"b\"\\", "x\u0000"])", 3);
-  expect_keys_refused(R"(["mine\u0000", 7])", 1);
-  expect_keys_refused(R"(["mine", 7, "x\u0000"])", 2);
-  expect_keys_refused(R"(["mine", [1, 2, 3], "x\u0000"])", 2);
-  expect_keys_refused(R"(["mine", ["x\u0000"]])", 2);
-  expect_keys_refused(R"(["mine", "", "x\u0000"])", 2);
-  expect_keys_refused(std::string("[\"mine\"]\0[\"also\"]", 17), 1);
-  expect_keys_refused(std::string("[\"mine\", \"al\0so\"]", 17), 0);
+  expect_keys_refused(R"(["mine\u0000"])", "keys has a NUL character at byte 7");
+  expect_keys_refused(R"(["\u0000mine"])", "keys has a NUL character at byte 3");
+  expect_keys_refused(R"(["mine", ["x\u0000"]])", "keys has a NUL character at byte 13");
+  expect_keys_refused(std::string("[\"mine\"]\0[\"also\"]", 17),
+                      "keys has more text after the array at byte 9");
+  expect_keys_refused(std::string("[\"mine\", \"al\0so\"]", 17),
+                      "keys has an unescaped control character at byte 13");
   ASSERT_OK(db, claim("\\u0000", 1, w1));
   expect_asserts("fence_assert_many", {n, Value::text(R"(["mine", "\\u0000"])"), one, me});
 }

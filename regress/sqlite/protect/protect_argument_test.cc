@@ -49,8 +49,8 @@ TEST_F(ProtectArgument, table_that_main_does_not_have_is_ZF012) {
   ASSERT_OK(db,
             "CREATE TEMP TABLE temporary(id TEXT); ATTACH ':memory:' AS aux;"
             "CREATE TABLE aux.far(id TEXT)");
-  for (const std::string name :
-       {"", "missing", "main.t", "\"t\"", " t", "temporary", "far", "aux.far", "t\nt"}) {
+  for (const std::string name : {"", "missing", "main.far", "\"t \"", "temp.temporary", "temporary",
+                                 "far", "aux.far", "t\nt"}) {
     expect_refused({text(name), text("n"), text("[\"id\"]")},
                    "cannot protect this table: it does not exist in database main", "ZF012");
     EXPECT_TRUE(refused(call(db, "fence_unprotect", {text(name)}), "ZF012", plain_error, "ZF012"));
@@ -93,51 +93,37 @@ TEST_F(ProtectArgument, namespace_and_constant_key_are_names) {
 }
 
 TEST_F(ProtectArgument, key_columns_are_a_json_array_of_different_names) {
-  const std::string words = "key_columns is not a JSON array of at most 32 distinct column names";
   for (const Value& value : others) {
-    expect_refused({text("t"), text("n"), value}, words);
+    expect_refused({text("t"), text("n"), value}, "key_columns is not a JSON array");
   }
-  for (const std::string json : {"",
-                                 " ",
-                                 "[",
-                                 "[\"id\"",
-                                 "[\"id\"]]",
-                                 "[\"id\",]",
-                                 "[\"id\"] x",
-                                 "{}",
-                                 "\"id\"",
-                                 "null",
-                                 "7",
-                                 "id",
-                                 "[7]",
-                                 "[1.5]",
-                                 "[null]",
-                                 "[true]",
-                                 "[[\"id\"]]",
-                                 "[{\"id\":\"id\"}]",
-                                 "[\"\"]",
-                                 "[\"id\",\"ID\"]",
-                                 "[\"id\",\"\\u0069d\"]",
-                                 "[\"id\\u0000\"]",
-                                 "[\"\\u0000\"]",
-                                 "[\"id\",\"\\ud800\"]",
-                                 "[\"\xc3\"]"}) {
-    SCOPED_TRACE(json);
+  const auto expect = [&](const std::string& json, const std::string& words) {
+    SCOPED_TRACE(json.substr(0, 100));
     expect_refused({text("t"), text("n"), text(json)}, words);
+  };
+  for (const std::string json : {"", " ", "{}", "\"id\"", "null", "7", "id"}) {
+    expect(json, "key_columns is not a JSON array");
   }
-  expect_refused({text("t"), text("n"), text(std::string("[\"id\"]\0", 7))}, words);
-  expect_refused({text("t"), text("n"), text("[\"" + long_name + "x\"]")}, words);
+  for (const std::string json :
+       {"[7]", "[1.5]", "[null]", "[true]", R"([["id"]])", R"([{"id":"id"}])"}) {
+    expect(json, "element 1 of key_columns is not a string");
+  }
+  for (const std::string json : {R"(["id","ID"])", R"(["id","\u0069d"])", R"(["id","[id]"])"}) {
+    expect(json, "element 2 of key_columns is a duplicate");
+  }
+  expect(R"([""])", "element 1 of key_columns is empty");
+  expect(R"(["id",])", "key_columns has a trailing comma at byte 6");
+  expect(R"(["id\u0000"])", "key_columns has a NUL character at byte 5");
+  expect(std::string("[\"id\"]\0", 7), "key_columns has more text after the array at byte 7");
+  expect("[\"" + long_name + "x\"]", "element 1 of key_columns is longer than 255 bytes");
   std::string many = "[\"id\"";
   for (int i = 0; i < 100000; ++i) many += ",\"c" + std::to_string(i) + "\"";
-  expect_refused({text("t"), text("n"), text(many + "]")}, words);
-  std::string deep(900, '[');
-  expect_refused({text("t"), text("n"), text(deep + std::string(900, ']'))}, words);
+  expect(many + "]", "key_columns has 100001 elements, but the limit is 32");
 }
 
 TEST_F(ProtectArgument, key_column_is_named_as_sqlite_names_columns) {
   expect_refused({text("t"), text("n"), text("[\"missing\"]")},
                  "cannot protect this table: column missing does not exist", "ZF012");
-  for (const std::string name : {"rowid", "oid", "_rowid_", "id ", "\\\"id\\\""}) {
+  for (const std::string name : {"rowid", "oid", "_rowid_", "i d", "\\\"id", "t.id"}) {
     EXPECT_TRUE(
         refused(call(db, "fence_protect", {text("t"), text("n"), text("[\"" + name + "\"]")}),
                 "ZF012", plain_error, "ZF012"))
@@ -149,6 +135,39 @@ TEST_F(ProtectArgument, key_column_is_named_as_sqlite_names_columns) {
   EXPECT_EQ(db.rows("SELECT relation, key_columns FROM fence_protected"),
             std::vector<std::string>{"t|[\"\xc3\xa4\"]"})
       << "in one row, as the schema spells them";
+}
+
+TEST_F(ProtectArgument, table_and_column_may_be_spelled_as_in_sql) {
+  ASSERT_OK(db, R"(CREATE TABLE "Or""der"("group" TEXT))");
+  for (const std::string table : {R"(Or"der)", R"("Or""der")", R"([or"der])", R"(`Or"der`)",
+                                  R"('Or"der')", R"(main."Or""der")", R"( "MAIN" . [Or"der] )"}) {
+    for (const std::string column : {R"(["\"group\""])", R"(["[Group]"])", R"(["`group`"])"}) {
+      ASSERT_TRUE(succeeded(call(db, "fence_protect", {text(table), text("n"), text(column)})))
+          << table << column;
+      EXPECT_EQ(db.rows("SELECT relation, key_columns FROM fence_protected"),
+                std::vector<std::string>{R"(Or"der|["group"])"});
+      EXPECT_REFUSED(db, R"(INSERT INTO "Or""der" VALUES ('k'))", "ZF005", auth);
+      ASSERT_TRUE(succeeded(call(db, "fence_unprotect", {text(table)}))) << table;
+    }
+  }
+  EXPECT_OK(db, "SELECT fence_protect('main.t', 'n', '[\"id\"]'), fence_unprotect('main.t')");
+  for (const std::string table :
+       {"temp.t", "other.t", "main.main.t", "\"t", "t t", "main.", "\"\""}) {
+    EXPECT_TRUE(refused(call(db, "fence_protect", {text(table), text("n"), text("[\"id\"]")}),
+                        "ZF012", plain_error, "ZF012"))
+        << table;
+  }
+}
+
+TEST_F(ProtectArgument, real_name_comes_before_what_it_spells) {
+  ASSERT_OK(db, R"(CREATE TABLE "main.t"(id, "[id]"); CREATE TABLE """t"""(id))");
+  ASSERT_OK(
+      db, R"(SELECT fence_protect('main.t', 'n', '["[id]"]'), fence_protect('t', 'n', '["id"]'))");
+  EXPECT_EQ(db.rows("SELECT relation, key_columns FROM fence_protected ORDER BY 1"),
+            (std::vector<std::string>{R"(main.t|["[id]"])", R"(t|["id"])"}));
+  EXPECT_REFUSED(db, R"(SELECT fence_unprotect('"t"'))", "ZF012", plain_error);
+  ASSERT_OK(db, "SELECT fence_unprotect('main.t')");
+  EXPECT_EQ(db.rows("SELECT relation FROM fence_protected"), std::vector<std::string>{"t"});
 }
 
 TEST_F(ProtectArgument, thirty_two_columns_and_no_more_make_a_key) {
@@ -164,7 +183,7 @@ TEST_F(ProtectArgument, thirty_two_columns_and_no_more_make_a_key) {
     columns += (i == 0 ? "\"" : ", \"") + name + "\"";
   }
   expect_refused({text("wide"), text("n"), text(columns + "]")},
-                 "key_columns is not a JSON array of at most 32 distinct column names");
+                 "key_columns has 33 elements, but the limit is 32");
   std::string values = "'c'";
   std::string key = "c";
   for (int i = 1; i < 33; ++i) {

@@ -5,7 +5,9 @@
 #include <cstdlib>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "core/base/json_reader.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
 #include "core/base/writer.h"
@@ -78,6 +80,21 @@ void check_idx_array(std::string_view input) {
   require(again.next(&idx) == fence::Step::end, "and ends there");
 }
 
+// The reader trusts the check, so the sanitizer sees any text on which they disagree.
+void check_json(std::string_view input) {
+  fence::JsonShape shape;
+  fence::ListFault fault;
+  if (fence::check_json_list(input, fence::lists::claims, &shape, &fault).refused()) return;
+  std::vector<char> buffer(shape.escaped_bytes);
+  fence::JsonReader reader(input, fence::lists::claims, buffer.data());
+  for (int64_t i = 0; i < shape.count; ++i) {
+    const fence::JsonElement element = reader.next();
+    require(element.value.kind != fence::JsonValue::Kind::absent, "each element has a value");
+    require(fence::is_utf8(element.value.text) && fence::is_utf8(element.members[0].text),
+            "a string is UTF-8");
+  }
+}
+
 void check_frames(std::string_view input) {
   fence::FramedPayloads frames(input);
   fence::Step step;
@@ -102,6 +119,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   check_a_name(input);
   check_writer(input);
   check_idx_array(input);
+  check_json(input);
   check_frames(input);
   return 0;
 }

@@ -60,11 +60,11 @@ BEGIN
   WHERE a.role = grantee AND a.may_write = revoke_access.may_write
     AND (revoke_access.namespace IS NULL OR a.namespace = revoke_access.namespace);
   IF NOT FOUND THEN
-    RAISE NOTICE 'role % does not have this grant', role;
+    RAISE NOTICE 'role % does not have this grant', fence_internal.escaped(role);
   END IF;
   IF EXISTS (SELECT FROM fence_internal.access AS a
       WHERE a.role = grantee AND a.may_write = revoke_access.may_write AND a.namespace IS NULL) THEN
-    RAISE NOTICE 'role % still has a grant for all namespaces', role;
+    RAISE NOTICE 'role % still has a grant for all namespaces', fence_internal.escaped(role);
   END IF;
   -- The owner's rights come from no grant.
   PERFORM FROM fence_internal.access AS a WHERE a.role = grantee

@@ -85,7 +85,7 @@ BEGIN ATOMIC
     JOIN pg_catalog.pg_class AS own ON own.oid = i.inhparent
     WHERE i.inhparent = $1
   ) AS p
-  WHERE position('have the ' || p.part || ', which Fence did not make' IN $2) > 0 LIMIT 1;
+  WHERE position('have the ' || fence_internal.escaped(p.part) || ', which Fence did not make' IN $2) > 0 LIMIT 1;
 END;
 COMMENT ON FUNCTION fence_internal.foreign_part_repair(regclass, text) IS
 'Returns the SQL that removes the extra object named by fence_internal.table_fault, or NULL for other faults';

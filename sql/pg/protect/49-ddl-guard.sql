@@ -5,7 +5,7 @@
 CREATE FUNCTION fence_internal.raise_error(code text, message text, hint text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RAISE EXCEPTION '%', message USING ERRCODE = code, HINT = hint,
+  RAISE EXCEPTION '%', fence_internal.escaped(message) USING ERRCODE = code, HINT = hint,
     DETAIL = format('{"code":"%s","namespace":null,"key":null,"asserted_epoch":null,"stored_epoch":null,'
       '"asserted_writer":null,"stored_writer":null,"already_stored":null,"deleted":null}', code);
 END
@@ -21,7 +21,7 @@ DECLARE
   message text := format('guard_broken: statement weakens a protected table: %s', problem);
 BEGIN
   IF (SELECT r.rolsuper FROM pg_roles AS r WHERE r.rolname = actor) THEN
-    RAISE WARNING '%', message USING ERRCODE = 'ZF020', HINT = 'run fence_doctor to see what needs repair';
+    RAISE WARNING '%', fence_internal.escaped(message) USING ERRCODE = 'ZF020', HINT = 'run fence_doctor to see what needs repair';
   ELSE
     PERFORM fence_internal.raise_error('ZF020', message, 'run fence_unprotect, the change and fence_protect in one transaction, or ask a superuser to make the change');
   END IF;
