@@ -1,16 +1,20 @@
 """One append per transaction: on separate keys and on one hot key, with and without flush."""
 import dataclasses
+import itertools
+import os
+import random
+import time
+import types
 
 import plot
 from figure import Figure, highest, lowest
 from pgserver import Server
-from psycopg_load import PsycopgLoad
 from report import Report
 from rounds import compare, join
 from scale import Scale
 from stage import KEYS, Stage
 from variants import ALL, BY_HAND, PAIR, TITLES, changed
-from work import HOT, OWN, key_of
+from work import CONSTANTS, HOT, OWN, PARAMETER, PAYLOAD_BYTES, Work, key_of
 
 SHARING = {"own": (OWN, "one key per client"), "hot": (HOT, "one hot key")}
 SYNC = {"on": "", "off": ".async"}
@@ -71,6 +75,34 @@ def sum_up(report, own):
         for name in BY_HAND:
             report.note(f"pg.append{end}.worst_over_{name}",
                         lowest(one["fence"].rate / one[name].rate for one in own[sync].values()))
+
+
+class PsycopgLoad:
+    """Stands where a Load does: psycopg with its defaults sends one statement, without casts."""
+
+    def __init__(self, stage: Stage, work: Work) -> None:
+        self.work = work
+        self.connection = stage.connect()
+        self.pids = [self.connection.info.backend_pid]
+        self.idxs = itertools.count(next(stage.first_idxs))
+        self.random = random.Random(work.keys)  # every variant gets the same keys
+        self.statement = PARAMETER.sub(r"%(\1)s", *work.statements)
+
+    def sql(self, text: str) -> None:
+        self.connection.execute(text)
+
+    def run(self, times: int, seconds: float) -> types.SimpleNamespace:
+        cores = os.sched_getaffinity(0)
+        for pid in 0, *self.pids:  # as share_core() in load.cc
+            os.sched_setaffinity(pid, [min(cores)])
+        begin, done = time.perf_counter(), 0
+        while done < times and (done == 0 or time.perf_counter() - begin < seconds):
+            key = key_of(self.random.randrange(self.work.keys))
+            self.connection.execute(self.statement, CONSTANTS | {
+                "key": key, "idx": next(self.idxs), "payload": b"x" * PAYLOAD_BYTES})
+            done += 1
+        os.sched_setaffinity(0, cores)
+        return types.SimpleNamespace(done=done, seconds=time.perf_counter() - begin)
 
 
 def from_psycopg(server: Server, scale: Scale, report: Report) -> None:

@@ -1,5 +1,7 @@
 #include "pg_ext/state/delegation_store.h"
 
+#include <algorithm>
+
 #include "core/base/name.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_place.h"
@@ -56,7 +58,7 @@ bool find_from_place(const RecordName& name, StoredDelegation* stored) {
   if (found && stored->request.size() <= sizeof last_read.request) {
     last_read.image.take(table, row, name_of_row(row));
     last_read.stored = *stored;
-    stored->request.copy(last_read.request, sizeof last_read.request);
+    std::copy(stored->request.begin(), stored->request.end(), last_read.request);
   }
   ExecDropSingleTupleTableSlot(row);
   table_close(table, NoLock);
