@@ -130,7 +130,8 @@ bool find_statistics(PlannerInfo* root, RangeTblEntry* table, AttrNumber column,
     if (root->simple_rte_array[i] == table && relation != nullptr &&
         relation->fdw_private != nullptr && relation->fdwroutine->GetForeignRelSize == set_size) {
       const Source& source = source_of(relation);
-      found->statsTuple = copy_statistics(*source.view, *source.sample, column);
+      found->statsTuple =
+          copy_statistics(*source.view, *source.sample, column, relation->baserestrictinfo);
       found->freefunc = heap_freetuple;
       found->acl_ok = false;  // a user's operator must not be called on the values
       return true;

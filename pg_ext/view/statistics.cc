@@ -4,6 +4,7 @@
 #include "pg_ext/view/wrapper.h"
 
 extern "C" {
+#include "catalog/pg_operator.h"
 #include "catalog/pg_statistic.h"
 #include "utils/array.h"
 #include "utils/syscache.h"
@@ -36,9 +37,24 @@ HeapTuple blank_namespaces(const ViewTable& view, HeapTuple statistics, AttStats
   return changed;
 }
 
+bool equals_one_value(const List* restrictions, AttrNumber column) {
+  for (int i = 0; i < list_length(restrictions); ++i) {
+    const RestrictInfo* restriction = list_nth_node(RestrictInfo, restrictions, i);
+    Expr* clause = restriction->clause;
+    int relation = 0;
+    if (IsA(clause, OpExpr) && castNode(OpExpr, clause)->opno == TextEqualOperator &&
+        bms_get_singleton_member(restriction->clause_relids, &relation) &&
+        columns_read_by(clause, relation) == ColumnSet{1} << (column - 1)) {
+      return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace
 
-HeapTuple copy_statistics(const ViewTable& view, const OwnTable& source, AttrNumber column) {
+HeapTuple copy_statistics(const ViewTable& view, const OwnTable& source, AttrNumber column,
+                          const List* restrictions) {
   // An integer column is stored as bigint.
   if (column < 1 || column > view.key_columns || view.types[column - 1] == INT4OID) {
     return nullptr;
@@ -56,8 +72,8 @@ HeapTuple copy_statistics(const ViewTable& view, const OwnTable& source, AttrNum
   const bool keeps_common = skewed && column == 1;
   if (keeps_common) {
     statistics = blank_namespaces(view, statistics, &common);
-  } else if (skewed) {
-    // Any log may be the longest. With the average, the planner would read a long log in full.
+  } else if (skewed && equals_one_value(restrictions, column)) {
+    // It may be the longest log. Given the average, the planner would read that in full.
     form_of(statistics)->stadistinct = 1 / common.numbers[0];
   }
   int16* kinds = &form_of(statistics)->stakind1;

@@ -20,8 +20,10 @@ enum PlanItem { plan_direction, plan_needed_columns };
 void add_planner_callbacks(FdwRoutine* routine);
 
 // The source's pg_statistic row for a key column (counted from 1), without the values of namespaces
-// that the caller may not see; or nullptr.
-HeapTuple copy_statistics(const ViewTable& view, const OwnTable& source, AttrNumber column);
+// that the caller may not see; or nullptr. restrictions: the query's conditions on this table
+// alone.
+HeapTuple copy_statistics(const ViewTable& view, const OwnTable& source, AttrNumber column,
+                          const List* restrictions);
 
 // The columns of a relation that an expression reads.
 ColumnSet columns_read_by(void* expression, Index relation);

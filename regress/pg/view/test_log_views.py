@@ -57,6 +57,7 @@ SELECT fence.fence_grant_writer('view_tenant', ns) FROM unnest('{{a,b,z}}'::text
 """
 
 LOG = "namespace = 'a' AND key = 'k1'"
+TWENTY_KEYS = tuple(f"k{number}" for number in range(20, 40))
 SEARCHES = [
     f"SELECT * FROM oplog_entries WHERE {LOG} AND idx = 3000",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND idx IN (4000, 77, 4000, NULL)",
@@ -68,6 +69,7 @@ SEARCHES = [
     "SELECT * FROM oplog_entries WHERE namespace = 'a' AND key = 'k7' AND idx < 9",
     "SELECT * FROM oplog_entries WHERE namespace = 'a' AND key = repeat('k', 2000)",
     "SELECT * FROM oplog_entries WHERE namespace = 'hidden' AND key = 'k5'",
+    "SELECT * FROM oplog_entries WHERE namespace = 'a' AND key IN (SELECT key FROM job)",
     "SELECT e.* FROM job, LATERAL (SELECT * FROM oplog_entries WHERE namespace = 'a'"
     " AND key = job.key ORDER BY idx DESC LIMIT 1) AS e",
     f"SELECT first_idx, last_idx FROM oplog_status WHERE {LOG}",
@@ -93,6 +95,7 @@ SEARCHES = [
 ]
 # With partitions these read more: the estimates come from one partition, and all are read in turn.
 UNPARTITIONED = [
+    f"SELECT * FROM oplog_entries WHERE namespace = 'a' AND idx = 0 AND key IN {TWENTY_KEYS}",
     f"SELECT * FROM oplog_entries WHERE {LOG} AND (idx = 77 OR idx > 5999 OR idx > 5998)",
     "SELECT * FROM oplog_entries ORDER BY namespace DESC, key DESC, idx DESC LIMIT 5",
     "SELECT * FROM oplog_entries WHERE namespace = 'a' AND (key, idx) > ('k1', 5995)"
