@@ -217,6 +217,33 @@ TEST_P(CancelledClaim, is_over_and_has_taken_everything_or_nothing) {
   EXPECT_LT(steps, many);
 }
 
+// After a deferred BEGIN, claims are first checked on a second connection.
+TEST(CancelledClaims, stop_on_the_side_connection_too) {
+  const TemporaryDirectory directory;
+  Database db(directory.file("fence.db"));
+  std::string list;
+  for (int i = 0; i < 3000; ++i) list += R"(,{"epoch":1,"key":"k)" + std::to_string(i) + "\"}";
+  const std::string claims =
+      "SELECT oplog_metadata_upsert_many('n', '[" + list.substr(1) + "]', " + quoted(w1) + ")";
+  static sqlite3* caller = nullptr;
+  static int statements = 0;
+  caller = db.get();
+  statements = 0;
+  int (*watch)(sqlite3*, char**, const sqlite3_api_routines*) = [](sqlite3* side, auto, auto) {
+    const auto interrupt = [](unsigned, void*, void*, void*) {
+      sqlite3_interrupt(caller);
+      return ++statements, 0;
+    };
+    return sqlite3_trace_v2(side, SQLITE_TRACE_STMT, interrupt, nullptr);
+  };
+  sqlite3_auto_extension(reinterpret_cast<void (*)()>(watch));
+  EXPECT_EQ(db.exec("BEGIN;" + claims).rc, SQLITE_INTERRUPT);
+  sqlite3_cancel_auto_extension(reinterpret_cast<void (*)()>(watch));
+  EXPECT_GT(statements, 0);
+  EXPECT_LT(statements, 1100);
+  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_metadata"), "0");
+}
+
 TEST(CancelledInstall, is_over_and_has_made_everything_or_nothing) {
   for (const How how : {How::by_handler, How::once, How::by_interrupt}) {
     SCOPED_TRACE(name_of(how));
