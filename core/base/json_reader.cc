@@ -117,7 +117,7 @@ const char* scan_escape(const char*& at, const char* end, uint32_t* code) noexce
   constexpr std::string_view meanings = "\"\\/\b\f\n\r\t";
   const size_t simple = end - at < 2 ? std::string_view::npos : letters.find(at[1]);
   if (simple != std::string_view::npos) {
-    *code = static_cast<uint32_t>(meanings[simple]);
+    *code = static_cast<unsigned char>(meanings[simple]);
     at += 2;
     return nullptr;
   }

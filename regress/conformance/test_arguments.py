@@ -41,8 +41,13 @@ class Database:
             return f"{error.sqlstate} {error}"
         return ""
 
+    def filler(self, size: int) -> list[str]:
+        """Made by the database: libpq takes minutes to send so much without blocking."""
+        return [f"zeroblob({size})" if self.is_sqlite else
+                f"convert_to(repeat('x', (SELECT {size})), 'UTF8')"]
+
     def payload(self, size: int) -> str:
-        payload = [f"zeroblob({size})"] if self.is_sqlite else bytes(size)
+        payload = self.filler(size)
         error = self.error("fenced_append", "n", "k", 1, WRITER, 1, payload)
         assert self.error("fenced_put", "n", "k", 1, WRITER, "name", payload) == error
         return error
@@ -190,7 +195,7 @@ def test_what_users_bring_is_served(db: Database) -> None:
     db.connection.execute("BEGIN")
     db.call("fence_assert_many", "big", json.dumps(keys * 10), 1, WRITER)
     db.connection.execute("COMMIT")
-    db.call("fenced_append", "big", "k0", 1, WRITER, 1, bytes(300 << 20))
+    db.call("fenced_append", "big", "k0", 1, WRITER, 1, db.filler(300 << 20))
     stored = db.connection.execute("SELECT length(payload) FROM oplog_read('big', 'k0')")
     assert stored.fetchall() == [(300 << 20,)]
 
@@ -205,8 +210,9 @@ def test_long_exponents_are_not_expanded(db: Database) -> None:
 
 def json_texts() -> Iterator[str]:
     """Values that parsers disagree on, JSON5 among them, and random damage to sound ones."""
-    for value in ("1,", "[1,]", '{"a":1,}', "{a:1}", "'a'", "0x1", "+1", ".5", "5.", "01", "-", "1e",
-                  "NaN", "Infinity", "1/**/", "1//\n", "\f1", "\u00a01", '"\\x41"', '"\\\n"', '"\t"',
+    for value in ("1,", "[1,]", '{"a":1,}', "{a:1}", "'a'", "0x1", "+1", ".5", "5.", "01", "-",
+                  "1e", "NaN", "Infinity", "1/**/", "1//\n", "\f1", "\u00a01",
+                  '"\\x41"', '"\\\n"', '"\t"',
                   '"\\u0000"', '"\\ud800"', '"\\udc00"', '"\\ud800\\u0041"', '"\\u00g0"', '"\x7f"',
                   "1e131071", "1e131072", "0.01e131073", "1e-16383", "1e-16384", "0e-16384",
                   "0e999999", "0e1073741823", "1e99999999999999999999", "TRUE", "nulll", "[}"):
