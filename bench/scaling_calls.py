@@ -40,9 +40,8 @@ def admin(cycle: str, grows: str = "", engine: str = "") -> Call:
 
 def view(name: str, grows: str = "", *clauses: str, engine: str = "") -> list[Call]:
     """Reading all of it may grow. Reading it with one of the clauses may not."""
-    whole = Call(name, f"SELECT count(*) FROM (SELECT * FROM {name}) AS v", grows, engine)
-    return [whole, *(Call(f"{name} {clause}", f"SELECT * FROM {name} {clause}", "", engine)
-                     for clause in clauses)]
+    return [Call(f"{name} {clause}".strip(), f"SELECT * FROM {name} {clause}",
+                 "" if clause else grows, engine) for clause in ("", *clauses)]
 
 
 def by_key(key: str, namespace: str = "namespace") -> tuple[str, ...]:

@@ -34,18 +34,17 @@ def measure(call: Call, worlds: dict[str, World], scale: Scale) -> Iterator[tupl
     times = {name: max(1, min(MOST_TIMES, int(scale.seconds * 5e4 / (1 + world.cpu_us(call, 1)))))
              for name, world in worlds.items()}
 
-    def rounds(names: Iterable[str]) -> Any:
-        return interleave(names, scale.long_rounds,
-                          lambda name: {"us": worlds[name].cpu_us(call, times[name])})
+    def rounds(names: Iterable[str], count: int) -> Any:
+        return interleave(names, count, lambda name: {"us": worlds[name].cpu_us(call, times[name])})
 
-    found = rounds(worlds)
+    found = rounds(worlds, min(3, scale.long_rounds))
     usual = found.pop("usual").us
     growth: dict[str, list[str]] = {}
     for dimension, larger in found.items():
         ratio, more_kb = (larger.us / usual).median, memory[dimension] - memory["usual"]
         allowed = dimension in call.grows.split()
         if ratio > (LINEAR if allowed else FLAT):  # among a thousand ratios, some are by chance
-            again = rounds(["usual", dimension])
+            again = rounds(["usual", dimension], scale.long_rounds)
             ratio = min(ratio, (again[dimension].us / again["usual"].us).median)
         if verdict := judge(ratio, more_kb, allowed):
             more = f" (+{more_kb:,.0f} kB)" if more_kb > FLAT_KB else ""
