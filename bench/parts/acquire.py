@@ -2,6 +2,7 @@
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 from functools import partial
+from typing import Any
 
 from figure import Figure
 from lock_services import Etcd, Redis
@@ -26,9 +27,11 @@ RENEWALS = {"fence": Work(["SELECT fence.fence_renew({namespace}, {key}, {epoch}
 
 
 def one_client(stage: Stage, scale: Scale, report: Report) -> None:
-    kinds = {"fence": partial(Acquire, stage.dsn), "table": partial(Table, stage.dsn)}
+    kinds: dict[str, Any] = {"fence": partial(Acquire, stage.dsn),
+                             "table": partial(Table, stage.dsn)}
     if scale.thorough:
-        for name, service in ("redis", Redis), ("etcd", Etcd):
+        services: dict[str, Any] = {"redis": Redis, "etcd": Etcd}
+        for name, service in services.items():
             kinds[name] = partial(service, stage.enter_context(service.server()))
     cases: dict[str, locks.Case] = {}
     for name, make in kinds.items():
