@@ -77,7 +77,8 @@ READS = [
     call("SELECT * FROM oplog_keys('n', 'key', 'key1', 10)", label="oplog_keys"),
     call(f"SELECT * FROM delegation_pending({W})", label="delegation_pending"),
     call(f"fence_check({OWNER})"), call("shard_of('s', 'k')"), call("home_of('n', 'k')"),
-    call("membership_current()"), call("fence_capabilities()"),
+    call("membership_current()"), call("fence_capabilities()", engine="pg"),
+    call("fence_capabilities()", "tables", "sqlite"),  # sqlite_schema has no index
     call(f"fence_version(); fence_fingerprint({W}); fence_key(7, 'a')"),
     admin("membership_drain_status()", "held"),
     Call("fence_doctor", "SELECT count(*) FROM fence_doctor()", "tables namespaces", admin=True),

@@ -1,4 +1,6 @@
 """What `make install` gives a user, and that what was written for 0.1.0 works with it."""
+import re
+
 import pytest
 import release
 import variant
@@ -27,9 +29,13 @@ def test_the_library_has_the_name_that_programs_linked_with_0_1_0_ask_for(progra
     assert "[libfence_client.so.0.1]" in succeed("readelf", "-d", program)
 
 
+def without_value_names(flags):
+    return {re.sub(r" [A-Z]+$", " VALUE", flag) for flag in flags}
+
+
 def test_every_subcommand_and_flag_of_0_1_0_is_still_there():
     released = release.recorded(release.CLIENT, "0.1.0")
     today = release.command_flags(variant.built("client/fence"))
     assert len(released) > 10
     for name, flags in released.items():
-        assert flags and set(flags) <= set(today[name]), name
+        assert flags and without_value_names(flags) <= without_value_names(today[name]), name

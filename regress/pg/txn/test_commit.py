@@ -90,7 +90,9 @@ def test_cancel_while_the_refusal_is_logged_does_not_undo_it(scene):
     assert Background(writer.execute, scene.append_sql(1, 6)).get() == "ZF001"  # all is loaded now
     writer.execute("BEGIN; SAVEPOINT s")
     cancel = "pg_cancel_backend(pg_backend_pid())::text::bytea"
-    assert Background(writer.execute, scene.append_sql(1, 6, cancel)).get() == "57014"
+    # Not an append, whose refusal first searches the log, where the cancel would stop it.
+    put = scene.append_sql(1, "'name'", cancel).replace("fenced_append", "fenced_put")
+    assert Background(writer.execute, put).get() == "57014"
     writer.execute("ROLLBACK TO s")
     assert Background(writer.execute, "COMMIT").get() == "ZF009"
 

@@ -40,7 +40,7 @@ def start_waiting(many, sql, evict_after="1h"):
     return call
 
 
-def test_100000_keys(many):
+def test_a_hundred_thousand_keys(many):
     assert len(many.ask(claim_sql(many, 1, MANY))) == MANY
     assert epochs(many) == {1: MANY}
 

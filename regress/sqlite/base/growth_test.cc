@@ -128,6 +128,11 @@ TEST_F(Growth, keys_that_were_released_or_deleted_or_never_leased) {
   EXPECT_EQ(db.rows("SELECT key FROM fence_leases"), Rows{"held"});
 }
 
+TEST_F(Growth, held_leases) {
+  expect_flat("SELECT fence_acquire('n', 'h@')", 30, 300,
+              {"SELECT * FROM fence_leases WHERE namespace = 'n' ORDER BY key LIMIT 3"});
+}
+
 TEST_F(Growth, entries_of_the_same_log) {
   const std::string log = " WHERE namespace = 'n' AND key = 'k'";
   ASSERT_OK(db, claim("k", 1, w1));

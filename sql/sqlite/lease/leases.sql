@@ -57,6 +57,7 @@ SELECT namespace, key, epoch, lower(hex(substr(writer, 1, 4))) AS writer, remain
   (SELECT count(*) FROM fence_waiter_v1 w WHERE w.scope = r.namespace AND w.key = r.key
     AND since_ms = 9223372036854775807 AND now_ms <= min(until_ms, seen_ms + 999)) AS waiters
 FROM (SELECT k.*, now_ms, min(length_ms, ifnull(CASE run WHEN incarnation THEN deadline_ms ELSE began_ms + length_ms END - now_ms, length_ms)) AS remaining_ms
-  FROM (SELECT incarnation, began_ms, fence_clock_v1(boot, file) AS now_ms FROM fence_life_v1 LIMIT 1), fence_lease_v1 k
-  CROSS JOIN fence_meta_v1 m ON (m.namespace, m.key, m.epoch, m.writer) = (k.namespace, k.key, k.epoch, k.writer) AND m.deleted_at IS NULL) r
+  FROM fence_lease_v1 k
+  CROSS JOIN fence_meta_v1 m ON (m.namespace, m.key, m.epoch, m.writer) = (k.namespace, k.key, k.epoch, k.writer) AND m.deleted_at IS NULL
+  CROSS JOIN (SELECT incarnation, began_ms, fence_clock_v1(boot, file) AS now_ms FROM fence_life_v1 LIMIT 1)) r
 WHERE remaining_ms > 0;
