@@ -6,7 +6,7 @@ BENCH := $(BUILD)/bench
 bench: SCALE := full
 bench-quick: SCALE := quick
 bench:  ## compare Fence with plain SQL; PARTS="append batch" selects parts
-bench-quick:  ## check the performance targets in two minutes
+bench-quick:  ## check the performance targets in a few minutes
 bench bench-quick:
 	@scripts/deps bench
 	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg clients node-modules $(addprefix $(BENCH)/,load held_lock sqlite sqlite_protected)
