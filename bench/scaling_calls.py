@@ -128,6 +128,7 @@ WRITES = [
 
 ADMINISTRATION = [
     admin("shard_space_create('small', 4, 3600000, 0)"),
+    admin("fence_policy_set('local')"),
     admin("fence_namespace_set('n7', 'required')"),
     admin(f"oplog_metadata_upsert('n', 'reset', {{n}}, {W}); fence_reset('n', 'reset', 1)"),
     admin(f"oplog_metadata_upsert('n', 'gone', {{n}}, {W}); fenced_delete('n', 'gone', {{n}}, {W});"

@@ -59,6 +59,7 @@ constexpr struct {
     {"fence_namespace_set", 2, direct, fence_namespace_set},
     {"fence_namespace_set", 3, direct, fence_namespace_set},
     {"fence_namespace_set", 4, direct, fence_namespace_set},
+    {"fence_policy_set", 1, direct, fence_policy_set},
     {"fence_purge", 2, direct, fence_purge},
     {"fence_reset", 3, direct, fence_reset},
     {"fence_anchor", 0, direct, fence_anchor},

@@ -109,6 +109,9 @@ enum class Layer {
   takeover_snapshot,   // PostgreSQL: no takeover with a snapshot older than its lock
   reopen_asserts,      // PostgreSQL: a re-open inside a transaction takes no exclusive lock
   acquire_evicts,      // PostgreSQL: an acquire ends the frozen transactions of earlier owners
+  quorum,              // PostgreSQL: under that policy a change of ownership waits for standbys
+  cancelled_wait,      // PostgreSQL: and ends the session if they have not confirmed it
+  held_reply,          // PostgreSQL: and sends no result before they have
   cache_page,          // PostgreSQL: a row is not looked for on a page that is there no more
   cache_name,          // PostgreSQL: nor is another key's row at its place taken for it
   cache_version,       // PostgreSQL: nor a version that was replaced
@@ -125,6 +128,7 @@ enum class Layer {
   cache_protection,    // PostgreSQL: and how a table is protected
   cache_home,          // PostgreSQL: and the membership
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
+  cache_policy,        // PostgreSQL: and the policy
   cache_clock,         // PostgreSQL: and which run of the clock leases are counted in
   cache_room,          // delegations are counted anew when the room of then may be used up
 };

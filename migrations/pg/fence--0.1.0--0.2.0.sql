@@ -54,6 +54,15 @@ CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.le
 CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.lease FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
 ALTER TABLE fence_internal.lease ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
 
+CREATE TABLE fence_internal.policy(
+  policy text COLLATE "C" NOT NULL PRIMARY KEY
+);
+COMMENT ON TABLE fence_internal.policy IS 'One row under policy quorum, and none under policy local';
+SELECT pg_catalog.pg_extension_config_dump('fence_internal.policy', ''); -- layer: dumped
+CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.policy FOR EACH ROW EXECUTE FUNCTION fence_internal.guard();
+CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.policy FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
+ALTER TABLE fence_internal.policy ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
+
 -- For the grants at the end.
 SELECT set_config('fence_update.old_functions', array_agg(oid)::text, true)
 FROM pg_catalog.pg_proc WHERE pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace);
@@ -423,6 +432,8 @@ VALUES
   ('vacuum_defer_cleanup_age', 'info', 'is set, so dead versions of frequently claimed ownership records are kept longer'),
   ('old_snapshot_threshold', 'info', 'is set, which makes long reads fail and does not prevent bloat of ownership records (restart the server after the repair)'),
   ('no_synchronous_standby', 'warning', 'is empty although a standby is connected, so a failover can lose acknowledged claims and entries (after the repair, commits wait for a standby)'),
+  ('policy_local', 'info', 'is local although there are standbys (%s), so a failover can lose acknowledged changes of ownership (the repair needs a synchronous standby)'),
+  ('quorum_without_standby', 'warning', 'is quorum, but no synchronous standby is configured, so every change of ownership is refused'),
   ('mode_optional', 'info', 'is in mode optional, so writes without an epoch are accepted, even from a superseded owner (repair once every program claims its keys)'),
   ('mode_unfenced', 'info', 'is in mode unfenced, so all writes are accepted, even from a superseded owner'),
   ('protected_unfenced', 'error', 'is protected under namespace %s, which is in mode unfenced, so its keys cannot be asserted'),
@@ -1049,7 +1060,7 @@ COMMENT ON FUNCTION fence_internal.tool_faults() IS 'Returns fence_doctor findin
 CREATE OR REPLACE VIEW fence_internal.dumped(relation, condition) AS
 VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
   ('shard_space', ''), ('shard', ''), ('executor', ''),
-  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''),
+  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''), ('policy', ''),
   ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
   ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
 UNION ALL
@@ -1129,6 +1140,48 @@ COMMENT ON FUNCTION fence_internal.server_setting(text) IS
 'Returns the server-wide value of a setting, ignoring session, role and database overrides, or NULL if it does not exist';
 
 COMMENT ON FUNCTION fence_internal.setting_faults() IS 'Returns fence_doctor findings about server settings';
+
+CREATE OR REPLACE FUNCTION fence_internal.setting_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT s.name, format('setting %s', s.name), NULL::text, format('ALTER SYSTEM SET %s = %s; SELECT pg_reload_conf()', s.name, s.wanted)
+  FROM (VALUES ('fsync', '^off$', 'on'), ('full_page_writes', '^off$', 'on'), ('hot_standby_feedback', '^on$', 'off'),
+    ('vacuum_defer_cleanup_age', '[^0]', '0'), ('old_snapshot_threshold', '^[^-]', '-1'),
+    ('synchronous_commit', '^(off|false|no|0)$', 'on')) AS s(name, is_weak, wanted)
+  WHERE lower(fence_internal.server_setting(s.name)) ~ s.is_weak
+  UNION ALL
+  SELECT 'event_triggers_off', 'setting event_triggers', NULL, 'ALTER SYSTEM SET event_triggers = on; SELECT pg_reload_conf()'
+  WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
+END;
+
+CREATE FUNCTION fence_internal.standby_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT f.kind, f.object, coalesce(s.names, s.configured), f.repair
+  FROM (
+    -- Logical subscribers and WAL archivers cannot be promoted.
+    SELECT string_agg(DISTINCT quote_ident(r.application_name), ', ') AS names,
+      nullif(fence_internal.server_setting('synchronous_standby_names'), '') AS configured,
+      EXISTS (SELECT FROM fence_internal.policy) AS quorum
+    FROM pg_catalog.pg_stat_replication AS r
+    WHERE r.state = 'streaming' AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal')
+      AND NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots AS l WHERE l.active_pid = r.pid AND l.slot_type = 'logical')
+  ) AS s,
+    format('ALTER SYSTEM SET synchronous_standby_names = %L; SELECT pg_reload_conf()', format('ANY 1 (%s)', s.names)) AS configure,
+    LATERAL (VALUES
+      ('no_synchronous_standby', 'setting synchronous_standby_names', s.names IS NOT NULL AND s.configured IS NULL, configure),
+      ('policy_local', 'policy', NOT s.quorum AND coalesce(s.names, s.configured) IS NOT NULL, 'SELECT fence.fence_policy_set(''quorum'')'),
+      ('quorum_without_standby', 'policy', s.quorum AND (s.configured IS NULL OR current_setting('max_wal_senders') = '0'),
+        CASE WHEN s.names IS NULL THEN 'SELECT fence.fence_policy_set(''local'')' ELSE configure END)
+    ) AS f(kind, object, applies, repair)
+  WHERE f.applies AND NOT pg_is_in_recovery();
+END;
+COMMENT ON FUNCTION fence_internal.standby_faults() IS 'Returns fence_doctor findings about standbys and the policy';
+
+CREATE FUNCTION fence.fence_policy_set(policy text)
+RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_policy_set';
+COMMENT ON FUNCTION fence.fence_policy_set(text) IS
+'Sets when a change of ownership is acknowledged: once it is durable on this server (local, the default), or once the synchronous standbys have it too, whatever synchronous_commit is (quorum). Under quorum it raises ZF012 if no synchronous standby is configured, and a cancelled wait ends the session with 08007. For administrators, outside a transaction block.';
 
 CREATE OR REPLACE FUNCTION fence_internal.namespace_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -1279,6 +1332,7 @@ BEGIN ATOMIC
     FROM (
       SELECT * FROM fence_internal.extension_faults()
       UNION ALL SELECT * FROM fence_internal.setting_faults()
+      UNION ALL SELECT * FROM fence_internal.standby_faults()
       UNION ALL SELECT * FROM fence_internal.namespace_faults()
       UNION ALL SELECT * FROM fence_internal.shard_faults()
       UNION ALL SELECT * FROM fence_internal.home_faults()
@@ -1697,6 +1751,7 @@ BEGIN
     SELECT 'pg_class', c.oid, format('TABLE %s', c.oid::regclass), c.relowner,
       (SELECT old.relacl FROM pg_class AS old WHERE old.oid = 'fence.oplog_status'::regclass AND c.relnamespace = old.relnamespace)
     FROM pg_class AS c WHERE c.oid IN ('fence.fence_leases'::regclass, 'fence_internal.lease'::regclass, 'fence_internal.request'::regclass,
+      'fence_internal.policy'::regclass,
       'fence_internal.advisory_lock'::regclass)
       OR c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'f' AND c.relname <> 'records'
   LOOP

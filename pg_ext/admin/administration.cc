@@ -1,4 +1,4 @@
-// Administration: purge, reset, the rules of namespaces, version and capabilities.
+// Administration: purge, reset, the rules of namespaces, the policy, version and capabilities.
 #include "core/base/argument.h"
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/settings.h"
@@ -12,10 +12,12 @@
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/policy.h"
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/quorum.h"
 
 extern "C" {
 #include "utils/guc.h"
@@ -116,6 +118,7 @@ FENCE_FUNCTION(fence_pg_purge) {
   check_home(name.ns);
   const std::string_view space = shard_space_of(name.ns);
   begin_own_transaction();
+  note_ownership_change();
   if (!space.empty()) {
     lock_shared_key_for_claim(space_hash(space));
   }
@@ -151,6 +154,7 @@ FENCE_FUNCTION(fence_pg_reset) {
   check_alone(name);
   check_home(name.ns);
   begin_own_transaction();
+  note_ownership_change();
   lock_for_claim(name.hash);
   StoredRecord record = read_record(name, Reading::locked);
   const int64_t before = record.epoch;
@@ -224,6 +228,7 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
   }
   warn_of_other_nodes();
   begin_own_transaction();
+  note_ownership_change();
   if (wanted.rule.in_space) {
     lock_shared_key_for_claim(space_hash(wanted.space));
     lock_domain_for_claim();
@@ -235,6 +240,24 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
   bind(name, wanted);
   wanted.rule.floor = namespace_rule(name.ns).floor;
   write_namespace_rule(name.ns, wanted.rule, wanted.space);
+  flush_with_this_transaction();
+  PG_RETURN_VOID();
+}
+
+// (policy). It also works in a copy, which may have no standbys yet.
+FENCE_FUNCTION(fence_pg_policy_set) {
+  check_not_doomed();
+  const Arguments arguments(fcinfo);
+  Policy policy = Policy::local;
+  if (arguments.is_null(0) || !parse_policy(bytes_of(arguments.datum(0)), &policy)) {
+    arguments.refuse(reasons::bad_policy);
+  }
+  check_may_administer();
+  check_alone({});
+  warn_of_other_nodes();
+  begin_own_transaction();
+  note_policy_change(policy);
+  write_policy(policy);
   flush_with_this_transaction();
   PG_RETURN_VOID();
 }
@@ -259,6 +282,8 @@ FENCE_FUNCTION(fence_pg_capabilities) {
   if (away != nullptr) {
     json.put_name(away->text);
   }
+  json.put(",\"policy\":");
+  json.put_name(policy_name(under_quorum() ? Policy::quorum : Policy::local));
   json.put(",\"journal_mode\":null,\"grant_flushes\":null,\"authorizer\":null,\"defensive\":null}");
   PG_RETURN_DATUM(json.as_jsonb());
 }

@@ -11,6 +11,7 @@
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
@@ -112,6 +113,7 @@ FENCE_FUNCTION(fence_pg_accept) {
   }
   check_home(name.ns);
   begin_own_transaction();
+  note_ownership_change();
   end_earlier_writers(name, tenure_of(by.holder, read_floor(name).acquired),
                       monotonic_ms() + settings.evict_after + settings.commit_wait);
   lock_for_claim(name.hash);
@@ -163,6 +165,7 @@ FENCE_FUNCTION(fence_pg_scope_set) {
   check_alone({name, {}}, reasons::grant_in_transaction);
   check_home(name);
   begin_own_transaction();
+  note_ownership_change();
   hold_lock_for(renewals_tag(), ExclusiveLock, settings.commit_wait);
   if (find_scope(name).effects != wanted.effects) {
     wanted.longest_ms = wanted.effects == Effects::external ? longest_of_now(name) : 0;

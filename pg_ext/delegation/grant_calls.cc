@@ -20,6 +20,7 @@
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/commit.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/released_locks.h"
 #include "pg_ext/txn/transaction.h"
 
@@ -89,9 +90,18 @@ uint64_t secure_predecessor(const StoredDelegation& before, const WriterHash& ho
   return unflushed || commits_unflushed() ? unknown_position : 0;
 }
 
+// A promoted standby waits out the leases of an external scope from its promotion on. That covers
+// only leases which began while it still followed this server.
+void note_holder(std::string_view scope) {
+  if (find_scope(scope).effects == Effects::external) {
+    note_ownership_change();
+  }
+}
+
 // After the last lock that is waited for, renewals_tag() among them.
 StoredDelegation store_grant(const GrantRequest& request, const Turn& turn) {
   note_lease(request.name.ns, request.lease_ms, turn.moment.reign.incarnation);
+  note_holder(request.name.ns);
   const StoredDelegation& before = turn.stored;
   if (!before.delegation.exists) {
     sweep_page(turn.moment);
@@ -111,6 +121,7 @@ StoredDelegation store_grant(const GrantRequest& request, const Turn& turn) {
 StoredDelegation store_renewal(const RecordName& name, int64_t lease_ms, const Moment& moment,
                                const StoredDelegation& before) {
   note_lease(name.ns, lease_ms, moment.reign.incarnation);
+  note_holder(name.ns);
   StoredDelegation stored = before;
   renew(next_counter(name, before.delegation, moment), lease_ms, moment, &stored.delegation);
   write_delegation(name, stored);
@@ -119,6 +130,7 @@ StoredDelegation store_renewal(const RecordName& name, int64_t lease_ms, const M
 
 GrantReceipt grant(const GrantRequest& request, const Turn& turn) {
   if (turn.verdict.action == GrantVerdict::Action::repeat) {
+    note_holder(request.name.ns);
     if (read_receipt(request.mark()).flushed) {
       flush_with_this_transaction();
     }

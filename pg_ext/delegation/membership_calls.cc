@@ -12,6 +12,7 @@
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
 namespace fence {
@@ -52,6 +53,7 @@ Home begin_change() {
   check_alone({});
   check_home({});
   begin_own_transaction();
+  note_ownership_change();
   lock_home();
   flush_with_this_transaction();
   return home_now();

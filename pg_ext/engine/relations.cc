@@ -49,7 +49,8 @@ const OwnTable* find_known(Oid relation) {
                               &known.external_scope,
                               &known.token_floor,
                               &known.request,
-                              &known.lease}) {
+                              &known.lease,
+                              &known.policy}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -153,6 +154,7 @@ const Relations& relations() {
   if (OidIsValid(get_relname_relid(shapes::request.name, schema))) {
     found.request = find(shapes::request, schema);
     found.lease = find(shapes::lease, schema);
+    found.policy = find(shapes::policy, schema);
   }
   found.access = find(found.format() == 1 ? shapes::access_of_format_1 : shapes::access, schema);
   found.delegation =

@@ -36,6 +36,7 @@ struct Relations {
   OwnTable token_floor;           // (scope, key)
   OwnTable request;               // (mark, incarnation, counter); not in the schema of 0.1.0
   OwnTable lease;                 // (namespace, key); likewise
+  OwnTable policy;                // likewise
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
@@ -66,6 +67,7 @@ constexpr int external_scope_columns = 3;
 constexpr int token_floor_columns = 7;
 constexpr int request_columns = 7;
 constexpr int lease_columns = 7;
+constexpr int policy_columns = 1;
 
 // Looked up anew after anything about them changed; always the same object. ZF012 where
 // they do not exist.

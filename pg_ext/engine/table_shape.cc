@@ -62,6 +62,7 @@ constexpr ColumnShape request_shape[request_columns] = {{BYTEAOID}, {INT8OID}, {
                                                         {INT8OID},  {BOOLOID}, {BOOLOID}};
 constexpr ColumnShape lease_shape[lease_columns] = {{TEXTOID}, {TEXTOID}, {INT8OID}, {BYTEAOID},
                                                     {INT8OID}, {INT8OID}, {INT8OID}};
+constexpr ColumnShape policy_shape[policy_columns] = {{TEXTOID}};
 
 const Reason versions_differ = {
     Code::configuration, "Fence's library and tables have different versions",
@@ -296,6 +297,7 @@ const TableShape token_floor = {
 const TableShape request = {
     "request", request_shape, request_columns, {"request_pkey", {1, 3, 4}}, {}};
 const TableShape lease = {"lease", lease_shape, lease_columns, {"lease_pkey", {1, 2}}, {}};
+const TableShape policy = {"policy", policy_shape, policy_columns, {"policy_pkey", {1}}, {}};
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {

@@ -51,6 +51,7 @@ extern const TableShape external_scope;
 extern const TableShape token_floor;
 extern const TableShape request;
 extern const TableShape lease;
+extern const TableShape policy;
 }  // namespace shapes
 
 // Where the rows of a table are, if not in it.

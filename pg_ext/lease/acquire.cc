@@ -14,6 +14,7 @@
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/lease_changes.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
@@ -86,6 +87,7 @@ class Acquisition {
     }
     scope_.own(name_, owner, rule.mode);
     FENCE_FAILPOINT("claim.stored");
+    note_ownership_change();
     if (layer(Layer::durable_claim)) {
       flush_with_this_transaction();
     }

@@ -11,6 +11,7 @@
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/quorum.h"
 
 namespace fence {
 
@@ -27,6 +28,7 @@ FENCE_FUNCTION(fence_pg_renew_lease) {
   const Record record = assert_and_check(call, mode).ownership();
   const KeyLease before = read_lease(call.name).lease;
   const KeyLease extended = extend_lease(record, before, lease_ms, begin_lease_clock());
+  note_ownership_change();
   if (lease_ms > 0) {
     renew_with_commit(call.name, lease_ms);
   }
@@ -46,6 +48,7 @@ FENCE_FUNCTION(fence_pg_release_key) {
   check_rights_to_write(call.name.ns);
   const Mode mode = check_owner_mode(call).mode;
   check_home(call.name.ns);
+  note_ownership_change();
   if (judge_owner(read_record(call.name, Reading::glance).ownership(), call.claimant) != nullptr) {
     commit_like_a_write();  // this may be the repeat of a release
     PG_RETURN_BOOL(false);

@@ -26,6 +26,7 @@
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
 namespace fence {
@@ -136,6 +137,7 @@ class Claims {
       return false;
     }
     FENCE_FAILPOINT("claim.stored");
+    note_ownership_change();
     if (layer(Layer::durable_claim)) {
       flush_with_this_transaction();
     }

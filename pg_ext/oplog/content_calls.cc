@@ -8,6 +8,7 @@
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/quorum.h"
 
 namespace fence {
 
@@ -61,6 +62,7 @@ FENCE_FUNCTION(fence_pg_delete) {
     return true;
   });
   scope.lock_domain();
+  note_ownership_change();
   const int64_t removed = remove(call, scope);
   flush_with_this_transaction();  // the floor must not be lost
   PG_RETURN_INT64(removed);

@@ -9,6 +9,7 @@
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/quorum.h"
 
 namespace fence {
 
@@ -167,6 +168,7 @@ FENCE_FUNCTION(fence_pg_publish) {
   check_alone(call.target.name);
   check_modes(call);
   begin_own_transaction();
+  note_ownership_change();
   lock_key_for_claim(call.staged.hash);
   OwnedWrite write(nullptr, call.target);  // without an epoch it waits for the target's lock
   // Held while the commit waits for the target. If a claim and a commit of many keys queue up

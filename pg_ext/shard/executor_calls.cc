@@ -8,6 +8,7 @@
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/space_store.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
 namespace fence {
@@ -146,6 +147,7 @@ FENCE_FUNCTION(fence_pg_deregister) {
     PG_RETURN_BOOL(false);
   }
   begin_own_transaction();
+  note_ownership_change();
   lock_space(space);
   lock_lease(space, name.id);
   wait_for_leases(space, {}, name.id);

@@ -17,6 +17,7 @@
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/state/space_store.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
 namespace fence {
@@ -56,6 +57,7 @@ FENCE_FUNCTION(fence_pg_space_create) {
   check_alone({});
   check_home({});
   begin_own_transaction();
+  note_ownership_change();
   lock_space(space);
   const int64_t now_ms = boottime_ms();
   SpaceRow row;

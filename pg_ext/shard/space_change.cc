@@ -12,6 +12,7 @@
 #include "pg_ext/state/space_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/quorum.h"
 
 namespace fence {
 
@@ -96,6 +97,7 @@ void begin_space_call(std::string_view space) {
   find_space(space);
   check_home({});
   begin_own_transaction();
+  note_ownership_change();
 }
 
 void lock_lease(std::string_view space, const WriterHash& executor) {

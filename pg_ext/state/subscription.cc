@@ -84,7 +84,7 @@ bool find_same_key(const OwnTable& own, Relation table, TupleTableSlot* row, Tup
 void remove_own_set_up(const OwnTable* own, const TriggerData* trigger) {
   const Relations& all = relations();
   if (!is_one_of(own, {&all.ns, &all.access, &all.protected_table, &all.shard_space, &all.shard,
-                       &all.home, &all.external_scope})) {
+                       &all.home, &all.external_scope, &all.policy})) {
     return;
   }
   TupleTableSlot* old = table_slot_create(trigger->tg_relation, nullptr);

@@ -12,6 +12,7 @@
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/lease_changes.h"
+#include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/released_locks.h"
 #include "pg_ext/txn/transaction_state.h"
 
@@ -50,7 +51,7 @@ void on_transaction_end(XactEvent event, void*) {
     case XACT_EVENT_PRE_PREPARE:
       raise_if_doomed();
       if ((!state.assertions.empty() || !state.unfenced.empty() || !state.released.empty() ||
-           state.claimed || state.shuts_out) &&
+           state.claimed || state.shuts_out || state.awaits_standbys) &&
           layer(Layer::prepare_check)) {
         raise_error(not_prepared);
       }
@@ -60,6 +61,7 @@ void on_transaction_end(XactEvent event, void*) {
         if (event == XACT_EVENT_COMMIT) {
           wake_for(state.released);
         }
+        finish_quorum(event == XACT_EVENT_COMMIT);
         leave_first_place();
       }
       state = TransactionState();
@@ -137,6 +139,7 @@ void check_at_commit() {
     }
   }
   give_back(state.released, state.assertions);
+  prepare_quorum();
   state.committing = true;
 }
 

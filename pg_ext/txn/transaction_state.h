@@ -15,9 +15,11 @@ struct TransactionState {
   int doomed_claim = -1;  // the doom ends when the claim at this place is rolled back; -1: never
   int locked_keys = 0;    // see check_room_for_keys()
   bool trims = false;
-  bool shuts_out = false;        // holds locks against writes without an epoch
-  bool marked_many = false;      // holds many_tag()
-  bool covers_all_keys = false;  // holds Share of the domain
+  bool shuts_out = false;          // holds locks against writes without an epoch
+  bool marked_many = false;        // holds many_tag()
+  bool covers_all_keys = false;    // holds Share of the domain
+  bool changes_ownership = false;  // see quorum.h
+  bool awaits_standbys = false;
   Assertions assertions;
   Assertions unfenced;  // keys that were written to without an epoch
   Assertions released;  // delegations and keys that are given back with the commit

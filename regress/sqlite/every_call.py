@@ -26,6 +26,7 @@ CALLS = {
     "fence_namespace_set": [
         "'new', 'optional'", "'new', 'optional', 1", "'new', 'optional', 1, NULL",
     ],
+    "fence_policy_set": ["'local'"],
     "fence_purge": ["'orders', 0"],
     "fence_reset": ["'orders', 'reset', 5"],
     "oplog_metadata_upsert": [CLAIM],

@@ -36,6 +36,7 @@ GROUPS = {
         "pg/base/test_memory.py*", "pg/oplog/test_scale.py*",
         "pg/view/test_lock_views.py*", "docs/test_demo_pg.py*",
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
+        "*/test_quorum*.py*",
         "pg/txn/test_large_claims.py*", "*::test_index_stays_sound_*",
         "conformance/test_arguments.py*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",

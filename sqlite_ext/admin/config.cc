@@ -230,6 +230,7 @@ void put_capabilities(const Connection& connection, const Capabilities& found,
   json->put_number_or_null(found.format);
   put_flag(json, ",\"fencing\":", found.fencing);
   put_text_or_null(json, ",\"reason\":", found.reason);
+  json->put(",\"policy\":\"local\"");
   put_text_or_null(json, ",\"journal_mode\":", found.journal.name);
   // A grant need not be flushed where a crash of the process loses nothing and a
   // power cut loses it together with its holder: only in WAL mode.

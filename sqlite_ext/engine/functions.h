@@ -31,6 +31,7 @@ SqlFunction fenced_put;
 SqlFunction fenced_remove;
 SqlFunction fenced_publish;
 SqlFunction fence_namespace_set;
+SqlFunction fence_policy_set;
 SqlFunction fence_purge;
 SqlFunction fence_reset;
 SqlFunction fence_anchor;

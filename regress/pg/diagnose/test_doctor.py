@@ -64,7 +64,7 @@ OWN = [
 
 PLACE = "array_position(extconfig, 'fence_internal.{}'::regclass::oid)"
 ALL_DUMPED = ("record", "entry", "trim_mark", "value", "namespace", "lineage", "protected", "shard_space", "shard", "executor",
-              "home", "incarnation", "external_scope", "token_floor", "access", "lease")
+              "home", "incarnation", "external_scope", "token_floor", "access", "lease", "policy")
 EXTENSION = [
     Case("not_member", "ALTER EXTENSION fence DROP TABLE fence_internal.access;",
          [("error", "table fence_internal.access", "no longer a member of the extension"),
@@ -134,7 +134,8 @@ NAMESPACES = [
 ]
 CASES = OWN + EXTENSION + SETTINGS + NAMESPACES
 # Tests of their own, in these files.
-ALONE = {"update_outstanding", "no_synchronous_standby", "old_snapshot_threshold", "subscription", "writer_owns_extension"}
+ALONE = {"update_outstanding", "no_synchronous_standby", "old_snapshot_threshold", "subscription", "writer_owns_extension",
+         "policy_local", "quorum_without_standby"}
 
 
 @pytest.fixture(name="healthy", scope="module")
@@ -209,11 +210,15 @@ def test_standby_that_nobody_waits_for():
         standby = Replica(server, "standby", 5440).start()
         try:
             wait_until(lambda: server.sql("SELECT state FROM pg_stat_replication") == "streaming")
-            row, = doctor.doctor(server)
+            row, policy = doctor.doctor(server)
+            assert policy[:2] == ("info", "policy") and "is local although there are standbys (walreceiver)" in policy[2]
             assert row == ("warning", "setting synchronous_standby_names",
                            "is empty although a standby is connected, so a failover can lose acknowledged claims and entries (after the repair, commits wait for a standby)",
                            "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (walreceiver)'; SELECT pg_reload_conf()")
             doctor.run_sql(server, row[3])
+            assert doctor.doctor(server) == [policy]
+            wait_until(lambda: server.sql("SELECT sync_state FROM pg_stat_replication") == "quorum")
+            doctor.run_sql(server, policy[3])
             assert doctor.doctor(server) == []
             doctor.run_sql(server, doctor.WORLD + "DROP TRIGGER fence_rows ON shop.orders; ALTER TABLE fence_internal.entry DISABLE TRIGGER USER;")
             server.sql("SELECT pg_logical_emit_message(true, '', '')")  # flushes what FAST has not
@@ -223,6 +228,14 @@ def test_standby_that_nobody_waits_for():
             assert doctor.doctor(server, port=standby.port) == found
             doctor.run_sql(server, "ALTER SYSTEM SET hot_standby_feedback = on; SELECT pg_reload_conf()", port=standby.port)
             assert [row[1] for row in doctor.doctor(server, port=standby.port) if row not in found] == ["setting hot_standby_feedback"]
+            server.sql("ALTER SYSTEM RESET synchronous_standby_names")
+            server.sql("SELECT pg_reload_conf()")
+            standby.stop()
+            wait_until(lambda: server.sql("SELECT count(*) FROM pg_stat_replication") == "0")
+            lonely, = (row for row in doctor.doctor(server) if row not in found)
+            assert lonely[:2] == ("warning", "policy") and "no synchronous standby is configured" in lonely[2]
+            doctor.run_sql(server, lonely[3])
+            assert doctor.doctor(server) == found
         finally:
             standby.stop()
 

@@ -122,7 +122,7 @@ std::string capability(Database& db, const std::string& member) {
 
 TEST_F(Config, capabilities_have_the_members_of_the_contract) {
   const std::string members =
-      "engine,engine_version,fence_version,format,fencing,reason,journal_mode,grant_flushes,"
+      "engine,engine_version,fence_version,format,fencing,reason,policy,journal_mode,grant_flushes,"
       "authorizer,defensive";
   EXPECT_EQ(db.value("SELECT group_concat(key) FROM json_each(fence_capabilities())"), members);
   EXPECT_EQ(capability(db, "engine"), "sqlite");

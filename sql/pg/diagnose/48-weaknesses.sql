@@ -59,6 +59,8 @@ VALUES
   ('vacuum_defer_cleanup_age', 'info', 'is set, so dead versions of frequently claimed ownership records are kept longer'),
   ('old_snapshot_threshold', 'info', 'is set, which makes long reads fail and does not prevent bloat of ownership records (restart the server after the repair)'),
   ('no_synchronous_standby', 'warning', 'is empty although a standby is connected, so a failover can lose acknowledged claims and entries (after the repair, commits wait for a standby)'),
+  ('policy_local', 'info', 'is local although there are standbys (%s), so a failover can lose acknowledged changes of ownership (the repair needs a synchronous standby)'),
+  ('quorum_without_standby', 'warning', 'is quorum, but no synchronous standby is configured, so every change of ownership is refused'),
   ('mode_optional', 'info', 'is in mode optional, so writes without an epoch are accepted, even from a superseded owner (repair once every program claims its keys)'),
   ('mode_unfenced', 'info', 'is in mode unfenced, so all writes are accepted, even from a superseded owner'),
   ('protected_unfenced', 'error', 'is protected under namespace %s, which is in mode unfenced, so its keys cannot be asserted'),

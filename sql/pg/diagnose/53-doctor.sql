@@ -5,7 +5,7 @@
 CREATE VIEW fence_internal.dumped(relation, condition) AS
 VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
   ('shard_space', ''), ('shard', ''), ('executor', ''),
-  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''),
+  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''), ('policy', ''),
   ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
   ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
 UNION ALL
@@ -112,17 +112,7 @@ BEGIN ATOMIC
   WHERE lower(fence_internal.server_setting(s.name)) ~ s.is_weak
   UNION ALL
   SELECT 'event_triggers_off', 'setting event_triggers', NULL, 'ALTER SYSTEM SET event_triggers = on; SELECT pg_reload_conf()'
-  WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$'
-  UNION ALL
-  -- Who follows by logical replication is no standby, nor is who only keeps the log.
-  SELECT 'no_synchronous_standby', 'setting synchronous_standby_names', NULL,
-    format('ALTER SYSTEM SET synchronous_standby_names = %L; SELECT pg_reload_conf()', format('ANY 1 (%s)', s.names))
-  FROM (
-    SELECT string_agg(DISTINCT quote_ident(r.application_name), ', ') AS names FROM pg_catalog.pg_stat_replication AS r
-    WHERE r.state = 'streaming' AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal')
-      AND NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots AS l WHERE l.active_pid = r.pid AND l.slot_type = 'logical')
-  ) AS s
-  WHERE s.names IS NOT NULL AND fence_internal.server_setting('synchronous_standby_names') = '' AND NOT pg_is_in_recovery();
+  WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
 END;
 COMMENT ON FUNCTION fence_internal.setting_faults() IS 'Returns fence_doctor findings about server settings';
 

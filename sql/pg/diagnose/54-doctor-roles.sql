@@ -221,6 +221,7 @@ BEGIN ATOMIC
     FROM (
       SELECT * FROM fence_internal.extension_faults()
       UNION ALL SELECT * FROM fence_internal.setting_faults()
+      UNION ALL SELECT * FROM fence_internal.standby_faults()
       UNION ALL SELECT * FROM fence_internal.namespace_faults()
       UNION ALL SELECT * FROM fence_internal.shard_faults()
       UNION ALL SELECT * FROM fence_internal.home_faults()

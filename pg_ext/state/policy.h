@@ -1,0 +1,18 @@
+// The policy of this database: fence_internal.policy.
+#ifndef FENCE_PG_EXT_POLICY_H
+#define FENCE_PG_EXT_POLICY_H
+
+#include "core/state/policy.h"
+
+namespace fence {
+
+// As of the last invalidation message that the session has read. False on a schema of 0.1.0.
+bool under_quorum();
+
+// Tells the other sessions. Policy quorum waits for the commits in progress, so that none that went
+// by policy local comes after it.
+void write_policy(Policy policy);
+
+}  // namespace fence
+
+#endif

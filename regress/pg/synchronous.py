@@ -1,0 +1,65 @@
+"""A primary with one synchronous streaming standby, whose link a test cuts and restores."""
+import contextlib
+
+import psycopg
+import psycopg.sql
+from pgserver import Server
+from replica import Replica
+from scene import wait_until
+
+
+class Pair(contextlib.ExitStack):
+    def __init__(self, **options):
+        super().__init__()
+        self.options = options
+
+    def __enter__(self):
+        with contextlib.ExitStack() as undo:
+            undo.push(self)
+            self.primary = self.enter_context(Server(**self.options))
+            self.standby = Replica(self.primary, "standby", 5433)
+            self.callback(self.standby.stop)
+            self.standby.start()
+            self.link = self.standby.ask("SHOW primary_conninfo")
+            self.set_on_standby("wal_retrieve_retry_interval", "20ms")
+            self.admin = self.enter_context(psycopg.connect(self.primary.dsn(), autocommit=True))
+            self.restore()
+            undo.pop_all()
+        return self
+
+    def ask(self, sql):
+        return self.admin.execute(sql).fetchone()[0]
+
+    def set_on_standby(self, name, value):
+        with self.standby.connect() as db:
+            db.execute(psycopg.sql.SQL("ALTER SYSTEM SET {} = {}").format(
+                psycopg.sql.Identifier(name), value))
+            db.execute("SELECT pg_reload_conf()")
+
+    def cut(self):
+        self.set_on_standby("primary_conninfo", "")
+        wait_until(lambda: self.ask("SELECT count(*) = 0 FROM pg_stat_replication"))
+
+    def restore(self):
+        if self.ask("SHOW synchronous_standby_names") == "":
+            self.primary.conf(synchronous_standby_names="*")
+            self.admin.execute("CHECKPOINT")  # it is the checkpointer that makes commits wait
+        self.set_on_standby("primary_conninfo", self.link)
+        wait_until(lambda: self.ask("SELECT count(*) = 1 FROM pg_stat_replication"
+                                    " WHERE sync_state = 'sync' AND state = 'streaming'"))
+
+    def set_policy(self, policy):
+        self.ask(f"SELECT fence.fence_policy_set('{policy}')")
+
+    def waiters(self):
+        return self.ask("SELECT ARRAY(SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+                        " AND backend_type = 'client backend')")
+
+    def end_wait(self, how="cancel"):
+        """Waits until a commit waits for the standby, and then until it no longer does."""
+        pid = wait_until(self.waiters)[0]
+        if how == "unset":
+            self.primary.conf(synchronous_standby_names=None)
+        elif how != "timeout":
+            self.ask(f"SELECT pg_{how}_backend({pid})")
+        wait_until(lambda: pid not in self.waiters())
