@@ -21,6 +21,8 @@ class Conflict extends FenceError {}
 class SetupError extends FenceError {}
 class ConnectionLost extends FenceError {}
 class UnknownOutcome extends FenceError {}
+/** Internal: a cancelled wait for the standbys, which is handled like a lost reply. */
+class Unconfirmed extends ConnectionLost {}
 
 /** @type {Record<string, typeof FenceError>} */
 const TYPES = {
@@ -59,5 +61,6 @@ function refusalIn(error) {
 }
 
 module.exports = {
-  Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, UnknownOutcome, refusalIn,
+  Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
+  refusalIn,
 };

@@ -4,7 +4,7 @@ const { AsyncLocalStorage } = require('node:async_hooks');
 const { setMaxListeners } = require('node:events');
 const { performance } = require('node:perf_hooks');  // the global is a slower getter
 const { setTimeout: sleep } = require('node:timers/promises');
-const { Conflict, ConnectionLost, Contended, FenceError, Refused, UnknownOutcome } =
+const { Conflict, ConnectionLost, Contended, FenceError, Refused, Unconfirmed, UnknownOutcome } =
   require('./errors');
 const { Queue } = require('./queue');
 const { SQL, Session, isBusy } = require('./session');
@@ -175,7 +175,7 @@ class Owner {
       const passing = error instanceof Contended || error instanceof ConnectionLost || isBusy(error)
         || granted && error instanceof Refused || ['57014', '55P03'].includes(error?.code);
       if (passing && now() < end) return false;
-      throw error;
+      throw error instanceof Unconfirmed ? new UnknownOutcome(error.message) : error;
     }
   }
 
@@ -373,7 +373,7 @@ class Owner {
       return Object.assign(new Refused(error.message, error), { inDoubt: true });
     }
     const unknown = new UnknownOutcome(
-      'the commit got no reply, so it may or may not have happened', { cause: error });
+      'the commit was not confirmed, so it may or may not have happened', { cause: error });
     // The log's end is unknown, and the next append could pass for a repeat.
     return appended ? this.#latch(unknown) : unknown;
   }

@@ -1,7 +1,7 @@
 'use strict';
 // One connection that is opened on demand, and opened again after it broke.
 const { setTimeout: sleep } = require('node:timers/promises');
-const { ConnectionLost, FenceError, SetupError, refusalIn } = require('./errors');
+const { ConnectionLost, FenceError, SetupError, Unconfirmed, refusalIn } = require('./errors');
 const { load } = require('./extension');
 
 /** @typedef {{sqlite: string, pg: string}} Sql */
@@ -78,6 +78,7 @@ class Session {
   sqlite = false;
   #connect;
   #ended = false;
+  #unconfirmed = false;
   #busyTimeout = 0;
   /** @type {Map<Sql, any>} */
   #statements = new Map();
@@ -124,6 +125,10 @@ class Session {
   async #preparePg(db) {
     // Without a listener, an eviction would end the process.
     db.on('error', () => { if (this.db === db) this.close(); });
+    // The warning of a cancelled wait has no SQLSTATE, and its text is translated.
+    db.on('notice', (/** @type {any} */ notice) => {
+      this.#unconfirmed ||= this.db === db && notice.routine === 'SyncRepWaitForLSN';
+    });
     try {
       await db.connect();
     } catch (error) {
@@ -176,8 +181,11 @@ class Session {
   run(sql, values = [], guard = undefined) {
     if (!this.db) return Promise.reject(new ConnectionLost('the connection broke'));
     if (this.sqlite) return this.#poll(() => this.runOnSqlite(sql, values), guard);
+    this.#unconfirmed = false;
     return this.db.query({ text: sql.pg, values, types, rowMode: 'array' })
-      .catch((/** @type {any} */ error) => {
+      .then(this.#confirmed, (/** @type {any} */ error) => {
+        this.#unconfirmed ||= error.code === '08007';
+        this.#confirmed(error);
         // An error that is not the server's, such as query_timeout, leaves the reply outstanding.
         if (!error.severity || isFatal(error)) {
           this.close();
@@ -188,6 +196,13 @@ class Session {
         throw refusalIn(error) ?? error;
       });
   }
+
+  /** @type {<T>(reply: T) => T} */
+  #confirmed = (reply) => {
+    if (!this.#unconfirmed) return reply;
+    this.close();
+    throw new Unconfirmed('the wait for the synchronous standbys was cancelled');
+  };
 
   /**
    * What to throw for an error of code that used the connection.

@@ -153,11 +153,16 @@ class Postgresql final : public Connection {
  private:
   PGconn* pq() const noexcept { return connection_.get(); }
 
-  // An error that comes between two statements reaches a client as a notice.
+  // An error that comes between two statements reaches a client as a notice. So does a cancelled
+  // wait for standbys, which has no SQLSTATE and a translated text.
   static void take_notice(void* self, const PGresult* notice) noexcept {
     const char* severity = PQresultErrorField(notice, PG_DIAG_SEVERITY_NONLOCALIZED);
     if (severity != nullptr && std::string_view(severity) == "FATAL") {
       static_cast<Postgresql*>(self)->ended_ = true;
+    }
+    const char* source = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);
+    if (source != nullptr && std::string_view(source) == "SyncRepWaitForLSN") {
+      static_cast<Postgresql*>(self)->unconfirmed_ = true;
     }
   }
 
@@ -276,6 +281,9 @@ class Postgresql final : public Connection {
           results.push_back(std::exchange(current, {}));
       }
     }
+    if (std::exchange(unconfirmed_, false)) {
+      lose("the wait for the synchronous standbys was cancelled");
+    }
     if (failure) {
       ended_ = ended_ || failure->kind() == ErrorKind::connection;
       failure->raise();
@@ -289,6 +297,7 @@ class Postgresql final : public Connection {
   Duration cancel_wait_{};
   bool in_step_ = true;  // all that was sent is answered
   bool ended_ = false;
+  bool unconfirmed_ = false;  // no standby may have the commit of the batch under way
 };
 
 }  // namespace

@@ -39,7 +39,12 @@ class ConnectionLost(FenceError):
 
 
 class UnknownOutcome(FenceError):
-    """The connection broke during a commit, which may or may not have happened."""
+    """The connection broke during a commit, which may or may not have happened. Or its wait for the
+    synchronous standbys was cancelled, so that a failover may undo it."""
+
+
+class Unconfirmed(ConnectionLost):
+    """Internal: a cancelled wait for the standbys, which is handled like a lost reply."""
 
 
 TYPES: dict[str, type[FenceError]] = {

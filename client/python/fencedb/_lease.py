@@ -10,7 +10,8 @@ from functools import partial
 from typing import Any, Awaitable, Callable
 from uuid import UUID
 
-from ._errors import Conflict, ConnectionLost, Contended, FenceError, Refused, UnknownOutcome
+from ._errors import (Conflict, ConnectionLost, Contended, FenceError, Refused, Unconfirmed,
+                      UnknownOutcome)
 from ._session import ACQUIRE, APPEND, ASSERT, CHECK, RELEASE, RENEW, Session
 
 log = logging.getLogger("fencedb")
@@ -104,6 +105,8 @@ class Lease:
                                 or getattr(error, "sqlstate", "") in ("57014", "55P03")
                                 or self._session.sqlite and "is locked" in str(error)):
                 return False
+            if isinstance(error, Unconfirmed):
+                raise UnknownOutcome(str(error)) from None
             raise
         self._me, self._last = me, int(owner["last"] or 0)
         self.epoch, self.writer = me[2:]
@@ -217,7 +220,7 @@ class Lease:
             refusal = Refused(str(error), error.code, error.detail)
             refusal.in_doubt = True
             return refusal
-        unknown = UnknownOutcome("the commit got no reply, so it may or may not have happened")
+        unknown = UnknownOutcome("the commit was not confirmed, so it may or may not have happened")
         if appended:  # the log's end is unknown, and the next append could pass for a repeat
             self._latch(unknown)
         return unknown if isinstance(error, Exception) else error

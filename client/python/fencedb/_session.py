@@ -6,7 +6,7 @@ import sys
 from contextlib import closing
 from typing import Any, Callable, Sequence
 
-from ._errors import ConnectionLost, FenceError, SetupError, refusal_in
+from ._errors import ConnectionLost, FenceError, SetupError, Unconfirmed, refusal_in
 from ._extension import load
 
 # Written for SQLite. Sessions on PostgreSQL translate them.
@@ -50,6 +50,7 @@ class Session:
         self.db: Any = None
         self.cursor: Any = None
         self.sqlite = False
+        self.unconfirmed = False
 
     async def result(self, value: Any) -> Any:
         return await value if self.awaits else value
@@ -79,9 +80,14 @@ class Session:
                 else:
                     db.autocommit = True
                 self.cursor = db.cursor(row_factory=lambda _: tuple)
+                db.add_notice_handler(self.take_notice)
         except BaseException:
             await self.close()
             raise
+
+    def take_notice(self, notice: Any) -> None:
+        # The warning of a cancelled wait has no SQLSTATE, and its text is translated.
+        self.unconfirmed |= notice.source_function == "SyncRepWaitForLSN"
 
     def prepare_sqlite(self) -> None:
         self.db.isolation_level = None
@@ -96,6 +102,7 @@ class Session:
 
     async def run(self, sql: str, values: Sequence[object] = ()) -> Any:
         """Returns the rows of a call. An empty `sql` only connects."""
+        self.unconfirmed = False
         try:
             if self.db is None:
                 await self.open()
@@ -104,14 +111,19 @@ class Session:
             if self.sqlite:
                 return self.cursor.execute(sql, values).fetchall()
             await self.result(self.cursor.execute(ON_POSTGRESQL.get(sql, sql), values))
-            return await self.result(self.cursor.fetchall()) if values else None
+            if not self.unconfirmed:
+                return await self.result(self.cursor.fetchall()) if values else None
         except Exception as error:
+            self.unconfirmed |= getattr(error, "sqlstate", "") == "08007"
             converted = self.convert(error, sql)
-            if converted is error:
+            if converted is error and not self.unconfirmed:
                 raise
         except BaseException:  # interrupted or cancelled: the reply could still arrive
             await self.close()
             raise
+        if self.unconfirmed:
+            await self.close()
+            raise Unconfirmed("the wait for the synchronous standbys was cancelled")
         raise converted  # outside the handler, because the driver's error can quote the writer
 
     def read_page(self, values: Sequence[object]) -> list[Any]:

@@ -94,8 +94,15 @@ void LogState::flush() {
 }
 
 // False is not final, since the lost statement may still be under way; sending it again is safe.
+// A read shows entries that no standby has yet, whereas sending them again waits for the standbys.
 bool LogState::is_stored() {
   end_frozen_transactions();
+  const Statement has_standbys = {
+      "SELECT pg_catalog.current_setting('synchronous_standby_names') <> ''", {}};
+  if (pool->engine == Engine::postgresql &&
+      pool->run(has_standbys, Effect::none).value().integer() != 0) {
+    return false;
+  }
   const std::vector<Entry> stored =
       decode_entries(pool->run(pool->rows_of("oplog_read", {ns, key, buffer_.front().idx,
                                                             buffer_.back().idx, buffer_.size()}),
