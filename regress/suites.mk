@@ -96,6 +96,13 @@ check-examples: built node-modules
 check-citus: built
 	@$(call pytest,citus) regress/pg/citus
 
+# Where the packages cannot be installed, the tests are skipped.
+check-ha: export FAILOVERS := $(or $(FAILOVERS),20)
+check-ha:
+	@scripts/deps ha || :
+	@$(QUIETLY) pg $(BUILD)/regress/actor
+	@$(call pytest,ha) -n 0 -s --timeout=0 regress/stress/ha
+
 # Each major has a build folder of its own, and links the core objects of the ordinary build.
 # FENCE_OLD_*: the build and the server from which pg_upgrade starts.
 MAJORS ?= 16 17 18
@@ -204,7 +211,7 @@ check-fuzz:
 
 check-all:  ## run every check, plus longer stress, fuzz and mutation tests
 	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check \
-	  $(addprefix check-,sanitize tidy slow majors long threads fuzz platforms mutations packages)
+	  $(addprefix check-,sanitize tidy slow majors long threads fuzz platforms ha mutations packages)
 
 # ---- by hand ---------------------------------------------------------------
 
@@ -218,4 +225,4 @@ check-fresh:
 	@regress/support/check-fresh
 
 .PHONY: tests threads fuzzers conformance-host built check lint node-modules soak $(addprefix check-,$(SUITES) slow examples \
-  citus majors long mutations tidy sanitize threads valgrind fuzz platforms all fresh)
+  citus ha majors long mutations tidy sanitize threads valgrind fuzz platforms all fresh)

@@ -1,7 +1,7 @@
 // A process of the soak, which works through the client library and writes down what it believes
 // (history.py):
 //
-//     actor writer|holder|owner URL NAME ADDRESS HISTORY [ORDER]
+//     actor writer|holder|owner|claimer URL NAME ADDRESS HISTORY [ORDER]
 //
 // An order, also a line on its input, is `STOP|KILL before|inside|after TEXT`: it sends itself that
 // signal at its next statement with TEXT. It ends with its input.
@@ -37,7 +37,8 @@ std::string log_in_work = "none";
 thread_local std::string statement;
 
 void note(const std::string& event) {
-  const std::string line = to_string(time(nullptr)) + " " + event + "\n";
+  const std::chrono::duration<double> time = std::chrono::system_clock::now().time_since_epoch();
+  const std::string line = to_string(time.count()) + " " + event + "\n";
   if (write(history, line.data(), line.size()) != static_cast<ssize_t>(line.size()) ||
       fdatasync(history) != 0) {
     std::abort();
@@ -107,23 +108,30 @@ void append(const fence::Log& log, int count) {
   }
 }
 
-// sql takes the key, the epoch and the payload, and returns the idx.
-template <typename Authority>
-void insert(const Authority& authority, const std::string& log, const std::string& epoch,
-            const std::string& sql) {
-  const std::string payload = announce(log, epoch);
+// write returns the idx.
+void note_outcome(const std::string& payload, const std::function<std::string()>& write) {
   try {
-    std::string idx;
-    authority.transact([&](fence::Transaction& transaction) {
-      idx = transaction.query(sql, {log.substr(log.find('/') + 1), epoch, payload}).value().text();
-    });
-    note("ack " + payload + " " + idx);
+    note("ack " + payload + " " + write());
   } catch (const fence::Error& error) {
     if (error.kind() != fence::ErrorKind::unknown) {
       note("refused " + payload);
     }
     throw;
   }
+}
+
+// sql takes the key, the epoch and the payload, and returns the idx.
+template <typename Authority>
+void insert(const Authority& authority, const std::string& log, const std::string& epoch,
+            const std::string& sql) {
+  const std::string payload = announce(log, epoch);
+  note_outcome(payload, [&] {
+    std::string idx;
+    authority.transact([&](fence::Transaction& transaction) {
+      idx = transaction.query(sql, {log.substr(log.find('/') + 1), epoch, payload}).value().text();
+    });
+    return idx;
+  });
 }
 
 [[noreturn]] void repeat(const std::function<void(int)>& step) {
@@ -162,7 +170,8 @@ void write_logs(const fence::Database& database, const std::string& address) {
 // Reads and writes in two transactions, so that nothing but the lock keeps others out.
 void hold_locks(const fence::Database& database) {
   fence::LockOptions options;
-  options.lease = 2s;
+  const char* lease = getenv("ACTOR_LOCK_MS");
+  options.lease = lease == nullptr ? 2s : fence::Duration(fence::Value(lease).integer());
   options.on_error = note_error;
   const fence::Locks locks(database, options);
   repeat([&](int round) {
@@ -194,6 +203,31 @@ void own_key(const fence::Database& database) {
              "INSERT INTO turn VALUES (" + to_string(last + 1) + ", $1, $2, $3) RETURNING idx");
       append(owner.log(), 1);
     } while (!owner.wait_for_loss(10ms) && std::chrono::steady_clock::now() < end);
+  });
+}
+
+// Each change of ownership has a key of its own, so that no later one hides its loss. PostgreSQL
+// only.
+void change_owners(const fence::Database& database) {
+  const std::string changes[] = {"claim", "acquire", "release", "delete"};
+  repeat([&](int round) {
+    const std::string& change = changes[round % 4];
+    const std::string key = announce("ownership/" + change, "0");
+    const auto call = [&](const std::string& function) {
+      database.query("SELECT fence." + function + "($1, $2, 1, $3)",
+                     {change, key, database.writer()});
+    };
+    note_outcome(key, [&] {
+      if (change == "acquire") {
+        database.query("SELECT fence.fence_acquire($1, $2)", {change, key});
+      } else {
+        call("oplog_metadata_upsert");
+      }
+      if (change == "release" || change == "delete") {
+        call(change == "release" ? "fence_release" : "fenced_delete");
+      }
+      return "0";
+    });
   });
 }
 
@@ -232,6 +266,8 @@ int main(int count, char** words) {
     const auto database = fence::Database::open(arguments[2], fence::Fencing::required, options);
     if (arguments[1] == "writer") {
       write_logs(database, arguments[4]);
+    } else if (arguments[1] == "claimer") {
+      change_owners(database);
     } else {
       arguments[1] == "holder" ? hold_locks(database) : own_key(database);
     }

@@ -35,6 +35,7 @@ STORED = """
 class World(contextlib.ExitStack):
     """build: where the extension under test was built. isolated: this process has namespaces of its
     own for mounts and the network, so the database can lie on a small disk."""
+    roles = ROLES
 
     def __init__(self, build, isolated):
         super().__init__()
@@ -107,15 +108,15 @@ class World(contextlib.ExitStack):
         """A new process, in the place of the one that had the seat."""
         if seat in self.actors:
             self.actors[seat].kill()
-        name = f"{ROLES[seat]}{next(self.numbers)}"
-        command = [variant.built("regress/actor"), ROLES[seat], self.url, name, f"seat{seat}",
+        name = f"{self.roles[seat]}{next(self.numbers)}"
+        command = [variant.built("regress/actor"), self.roles[seat], self.url, name, f"seat{seat}",
                    self.folder / f"{name}.history", *order]
         self.actors[seat] = Program(command, self.folder / name, self.environment, takes_orders=True)
         self.pids.append(self.actors[seat].process.pid)
         return self.actors[seat]
 
     def start_all(self):
-        for seat in range(len(ROLES)):
+        for seat in range(len(self.roles)):
             self.start(seat)
 
     def end_actors(self):
@@ -136,7 +137,7 @@ class World(contextlib.ExitStack):
             self.keep_alive()
             # A write that is begun from now on: an answer alone may be of before.
             begun = {event.words[0] for event in since("try")}
-            return len({event.process for event in since("ack") if event.words[0] in begun}) == len(ROLES)
+            return len({event.process for event in since("ack") if event.words[0] in begun}) == len(self.roles)
         wait_until(all_work)
 
     def keep_alive(self):

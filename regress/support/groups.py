@@ -14,6 +14,7 @@ GROUPS = {
                "*::test_a_server_needs_no_access_*", "*::test_a_running_server_keeps_*"],
     "fuzz": ["stress/fuzz/*"],
     "platforms": ["conformance/test_platforms.py*"],
+    "ha": ["stress/ha/*"],
     "packages": ["packages/*"],
     "long": [
         # These show that another test can fail, with a build or a model that is wrong.

@@ -18,6 +18,8 @@ PROGRAM = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin
 
 
 class Pooler:
+    port = PORT
+
     def __init__(self, server, connections=1):
         self.server = server
         self.connections = connections
@@ -25,19 +27,11 @@ class Pooler:
 
     def __enter__(self):
         self.folder = Path(tempfile.mkdtemp(prefix="fence-pool-"))
-        self.write("users", f'"{pgserver.USER}" ""\n')
-        self.write("pgbouncer.ini", f"""[databases]
-* = host={self.server.folder} port={pgserver.PORT}
-[pgbouncer]
-pool_mode = transaction
-default_pool_size = {self.connections}
-listen_addr =
-listen_port = {PORT}
-unix_socket_dir = {self.folder}
-auth_type = trust
-auth_file = {self.folder}/users
-logfile = {self.folder}/log
-""")
+        self.start()
+        return self
+
+    def start(self):
+        self.configure()
         who = pgserver.identity()  # it does not run as root either
         if who:
             for path in (self.folder, *self.folder.iterdir()):
@@ -53,21 +47,40 @@ logfile = {self.folder}/log
                 self.__exit__()
                 raise RuntimeError(f"pgbouncer does not start: {said}")
             time.sleep(0.01)
-        return self
+
+    def configure(self):
+        self.write_settings(f"* = host={self.server.folder} port={pgserver.PORT}",
+                            listen_addr="", auth_type="trust")
+
+    def write_settings(self, database, password="", **settings):
+        self.write("users", f'"{pgserver.USER}" "{password}"\n')
+        self.write("pgbouncer.ini", f"""[databases]
+{database}
+[pgbouncer]
+pool_mode = transaction
+default_pool_size = {self.connections}
+listen_port = {self.port}
+unix_socket_dir = {self.folder}
+auth_file = {self.folder}/users
+logfile = {self.folder}/log
+""" + "".join(f"{name} = {value}\n" for name, value in settings.items()))
 
     def __exit__(self, *_):
+        self.stop()
+        shutil.rmtree(self.folder, ignore_errors=True)
+
+    def stop(self):
         self.process.kill()
         self.process.wait()
-        shutil.rmtree(self.folder)
 
     def listens(self):
         """The file of the socket is there a moment before."""
         with socket.socket(socket.AF_UNIX) as probe:
-            return probe.connect_ex(f"{self.folder}/.s.PGSQL.{PORT}") == 0
+            return probe.connect_ex(f"{self.folder}/.s.PGSQL.{self.port}") == 0
 
     def write(self, name, text):
         (self.folder / name).write_text(text)
 
     def dsn(self):
-        return (f"host={self.folder} port={PORT} user={pgserver.USER}"
+        return (f"host={self.folder} port={self.port} user={pgserver.USER}"
                 f" dbname={pgserver.DATABASE}")

@@ -8,9 +8,9 @@ import time
 LONGEST = 30  # seconds that anything is waited for
 
 
-def wait_until(condition):
+def wait_until(condition, seconds=LONGEST):
     """What the condition gave when it held."""
-    deadline = time.monotonic() + LONGEST
+    deadline = time.monotonic() + seconds
     while not (result := condition()):
         assert time.monotonic() < deadline, "it did not come to pass"
         time.sleep(0.01)
