@@ -59,6 +59,12 @@ enum class Layer {
   dumped,              // PostgreSQL: pg_dump takes the state along
   home_check,          // PostgreSQL: nothing is written in a copy of a database
   outdated_check,      // PostgreSQL: claims of before a failover or a copy do not count
+  copy_check,          // PostgreSQL: a copy of the files is noticed although it has the timeline
+  term_epochs,         // PostgreSQL: after a failover, epochs are minted above those it has lost
+  term_tokens,         // PostgreSQL: and so are tokens, whatever the timeline's number
+  missed_leases,       // PostgreSQL: leases that a failover may have lost are waited out
+  missed_renewals,     // PostgreSQL: and the leases of executors start again
+  outdated_token,      // PostgreSQL: a token that was accepted before a failover does not count
   assert_inside,       // an assertion needs an open transaction
   row_check,           // a row of a protected table is changed under its key only
   moved_row,           // a row that moves to another key needs that one, too
@@ -125,6 +131,7 @@ enum class Layer {
   cache_rights,        // PostgreSQL: and who may write to them
   cache_entrance,      // PostgreSQL: and to which shard space a namespace is bound
   cache_lineage,       // PostgreSQL: and which claims count
+  cache_term,          // PostgreSQL: and when the term began, and whether it was accepted
   cache_protection,    // PostgreSQL: and how a table is protected
   cache_home,          // PostgreSQL: and the membership
   cache_scopes,        // PostgreSQL: and which scopes have effects outside

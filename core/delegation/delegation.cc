@@ -261,6 +261,9 @@ const Reason* judge_accept(const TokenFloor& floor, const Holding& by, int64_t e
     return reason;
   }
   const int order = compare(by.token, floor.token);
+  if (order == 0 && floor.outdated) {
+    return &reasons::outdated_token;
+  }
   const bool may = order > 0 || (order == 0 && floor.holder == by.holder);
   return may ? nullptr : &reasons::below_token_floor;
 }
@@ -272,6 +275,9 @@ const Reason* judge_accepted(const TokenFloor& floor, const Holding& by, int64_t
   }
   if (!floor.exists || floor.token < by.token) {
     return &reasons::token_not_accepted;
+  }
+  if (floor.token == by.token && floor.outdated) {
+    return &reasons::outdated_token;
   }
   const bool same = floor.token == by.token && floor.holder == by.holder;
   return same || !layer(Layer::token_floor) ? nullptr : &reasons::below_token_floor;
@@ -357,6 +363,10 @@ const Reason counter_set_back = {
 const Reason below_token_floor = {Code::delegation_lost,
                                   "a newer token has already been accepted for %k in this database",
                                   "stop work on the key, and call delegation_grant again"};
+const Reason outdated_token = {
+    Code::delegation_lost,
+    "token for %k was accepted before a failover, restore or copy of this database",
+    "get a new token with delegation_grant, and pass it to delegation_accept"};
 const Reason token_not_accepted = {
     Code::configuration,
     "token for %k comes from another home and has not been accepted in this database",

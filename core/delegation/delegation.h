@@ -160,6 +160,7 @@ struct TokenFloor {
   bool exists = false;
   Token token;
   WriterHash holder{};
+  bool outdated = false;  // by a failover, which may have lost a higher one
 };
 // May the floor be raised to the token? epoch: of the membership in force there. nullptr: it may,
 // or is as high already, by the same holder.
@@ -190,6 +191,7 @@ extern const Reason renewal_recalled;
 extern const Reason quarantined;  // %n: ms left
 extern const Reason counter_set_back;
 extern const Reason below_token_floor;
+extern const Reason outdated_token;
 extern const Reason token_not_accepted;
 extern const Reason accepted_at_home;
 extern const Reason too_many_delegations;  // %n: the cap

@@ -143,9 +143,13 @@ const Reason* add(const Registration& registration, int64_t now_ms, ShardSpace* 
 }
 
 // Those that nobody owns now, above the epochs that it had there.
-void give_back(const Registration& registration, int self, ShardSpace* space) noexcept {
+void give_back(const Registration& registration, int self, int64_t now_ms,
+               ShardSpace* space) noexcept {
   note_previous(registration, self, space);
   note_previous(registration, no_executor, space);
+  if (now_ms < space->withheld_until_ms) {
+    return;
+  }
   for (int i = 0; i < registration.previous_count; ++i) {
     const int number = registration.previous[i].shard;
     if (number >= 0 && number < space->shard_count && space->shards[number].owner == no_executor) {
@@ -167,7 +171,7 @@ const Reason* register_executor(const Registration& registration, int64_t now_ms
   }
   sweep(now_ms, space);
   hand_over(now_ms, space);
-  give_back(registration, *self, space);
+  give_back(registration, *self, now_ms, space);
   give_out(now_ms, space);
   return nullptr;
 }

@@ -1,5 +1,7 @@
 #include "core/shard/shard_space.h"
 
+#include <algorithm>
+
 #include "core/base/layer.h"
 #include "core/shard/shard_moves.h"
 
@@ -87,6 +89,9 @@ void hand_over(int64_t now_ms, ShardSpace* space) noexcept {
 }
 
 void give_out(int64_t now_ms, ShardSpace* space) noexcept {
+  if (now_ms < space->withheld_until_ms) {
+    return;
+  }
   count_loads(space);
   for (int i = 0; i < space->shard_count; ++i) {
     Shard* shard = &space->shards[i];
@@ -158,7 +163,7 @@ void settle(int64_t now_ms, ShardSpace* space) noexcept {
 }
 
 int64_t next_due_ms(const ShardSpace& space, int64_t now_ms) noexcept {
-  int64_t due = INT64_MAX;
+  int64_t due = now_ms < space.withheld_until_ms ? space.withheld_until_ms : INT64_MAX;
   for (int i = 0; i < space.executor_count; ++i) {
     const Executor& one = space.executors[i];
     // One that has lapsed and is still there has shards that cannot move.
@@ -231,9 +236,10 @@ void take_report(int self, const Report& report, ShardSpace* space) noexcept {
   }
 }
 
-void mint_all(ShardSpace* space) noexcept {
-  ++space->incarnation;
+void mint_all(int64_t floor, ShardSpace* space) noexcept {
+  space->incarnation = std::max(space->incarnation, floor) + 1;
   for (int i = 0; i < space->shard_count; ++i) {
+    note_claimed(floor, &space->shards[i]);
     if (space->shards[i].owner != no_executor && mint(&space->shards[i])) {
       ++space->revision;
     }

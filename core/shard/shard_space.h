@@ -61,6 +61,8 @@ struct ShardSpace {
   // Rises when epochs of before do not count any more; revision: with each change of the shards.
   int64_t incarnation = 1;
   int64_t revision = 0;
+  // Until then ownerless shards stay so: a failover may have lost their owner, whose lease runs.
+  int64_t withheld_until_ms = INT64_MIN;
   Shard* shards = nullptr;
   int shard_count = 0;
   Executor* executors = nullptr;  // with room for one more
@@ -155,8 +157,8 @@ void put_lease(const UuidText& executor, int64_t left_ms, const OwnedShards& hol
                JsonText* json) noexcept;
 
 // Epochs of before count no more (another timeline, a restored copy): all that are owned are
-// minted anew.
-void mint_all(ShardSpace* space) noexcept;
+// minted anew. They, all later ones and the incarnation lie above floor.
+void mint_all(int64_t floor, ShardSpace* space) noexcept;
 
 // The machine was started anew, or is another one, and nobody knows how much time has passed: all
 // leases begin again now, so that none is shortened.

@@ -66,6 +66,11 @@ bool must_flush_lease(const KeyLease& before, const KeyLease& extended) noexcept
   return !same_owner(before.owner, extended.owner) || extended.length_ms > before.length_ms;
 }
 
+bool may_release_key(Record record, const Claimant& claimant) noexcept {
+  record.outdated = false;
+  return judge_owner(record, claimant) == nullptr;
+}
+
 const Reason* judge_acquire_rule(const NamespaceRule& rule) noexcept {
   return rule.in_space ? &acquire_in_space : judge_owner_mode(rule.mode, true);
 }

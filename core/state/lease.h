@@ -50,6 +50,10 @@ KeyLease extend_lease(const Record& record, const KeyLease& lease, int64_t lease
 // loses it begins a new run, in which `before` lasts at least as long.
 bool must_flush_lease(const KeyLease& before, const KeyLease& extended) noexcept;
 
+// Whether the claimant may give the key up. An owner whose claim a failover has outdated may, so
+// that nobody waits for its recorded lease.
+bool may_release_key(Record record, const Claimant& claimant) noexcept;
+
 // Whether keys of the namespace can be acquired. Returns nullptr if they can.
 const Reason* judge_acquire_rule(const NamespaceRule& rule) noexcept;
 

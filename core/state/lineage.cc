@@ -63,6 +63,15 @@ bool is_in_force(const Lineage& lineage, uint32_t current, int64_t generation,
   return true;
 }
 
+bool is_unbroken(const Lineage& lineage, uint32_t current) noexcept {
+  for (int i = 0; i < lineage.count; ++i) {
+    if (lineage.rows[i].accepted_from == no_timeline) {
+      return is_in_force(lineage, current, 1, lineage.rows[i].timeline);
+    }
+  }
+  return false;
+}
+
 const Reason* judge_generation(int64_t generation, int64_t least) noexcept {
   return generation < least ? &reasons::older_file : nullptr;
 }

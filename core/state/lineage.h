@@ -19,6 +19,7 @@ struct DatabaseIdentity {
   bool operator==(const DatabaseIdentity& other) const noexcept;
 };
 
+// A timeline here is a term_number() of term.h.
 constexpr uint32_t no_timeline = 0;
 
 // A database that the state has lived in.
@@ -46,6 +47,9 @@ const Reason* judge_home(const Lineage& lineage, const DatabaseIdentity& own) no
 // timeline current?
 bool is_in_force(const Lineage& lineage, uint32_t current, int64_t generation,
                  uint32_t timeline) noexcept;
+
+// Would a claim from the day of the installation still count: has nothing been lost since?
+bool is_unbroken(const Lineage& lineage, uint32_t current) noexcept;
 
 // Is there anything to accept: does no row know the timeline yet?
 bool knows_timeline(const Lineage& lineage, uint32_t timeline) noexcept;

@@ -19,6 +19,35 @@ COMMENT ON COLUMN fence_internal.request.flushed IS
 CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.request FOR EACH ROW EXECUTE FUNCTION fence_internal.guard();
 CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.request FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
 ALTER TABLE fence_internal.request ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
+-- One row (core/state/term.h), which the library overwrites in place. It is not dumped.
+CREATE TABLE fence_internal.term(
+  id bigint NOT NULL PRIMARY KEY,
+  generation bigint NOT NULL,
+  timeline bigint NOT NULL,
+  server bigint NOT NULL,
+  copies bigint NOT NULL,
+  began_us bigint NOT NULL,
+  cause bigint NOT NULL,
+  accepted bigint NOT NULL
+);
+COMMENT ON TABLE fence_internal.term IS 'Server that last used this data, and since when';
+COMMENT ON COLUMN fence_internal.term.server IS
+'Birth time of the server''s control file in nanoseconds, or 0 if the file system does not keep it reliably';
+COMMENT ON COLUMN fence_internal.term.copies IS
+'Number of times that the server changed and the timeline did not. Claims record timeline + copies * 2^20';
+COMMENT ON COLUMN fence_internal.term.began_us IS 'Unix time of the first use by this server, in microseconds';
+COMMENT ON COLUMN fence_internal.term.cause IS '0 for an installation or update, 1 for a promotion, 2 for a copy of the files, 3 for an adoption';
+COMMENT ON COLUMN fence_internal.term.accepted IS '1 after fence_lineage_accept, else 0';
+CREATE FUNCTION fence_internal.server() RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_server';
+INSERT INTO fence_internal.term
+SELECT 1, pg_catalog.max(generation),
+  pg_catalog.concat('x', pg_catalog.substr(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 1, 8))::bit(32)::bigint,
+  fence_internal.server(), 0, EXTRACT(epoch FROM pg_catalog.clock_timestamp()) OPERATOR(pg_catalog.*) 1000000, 0, 0
+FROM fence_internal.lineage;
+DROP FUNCTION fence_internal.server();
+CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.term FOR EACH ROW EXECUTE FUNCTION fence_internal.guard();
+CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.term FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
+ALTER TABLE fence_internal.term ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
 CREATE UNLOGGED SEQUENCE fence_internal.delegations_ended CACHE 1;
 COMMENT ON SEQUENCE fence_internal.delegations_ended IS
 'Number of tokens that stood for no current delegation at the last count. At most delegation_counter minus this are held';
@@ -318,7 +347,7 @@ COMMENT ON FUNCTION fence.fence_adopt() IS
 'Lets a restored, copied or upgraded database, or a subscriber, accept writes instead of raising ZF007, and returns the lineage generation. Every key must then be claimed at a higher epoch, and Fence triggers that the restore weakened are set back to ENABLE ALWAYS. Call it outside a transaction block, and only after writes to the original database have stopped or if the two may diverge.';
 
 COMMENT ON FUNCTION fence.fence_lineage_accept() IS
-'Makes the claims of the previous timeline valid again, so that they no longer raise ZF007, and returns the lineage generation. Call it outside a transaction block, and only after a planned switchover that lost no commits. After a failover or point-in-time recovery it could revive superseded owners.';
+'Makes the claims from before the last promotion or move of the data directory valid again, ends fence.failover_wait, and returns the lineage generation. Call it outside a transaction block, and only after a planned switchover that lost no commits. After a failover or point-in-time recovery it could revive superseded owners.';
 
 COMMENT ON FUNCTION fence_internal.check_row() IS
 'Row trigger function of protected tables. Raises ZF005 unless the transaction has asserted the keys of the old and the new row, and ZF012 on a table that is not protected';
@@ -1633,6 +1662,8 @@ COMMENT ON COLUMN fence_internal.external_scope.longest_ms IS
 COMMENT ON COLUMN fence_internal.external_scope.incarnation IS
 'Incarnation that recorded longest_ms and therefore does not have to wait';
 COMMENT ON TABLE fence_internal.token_floor IS 'Highest token accepted in this database for each key whose home is another database';
+COMMENT ON COLUMN fence_internal.token_floor.holder IS
+'Hash of the holder, then the lineage generation and term of the acceptance in 4 bytes each (not in rows of 0.1.0)';
 COMMENT ON COLUMN fence_internal.token_floor.acquired IS 'Full ID of the transaction that accepted the token';
 COMMENT ON FOREIGN DATA WRAPPER fence_appends IS 'Turns inserted rows into appends. Used only by fence.fenced_append';
 COMMENT ON SERVER fence_appends IS 'The local database. Used only by fence.fenced_append';
@@ -1751,7 +1782,7 @@ BEGIN
     SELECT 'pg_class', c.oid, format('TABLE %s', c.oid::regclass), c.relowner,
       (SELECT old.relacl FROM pg_class AS old WHERE old.oid = 'fence.oplog_status'::regclass AND c.relnamespace = old.relnamespace)
     FROM pg_class AS c WHERE c.oid IN ('fence.fence_leases'::regclass, 'fence_internal.lease'::regclass, 'fence_internal.request'::regclass,
-      'fence_internal.policy'::regclass,
+      'fence_internal.policy'::regclass, 'fence_internal.term'::regclass,
       'fence_internal.advisory_lock'::regclass)
       OR c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'f' AND c.relname <> 'records'
   LOOP

@@ -9,6 +9,7 @@
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 
@@ -153,13 +154,17 @@ void check_entries_arrived(const Lineage& lineage) {
   }
 }
 
-// Where the timeline branched off from its parent; no_timeline where nobody knows.
-uint32_t parent_of(uint32_t timeline) {
-  List* history = readTimeLineHistory(timeline);  // newest first
-  if (list_length(history) < 2) {
-    return no_timeline;
+// The number of the term before this one.
+uint32_t parent_of(const Term& term) {
+  if (term.cause == Term::Cause::copy) {
+    return term_number(term.site.timeline, term.copies - 1);
   }
-  return static_cast<const TimeLineHistoryEntry*>(list_nth(history, 1))->tli;
+  List* history = readTimeLineHistory(static_cast<TimeLineID>(term.site.timeline));  // newest first
+  if (list_length(history) < 2) {
+    raise_error(reasons::parent_unknown, term.site.timeline);
+  }
+  return term_number(static_cast<const TimeLineHistoryEntry*>(list_nth(history, 1))->tli,
+                     term.copies);
 }
 
 }  // namespace
@@ -183,8 +188,9 @@ FENCE_FUNCTION(fence_pg_adopt) {
     LineageRow row;
     row.generation = ++generation;
     row.identity = here.own;
-    row.timeline = GetWALInsertionTimeLine();
+    row.timeline = here.term;
     add_row(table, row);
+    access_term(generation, TermAccess::begin);
   }
   adopt_protections();
   table_close(table, NoLock);
@@ -201,19 +207,18 @@ FENCE_FUNCTION(fence_pg_lineage_accept) {
   LineageRow row;
   row.generation = here.lineage.generation;
   row.identity = here.own;
-  row.timeline = GetWALInsertionTimeLine();
+  row.timeline = here.term;
   if (knows_timeline(here.lineage, row.timeline)) {
-    ereport(NOTICE,
-            (errmsg("timeline %u is the original or has already been accepted", row.timeline)));
+    ereport(NOTICE, (errmsg("timeline %u is the original or has already been accepted",
+                            GetWALInsertionTimeLine())));
+    CacheInvalidateRelcache(table);  // the wait after an adoption ends
   } else {
     // Only the last promotion is accepted. An earlier one may have lost claims, and needs its own
     // call.
-    row.accepted_from = parent_of(row.timeline);
-    if (row.accepted_from == no_timeline) {
-      raise_error(reasons::parent_unknown, row.timeline);
-    }
+    row.accepted_from = parent_of(access_term(row.generation, TermAccess::read));
     add_row(table, row);
   }
+  access_term(row.generation, TermAccess::accept);
   table_close(table, NoLock);
   PG_RETURN_INT64(row.generation);
 }

@@ -16,6 +16,13 @@ inline int64_t clock_ms(clockid_t clock) {
   return int64_t{now.tv_sec} * 1000 + now.tv_nsec / 1000000;
 }
 
+// Only for what must be compared between machines.
+inline int64_t wall_clock_us() {
+  timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  return int64_t{now.tv_sec} * 1000000 + now.tv_nsec / 1000;
+}
+
 // Milliseconds since some moment in the past, for bounded waits.
 inline int64_t monotonic_ms() { return clock_ms(CLOCK_MONOTONIC); }
 

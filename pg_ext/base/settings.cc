@@ -55,6 +55,11 @@ void define_settings() {
   define_count("fence.max_waiters",
                "Sets the maximum number of sessions waiting for one record lock.",
                &settings.max_waiters);
+  DefineCustomIntVariable(
+      "fence.failover_wait",
+      "Sets how long leases that a failover or restore may have lost are waited out.", nullptr,
+      &settings.failover_wait, 60000, 0, 86400000, PGC_SUSET, GUC_UNIT_MS, nullptr, nullptr,
+      nullptr);
   DefineCustomBoolVariable("fence.log_refusals", "Logs each ownership refusal.", nullptr,
                            &settings.log_refusals, true, PGC_SUSET, 0, nullptr, nullptr, nullptr);
   static int entry_partitions = 1;  // read by sql/pg/state/21-entry-partitions.sql alone

@@ -5,10 +5,11 @@
 namespace fence {
 
 struct Settings {
-  int evict_after = 0;   // ms
-  int commit_wait = 0;   // ms
-  int recall_grace = 0;  // ms
-  int lease_skew = 0;    // ms
+  int evict_after = 0;    // ms
+  int commit_wait = 0;    // ms
+  int recall_grace = 0;   // ms
+  int lease_skew = 0;     // ms
+  int failover_wait = 0;  // ms
   int max_delegations = 0;
   int max_delegations_per_holder = 0;
   int max_waiters = 0;
@@ -17,7 +18,7 @@ struct Settings {
 
 extern Settings settings;
 
-// All of core/base/setting.h, and fence.log_refusals: superusers set them.
+// All of core/base/setting.h, and those of PostgreSQL alone: superusers set them.
 void define_settings();
 
 }  // namespace fence

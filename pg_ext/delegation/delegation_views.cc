@@ -115,12 +115,6 @@ Drain find_outstanding() {
   return drain;
 }
 
-// What an earlier life granted may still count outside the database.
-int64_t find_quarantine() {
-  const int64_t longest = longest_lease_before(find_life().incarnation);
-  return longest == 0 ? 0 : quarantine_left(note_life_began(), longest, moment_of({}, Life()));
-}
-
 }  // namespace
 
 FENCE_FUNCTION(fence_pg_drain_status) {
@@ -128,7 +122,7 @@ FENCE_FUNCTION(fence_pg_drain_status) {
   check_can_write();
   const Home& home = home_now();
   Drain drain = find_outstanding();
-  drain.quarantine_ms = find_quarantine();
+  drain.quarantine_ms = longest_quarantine_ms(moment_of({}, Life()));
   JsonResult json;
   put_drain_status(home.membership, home.name, drain, &json);
   PG_RETURN_DATUM(json.as_jsonb());

@@ -56,11 +56,7 @@ GrantRequest read_request(Arguments arguments) {
 
 // ZF017, at once.
 void check_quarantine(const RecordName& name, const Moment& moment) {
-  const int64_t longest_ms = find_scope(name.ns).longest_before(find_life().incarnation);
-  if (longest_ms == 0) {
-    return;
-  }
-  const int64_t left = quarantine_left(note_life_began(), longest_ms, moment);
+  const int64_t left = quarantine_ms(find_scope(name.ns), moment);
   if (left > 0) {
     Refusal refusal = about(name, reasons::quarantined, left);
     refusal.of_delegation = true;

@@ -50,7 +50,8 @@ const OwnTable* find_known(Oid relation) {
                               &known.token_floor,
                               &known.request,
                               &known.lease,
-                              &known.policy}) {
+                              &known.policy,
+                              &known.term}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -152,6 +153,7 @@ const Relations& relations() {
   found.external_scope = find(shapes::external_scope, schema);
   found.token_floor = find(shapes::token_floor, schema);
   if (OidIsValid(get_relname_relid(shapes::request.name, schema))) {
+    found.term = find(shapes::term, schema);
     found.request = find(shapes::request, schema);
     found.lease = find(shapes::lease, schema);
     found.policy = find(shapes::policy, schema);

@@ -37,6 +37,7 @@ struct Relations {
   OwnTable request;               // (mark, incarnation, counter); not in the schema of 0.1.0
   OwnTable lease;                 // (namespace, key); likewise
   OwnTable policy;                // likewise
+  OwnTable term;                  // likewise
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
@@ -55,6 +56,7 @@ constexpr int namespace_columns = 5;
 constexpr int access_columns = 3;
 constexpr int lineage_columns = 7;
 constexpr int install_columns = 1;
+constexpr int term_columns = 8;
 constexpr int protected_columns = 9;
 constexpr int shard_space_columns = 10;
 constexpr int shard_columns = 8;

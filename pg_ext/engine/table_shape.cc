@@ -35,6 +35,8 @@ constexpr ColumnShape access_shape[access_columns] = {{REGROLEOID}, {TEXTOID, tr
 constexpr ColumnShape lineage_shape[lineage_columns] = {
     {INT8OID}, {UUIDOID}, {INT8OID}, {OIDOID}, {INT4OID}, {INT4OID, true}, {INT4OID}};
 constexpr ColumnShape install_shape[install_columns] = {{UUIDOID}};
+constexpr ColumnShape term_shape[term_columns] = {{INT8OID}, {INT8OID}, {INT8OID}, {INT8OID},
+                                                  {INT8OID}, {INT8OID}, {INT8OID}, {INT8OID}};
 constexpr ColumnShape protected_shape[protected_columns] = {
     {REGCLASSOID}, {TEXTOID}, {TEXTARRAYOID}, {TEXTOID, true}, {TEXTOID},
     {TEXTOID},     {TEXTOID}, {INT2ARRAYOID}, {UUIDOID}};
@@ -268,6 +270,7 @@ const TableShape access_of_format_1 = {
 const TableShape lineage = {
     "lineage", lineage_shape, lineage_columns, {"lineage_pkey", {1, 2, 5}}, {}};
 const TableShape install = {"install", install_shape, install_columns, {"install_pkey", {1}}, {}};
+const TableShape term = {"term", term_shape, term_columns, {"term_pkey", {1}}, {}};
 const TableShape protected_table = {
     "protected", protected_shape, protected_columns, {"protected_pkey", {1}}, {}};
 const TableShape shard_space = {

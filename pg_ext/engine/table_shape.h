@@ -38,6 +38,7 @@ extern const TableShape access;
 extern const TableShape access_of_format_1;
 extern const TableShape lineage;
 extern const TableShape install;
+extern const TableShape term;
 extern const TableShape protected_table;
 extern const TableShape shard_space;
 extern const TableShape shard;

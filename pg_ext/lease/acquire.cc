@@ -1,5 +1,7 @@
 // fence_acquire and try_fence_acquire. Callers queue on the lock that delegation_grant queues on.
 // The first of them sleeps until the lease ends, and then claims the key.
+#include <algorithm>
+
 #include "core/base/failpoint.h"
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
@@ -7,6 +9,7 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/oplog/claim.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/lineage.h"
@@ -31,6 +34,11 @@ namespace {
 constexpr int64_t longest_sleep_ms = 250;
 // Time for a session to exit once it has been idle for fence.evict_after.
 constexpr int64_t eviction_margin_ms = 300;
+
+const Reason lease_missed = {
+    Code::contended,
+    "a failover or restore may have lost a lease on %k that runs for another %n ms",
+    "pass a longer wait_ms, or retry later; an administrator can lower fence.failover_wait"};
 
 int64_t eviction_deadline() { return monotonic_ms() + settings.evict_after + eviction_margin_ms; }
 
@@ -62,6 +70,9 @@ class Acquisition {
 
   Refusal refusal() const {
     Refusal refusal = lease_refusal(record_.ownership(), remaining_ms_);
+    if (remaining_ms_ > 0 && remaining_ms_ == missed_ms_) {
+      refusal.reason = &lease_missed;
+    }
     refusal.ns = name_.ns;
     refusal.key = name_.key;
     return refusal;
@@ -76,7 +87,8 @@ class Acquisition {
     }
     const MintedWriter writer = mint_writer(random);
     Claimant owner = {0, writer.hash};
-    if (const Reason* reason = mint_epoch(record_.ownership(), rule.floor, &owner.epoch)) {
+    const int64_t floor = std::max(rule.floor, lost_epoch_floor());
+    if (const Reason* reason = mint_epoch(record_.ownership(), floor, &owner.epoch)) {
       raise_error(refusal_by(record_, name_, nobody, *reason));
     }
     const LastIdx last = begin_epoch(name_, owner, &record_);
@@ -110,12 +122,14 @@ class Acquisition {
     record_ = read_record(name_, Reading::glance);
     const Record owner = record_.ownership();
     const Assertion* release = find_release(name_);
-    remaining_ms_ = 0;
+    // A claim of this term has ended whatever lease the key had.
+    const bool claimed_here = owner.state != RecordState::none && !owner.outdated;
+    remaining_ms_ = missed_ms_ = claimed_here ? 0 : missed_lease_ms(most_key_lease_ms);
     if (owner.state == RecordState::live &&
         (release == nullptr || release->claimant.epoch != owner.epoch)) {
       const KeyLease lease = read_lease(name_).lease;
       const int64_t stored_ms = lease_remaining_ms(owner, lease, begin_lease_clock());
-      remaining_ms_ = Max(stored_ms, pending_renewal_ms(name_));
+      remaining_ms_ = std::max({stored_ms, pending_renewal_ms(name_), missed_ms_});
     }
     return remaining_ms_ == 0;
   }
@@ -214,6 +228,7 @@ class Acquisition {
   bool shown_ = false;
   StoredRecord record_;
   int64_t remaining_ms_ = 0;
+  int64_t missed_ms_ = 0;
 };
 
 // (namespace, key, lease_ms, wait_ms)

@@ -49,14 +49,17 @@ FENCE_FUNCTION(fence_pg_release_key) {
   const Mode mode = check_owner_mode(call).mode;
   check_home(call.name.ns);
   note_ownership_change();
-  if (judge_owner(read_record(call.name, Reading::glance).ownership(), call.claimant) != nullptr) {
+  const Record record = read_record(call.name, Reading::glance).ownership();
+  if (!may_release_key(record, call.claimant)) {
     commit_like_a_write();  // this may be the repeat of a release
     PG_RETURN_BOOL(false);
   }
   // The transaction's other writes must not commit if a takeover comes first. Alone, the release
   // then simply has nothing left to do.
   if (!is_bare_call(fcinfo)) {
-    assert_owner(call.name, call.claimant, mode);
+    if (!record.outdated) {  // which can have written nothing
+      assert_owner(call.name, call.claimant, mode);
+    }
   } else if (is_waited_for(call.name)) {
     share_flush_with_waiter();
   }

@@ -11,6 +11,7 @@
 #include "pg_ext/shard/lease_arguments.h"
 #include "pg_ext/shard/shard_binding.h"
 #include "pg_ext/shard/space_change.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"
@@ -24,9 +25,10 @@ namespace fence {
 
 namespace {
 
-void make_shards(std::string_view space, const SpaceRow& row, int64_t now_ms) {
+void make_shards(std::string_view space, const SpaceRow& row, int64_t floor, int64_t now_ms) {
   ShardWriter writer(space);
   StoredShard shard;
+  shard.seen = floor;
   shard.since_ms = now_ms;
   for (int i = 0; i < row.shards; ++i) {
     CHECK_FOR_INTERRUPTS();
@@ -69,7 +71,9 @@ FENCE_FUNCTION(fence_pg_space_create) {
     row.shards = static_cast<int>(shards);
     row.boot = current_boot();
     row.due_ms = INT64_MAX;
-    make_shards(space, row, now_ms);
+    const int64_t floor = lost_epoch_floor();  // a failover may have lost the whole space
+    row.incarnation = Max(row.incarnation, floor + 1);
+    make_shards(space, row, floor, now_ms);
   }
   set_times(lease_ms, revoke_ms, exists ? now_ms : INT64_MAX, &row);
   write_space(space, row);

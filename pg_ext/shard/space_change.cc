@@ -7,6 +7,7 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/space_store.h"
@@ -158,14 +159,15 @@ LoadedSpace load_locked_space(std::string_view space, int64_t* now_ms) {
   FreshSnapshot fresh;
   LoadedSpace loaded = load_space(space, row, fresh.get());
   fresh.end();
-  if (!(row.boot == current_boot())) {
+  if (!(row.boot == current_boot()) || (!row.counts() && layer(Layer::missed_renewals))) {
     restart_clock(*now_ms, &loaded.space);
     loaded.row.boot = current_boot();
   }
   if (!row.counts()) {
-    mint_all(&loaded.space);
+    mint_all(lost_epoch_floor(), &loaded.space);
     loaded.row.lineage = 0;
   }
+  loaded.space.withheld_until_ms = *now_ms + missed_lease_ms(row.lease_ms);
   for (int i = 0; i < loaded.space.executor_count; ++i) {
     if (has_lapsed(loaded.space.executors[i], *now_ms)) {
       look_at_lapsed(&loaded, i);

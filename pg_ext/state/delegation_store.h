@@ -100,8 +100,10 @@ struct Scope {
 // What is committed now.
 Scope find_scope(std::string_view name);
 
-// The longest of all scopes that an earlier life can have granted; 0: none.
-int64_t longest_lease_before(int64_t life);
+// For how long a delegation of an earlier life may still count outside the database: in the scope,
+// or in any.
+int64_t quarantine_ms(const Scope& scope, const Moment& moment);
+int64_t longest_quarantine_ms(const Moment& moment);
 
 // Notes a lease of that life, before somebody has it: a later life has to wait it out. Flushed with
 // this transaction. Under a lock of renewals_tag().

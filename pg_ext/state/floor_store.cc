@@ -1,6 +1,14 @@
+#include <cstring>
+
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/failover.h"
+#include "pg_ext/state/lineage.h"
+
+extern "C" {
+#include "port/pg_bswap.h"
+}
 
 namespace fence {
 
@@ -19,6 +27,32 @@ enum Column {
 };
 static_assert(column_count == token_floor_columns, "as many as the table has");
 
+// The column holder: the hash, and then where the token was accepted, in network byte order. The
+// schema of 0.1.0 has the hash alone.
+struct Acceptance {
+  WriterHash holder;
+  uint32_t generation;
+  uint32_t term;
+};
+
+void read_acceptance(std::string_view bytes, TokenFloor* floor) {
+  Acceptance stored{};
+  std::memcpy(&stored, bytes.data(), Min(bytes.size(), sizeof stored));
+  floor->holder = stored.holder;
+  const bool counts = bytes.size() == sizeof stored
+                          ? claim_counts(pg_ntoh32(stored.generation), pg_ntoh32(stored.term))
+                          : begin_term().cause == Term::Cause::install;
+  floor->outdated = !counts && layer(Layer::outdated_token);
+}
+
+Datum acceptance_datum(const WriterHash& holder) {
+  const Term& term = begin_term();
+  const Acceptance made = {holder, pg_hton32(static_cast<uint32_t>(term.site.generation)),
+                           pg_hton32(term_number(term))};
+  return text_datum({reinterpret_cast<const char*>(&made),
+                     relations().format() == 1 ? sizeof holder : sizeof made});
+}
+
 }  // namespace
 
 StoredFloor read_floor(const RecordName& name) {
@@ -33,7 +67,7 @@ StoredFloor read_floor(const RecordName& name) {
         stored.floor.exists = true;
         stored.floor.token = {number_at(row, column_epoch), number_at(row, column_incarnation),
                               number_at(row, column_counter)};
-        read_16_bytes(row, column_holder, stored.floor.holder.bytes);
+        read_acceptance(bytes_at(row, column_holder), &stored.floor);
         stored.acquired = static_cast<uint64_t>(number_at(row, column_acquired));
         stored.row = row->tts_tid;
       });
@@ -48,7 +82,7 @@ void write_floor(const RecordName& name, const StoredFloor& stored) {
                                 Int64GetDatum(token.epoch),
                                 Int64GetDatum(token.incarnation),
                                 Int64GetDatum(token.counter),
-                                bytes_datum(stored.floor.holder.bytes),
+                                acceptance_datum(stored.floor.holder),
                                 Int64GetDatum(static_cast<int64_t>(stored.acquired))};
   bool nulls[column_count] = {};
   store_row(table, stored.row, values, nulls);

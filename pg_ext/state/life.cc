@@ -7,6 +7,7 @@
 #include "pg_ext/engine/owner_rights.h"
 #include "pg_ext/engine/row_place.h"
 #include "pg_ext/engine/row_writes.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/record_store.h"
 
@@ -182,10 +183,15 @@ int64_t raise_incarnation(int64_t least, bool* first) {
 }
 
 // Above those of lives that the database has forgotten: it was restored as it was before them, or
-// the extension was dropped. Of one timeline the wall clock tells which came first.
+// the extension was dropped. The term weighs more than the clock, so that an old primary which
+// restarts stays below its successor. Timelines do not always rise, but the schema of 0.1.0 has
+// nothing else.
 int64_t least_incarnation() {
-  constexpr int clock_bits = 43;  // 278 years
-  return (int64_t{GetWALInsertionTimeLine()} << clock_bits) + clock_ms(CLOCK_REALTIME);
+  constexpr int timeline_shift = 43;  // above 278 years of the clock
+  constexpr int term_shift = 20;      // fits until the year 2248
+  const int64_t began_ms = layer(Layer::term_tokens) ? begin_term().began_us / 1000 : 0;
+  return Max(began_ms << term_shift, int64_t{GetWALInsertionTimeLine()} << timeline_shift) +
+         clock_ms(CLOCK_REALTIME);
 }
 
 // Under the lock of lives, where none goes on.
@@ -230,7 +236,7 @@ Life begin_life_if_new() {
   stored.life.began_ms = begin_of(stored);
   bool first = false;
   stored.life.incarnation = raise_incarnation(least_incarnation(), &first);
-  stored.life.clean = first;
+  stored.life.clean = first && !may_have_lost_commits();
   stored.life.forgotten = 0;
   write_life(stored);
   flush_with_this_transaction();

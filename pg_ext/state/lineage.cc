@@ -5,6 +5,7 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/state/term_store.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -144,11 +145,14 @@ const Whereabouts& whereabouts() {
   scan_all(relations().lineage, [&](TupleTableSlot* slot) { rows.add(row_of(slot)); });
   int installs = 0;
   const DatabaseIdentity own = find_identity(&installs);
+  const uint32_t term =
+      RecoveryInProgress() ? no_timeline : term_number(access_term(0, TermAccess::read));
   remember(rows, own, installs, is_subscribed(relations().record.table));
+  known.term = term;
   if (rows.all != nullptr) {
     pfree(rows.all);
   }
-  known_since = before;
+  known_since = term == no_timeline ? 0 : before;  // a promotion sends no message
   return known;
 }
 
@@ -189,10 +193,8 @@ bool claim_counts(int64_t generation, uint32_t timeline) {
   if (!layer(Layer::outdated_check) || RecoveryInProgress()) {
     return true;
   }
-  // It is fixed once recovery has ended, and stands in memory that every commit writes to.
-  static const TimeLineID present = GetWALInsertionTimeLine();
   const Whereabouts& here = whereabouts();
-  return here.away == nullptr && is_in_force(here.lineage, present, generation, timeline);
+  return here.away == nullptr && is_in_force(here.lineage, here.term, generation, timeline);
 }
 
 }  // namespace fence

@@ -14,6 +14,7 @@ namespace fence {
 struct Whereabouts {
   Lineage lineage;
   DatabaseIdentity own{};
+  uint32_t term = no_timeline;   // its term_number(); none on a standby
   int installs = 0;              // must be one
   bool subscribed = false;       // a subscription fills Fence's tables
   const Reason* away = nullptr;  // not at home: why nothing may be written

@@ -6,6 +6,7 @@
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 
@@ -268,7 +269,7 @@ void write_record(const RecordName& name, const StoredRecord& record) {
   // What changes no owner does not make an outdated claim count again.
   const bool begins = record.lineage == 0;
   values[column_timeline] =
-      Int32GetDatum(static_cast<int32>(begins ? GetWALInsertionTimeLine() : record.timeline));
+      Int32GetDatum(static_cast<int32>(begins ? term_number(begin_term()) : record.timeline));
   values[column_lineage] =
       Int64GetDatum((begins ? whereabouts().lineage.generation : record.lineage) ^ mark_of(own));
   values[column_reset_last] = Int64GetDatum(record.reset_last);

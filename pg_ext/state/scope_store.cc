@@ -1,6 +1,8 @@
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/failover.h"
+#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/record_store.h"
 
 extern "C" {
@@ -54,15 +56,26 @@ Scope find_scope(std::string_view name) {
   return scope;
 }
 
-int64_t longest_lease_before(int64_t life) {
+int64_t quarantine_ms(const Scope& scope, const Moment& moment) {
+  if (scope.effects != Effects::external) {
+    return 0;
+  }
+  const int64_t longest_ms = scope.longest_before(find_life().incarnation);
+  const int64_t recorded_ms =
+      longest_ms == 0 ? 0 : quarantine_left(note_life_began(), longest_ms, moment);
+  const int64_t missed_ms = missed_lease_ms(most_delegation_ms, moment.patience.skew_ms);
+  return Max(recorded_ms, missed_ms);
+}
+
+int64_t longest_quarantine_ms(const Moment& moment) {
   int64_t longest = 0;
   FreshSnapshot fresh;
   IndexScan scan(relations().external_scope);
   scan.begin(SnapshotAny);
   while (scan.next()) {
     if (scan.is_seen_by(fresh.get())) {
-      const Scope scope = scope_of(scan.row());
-      longest = Max(longest, scope.longest_before(life));
+      const int64_t left_ms = quarantine_ms(scope_of(scan.row()), moment);
+      longest = Max(longest, left_ms);
     }
   }
   scan.end();

@@ -6,6 +6,7 @@
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_writes.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 
@@ -121,7 +122,7 @@ void write_space(std::string_view space, const SpaceRow& found) {
   values[space_column_due_ms] = Int64GetDatum(found.due_ms);
   values[space_column_boot] = bytes_datum(found.boot.bytes);
   values[space_column_timeline] =
-      Int32GetDatum(static_cast<int32>(begins ? GetWALInsertionTimeLine() : found.timeline));
+      Int32GetDatum(static_cast<int32>(begins ? term_number(begin_term()) : found.timeline));
   values[space_column_lineage] =
       Int64GetDatum(begins ? whereabouts().lineage.generation : found.lineage);
   store_row(table, found.row, values, nulls);

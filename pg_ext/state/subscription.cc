@@ -114,8 +114,8 @@ bool is_mirroring() {
 bool admit_replicated(const TriggerData* trigger) {
   const Relations& all = relations();
   const OwnTable* own = find_own_table(RelationGetRelid(trigger->tg_relation));
-  if (own == &all.install) {
-    return false;  // it is what tells the two databases apart
+  if (own == &all.install || own == &all.term) {
+    return false;  // they tell the two databases apart
   }
   if (!is_mirroring()) {
     raise_error(not_a_mirror);

@@ -106,8 +106,8 @@ void store_renewal(const Assertion& renewed) {
 }
 
 bool is_still_owned(const Assertion& released) {
-  return judge_owner(read_record(released.name, Reading::glance).ownership(), released.claimant) ==
-         nullptr;
+  return may_release_key(read_record(released.name, Reading::glance).ownership(),
+                         released.claimant);
 }
 
 // The lease's row stays for the next owner to update in place.
@@ -116,7 +116,7 @@ void store_release(const Assertion& released) {
     return;
   }
   StoredRecord record = read_record(released.name, Reading::locked);
-  if (judge_owner(record.ownership(), released.claimant) != nullptr) {
+  if (!may_release_key(record.ownership(), released.claimant)) {
     return;  // the read has waited for a claim
   }
   record.writer = nobody.writer;

@@ -84,7 +84,7 @@ class Replica:
 
 
 class ColdCopy(Replica):
-    """Of the files, as they are while the server is stopped."""
+    """Of the files, as they are while the server, or the other replica, is stopped."""
 
     def copy(self, standby, of):
-        self.server.run("/bin/cp", "-a", self.server.data, self.folder)
+        self.server.run("/bin/cp", "-a", of.folder if of else self.server.data, self.folder)

@@ -259,7 +259,7 @@ TEST(MintAll, raises_what_is_owned_and_the_incarnation) {
   scene.enter(1);
   const int shard = 2;
   release_shards(scene.index(1), &shard, 1, scene.now_ms, &scene.space);
-  mint_all(&scene.space);
+  mint_all(-1, &scene.space);
   EXPECT_EQ(scene.epochs(), (std::vector<int64_t>{1, 1, 0}));
   EXPECT_EQ(scene.space.incarnation, 2);
 }

@@ -131,10 +131,11 @@ def expired_lease(server):
     return scene, owned
 
 
-def assert_it_runs_again(scene, connection):
+def epoch_after_full_lease(scene, connection):
+    connection.execute("SET fence.failover_wait = 0")
     tried = acquire(scene, connection, call="try_fence_acquire")
     assert tried["owned"] is False and 0 < tried["remaining_ms"] <= 1500
-    assert acquire(scene, connection, wait_ms=30_000)["epoch"] == "2"
+    return int(acquire(scene, connection, wait_ms=30_000)["epoch"])
 
 
 def test_a_crash_loses_no_owner_and_cuts_no_lease_short(own_server):
@@ -145,7 +146,7 @@ def test_a_crash_loses_no_owner_and_cuts_no_lease_short(own_server):
     as_owner(scene, "fence_renew", owned, 1500)  # not flushed
     crash(own_server)
     after = scene.connect()
-    assert_it_runs_again(scene, after)
+    assert epoch_after_full_lease(scene, after) == 2
     assert acquire(released, after)["epoch"] == "2"
     assert lease(longer, "remaining_ms", by=after) > HOUR - 60_000
 
@@ -179,7 +180,7 @@ def test_a_promoted_standby_waits_the_lease_out(own_server):
         standby.start()
         assert lease(scene, "remaining_ms", by=standby.connect()) == 1500
         standby.promote()
-        assert_it_runs_again(scene, standby.connect())
+        assert epoch_after_full_lease(scene, standby.connect()) > 2
     finally:
         standby.stop()
 
@@ -191,4 +192,4 @@ def test_a_restored_database_waits_the_lease_out(own_server):
     with psycopg.connect(own_server.dsn(dbname="restored"), autocommit=True) as restored:
         assert Background(acquire, scene, restored).get() == "ZF007"
         restored.execute("SELECT fence.fence_adopt()")
-        assert_it_runs_again(scene, restored)
+        assert epoch_after_full_lease(scene, restored) > 2

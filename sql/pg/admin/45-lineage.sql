@@ -8,4 +8,4 @@ COMMENT ON FUNCTION fence.fence_adopt() IS
 CREATE FUNCTION fence.fence_lineage_accept()
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lineage_accept';
 COMMENT ON FUNCTION fence.fence_lineage_accept() IS
-'Makes the claims of the previous timeline valid again, so that they no longer raise ZF007, and returns the lineage generation. Call it outside a transaction block, and only after a planned switchover that lost no commits. After a failover or point-in-time recovery it could revive superseded owners.';
+'Makes the claims from before the last promotion or move of the data directory valid again, ends fence.failover_wait, and returns the lineage generation. Call it outside a transaction block, and only after a planned switchover that lost no commits. After a failover or point-in-time recovery it could revive superseded owners.';

@@ -129,6 +129,8 @@ CREATE TABLE fence_internal.token_floor(
   PRIMARY KEY (scope, key)
 );
 COMMENT ON TABLE fence_internal.token_floor IS 'Highest token accepted in this database for each key whose home is another database';
+COMMENT ON COLUMN fence_internal.token_floor.holder IS
+'Hash of the holder, then the lineage generation and term of the acceptance in 4 bytes each (not in rows of 0.1.0)';
 COMMENT ON COLUMN fence_internal.token_floor.acquired IS 'Full ID of the transaction that accepted the token';
 
 SELECT pg_catalog.pg_extension_config_dump('fence_internal.home', ''); -- layer: dumped

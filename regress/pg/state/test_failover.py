@@ -1,0 +1,345 @@
+"""What a server does about the commits that it has missed: it mints above them and waits their
+leases out. The standbys here were stopped before the primary's last commits."""
+import itertools
+import json
+import re
+import shutil
+from contextlib import ExitStack
+from types import SimpleNamespace
+
+import psycopg
+import pytest
+from copies import Log, by_psql, outcome as answer
+from leases import Space, boot_ms
+from lives import past_guards
+from locks import Lock, make_table, outcome
+from pgserver import Server
+from replica import ColdCopy, Replica
+from scene import owner, wait_until
+
+PORTS = itertools.count(5560)
+HOUR = 3_600_000
+T1, T2, T3 = (f"{2:016x}-{1:016x}-{counter:016x}" for counter in (1, 2, 3))
+
+
+def session(server, wait_ms=None, database="fence"):
+    """Of the primary or a replica, with that fence.failover_wait."""
+    dsn = getattr(server, "server", server).dsn(port=server.port, dbname=database)
+    options = "" if wait_ms is None else f"-c fence.failover_wait={wait_ms}"
+    return psycopg.connect(dsn, autocommit=True, options=options)
+
+
+def acquire(db, key, lease_ms=0, wait_ms=0):
+    return answer(db, f"SELECT fence.try_fence_acquire('n', '{key}', {lease_ms}, {wait_ms})")
+
+
+def as_owner(db, call, key, owned):
+    return answer(db, f"SELECT fence.{call}('n', '{key}', {owned['epoch']}, '{owned['writer']}')")
+
+
+def through(db, space):
+    there = Space.__new__(Space)
+    there.connection, there.name, there.shards = db, space.name, space.shards
+    return there
+
+
+def mint(db, past):
+    """One of everything that Fence mints, each of which the standbys know less about."""
+    again = through(db, past.unknown_space)
+    again.set_times(HOUR)
+    leases = [through(db, past.fleet).register("host")[1], again.register("host")[1]]
+    return [*(int(acquire(db, key)["epoch"]) for key in ("known", "unknown", "deleted")),
+            *(lease.shards[0] for lease in leases), Lock(db, "any").grant(1).token]
+
+
+def assert_above(later, earlier):
+    assert [new > old for new, old in zip(later, earlier)] == [True] * 6, (later, earlier)
+    assert max(later[:5]) < 2**53
+
+
+def commit_what_is_replicated(primary, past):
+    with session(primary) as db:
+        db.execute("SELECT fence.delegation_scope_set('files', 'external')")
+        Lock(db, "short", "files").grant(1, 100)
+        acquire(db, "known")
+        log = Log(db, "deleted")
+        log.claim(1)
+        db.execute("SELECT fence.fenced_delete('n', 'deleted', 1, %s)", [owner(1)])
+        Log(db, "claimed").claim(1)
+        past.leased = {key: acquire(db, key, HOUR) for key in ("leased", "leased too")}
+        past.fleet, past.idle, past.renewed = Space(db), Space(db), Space(db, lease_ms=1000)
+        past.fleet.register("host")
+        past.executor, _ = past.renewed.register()
+    primary.sql("CREATE DATABASE data")
+    data = SimpleNamespace(sql=lambda text: primary.sql(text, "data"))
+    data.sql("CREATE EXTENSION fence")
+    data.sql("SELECT fence.membership_install(2, '%s')" % json.dumps(["elsewhere"]))
+    make_table(data)
+    with session(primary, database="data") as db:
+        Lock(db, "row").accept(1, T1)
+
+
+def commit_what_is_lost(primary, past):
+    with session(primary) as db:
+        past.unknown_space = Space(db)
+        past.minted = mint(db, past)
+        Lock(db, "device", "files").grant(1, 60_000)
+        Log(db, "claimed").claim(2)
+        past.idle.connection = db
+        past.idle.register()
+    with session(primary, database="data") as db:
+        Lock(db, "row").accept(2, T2)
+        assert outcome(Lock(db, "row").write, 1, T1, "late") == "ZF008"
+
+
+@pytest.fixture(scope="module")
+def past():
+    """The primary has stopped. past.standby() is one more copy of its standby, not yet started."""
+    with Server(conf={"shared_buffers": "8MB"}) as primary, ExitStack() as servers:
+        def make(kind=Replica, **more):
+            port = next(PORTS)
+            made = kind(primary, f"replica{port}", port, **more)
+            servers.callback(made.stop)
+            return made
+        found = SimpleNamespace(primary=primary, make=make)
+        commit_what_is_replicated(primary, found)
+        behind = make().start()
+        behind.catch_up()
+        behind.stop("fast")
+        primary.sql("CREATE DATABASE restored")
+        by_psql(primary, "fence", "restored")
+        commit_what_is_lost(primary, found)
+        primary.stop()
+        found.standby = lambda: make(ColdCopy, of=behind)
+        yield found
+
+
+def remove(*servers):
+    """At once, before the system has written their files out."""
+    for server in servers:
+        server.stop()
+        shutil.rmtree(server.folder)
+
+
+def promoted(past):
+    standby = past.standby().start()
+    standby.promote()
+    return standby
+
+
+def restarted_alone(past):
+    standby = past.standby()
+    (standby.folder / "standby.signal").unlink()
+    standby.start().wait_for_end_of_recovery()
+    assert standby.ask("SELECT timeline_id FROM pg_control_checkpoint()") == 1
+    return standby
+
+
+@pytest.fixture(scope="module", params=[promoted, restarted_alone])
+def successor(past, request):
+    """For tests that leave each other's keys alone."""
+    server = request.param(past)
+    yield server
+    remove(server)
+
+
+def test_earlier_owners_are_refused(past, successor):
+    with session(successor) as db:
+        log = Log(db, "claimed")
+        assert (log.append(1, 1), log.claim(1), log.append(2, 1)) == ("ZF007",) * 3
+        assert as_owner(db, "fence_renew", "leased", past.leased["leased"]) == "ZF007"
+        # A chosen epoch waits for nothing, and the key's later owners wait for no missed lease.
+        assert (log.claim(3), log.append(3, 1), log.append(1, 2)) == (None, 1, "ZF001")
+        assert int(acquire(db, "claimed")["epoch"]) > past.minted[0] + 3
+
+
+def test_what_is_minted_is_above_what_was_lost(past, successor):
+    with session(successor, 0) as db:
+        assert_above(mint(db, past), past.minted)
+
+
+def test_a_missed_lease_on_a_key_is_waited_out(successor):
+    with session(successor, HOUR) as db:
+        tried = acquire(db, "missed")
+        assert (tried["code"], HOUR - 60_000 < tried["remaining_ms"] <= HOUR) == ("ZF016", True)
+        with pytest.raises(psycopg.Error, match="failover or restore may have lost a lease"):
+            db.execute("SELECT fence.fence_acquire('n', 'missed')")
+        before = boot_ms()
+        passed = HOUR - acquire(db, "missed")["remaining_ms"]
+        db.execute(f"SET fence.failover_wait = {passed + 300}")
+        assert acquire(db, "missed", wait_ms=30_000)["owned"] is True
+        assert boot_ms() >= before + 298
+
+
+def test_a_missed_lease_in_an_external_scope_is_waited_out(successor):
+    """The longest that the standby knows of is 100 ms."""
+    with session(successor) as db:
+        with pytest.raises(psycopg.Error) as refused:
+            Lock(db, "device", "files").grant(2)
+        assert refused.value.sqlstate == "ZF017"
+        assert 30_000 < int(re.search(r"(\d+) ms", refused.value.diag.message_primary)[1]) <= 60_200
+        assert int(answer(db, "SELECT fence.membership_drain_status()")["remaining_ms"]) > 30_000
+        assert Lock(db, "device", "inside").grant(2).recovery is True
+        db.execute("SET fence.failover_wait = 1")
+        wait_until(lambda: outcome(Lock(db, "device", "files").grant, 2) != "ZF017")
+
+
+def test_shards_of_a_missed_executor_are_withheld(past, successor):
+    with session(successor, HOUR) as db:
+        space = through(db, past.idle)
+        executor, first = space.register()
+        previous = json.dumps([{"shard": 0, "epoch": 0}])
+        again = answer(db, space.register_sql(executor, f"host-{executor}")[:-1]
+                       + f", '{previous}')")
+        assert (first.shards, again["shards"], space.renew(executor).shards) == ({}, [], {})
+        # No lease in the space is longer than lease_ms, and a renewal notices when that is over.
+        space.set_times(HOUR - acquire(db, "probe")["remaining_ms"] + 300)
+        wait_until(lambda: len(space.renew(executor).shards) == 4)
+
+
+def test_an_executor_keeps_its_shards_although_renewals_were_missed(past, successor):
+    with session(successor, 0) as db:
+        space = through(db, past.renewed)
+        wait_until(lambda: boot_ms() > space.deadline(past.executor))
+        assert space.register()[1].shards == {}
+        assert len(space.renew(past.executor).shards) == 4
+
+
+def test_a_holder_whose_successor_was_missed_stays_refused(successor):
+    with session(successor, database="data") as db:
+        row = Lock(db, "row")
+        assert outcome(row.write, 1, T1, "late") == "ZF008"
+        assert outcome(row.accept, 1, T1) == "ZF008"
+        assert outcome(row.write, 1, T1, "late") == "ZF008"
+        assert (row.accept(2, T2), row.accept(2, T2), row.accept(2, T3)) == (True, False, True)
+        row.write(2, T3, "new")
+        assert row.value() == "new"
+
+
+def test_an_outdated_owner_can_release_its_lease(past, successor):
+    with session(successor, 0) as db:
+        for key, block in ("leased", False), ("leased too", True):
+            owned = past.leased[key]
+            assert acquire(db, key)["remaining_ms"] > HOUR - 60_000
+            assert as_owner(db, "fence_release", key, {**owned, "writer": owner(9)}) is False
+            with db.transaction() if block else ExitStack():
+                assert as_owner(db, "fence_release", key, owned) is True
+            with session(successor, HOUR) as careful:  # its successor may have been missed
+                assert acquire(careful, key)["code"] == "ZF016"
+            assert acquire(db, key)["owned"] is True
+
+
+def test_siblings_mint_in_the_order_of_their_promotions(past):
+    """On timelines 2, 3 and 2."""
+    first = promoted(past)
+    child = past.make(of=first).start()
+    minted, incarnations = [past.minted], []
+    for promote in (lambda: first, lambda: child.promote() or child, lambda: promoted(past)):
+        server = promote()
+        with session(server, 0) as db:
+            minted.append(mint(db, past))
+            incarnations.append(through(db, past.idle).register()[1].incarnation)
+        remove(server)
+        assert_above(minted[-1], minted[-2])
+    assert incarnations == sorted(set(incarnations))
+
+
+def test_the_wait_counts_from_the_promotion_and_no_restart_repeats_it(past):
+    standby = past.standby().start()
+    started = boot_ms()
+    wait_until(lambda: boot_ms() > started + 200)
+    before = boot_ms()
+    standby.promote()
+    after = boot_ms()
+    wait_until(lambda: boot_ms() > after + 200)
+    frozen = session(standby)
+    frozen.execute("BEGIN")  # the first caller blocks nobody, and its rollback undoes nothing
+    assert Log(frozen, "open").claim(1) is None
+    with session(standby, HOUR) as db:
+        passed = HOUR - acquire(db, "missed")["remaining_ms"]
+        assert 200 <= passed <= boot_ms() - before + 20
+        assert Log(db, "k").claim(1) is None
+    noted = boot_ms()
+    standby.stop()
+    with session(standby.start(), HOUR) as db:
+        before = boot_ms()
+        assert HOUR - acquire(db, "missed")["remaining_ms"] >= before - noted
+        assert Log(db, "k").append(1, 1) == 1
+    remove(standby)
+
+
+@pytest.mark.parametrize("take_over", [promoted, restarted_alone])
+def test_an_accepted_change_keeps_everything_and_waits_for_nothing(past, take_over):
+    server = take_over(past)
+    with session(server) as db, session(server, database="data") as data:
+        assert acquire(db, "known")["code"] == "ZF016"
+        for one in (session(server), data):
+            one.execute("SELECT fence.fence_lineage_accept()")
+        assert (acquire(db, "known")["epoch"], Log(db, "claimed").append(1, 1)) == ("2", 1)
+        assert through(db, past.idle).register()[1].shards[0] == 0
+        Lock(data, "row").write(1, T1, "goes on")
+        assert Log(db, "later").claim(1) is None
+    server.stop("fast")
+    moved = past.make(ColdCopy, of=server).start()
+    with session(moved) as db:
+        logs = Log(db, "claimed"), Log(db, "later")
+        assert [log.append(1, 2) for log in logs] == ["ZF007"] * 2
+        db.execute("SELECT fence.fence_lineage_accept()")
+        assert [log.append(1, 2) for log in logs] == [2, 2]
+    remove(server, moved)
+
+
+def follow(past, server):
+    """Gives the server a synchronous standby."""
+    standby = past.make(of=server).start()
+    with session(server) as db:
+        db.execute("ALTER SYSTEM SET synchronous_standby_names = '*'")
+        db.execute("SELECT pg_reload_conf()")
+    wait_until(lambda: server.ask("SELECT min(sync_state) FROM pg_stat_replication") == "sync")
+    return standby
+
+
+def test_under_quorum_only_recorded_leases_are_waited_for(past):
+    old = restarted_alone(past)
+    new = follow(past, old)
+    with session(old) as db:
+        db.execute("SELECT fence.fence_policy_set('quorum')")
+        assert acquire(db, "unknown")["code"] == "ZF016"  # it could have been a backup
+        db.execute("SET fence.failover_wait = 0")
+        owned = acquire(db, "unknown", HOUR)
+    remove(old)
+    new.promote()
+    last = follow(past, new)
+    with session(new) as db:
+        assert acquire(db, "new")["owned"] is True
+        assert acquire(db, "unknown")["remaining_ms"] > HOUR - 60_000
+        assert as_owner(db, "fence_renew", "unknown", owned) == "ZF007"
+        assert as_owner(db, "fence_release", "unknown", owned) is True
+        assert int(acquire(db, "unknown")["epoch"]) > int(owned["epoch"])
+    remove(new, last)
+
+
+@pytest.fixture
+def primary(past):
+    past.primary.start()
+    yield past.primary
+    past.primary.stop()
+
+
+def test_a_restored_dump_mints_above_and_waits(past, primary):
+    with session(primary, database="restored") as db:
+        db.execute("SELECT fence.fence_adopt()")
+        assert acquire(db, "unknown")["code"] == "ZF016"
+        session(primary, database="restored").execute("SELECT fence.fence_lineage_accept()")
+        assert Log(db, "claimed").append(1, 1) == "ZF007"
+        assert_above(mint(db, past), past.minted)
+
+
+def test_the_original_keeps_its_claims_and_small_epochs(past, primary):
+    """Also where its file system had no birth times when Fence was installed."""
+    for server in ("server", "0"):
+        primary.sql(past_guards("term", f"UPDATE fence_internal.term SET server = {server}"))
+        with session(primary) as db:
+            assert Log(db, "claimed").check(2) is True
+            assert acquire(db, f"new {server}")["epoch"] == "1"
+    assert primary.sql("SELECT server <> 0 FROM fence_internal.term") == "t"
