@@ -122,6 +122,11 @@ check-majors:
 	    $(MAJOR_TESTS:%=regress/%) || status=1; \
 	done; exit $$status
 
+# Without spin, the searches are skipped and the other tests still run.
+check-model:
+	@scripts/deps model || :
+	@$(call pytest,model) --dist load regress/model
+
 check-long: built node-modules
 	@$(call pytest,long) -m long $(SUITES:%=regress/%)
 
@@ -211,7 +216,7 @@ check-fuzz:
 
 check-all:  ## run every check, plus longer stress, fuzz and mutation tests
 	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check \
-	  $(addprefix check-,sanitize tidy slow majors long threads fuzz platforms ha mutations packages)
+	  $(addprefix check-,sanitize tidy model slow majors long threads fuzz platforms ha mutations packages)
 
 # ---- by hand ---------------------------------------------------------------
 
@@ -225,4 +230,4 @@ check-fresh:
 	@regress/support/check-fresh
 
 .PHONY: tests threads fuzzers conformance-host built check lint node-modules soak $(addprefix check-,$(SUITES) slow examples \
-  citus ha majors long mutations tidy sanitize threads valgrind fuzz platforms all fresh)
+  citus ha model majors long mutations tidy sanitize threads valgrind fuzz platforms all fresh)

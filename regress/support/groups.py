@@ -15,6 +15,7 @@ GROUPS = {
     "fuzz": ["stress/fuzz/*"],
     "platforms": ["conformance/test_platforms.py*"],
     "ha": ["stress/ha/*"],
+    "model": ["model/*"],
     "packages": ["packages/*"],
     "long": [
         # These show that another test can fail, with a build or a model that is wrong.

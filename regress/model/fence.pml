@@ -1,0 +1,410 @@
+// Ownership of one key on PostgreSQL, with a standby that may lag and be promoted.
+// docs/internals/testing.md says what the model leaves out.
+//
+// Each option of a process's loop is one indivisible transition. Its "Code:" lines name the
+// functions that implement it, or none if it happens outside Fence. On a copy in an empty folder:
+//
+//   spin -search fence.pml                            checks every property
+//   spin -DWITHOUT=claim_lock -search -bfs fence.pml  finds a shortest counterexample
+//   spin -DWITHOUT=claim_lock -t -p -g fence.pml      prints it
+
+#ifndef CLIENTS
+#define CLIENTS 2
+#endif
+#ifndef EPOCHS
+#define EPOCHS 2  // how many more each promotion makes available
+#endif
+#ifndef PROMOTIONS
+#define PROMOTIONS 1
+#endif
+
+// ---- rules: the layers of core/base/layer.h, of which -DWITHOUT=rule removes one ----------------
+
+mtype:rule = {
+  commit_check, claim_lock, claim_rechecks, claim_restores, ends_idle, lease_holds, lease_restart,
+  outdated_check, term_epochs, missed_leases, quorum, cancelled_wait
+}
+#ifndef WITHOUT
+#define WITHOUT 0
+#endif
+#define layer(name) (WITHOUT != name)
+
+// ---- properties: docs/guarantees.md, of which -DONLY=property checks one ------------------------
+
+mtype:property = {
+  // Once a key has a new owner, no earlier owner can commit a change, even after a promotion.
+  no_stale_write,
+  // A claim returns the last idx of the log. No earlier owner can add an entry after that.
+  last_idx_is_final,
+  // The epoch of a key never falls, and one epoch has at most one committed writer. Across a
+  // promotion, this holds for acknowledged claims under policy quorum.
+  epoch_rises,
+  // An epoch that fence_acquire mints is above all that were acknowledged, under either policy.
+  minted_epoch_is_new,
+  // fence_acquire never takes a key while an acknowledged lease is running.
+  lease_is_respected,
+  // Under policy quorum, a promotion loses no acknowledged claim or release.
+  ownership_is_durable,
+  // A paused client blocks no other session for ever, and sessions do not deadlock.
+  no_endless_wait
+}
+#ifndef ONLY
+#define ONLY 0
+#endif
+#define require(name, holds) assert((holds) || (ONLY != 0 && ONLY != name))
+
+// ---- the servers --------------------------------------------------------------------------------
+
+#define NOBODY 0  // clients are numbered from 1, and each uses its number as its writer
+
+typedef Record {
+  byte epoch;
+  byte writer;
+  byte timeline;  // on which the epoch began
+  bool leased     // the lease row names this owner
+}
+
+Record logged;   // as of the primary's last commit record
+Record visible;  // what the primary's sessions read
+Record standby;  // `logged` at some earlier moment
+byte timeline;
+bool under_quorum;  // the policy
+
+// Sets of sessions have a bit for each.
+#define has(set, b) ((set & (1 << b)) != 0)
+#define add(set, b) set = set | (1 << b)
+#define remove(set, b) set = set & ~(1 << b)
+
+byte sharers;    // the set that has Share on the key
+byte exclusive;  // the session that has Exclusive
+byte unshipped;  // the set whose commit records the standby lacks
+
+// Every lease, and fence.failover_wait, lasts until the next tick of the clock.
+bool lease_runs;
+byte new_leases;  // the set whose uncommitted lease runs
+bool failover_wait_runs;
+
+mtype:step = { idle, paused, claim_queued, claim_locked, commit_queued, commit_checked, in_wal }
+mtype:change = { claim, acquire, same_claim, renewal, release, same_release }
+
+typedef Backend {
+  mtype:step step = idle;
+  mtype:change change;  // of ownership, which the transaction makes or confirms
+  bool in_block;
+  byte epoch;       // of that change
+  bool taken;       // it has written the record, which others cannot see yet
+  byte asserted;    // the epoch that its commit must check
+  bool replaced;    // its claim has replaced that assertion
+  bool wrote;       // it has appended under the asserted epoch
+  bool overtaken    // history: an entry was added after its claim read the end of the log
+}
+Backend backend[CLIENTS + 1];
+#define my backend[me]
+
+// History, which only the properties read. A promotion does not erase it.
+byte last_epoch, last_writer;  // of the last claim that committed on any primary
+byte acknowledged;             // the highest rank that a client was told of
+bool lease_promised;           // an acknowledged lease is running
+
+// Orders the states of a key: an epoch is claimed, and then perhaps released.
+#define rank(epoch, released) (2 * (epoch) + (released))
+#define rank_of(record) rank(record.epoch, record.writer == NOBODY)
+#define my_rank rank(my.epoch, my.change == release || my.change == same_release)
+#define max(a, b) ((a) > (b) -> (a) : (b))
+
+// ---- conditions ---------------------------------------------------------------------------------
+
+// The wall clock at a promotion is assumed to be above every epoch used before it.
+#define wall_clock (timeline * EPOCHS)
+#define highest_epoch (wall_clock + EPOCHS)
+
+#define is_in_force (visible.timeline == timeline || !layer(outdated_check))
+#define is_recorded(e) (visible.epoch == (e) && visible.writer == me)
+#define is_owner(e) (is_recorded(e) && is_in_force)
+// A claim on this timeline has ended any lease that the promotion lost.
+#define may_miss_lease (failover_wait_runs && visible.timeline != timeline)
+#define is_free (!(lease_runs && layer(lease_holds)) && !may_miss_lease)
+#define minted_epoch (max(visible.epoch, (layer(term_epochs) -> wall_clock : 0)) + 1)
+
+#define takes (my.change == acquire -> is_free && minted_epoch <= highest_epoch \
+                                     : my.epoch > visible.epoch)
+#define needs_check (my.asserted != 0 && !my.replaced && layer(commit_check))
+#define lost_earlier (my.asserted != 0 && !is_owner(my.asserted) && layer(claim_rechecks))
+#define waits_for_standby (under_quorum && my.change != 0 && has(unshipped, me) && layer(quorum))
+#define is_waiting(b) (backend[b].step == claim_queued || backend[b].step == commit_queued)
+
+byte i;  // for loops, which all leave the same value in it
+
+#define same(a, b) (a.epoch == b.epoch && a.writer == b.writer && a.leased == b.leased)
+inline copy(to, from) {
+  to.epoch = from.epoch; to.writer = from.writer; to.timeline = from.timeline;
+  to.leased = from.leased
+}
+
+inline drop_claim(b) {
+  backend[b].step = idle; backend[b].change = 0; backend[b].epoch = 0;
+  backend[b].taken = false; backend[b].overtaken = false; remove(new_leases, b);
+  exclusive = (exclusive == b -> NOBODY : exclusive)  // last, because b may be this variable
+}
+
+inline end_transaction(b) {
+  backend[b].in_block = false; backend[b].asserted = 0; backend[b].replaced = false;
+  backend[b].wrote = false; remove(sharers, b); remove(unshipped, b);
+  drop_claim(b)
+}
+
+// Others see the commit, and only then are its locks released.
+inline finish_commit(tells_client) {
+  if
+  :: my.taken || my.change == renewal || my.change == release ->
+    copy(visible, logged);
+    lease_runs = has(new_leases, me)
+  :: else
+  fi;
+  for (i : 1 .. CLIENTS) {
+    backend[i].overtaken = backend[i].overtaken || (my.wrote && backend[i].taken)
+  }
+  acknowledged = max(acknowledged, (tells_client -> my_rank : 0));
+  lease_promised = lease_promised || (tells_client && has(new_leases, me));
+  end_transaction(me)
+}
+
+// A client and its backend. The client is arbitrary: it makes any call at any epoch, at any time.
+// A call that is refused at once changes nothing, so it needs no transition.
+proctype Session(byte me) {
+  do
+  // An append takes no lock that blocks, and checks the owner only to refuse early.
+  // Code: pg_ext/txn/owned_write.cc OwnedWrite::check_owner
+  // Code: pg_ext/txn/transaction.cc assert_owner
+  :: d_step {
+    my.step == idle && !my.taken && my.asserted == 0 && is_owner(visible.epoch) ->
+    my.in_block = true; my.asserted = visible.epoch; my.wrote = true
+  }
+
+  // A claim at a chosen epoch looks without a lock first.
+  // Code: pg_ext/oplog/claim.cc look_unlocked
+  // Code: core/state/ownership.cc judge_claim
+  :: atomic {
+    my.step == idle && my.change == 0 && visible.epoch < highest_epoch ->
+    my.epoch = visible.epoch + 1;
+    do
+    :: my.epoch < highest_epoch -> my.epoch++
+    :: break
+    od;
+    my.change = claim; my.step = claim_queued
+  }
+
+  // The owner repeats its claim, perhaps because the reply was lost. In a block, this only asserts.
+  // Code: pg_ext/oplog/claim.cc look_unlocked
+  :: d_step {
+    my.step == idle && my.change == 0 && is_owner(visible.epoch) &&
+    (my.asserted == 0 || my.asserted == visible.epoch) ->
+    my.change = same_claim; my.epoch = visible.epoch;
+    my.asserted = (my.in_block -> visible.epoch : 0);
+    my.step = (my.in_block -> idle : claim_queued)
+  }
+
+  // fence_acquire sleeps without the lock until the key looks free.
+  // Code: pg_ext/lease/acquire.cc wait_as_first look
+  // Code: core/state/lease.cc lease_remaining_ms
+  // Code: pg_ext/state/failover.cc missed_lease_ms
+  :: d_step {
+    my.step == idle && my.change == 0 && is_free -> my.change = acquire; my.step = claim_queued
+  }
+
+  // Exclusive waits for the commits in progress.
+  // Code: pg_ext/txn/claim_scope.cc ClaimScope::lock_key
+  :: d_step {
+    my.step == claim_queued && (!layer(claim_lock) || (exclusive == NOBODY && sharers == 0)) ->
+    exclusive = (layer(claim_lock) -> me : exclusive); my.step = claim_locked
+  }
+
+  // The claim would hide that the transaction has written under an epoch that it has lost.
+  // Code: pg_ext/txn/claim_scope.cc check_earlier_assertion
+  :: d_step { my.step == claim_locked && lost_earlier -> end_transaction(me) }
+
+  // The claim looks again under the lock, reads the end of the log and writes the record.
+  // Code: pg_ext/oplog/claim.cc take begin_epoch
+  // Code: pg_ext/lease/acquire.cc lock_if_free take
+  // Code: core/state/lease.cc mint_epoch
+  // Code: pg_ext/state/failover.cc lost_epoch_floor
+  :: d_step {
+    my.step == claim_locked && !lost_earlier ->
+    if
+    :: takes ->
+      if
+      :: my.change == acquire ->
+        my.epoch = minted_epoch; add(new_leases, me);
+        require(lease_is_respected, !lease_promised);
+        require(minted_epoch_is_new, my_rank > acknowledged)
+      :: else
+      fi;
+      my.taken = true; my.replaced = my.asserted != 0;
+      my.step = (my.in_block -> idle : commit_checked)
+    :: my.change == same_claim && is_owner(my.epoch) -> my.step = commit_checked
+    :: else -> drop_claim(me)
+    fi
+  }
+
+  // A renewal is only noted, and stored by the commit.
+  // Code: pg_ext/lease/lease_calls.cc fence_pg_renew_lease
+  :: d_step {
+    my.step == idle && !my.in_block && is_owner(visible.epoch) ->
+    my.change = renewal; my.epoch = visible.epoch; my.asserted = my.epoch; my.step = commit_queued
+  }
+
+  // So is a release, which an owner from before the promotion may also call.
+  // Code: pg_ext/lease/lease_calls.cc fence_pg_release_key
+  // Code: core/state/lease.cc may_release_key
+  :: d_step {
+    my.step == idle && !my.in_block && is_recorded(visible.epoch) ->
+    my.change = release; my.epoch = visible.epoch; my.step = commit_queued
+  }
+
+  // A repeated release finds its work done, and confirms that.
+  // Code: pg_ext/state/record_store.cc commit_like_a_write
+  :: d_step {
+    my.step == idle && !my.in_block && visible.epoch != 0 && visible.writer == NOBODY ->
+    my.change = same_release; my.epoch = visible.epoch; my.step = commit_checked
+  }
+
+  // BEGIN. A claim after it is an open claim, which keeps Exclusive while its client is idle.
+  // Code: pg_ext/txn/claim_scope.cc ClaimScope::show_open
+  :: d_step { my.step == idle && !my.in_block -> my.in_block = true }
+
+  // ROLLBACK TO a savepoint before the claim.
+  // Code: pg_ext/txn/transaction.cc on_savepoint_end
+  // Code: pg_ext/txn/assertions.cc Assertions::drop_last
+  :: d_step {
+    my.step == idle && my.taken ->
+    drop_claim(me); my.replaced = my.replaced && !layer(claim_restores)
+  }
+
+  // ROLLBACK, a lost connection, or the end of a transaction that a refusal has doomed.
+  // Code: pg_ext/txn/transaction.cc on_transaction_end
+  :: d_step { my.step == idle && my.in_block -> end_transaction(me) }
+
+  // The client stops for ever inside a block. Shorter pauses are among the interleavings.
+  // Code: none
+  :: d_step { my.step == idle && my.in_block -> my.step = paused }
+
+  // A waiter terminates a claimant that is idle. Any pause may exceed fence.evict_after.
+  // Code: pg_ext/engine/claim_wait.cc wait_for_opener on_tick
+  :: d_step {
+    is_waiting(me) && exclusive != NOBODY && layer(ends_idle) &&
+    (backend[exclusive].step == idle || backend[exclusive].step == paused) ->
+    end_transaction(exclusive)
+  }
+
+  // COMMIT. A key that the transaction has claimed is locked already and needs no check.
+  // Code: pg_ext/txn/transaction.cc check_at_commit
+  // Code: pg_ext/txn/commit.cc needs_check
+  :: d_step {
+    my.step == idle && (my.taken || my.asserted != 0) ->
+    my.step = (needs_check -> commit_queued : commit_checked)
+  }
+
+  // The deciding check, under Share, or under Exclusive for a release.
+  // Code: pg_ext/txn/commit.cc lock_all add_released check_assertions
+  // Code: pg_ext/txn/lease_changes.cc store_renewal store_release
+  // Code: core/state/ownership.cc judge_owner
+  :: d_step {
+    my.step == commit_queued && exclusive == NOBODY && (my.change != release || sharers == 0) ->
+    if
+    :: my.change == release -> exclusive = me
+    :: my.change == renewal -> add(sharers, me); add(new_leases, me)
+    :: else -> add(sharers, me)
+    fi;
+    if
+    :: (my.change == release -> is_recorded(my.epoch) : is_owner(my.asserted)) ->
+      my.step = commit_checked
+    :: else -> end_transaction(me)
+    fi
+  }
+
+  // The server writes the commit record. From now on the standby may receive it.
+  // Code: pg_ext/state/record_store.cc flush_with_this_transaction
+  :: d_step {
+    my.step == commit_checked ->
+    require(no_stale_write, !my.wrote || (my.asserted == last_epoch && me == last_writer));
+    if
+    :: my.taken ->
+      require(last_idx_is_final, !my.overtaken);
+      require(epoch_rises, my.epoch > logged.epoch);
+      require(epoch_rises, !under_quorum || my_rank > acknowledged);
+      logged.epoch = my.epoch; logged.writer = me; logged.timeline = timeline;
+      logged.leased = my.change == acquire;
+      last_epoch = my.epoch; last_writer = me;
+      lease_promised = false  // a claim at a chosen epoch may end a lease
+    :: my.change == renewal -> logged.leased = true
+    :: my.change == release -> logged.writer = NOBODY; logged.leased = false; lease_promised = false
+    :: else
+    fi;
+    add(unshipped, me); my.step = in_wal
+  }
+
+  // The commit is acknowledged. Only under quorum must a change of ownership wait for the standby.
+  // Code: pg_ext/txn/quorum.cc note_ownership_change prepare_quorum
+  :: d_step { my.step == in_wal && !waits_for_standby -> finish_commit(true) }
+
+  // That wait is cancelled. The commit stays on the primary, but the client is disconnected.
+  // Code: pg_ext/txn/quorum.cc finish_quorum
+  // Code: pg_ext/engine/held_reply.cc end_session_in_doubt
+  :: d_step {
+    my.step == in_wal && waits_for_standby -> finish_commit(!layer(cancelled_wait))
+  }
+  od
+}
+
+proctype Cluster() {
+  do
+  // Time passes, and every running lease expires.
+  // Code: pg_ext/state/life.cc find_lease_clock
+  :: d_step {
+    lease_runs || new_leases != 0 || failover_wait_runs || lease_promised ->
+    lease_runs = false; new_leases = 0; failover_wait_runs = false; lease_promised = false
+  }
+
+  // The standby catches up.
+  // Code: none
+  :: d_step {
+    unshipped != 0 || (timeline < PROMOTIONS && !same(standby, logged)) ->
+    unshipped = 0;
+    if
+    :: timeline < PROMOTIONS -> copy(standby, logged)
+    :: else  // it will not be promoted, so its contents would only add states
+    fi
+  }
+
+  // The primary stops, with all its sessions, and the standby is promoted.
+  // Code: core/state/term.cc term_at
+  // Code: pg_ext/state/lineage.cc claim_counts
+  // Code: pg_ext/state/life.cc begin_lease_clock
+  :: d_step {
+    timeline < PROMOTIONS ->
+    require(ownership_is_durable, !under_quorum || rank_of(standby) >= acknowledged);
+    for (i : 1 .. CLIENTS) { end_transaction(i) }
+    copy(logged, standby); copy(visible, standby);
+    timeline++;
+    lease_runs = visible.leased && layer(lease_restart);
+    failover_wait_runs = !under_quorum && layer(missed_leases)
+  }
+
+  // Nothing else can happen. That is right only if every client has stopped.
+  // Code: none
+  :: atomic {
+    timeout -> for (i : 1 .. CLIENTS) { require(no_endless_wait, backend[i].step == paused) }
+  }
+  od
+}
+
+init {
+  atomic {
+    if
+    :: under_quorum = false
+    :: under_quorum = true
+    fi;
+    for (i : 1 .. CLIENTS) { run Session(i) }
+    run Cluster()
+  }
+}
