@@ -72,10 +72,15 @@ def commit_what_is_replicated(primary, past):
         past.executor, _ = past.renewed.register()
     primary.sql("CREATE DATABASE data")
     data = SimpleNamespace(sql=lambda text: primary.sql(text, "data"))
-    data.sql("CREATE EXTENSION fence")
+    data.sql("CREATE EXTENSION fence VERSION '0.1.0'")
     data.sql("SELECT fence.membership_install(2, '%s')" % json.dumps(["elsewhere"]))
     make_table(data)
     with session(primary, database="data") as db:
+        Lock(db, "of 0.1.0").accept(1, T1)
+        Log(db, "of 0.1.0").claim(1)
+        db.execute("ALTER EXTENSION fence UPDATE")
+        Lock(db, "of 0.1.0").write(1, T1, "still valid")
+        assert Log(db, "of 0.1.0").append(1, 1) == 1
         Lock(db, "row").accept(1, T1)
 
 
@@ -156,6 +161,7 @@ def test_earlier_owners_are_refused(past, successor):
 def test_what_is_minted_is_above_what_was_lost(past, successor):
     with session(successor, 0) as db:
         assert_above(mint(db, past), past.minted)
+        assert db.execute("SELECT * FROM fence.fence_verify()").fetchall() == []
 
 
 def test_a_missed_lease_on_a_key_is_waited_out(successor):
@@ -207,6 +213,8 @@ def test_an_executor_keeps_its_shards_although_renewals_were_missed(past, succes
 
 def test_a_holder_whose_successor_was_missed_stays_refused(successor):
     with session(successor, database="data") as db:
+        assert outcome(Lock(db, "of 0.1.0").write, 1, T1, "late") == "ZF008"
+        assert Log(db, "of 0.1.0").append(1, 2) == "ZF007"
         row = Lock(db, "row")
         assert outcome(row.write, 1, T1, "late") == "ZF008"
         assert outcome(row.accept, 1, T1) == "ZF008"
