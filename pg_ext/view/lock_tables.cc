@@ -24,7 +24,8 @@ bool fill_lease(const ViewRow& row) {
     return false;
   }
   const RecordName name = lease_name_of(row.stored);
-  if (judge_owner(read_record(name, Reading::glance).ownership(), lease.owner) != nullptr) {
+  // Acquirers also wait for the lease of an outdated claim.
+  if (!may_release_key(read_record(name, Reading::glance).ownership(), lease.owner)) {
     return false;
   }
   row.set_number(lease_epoch, lease.owner.epoch);

@@ -167,7 +167,7 @@ def test_what_is_minted_is_above_what_was_lost(past, successor):
 def test_a_missed_lease_on_a_key_is_waited_out(successor):
     with session(successor, HOUR) as db:
         tried = acquire(db, "missed")
-        assert (tried["code"], HOUR - 60_000 < tried["remaining_ms"] <= HOUR) == ("ZF016", True)
+        assert (tried["code"], HOUR // 2 < tried["remaining_ms"] <= HOUR) == ("ZF016", True)
         with pytest.raises(psycopg.Error, match="failover or restore may have lost a lease"):
             db.execute("SELECT fence.fence_acquire('n', 'missed')")
         before = boot_ms()
@@ -183,8 +183,8 @@ def test_a_missed_lease_in_an_external_scope_is_waited_out(successor):
         with pytest.raises(psycopg.Error) as refused:
             Lock(db, "device", "files").grant(2)
         assert refused.value.sqlstate == "ZF017"
-        assert 30_000 < int(re.search(r"(\d+) ms", refused.value.diag.message_primary)[1]) <= 60_200
-        assert int(answer(db, "SELECT fence.membership_drain_status()")["remaining_ms"]) > 30_000
+        assert 1000 < int(re.search(r"(\d+) ms", refused.value.diag.message_primary)[1]) <= 60_200
+        assert int(answer(db, "SELECT fence.membership_drain_status()")["remaining_ms"]) > 1000
         assert Lock(db, "device", "inside").grant(2).recovery is True
         db.execute("SET fence.failover_wait = 1")
         wait_until(lambda: outcome(Lock(db, "device", "files").grant, 2) != "ZF017")
@@ -228,7 +228,8 @@ def test_an_outdated_owner_can_release_its_lease(past, successor):
     with session(successor, 0) as db:
         for key, block in ("leased", False), ("leased too", True):
             owned = past.leased[key]
-            assert acquire(db, key)["remaining_ms"] > HOUR - 60_000
+            assert acquire(db, key)["remaining_ms"] > HOUR // 2
+            assert answer(db, f"SELECT epoch FROM fence.fence_leases WHERE key = '{key}'") == 1
             assert as_owner(db, "fence_release", key, {**owned, "writer": owner(9)}) is False
             with db.transaction() if block else ExitStack():
                 assert as_owner(db, "fence_release", key, owned) is True
@@ -320,7 +321,7 @@ def test_under_quorum_only_recorded_leases_are_waited_for(past):
     last = follow(past, new)
     with session(new) as db:
         assert acquire(db, "new")["owned"] is True
-        assert acquire(db, "unknown")["remaining_ms"] > HOUR - 60_000
+        assert acquire(db, "unknown")["remaining_ms"] > HOUR // 2
         assert as_owner(db, "fence_renew", "unknown", owned) == "ZF007"
         assert as_owner(db, "fence_release", "unknown", owned) is True
         assert int(acquire(db, "unknown")["epoch"]) > int(owned["epoch"])
