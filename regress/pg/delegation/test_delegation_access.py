@@ -112,7 +112,7 @@ def test_standby_shows_who_arbitrates_and_grants_nothing(database, standby):
     assert answer(there, "SELECT fence.membership_current()")["homes"] == ["a", "b"]
     for view in (*VIEWS, f"delegation_pending('{owner(1)}')"):
         assert there.execute(f"SELECT * FROM fence.{view}").fetchall() == []
-    for check in ("fence_doctor() WHERE object <> 'setting synchronous_standby_names'", "fence_verify()"):
+    for check in ("fence_doctor() WHERE object NOT IN ('setting synchronous_standby_names', 'policy')", "fence_verify()"):
         assert there.execute(f"SELECT * FROM fence.{check}").fetchall() == here.execute(f"SELECT * FROM fence.{check}").fetchall()
     lock = Lock(there, "k")
     token = "0000000000000001-0000000000000001-0000000000000001"

@@ -84,6 +84,11 @@ def test_row_triggers_see_every_write(scene):
         for _ in range(2):
             db.execute(f"SELECT fence.{call}")
             assert sorted(db.execute("TABLE mirror")) == sorted(db.execute(actual)), call
+    # Without a standby, only a restore can bring policy quorum.
+    restore = "INSERT INTO fence_internal.policy VALUES ('quorum')"
+    for sql in restore, "SELECT fence.fence_policy_set('local')", restore:
+        db.execute(sql)
+        assert sorted(db.execute("TABLE mirror")) == sorted(db.execute(actual)), sql
     assert scene.ask("SELECT count(DISTINCT relation) FROM mirror") == len(tables)
 
 

@@ -214,6 +214,16 @@ def test_without_a_synchronous_standby_only_policy_local_is_left(pair, scene):
     assert scene.claim(2) == 1
 
 
+def test_a_restored_dump_has_the_policy_and_can_leave_it(pair):
+    server, policy = pair.primary, "SELECT fence.fence_capabilities()->>'policy'"
+    server.sql("CREATE DATABASE restored")
+    server.run("pg_dump", "-f", server.folder / "dump.sql")
+    server.run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", server.folder / "dump.sql", "restored")
+    assert server.sql(policy, "restored") == "quorum"
+    server.sql("SELECT fence.fence_policy_set('local')", "restored")
+    assert (server.sql(policy, "restored"), server.sql(policy)) == ("local", "quorum")
+
+
 def test_cut_off_nothing_is_acknowledged_that_the_promoted_standby_lacks():
     with Pair() as pair:
         scene = Scene(pair.primary)
