@@ -318,6 +318,7 @@ class Owner {
       const { rows } = await this.#turn(() => this.#query(SQL.read, values));
       if (rows.length === 0) return;
       for (const [idx, epoch, payload] of rows) {
+        if (payload === null) break;
         yield { idx: BigInt(idx), epoch: epoch === null ? null : BigInt(epoch),
           payload: typeof payload === 'string' ? Buffer.from(payload, 'base64') : payload };
         from = BigInt(idx) + 1n;

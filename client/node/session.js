@@ -6,29 +6,30 @@ const { load } = require('./extension');
 
 /** @typedef {{sqlite: string, pg: string}} Sql */
 
-/** @type {(name: string, count: number, cast?: string) => Sql} */
-function call(name, count, cast = '') {
+/** @type {(name: string, count: number) => Sql} */
+function call(name, count) {
   const places = Array.from({ length: count }, (_, i) => `$${i + 1}`);
   return { sqlite: `SELECT ${name}(${places.map(() => '?')})`,
-    pg: `SELECT fence.${name}(${places})${cast}` };
+    pg: `SELECT fence.${name}(${places})` };
 }
 
 // A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
 const PAGE_BYTES = 4 << 20;
 
 const SQL = {
-  acquire: call('fence_acquire', 4, '::text'),
+  // Citus forwards a call to the key's node only if it is in no cast or subquery.
+  acquire: { ...call('fence_acquire', 4),
+    pg: 'SELECT owner::text FROM fence.fence_acquire($1, $2, $3, $4) AS owner' },
   renew: call('fence_renew', 5),
   release: call('fence_release', 4),
   check: call('fence_check', 4),
   assert: call('fence_assert', 4),
   append: call('fenced_append', 6),
   read: { sqlite: 'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)',
-    // The server knows the length of a large payload without fetching it.
-    pg: "SELECT idx::text, epoch::text, pg_catalog.encode(payload, 'base64') FROM (SELECT *,"
-      + ' pg_catalog.sum(pg_catalog.length(payload)) OVER (ROWS UNBOUNDED PRECEDING) AS total'
-      + ' FROM fence.oplog_read($1, $2, $3)) AS page'
-      + ` WHERE total - pg_catalog.length(payload) < ${PAGE_BYTES}` },
+    // The server knows the length of a large payload without fetching it. Beyond the page it is null.
+    pg: 'SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
+      + ` OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < ${PAGE_BYTES}`
+      + " THEN pg_catalog.encode(payload, 'base64') END FROM fence.oplog_read($1, $2, $3)" },
   begin: { sqlite: 'BEGIN IMMEDIATE', pg: 'BEGIN' },
   commit: { sqlite: 'COMMIT', pg: 'COMMIT' },
   rollback: { sqlite: 'ROLLBACK', pg: 'ROLLBACK' },

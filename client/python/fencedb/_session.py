@@ -19,15 +19,17 @@ APPEND = "SELECT fenced_append(?, ?, ?, ?, ?, ?)"
 READ = "SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)"
 ON_POSTGRESQL = {
     sql: sql.replace("?", "%s").replace("fence", "fence.fence")
-    for sql in (ACQUIRE, RENEW, RELEASE, CHECK, ASSERT, APPEND)}
+    for sql in (RENEW, RELEASE, CHECK, ASSERT, APPEND)}
+# Citus forwards a call to the key's node only if it is in no cast or subquery.
+ON_POSTGRESQL[ACQUIRE] = "SELECT owner::text FROM fence.fence_acquire(%s, %s, %s, %s) AS owner"
 
 # A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
 PAGE_BYTES = 4 << 20
-# The server knows the length of a large payload without fetching it.
+# The server knows the length of a large payload without fetching it. Beyond the page it is NULL.
 ON_POSTGRESQL[READ] = (
-    "SELECT idx, epoch, payload FROM (SELECT *, pg_catalog.sum(pg_catalog.length(payload))"
-    " OVER (ROWS UNBOUNDED PRECEDING) AS total FROM fence.oplog_read(%s, %s, %s)) AS page"
-    f" WHERE total - pg_catalog.length(payload) < {PAGE_BYTES}")
+    "SELECT idx, epoch, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))"
+    f" OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < {PAGE_BYTES}"
+    " THEN payload END FROM fence.oplog_read(%s, %s, %s)")
 
 INSTALL = "install the server package postgresql-MAJOR-fence"
 SETUP = {
@@ -112,7 +114,10 @@ class Session:
                 return self.cursor.execute(sql, values).fetchall()
             await self.result(self.cursor.execute(ON_POSTGRESQL.get(sql, sql), values))
             if not self.unconfirmed:
-                return await self.result(self.cursor.fetchall()) if values else None
+                rows: Any = await self.result(self.cursor.fetchall()) if values else None
+                while sql == READ and rows and rows[-1][2] is None:
+                    rows.pop()
+                return rows
         except Exception as error:
             self.unconfirmed |= getattr(error, "sqlstate", "") == "08007"
             converted = self.convert(error, sql)
