@@ -82,6 +82,9 @@ SELECT pg_catalog.pg_extension_config_dump('fence_internal.lease', ''); -- layer
 CREATE TRIGGER guard_rows BEFORE INSERT OR UPDATE OR DELETE ON fence_internal.lease FOR EACH ROW EXECUTE FUNCTION fence_internal.guard();
 CREATE TRIGGER guard_truncate BEFORE TRUNCATE ON fence_internal.lease FOR EACH STATEMENT EXECUTE FUNCTION fence_internal.guard();
 ALTER TABLE fence_internal.lease ENABLE ALWAYS TRIGGER guard_rows, ENABLE ALWAYS TRIGGER guard_truncate;
+CREATE UNLOGGED SEQUENCE fence_internal.shards_arrived CACHE 1;
+COMMENT ON SEQUENCE fence_internal.shards_arrived IS
+'Time at which this node first noticed its present Citus shards (lower 40 bits). Leases from other nodes restart then';
 
 CREATE TABLE fence_internal.policy(
   policy text COLLATE "C" NOT NULL PRIMARY KEY
@@ -1386,6 +1389,9 @@ COMMENT ON VIEW fence.fence_refusals IS
 COMMENT ON VIEW fence.fence_stat IS
 'Number of times that each ZF error was raised in this database since the server started. count is NULL if Fence cannot store the counters, and the server log then gives the reason.';
 
+CREATE OR REPLACE FUNCTION fence_internal.key_tables() RETURNS regclass[] STABLE LANGUAGE sql
+RETURN ARRAY['fence_internal.record', 'fence_internal.entry', 'fence_internal.value', 'fence_internal.trim_mark',
+  'fence_internal.lease']::regclass[];
 COMMENT ON FUNCTION fence_internal.key_tables() IS
 'Returns the tables whose rows belong to keys, starting with the ownership records';
 
@@ -1763,6 +1769,23 @@ CREATE OR REPLACE VIEW fence.oplog_status AS
 SELECT namespace, key, epoch, writer, first_idx, last_idx, length, deleted FROM fence_internal.statuses;
 CREATE OR REPLACE VIEW fence.fenced_values AS
 SELECT * FROM fence_internal.named_values;
+
+-- Distributed keys need their leases and the new functions distributed too. Citus runs this script on
+-- the workers only after it has ended here, so that is left to a cursor, which the commit runs.
+DO $$
+BEGIN
+  IF to_regclass('fence_internal.distributed') IS NULL OR to_regclass('pg_catalog.pg_dist_partition') IS NULL THEN
+    RETURN;
+  END IF;
+  IF citus_is_coordinator() THEN
+    EXECUTE $query$DECLARE fence_update CURSOR WITH HOLD FOR
+      SELECT set_config('citus.enable_unsafe_triggers', 'on', true)
+      UNION ALL SELECT create_distributed_table('fence_internal.lease', 'key', colocate_with => 'fence_internal.record')::text
+      UNION ALL SELECT create_distributed_function(one, 'key', colocate_with => 'fence_internal.record')::text
+      FROM fence_internal.key_functions() AS one$query$;
+  END IF;
+END
+$$;
 
 -- Whoever may use a function or view of 0.1.0 may use its new forms.
 DO $$

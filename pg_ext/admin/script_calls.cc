@@ -9,6 +9,7 @@
 
 extern "C" {
 #include "nodes/makefuncs.h"
+#include "nodes/pathnodes.h"
 #include "nodes/supportnodes.h"
 #include "utils/acl.h"
 }
@@ -71,6 +72,20 @@ const Reason not_distributed = {
     Code::configuration, "cannot distribute the keys: %f",
     "call fence_distribute() on the Citus coordinator, directly after CREATE EXTENSION fence"};
 
+// The planner empties the entry of a subquery that it has merged, such as an overload of
+// oplog_read. Citus 12 forwards the rest, and crashes the server on that entry.
+void fill_merged_subqueries(const PlannerInfo* root) {
+  for (int i = 0; root != nullptr && i < list_length(root->parse->rtable); ++i) {
+    RangeTblEntry* entry = list_nth_node(RangeTblEntry, root->parse->rtable, i);
+    if (entry->rtekind == RTE_SUBQUERY && entry->subquery == nullptr &&
+        relations().record.spread == Spread::nodes) {
+      entry->subquery = makeNode(Query);
+      entry->subquery->commandType = CMD_SELECT;
+      entry->subquery->jointree = makeFromExpr(NIL, nullptr);
+    }
+  }
+}
+
 }  // namespace
 
 // (why)
@@ -84,6 +99,9 @@ FENCE_FUNCTION(fence_pg_refuse_distribution) {
 // one instead, which is ZF010 as well.
 FENCE_FUNCTION(fence_pg_plan_key_call) {
   const auto* request = reinterpret_cast<SupportRequestSimplify*>(PG_GETARG_POINTER(0));
+  if (IsA(request, SupportRequestCost)) {
+    fill_merged_subqueries(reinterpret_cast<const SupportRequestCost*>(request)->root);
+  }
   if (!IsA(request, SupportRequestSimplify)) {
     PG_RETURN_POINTER(nullptr);
   }

@@ -20,6 +20,7 @@ class Rows {
     InitMaterializedSRF(call, of == Of::values ? MAT_SRF_USE_EXPECTED_DESC : 0);
     result_ = reinterpret_cast<ReturnSetInfo*>(call->resultinfo);
   }
+  TupleDesc columns() const { return result_->setDesc; }
   void add(Datum* values, bool* nulls) {
     tuplestore_putvalues(result_->setResult, result_->setDesc, values, nulls);
   }

@@ -65,26 +65,6 @@ const OwnTable& partition(Oid table) {
   });
 }
 
-const OwnTable& local_shard(const OwnTable& whole, const RecordName& name) {
-  const Placement placement = find_placement(whole, name);
-  const auto find = [&](const char* stem) {
-    char full[NAMEDATALEN];
-    snprintf(full, sizeof full, "%s_" INT64_FORMAT, stem, placement.shard);
-    return get_relname_relid(full, get_rel_namespace(whole.table));
-  };
-  const TableShape& shape = *whole.shape;
-  const Oid table = find(shape.name);
-  if (!OidIsValid(table)) {
-    raise_error(shard_missing, placement.shard);
-  }
-  OwnTable& found = part(shape, table, [&](OwnTable* own) {
-    own->key = find(shape.key.name);
-    own->second = shape.second.name == nullptr ? InvalidOid : find(shape.second.name);
-  });
-  found.placement = uint64_t{table} << 32 | uint64_t{static_cast<uint16>(placement.group)} << 16;
-  return found;
-}
-
 // As the server routes a row.
 Oid route(Relation table, std::string_view key) {
   PartitionKey rule = RelationGetPartitionKey(table);
@@ -105,12 +85,31 @@ Oid route(Relation table, std::string_view key) {
 
 }  // namespace
 
+const OwnTable& shard_table(const OwnTable& whole, const Placement& placement) {
+  const auto find = [&](const char* stem) {
+    char full[NAMEDATALEN];
+    snprintf(full, sizeof full, "%s_" INT64_FORMAT, stem, placement.shard);
+    return get_relname_relid(full, get_rel_namespace(whole.table));
+  };
+  const TableShape& shape = *whole.shape;
+  const Oid table = find(shape.name);
+  if (!OidIsValid(table)) {
+    raise_error(shard_missing, placement.shard);
+  }
+  OwnTable& found = part(shape, table, [&](OwnTable* own) {
+    own->key = find(shape.key.name);
+    own->second = shape.second.name == nullptr ? InvalidOid : find(shape.second.name);
+  });
+  found.placement = uint64_t{table} << 32 | uint64_t{static_cast<uint16>(placement.group)} << 16;
+  return found;
+}
+
 const OwnTable& table_of(const OwnTable& whole, const RecordName& name) {
   if (whole.spread == Spread::none) {
     return whole;
   }
   if (whole.spread == Spread::nodes) {
-    return local_shard(whole, name);
+    return shard_table(whole, find_placement(whole, name));
   }
   Relation table = open_table(whole, AccessShareLock);
   const Oid found = route(table, name.key);

@@ -16,8 +16,8 @@ enum : int { idx, epoch, ns, key, payload, count };
 static_assert(count == entry_columns, "as many as the table has");
 }  // namespace entry_column
 
-// whole: one of these four of relations(). A part is locked (AccessShare) to the end of the
-// transaction. ZF012 where it is missing, or on another node.
+// whole: the records, entries, values, trim marks or leases. A part is locked (AccessShare) to the
+// end of the transaction. ZF012 where it is missing, or on another node.
 const OwnTable& table_of(const OwnTable& whole, const RecordName& name);
 
 inline const OwnTable& entry_table(const RecordName& name) {
@@ -34,7 +34,7 @@ int count_entry_partitions();
 // That partition, or nullptr where the table is none of them.
 const OwnTable* find_entry_partition(Oid table);
 
-// Where Citus has put the rows of a key. Record, entries, values and trim marks are distributed
+// Where Citus has put the rows of a key. The five tables above are distributed
 // together, and a call is served on the node that has them, from its own tables and under its own
 // locks: a check on one server says nothing of when a row commits on another.
 
@@ -47,10 +47,23 @@ struct Placement {
 // By Citus, in whatever way. Reads its catalog as that is committed now.
 bool is_distributed(Oid table);
 
-// whole: one of the four, and distributed. Waits while the shard is moved or split, and keeps that
+// whole: one of the five, and distributed. Waits while the shard is moved or split, and keeps that
 // from happening to the end of the transaction. ZF012 where the key is on another node, which is
-// named, or the four are not distributed as by fence_distribute(). The commit is flushed.
+// named, or the five are not distributed as by fence_distribute(). The commit is flushed.
 Placement find_placement(const OwnTable& whole, const RecordName& name);
+
+// What a read of one key, or of all (nullptr), has to visit. None of it moves until the
+// transaction ends. Only the coordinator visits other nodes, because a move locks it first: on a
+// worker that is ZF012, or they are left out under run_command_on_all_nodes().
+struct Reach {
+  List* shards = NIL;  // of Placement, on this node
+  List* nodes = NIL;   // of "host:port", for NodeRows
+};
+void add_reach(const OwnTable& whole, const RecordName* name, Reach* reach);
+const OwnTable& shard_table(const OwnTable& whole, const Placement& placement);
+
+// Changes whenever a shard comes to this node or leaves it.
+uint64_t hash_local_placements();
 
 // A WARNING where the keys are distributed and a setting is made on one node alone.
 void warn_of_other_nodes();

@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "catalog/pg_namespace.h"
+#include "common/hashfn.h"
 #include "executor/spi.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -24,6 +25,11 @@ const Reason elsewhere = {Code::configuration, "%k is stored on another node: %f
 const Reason just_moved = {Code::configuration,
                            "%k moved to this node after the snapshot was taken",
                            "retry in a new transaction"};
+const Reason shard_just_moved = {Code::configuration,
+                                 "Citus shard %n moved to this node after the snapshot was taken",
+                                 "retry in a new transaction"};
+const Reason on_worker = {Code::configuration, "a worker cannot read keys from all nodes",
+                          "connect to the coordinator"};
 const Reason passed_in_block = {
     Code::configuration,
     "Citus cannot route this call inside a transaction block, because it would not report a "
@@ -105,13 +111,17 @@ void read_ranges() {
   known.generation = before;
 }
 
-Range* find_range(Oid table, std::string_view key) {
-  if (known.generation != settings_generation()) {
-    read_ranges();
-  }
+int32 hash_of(std::string_view key) {
   const Datum text = text_datum(key);
   const int32 hash = DatumGetInt32(DirectFunctionCall1Coll(hashtext, C_COLLATION_OID, text));
   pfree(DatumGetPointer(text));
+  return hash;
+}
+
+Range* find_range(Oid table, int32 hash) {
+  if (known.generation != settings_generation()) {
+    read_ranges();
+  }
   Range* end = known.ranges + known.count;
   Range* found = std::partition_point(known.ranges, end, [&](const Range& one) {
     return one.table < table || (one.table == table && one.last_hash < hash);
@@ -122,10 +132,13 @@ Range* find_range(Oid table, std::string_view key) {
   return found;
 }
 
+Oid find_function(const char* name) {
+  return DatumGetObjectId(DirectFunctionCall1(regprocin, CStringGetDatum(name)));
+}
+
 // The lock that Citus's own writes take, and its moves wait for. Whatever becomes of savepoints.
 void lock_shard(int64_t shard) {
-  const Oid function = DatumGetObjectId(
-      DirectFunctionCall1(regprocin, CStringGetDatum("pg_catalog.lock_shard_metadata")));
+  const Oid function = find_function("pg_catalog.lock_shard_metadata");
   Datum number = Int64GetDatum(shard);
   const ArrayType* shards =
       construct_array(&number, 1, INT8OID, 8, FLOAT8PASSBYVAL, TYPALIGN_DOUBLE);
@@ -134,6 +147,28 @@ void lock_shard(int64_t shard) {
   as_owner_of_fence(
       [&] { OidFunctionCall2(function, Int32GetDatum(ShareLock), PointerGetDatum(shards)); });
   CurrentResourceOwner = outer;
+}
+
+const Range& lock_range(Oid table, int32 hash) {
+  VirtualTransactionId transaction;
+  GET_VXID_FROM_PGPROC(transaction, *MyProc);
+  Range* range = nullptr;
+  do {
+    range = find_range(table, hash);
+    // Also of a shard that is elsewhere: it may be on its way here.
+    if (range->locked_in != transaction.localTransactionId) {
+      lock_shard(range->placement.shard);
+      range->locked_in = transaction.localTransactionId;
+      AcceptInvalidationMessages();
+    }
+  } while (known.generation != settings_generation());
+  return *range;
+}
+
+[[noreturn]] void refuse_elsewhere(const RecordName& name, const char* node) {
+  Refusal refusal = about(name, elsewhere);
+  refusal.fault = node;
+  raise_error(refusal);
 }
 
 // Citus knows its own sessions in the same way.
@@ -145,6 +180,19 @@ bool is_session_of(std::string_view application) {
 bool is_newer_than_snapshot(const Range& range) {
   return ActiveSnapshotSet() && XidInMVCCSnapshot(range.placed_by, GetActiveSnapshot()) &&
          TransactionIdPrecedes(range.placed_by, ReadNextTransactionId());
+}
+
+void add_node(const char* node, const RecordName* name, Reach* reach) {
+  for (int i = 0; i < list_length(reach->nodes); ++i) {
+    if (strcmp(static_cast<char*>(list_nth(reach->nodes, i)), node) == 0) {
+      return;
+    }
+  }
+  char* copy = pstrdup(node);
+  if (!DatumGetBool(OidFunctionCall0(find_function("pg_catalog.citus_is_coordinator")))) {
+    name != nullptr ? refuse_elsewhere(*name, copy) : raise_error(on_worker);
+  }
+  reach->nodes = lappend(reach->nodes, copy);
 }
 
 }  // namespace
@@ -169,28 +217,48 @@ Placement find_placement(const OwnTable& whole, const RecordName& name) {
   if (IsTransactionBlock() && is_session_of("citus_internal")) {
     raise_error(about(name, passed_in_block));
   }
-  VirtualTransactionId transaction;
-  GET_VXID_FROM_PGPROC(transaction, *MyProc);
-  Range* range = nullptr;
-  do {
-    range = find_range(whole.table, name.key);
-    // Also of a shard that is elsewhere: it may be on its way here.
-    if (range->locked_in != transaction.localTransactionId) {
-      lock_shard(range->placement.shard);
-      range->locked_in = transaction.localTransactionId;
-      AcceptInvalidationMessages();
-    }
-  } while (known.generation != settings_generation());
-  if (range->node != nullptr) {
-    Refusal refusal = about(name, elsewhere);
-    refusal.fault = range->node;
-    raise_error(refusal);
+  const Range& range = lock_range(whole.table, hash_of(name.key));
+  if (range.node != nullptr) {
+    refuse_elsewhere(name, range.node);
   }
-  if (is_newer_than_snapshot(*range)) {
+  if (is_newer_than_snapshot(range)) {
     raise_error(about(name, just_moved));
   }
   ForceSyncCommit();  // a move by logical replication takes along what is written out, and no more
-  return range->placement;
+  return range.placement;
+}
+
+void add_reach(const OwnTable& whole, const RecordName* name, Reach* reach) {
+  const int64_t last = name != nullptr ? hash_of(name->key) : INT32_MAX;
+  for (int64_t hash = name != nullptr ? last : INT32_MIN; hash <= last;) {
+    // The record's shard first, as a move and every call do.
+    lock_range(relations().record.table, static_cast<int32>(hash));
+    const Range& range = lock_range(whole.table, static_cast<int32>(hash));
+    hash = int64_t{range.last_hash} + 1;
+    if (range.node == nullptr) {
+      if (is_newer_than_snapshot(range)) {
+        raise_error(shard_just_moved, range.placement.shard);
+      }
+      auto* copy = static_cast<Placement*>(palloc(sizeof(Placement)));
+      *copy = range.placement;
+      reach->shards = lappend(reach->shards, copy);
+    } else if (!is_session_of("citus_run_command")) {
+      add_node(range.node, name, reach);
+    }
+  }
+}
+
+uint64_t hash_local_placements() {
+  uint64_t hash = 0;
+  const Oid table = relations().record.table;
+  for (int64_t first = INT32_MIN; first <= INT32_MAX;) {
+    const Range* one = find_range(table, static_cast<int32>(first));
+    if (one->node == nullptr) {
+      hash = hash_combine64(hash, hash_bytes_uint32_extended(one->placed_by, one->placement.shard));
+    }
+    first = int64_t{one->last_hash} + 1;
+  }
+  return hash;
 }
 
 void warn_of_other_nodes() {

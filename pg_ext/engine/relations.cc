@@ -90,8 +90,9 @@ void find_spread(Relations* found, Oid schema) {
     found->entry.spread = Spread::partitions;
   }
   found->distributed = get_relname_relid("distributed", schema);
-  for (OwnTable* own : {&found->record, &found->entry, &found->trim_mark, &found->value}) {
-    if (OidIsValid(found->distributed) || is_distributed(own->table)) {
+  for (OwnTable* own :
+       {&found->record, &found->entry, &found->trim_mark, &found->value, &found->lease}) {
+    if (OidIsValid(own->table) && (OidIsValid(found->distributed) || is_distributed(own->table))) {
       own->spread = Spread::nodes;
     }
   }
@@ -139,7 +140,6 @@ const Relations& relations() {
   found.entry_is_secured = check_enable_rls(found.entry.table, InvalidOid, true) != RLS_NONE;
   found.trim_mark = find(shapes::trim_mark, schema);
   found.value = find(shapes::value, schema);
-  find_spread(&found, schema);
   found.ns = find(shapes::ns, schema);
   found.lineage = find(shapes::lineage, schema);
   found.install = find(shapes::install, schema);
@@ -158,6 +158,7 @@ const Relations& relations() {
     found.lease = find(shapes::lease, schema);
     found.policy = find(shapes::policy, schema);
   }
+  find_spread(&found, schema);
   found.access = find(found.format() == 1 ? shapes::access_of_format_1 : shapes::access, schema);
   found.delegation =
       find(found.format() == 1 ? shapes::delegation_of_format_1 : shapes::delegation, schema);

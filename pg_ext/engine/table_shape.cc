@@ -80,8 +80,8 @@ const Reason taken_over = {
     "make it a local table again, because ownership records, entries and locks must be on one "
     "server"};
 const Reason on_many_nodes = {
-    Code::configuration, "cannot read keys from all nodes of a distributed database",
-    "call a function that takes one key, or filter the view with namespace = ... AND key = ..."};
+    Code::configuration, "this call cannot read keys from all nodes of a distributed database",
+    "call a function that takes one key, or query oplog_status on the coordinator"};
 const Reason other_shape = {Code::configuration, "Fence's tables have been modified: unexpected %f",
                             "restore the definition that CREATE EXTENSION fence makes in a new "
                             "database, or restore a backup"};

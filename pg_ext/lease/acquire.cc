@@ -128,7 +128,8 @@ class Acquisition {
     if (owner.state == RecordState::live &&
         (release == nullptr || release->claimant.epoch != owner.epoch)) {
       const KeyLease lease = read_lease(name_).lease;
-      const int64_t stored_ms = lease_remaining_ms(owner, lease, begin_lease_clock());
+      const int64_t stored_ms =
+          lease_remaining_ms(owner, lease, count_from_arrival(begin_lease_clock()));
       remaining_ms_ = std::max({stored_ms, pending_renewal_ms(name_), missed_ms_});
     }
     return remaining_ms_ == 0;

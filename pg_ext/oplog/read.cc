@@ -3,6 +3,7 @@
 #include "core/base/number.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/node_rows.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/log_view.h"
@@ -11,9 +12,40 @@
 
 extern "C" {
 #include "tcop/utility.h"
+#include "utils/builtins.h"
 }
 
 namespace fence {
+
+namespace {
+
+const char* literal(std::string_view bytes) {
+  return quote_literal_cstr(TextDatumGetCString(text_datum(bytes)));
+}
+
+// Citus forwards only the plainest form of a call, so the coordinator gets the others. False if the
+// key is not to be read from another node.
+bool read_elsewhere(const RecordName& name, int64_t from, int64_t to, int64_t max, Rows* rows) {
+  Reach reach;
+  add_reach(relations().record, &name, &reach);
+  if (reach.nodes == NIL) {
+    return false;
+  }
+  NodeRows others;
+  others.read(reach.nodes,
+              psprintf("SELECT * FROM fence.oplog_read(%s, %s, " INT64_FORMAT ", " INT64_FORMAT
+                       ", " INT64_FORMAT ")",
+                       literal(name.ns), literal(name.key), from, to, max),
+              rows->columns(), CurrentMemoryContext);
+  Datum values[3];
+  bool nulls[3];
+  while (others.next(values, nulls)) {
+    rows->add(values, nulls);
+  }
+  return true;
+}
+
+}  // namespace
 
 // (namespace, key, from_idx, to_idx, max) -> (idx, epoch, payload)
 FENCE_FUNCTION(fence_pg_read) {
@@ -24,6 +56,9 @@ FENCE_FUNCTION(fence_pg_read) {
   int64_t left = arguments.number_or(4, reasons::bad_range, 1000);
   check_may_read(name.ns);
   Rows rows(fcinfo);
+  if (relations().record.spread == Spread::nodes && read_elsewhere(name, from, to, left, &rows)) {
+    return 0;
+  }
   if (left > 0) {
     view_log(name, read_record_in_snapshot(name)).scan(name, from, to, [&](TupleTableSlot* row) {
       add_entry(row, &rows);
@@ -46,8 +81,9 @@ bool begins_with(std::string_view text, std::string_view prefix) {
 // Keys that live, from the first one that can have the prefix and stands behind `after`.
 class KeyScan {
  public:
-  KeyScan(std::string_view ns, std::string_view prefix, std::string_view after)
-      : prefix_(prefix), scan_(relations().record) {
+  KeyScan(const OwnTable& table, std::string_view ns, std::string_view prefix,
+          std::string_view after)
+      : prefix_(prefix), scan_(table) {
     scan_.equal(ns);
     if (after.empty() || after < prefix) {
       scan_.at_least(prefix);
@@ -77,6 +113,40 @@ class KeyScan {
   IndexScan scan_;
 };
 
+// The first `max` keys of each shard here and of each other node, in byte order.
+List* gather_keys(std::string_view ns, std::string_view prefix, std::string_view after, int64_t max,
+                  TupleDesc columns) {
+  Reach reach;
+  add_reach(relations().record, nullptr, &reach);
+  List* keys = NIL;
+  for (int i = 0; i < list_length(reach.shards); ++i) {
+    const auto* placement = static_cast<Placement*>(list_nth(reach.shards, i));
+    KeyScan scan(shard_table(relations().record, *placement), ns, prefix, after);
+    std::string_view key;
+    for (int64_t left = max; left > 0 && scan.next(&key); --left) {
+      keys = lappend(keys, DatumGetPointer(text_datum(key)));
+    }
+    scan.end();
+  }
+  if (reach.nodes != NIL) {
+    NodeRows others;
+    others.read(reach.nodes,
+                psprintf("SELECT * FROM fence.oplog_keys(%s, %s, %s, " INT64_FORMAT ")",
+                         literal(ns), literal(prefix), literal(after), max),
+                columns, CurrentMemoryContext);
+    Datum key = 0;
+    bool is_null = false;
+    while (others.next(&key, &is_null)) {
+      keys = lappend(keys, DatumGetPointer(key));
+    }
+  }
+  list_sort(keys, [](const ListCell* left, const ListCell* right) {
+    return bytes_of(PointerGetDatum(lfirst(left)))
+        .compare(bytes_of(PointerGetDatum(lfirst(right))));
+  });
+  return keys;
+}
+
 }  // namespace
 
 // (namespace, prefix, after, max) -> (key)
@@ -88,7 +158,16 @@ FENCE_FUNCTION(fence_pg_keys) {
   int64_t left = arguments.number_or(3, reasons::bad_range, default_max);
   check_may_read(ns);
   Rows rows(fcinfo, Rows::Of::values);
-  KeyScan scan(ns, prefix, after);
+  if (relations().record.spread == Spread::nodes) {
+    const List* keys = gather_keys(ns, prefix, after, left, rows.columns());
+    for (int i = 0; i < Min(list_length(keys), left); ++i) {
+      Datum key = PointerGetDatum(list_nth(keys, i));
+      bool is_null = false;
+      rows.add(&key, &is_null);
+    }
+    return 0;
+  }
+  KeyScan scan(relations().record, ns, prefix, after);
   std::string_view key;
   for (; left > 0 && scan.next(&key); --left) {
     Datum values[1] = {text_datum(key)};

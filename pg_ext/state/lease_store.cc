@@ -1,8 +1,13 @@
 #include "pg_ext/state/lease_store.h"
 
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/key_table.h"
+#include "pg_ext/engine/owner_rights.h"
 #include "pg_ext/engine/row_place.h"
 #include "pg_ext/engine/row_writes.h"
+
+extern "C" {
+#include "common/hashfn.h"
+}
 
 namespace fence {
 
@@ -49,13 +54,14 @@ StoredLease read_lease(const RecordName& name) {
     stored = lease_of(row);
     remember_place(cached_as(name), stored.row);
   };
-  Relation table = open_table(relations().lease, AccessShareLock);
+  const OwnTable& own = table_of(relations().lease, name);
+  Relation table = open_table(own, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   if (fetch_from_place(table, name, recall_place(cached_as(name)), row)) {
     take(row);
   } else {
     find_current_row(
-        relations().lease,
+        own,
         [&](IndexScan* scan) {
           scan->equal(name.ns);
           scan->equal(name.key);
@@ -67,9 +73,31 @@ StoredLease read_lease(const RecordName& name) {
   return stored;
 }
 
+// The note has the time in its lower bits, and above them the run and the shards that it is about.
+// It needs no lock, because any reading of the clock after a move is late enough.
+LeaseClock count_from_arrival(LeaseClock clock) {
+  if (relations().lease.spread != Spread::nodes || clock.run == 0) {
+    return clock;
+  }
+  constexpr int64_t time_mask = (int64_t{1} << 40) - 1;
+  const uint64_t state = hash_combine64(hash_local_placements(), static_cast<uint64_t>(clock.run));
+  const int64_t mark = static_cast<int64_t>(state >> 1) & ~time_mask;
+  const Oid sequence =
+      get_relname_relid("shards_arrived", get_rel_namespace(relations().lease.table));
+  int64_t note = last_value_of(sequence);
+  if ((note & ~time_mask) != mark) {
+    note = mark | (clock.now_ms & time_mask);
+    if (!XactReadOnly && !IsInParallelMode()) {
+      set_last_value(sequence, note);
+    }
+  }
+  clock.began_ms = Max(clock.began_ms, note & time_mask);
+  return clock;
+}
+
 void write_lease(const RecordName& name, const StoredLease& stored) {
   const KeyLease& lease = stored.lease;
-  Relation table = open_table(relations().lease, RowExclusiveLock);
+  Relation table = open_table(table_of(relations().lease, name), RowExclusiveLock);
   Datum values[column_count] = {text_datum(name.ns),
                                 text_datum(name.key),
                                 Int64GetDatum(lease.owner.epoch),
@@ -85,7 +113,7 @@ void write_lease(const RecordName& name, const StoredLease& stored) {
 void remove_lease(const RecordName& name) {
   const StoredLease stored = relations().format() == 1 ? StoredLease() : read_lease(name);
   if (ItemPointerIsValid(&stored.row)) {
-    RowWriter table(relations().lease);
+    RowWriter table(table_of(relations().lease, name));
     table.remove(stored.row);
     table.end();
   }

@@ -20,6 +20,11 @@ StoredLease read_lease(const RecordName& name);
 StoredLease lease_of(TupleTableSlot* row);
 RecordName lease_name_of(TupleTableSlot* row);
 
+// A lease that Citus has brought from another node has a deadline of that node's clock. By this
+// clock it runs its full length from when the node first noticed its present shards. Call it after
+// reading the lease.
+LeaseClock count_from_arrival(LeaseClock clock);
+
 // The caller holds Exclusive on the key, or Share on the key and Exclusive on its lease_tag.
 void write_lease(const RecordName& name, const StoredLease& stored);
 

@@ -19,7 +19,8 @@ constexpr Oid lease_types[] = {TEXTOID, TEXTOID, INT8OID, TEXTOID, INT8OID, INT8
 bool fill_lease(const ViewRow& row) {
   const KeyLease lease = lease_of(row.stored).lease;
   const Record if_still_owner = {RecordState::live, lease.owner.epoch, lease.owner.writer};
-  const int64_t remaining_ms = lease_remaining_ms(if_still_owner, lease, find_lease_clock());
+  const int64_t remaining_ms =
+      lease_remaining_ms(if_still_owner, lease, count_from_arrival(find_lease_clock()));
   if (remaining_ms == 0) {
     return false;
   }
@@ -76,6 +77,7 @@ ViewTable views::leases() {
   ViewTable view = {"leases", &Relations::lease, lease_types, lengthof(lease_types),
                     2,        may_read,          fill_lease};
   view.shows_latest = true;
+  view.on_other_nodes = "fence_leases";
   return view;
 }
 

@@ -124,6 +124,7 @@ ViewTable views::records() {
   ViewTable view = describe("records", &Relations::record, record_types, 2, fill_owner);
   view.expensive = 1U << record_hash_of_key | 1U << record_hash_of_owner;
   view.fill_expensive = fill_hashes;
+  view.on_other_nodes = "oplog_status";
   return view;
 }
 
@@ -131,6 +132,7 @@ ViewTable views::statuses() {
   ViewTable view = describe("statuses", &Relations::record, status_types, 2, fill_owner);
   view.expensive = 1U << status_first_idx | 1U << status_last_idx | 1U << status_length;
   view.fill_expensive = fill_extent;
+  view.on_other_nodes = "oplog_status";
   return view;
 }
 
@@ -138,12 +140,14 @@ ViewTable views::entries() {
   ViewTable view = describe("log_entries", &Relations::entry, entry_types, 3, fill_entry);
   view.memo_size = sizeof(LastKey);
   view.find_start = find_trim_point;
+  view.on_other_nodes = "oplog_entries";
   return view;
 }
 
 ViewTable views::values() {
   ViewTable view = describe("named_values", &Relations::value, value_types, 3, fill_value);
   view.memo_size = sizeof(LastKey);
+  view.on_other_nodes = "fenced_values";
   return view;
 }
 

@@ -27,7 +27,7 @@ namespace {
 struct Source {
   const ViewTable* view;
   const OwnTable* sample;
-  bool partitioned;
+  Spread spread;
 };
 
 const Source& source_of(const RelOptInfo* relation) {
@@ -101,7 +101,7 @@ void set_size(PlannerInfo* root, RelOptInfo* relation, Oid oid) {
   auto* source = zeroed<Source>(1);
   source->view = &view_table_of(foreign_table);
   const OwnTable& whole = relations().*source->view->source;
-  source->partitioned = whole.spread == Spread::partitions;
+  source->spread = whole.spread;
   source->sample = &part_of(whole, 0);
   relation->fdw_private = source;
   // ANALYZE of the source then invalidates cached plans.
@@ -140,13 +140,26 @@ bool find_statistics(PlannerInfo* root, RangeTblEntry* table, AttrNumber column,
   return next_statistics_hook != nullptr && next_statistics_hook(root, table, column, found);
 }
 
-// Partitions are read one after another, which keeps the index order only within one key.
+// Partitions and nodes are read one after another, which keeps the index order only within one key.
 bool reads_one_key(const IndexPath* path) {
   for (int i = 0; i < list_length(path->indexclauses); ++i) {
     const IndexClause* clause = clause_at(path, i);
     const Expr* condition = linitial_node(RestrictInfo, clause->indexquals)->clause;
     if (clause->indexcol == 1 && IsA(condition, OpExpr) &&
         reinterpret_cast<const OpExpr*>(condition)->opno == TextEqualOperator) {
+      return true;
+    }
+  }
+  return false;
+}
+
+// The coordinator cannot estimate a distributed view, and would connect once for each of its rows.
+bool is_driven_by_view(const PlannerInfo* root, const RelOptInfo* relation, const Path* path) {
+  const Bitmapset* outer = bms_difference(PATH_REQ_OUTER(path), relation->lateral_relids);
+  for (int i = -1; (i = bms_next_member(outer, i)) >= 0;) {
+    const RelOptInfo* other = root->simple_rel_array[i];
+    if (other != nullptr && other->fdwroutine != nullptr &&
+        other->fdwroutine->GetForeignRelSize == set_size) {
       return true;
     }
   }
@@ -171,9 +184,12 @@ void add_paths(PlannerInfo* root, RelOptInfo* relation, Oid) {
   }
   for (int i = 0; i < list_length(paths); ++i) {
     auto* path = static_cast<Path*>(list_nth(paths, i));
-    if (source_of(relation).partitioned && path->pathkeys != NIL &&
+    if (source_of(relation).spread != Spread::none && path->pathkeys != NIL &&
         !reads_one_key(castNode(IndexPath, path))) {
       path->pathkeys = NIL;
+    }
+    if (source_of(relation).spread == Spread::nodes && is_driven_by_view(root, relation, path)) {
+      continue;
     }
     add_path(relation, compat::foreign_scan_path(root, path));
   }

@@ -3,10 +3,10 @@
 #include <new>
 
 #include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/key_table.h"
 
 extern "C" {
 #include "executor/nodeIndexscan.h"
+#include "utils/builtins.h"
 }
 
 namespace fence {
@@ -28,6 +28,31 @@ bool find_equality(const ScanKeyData* keys, int count, AttrNumber column, std::s
 void compare_namespace(ScanKey key, StrategyNumber strategy, RegProcedure function, char* text) {
   ScanKeyEntryInitialize(key, 0, 1, strategy, TEXTOID, C_COLLATION_OID, function,
                          PointerGetDatum(text));
+}
+
+const char* name_of_column(TupleDesc columns, int column) {
+  return quote_identifier(NameStr(TupleDescAttr(columns, column)->attname));
+}
+
+void describe_key(const ScanKeyData& key, TupleDesc columns, StringInfo query) {
+  if ((key.sk_flags & (SK_ROW_HEADER | SK_SEARCHNOTNULL)) != 0) {
+    return;
+  }
+  if ((key.sk_flags & SK_ISNULL) != 0) {
+    appendStringInfoString(query, " AND false");
+    return;
+  }
+  static const char* const operators[BTMaxStrategyNumber] = {"<", "<=", "=", ">=", ">"};
+  const bool any = (key.sk_flags & SK_SEARCHARRAY) != 0;
+  const Oid type = any ? get_array_type(key.sk_subtype) : key.sk_subtype;
+  Oid output = InvalidOid;
+  bool varies = false;
+  getTypeOutputInfo(type, &output, &varies);
+  appendStringInfo(query, " AND %s OPERATOR(pg_catalog.%s) %s(%s::%s)",
+                   name_of_column(columns, key.sk_attno - 1), operators[key.sk_strategy - 1],
+                   any ? "ANY " : "",
+                   quote_literal_cstr(OidOutputFunctionCall(output, key.sk_argument)),
+                   format_type_be_qualified(type));
 }
 
 }  // namespace
@@ -123,20 +148,33 @@ bool ViewScan::start_next() {
 // Moves to the next partition, or else to the next search.
 bool ViewScan::next_table() {
   const OwnTable& whole = relations().*view_.source;
-  if (parts_left_ == 0) {
+  while (parts_left_ == 0) {
     if (search_ + 1 == search_count_) {
       return false;
     }
     const Search& search = searches_[++search_];
     ExecIndexEvalRuntimeKeys(parameters_, search.parameters, search.parameter_count);
     RecordName name{};
-    if (whole.spread != Spread::none && find_equality(search.keys, search.count, 2, &name.key)) {
+    const bool one_key =
+        whole.spread != Spread::none && find_equality(search.keys, search.count, 2, &name.key);
+    if (whole.spread == Spread::nodes) {
+      MemoryContext outer = MemoryContextSwitchTo(parameters_->ecxt_per_tuple_memory);
+      reach_.shards = NIL;
+      add_reach(whole, one_key ? &name : nullptr, &reach_);
+      MemoryContextSwitchTo(outer);
+      parts_left_ = list_length(reach_.shards);
+    } else if (one_key) {
       table_ = &table_of(whole, name);
       return true;
+    } else {
+      parts_left_ = count_parts(whole);
     }
-    parts_left_ = count_parts(whole);
   }
-  table_ = &part_of(whole, --parts_left_);
+  --parts_left_;
+  table_ =
+      reach_.shards == NIL
+          ? &part_of(whole, parts_left_)
+          : &shard_table(whole, *static_cast<Placement*>(list_nth(reach_.shards, parts_left_)));
   return true;
 }
 
@@ -208,8 +246,23 @@ std::string_view ViewScan::namespace_of(TupleTableSlot* row) const {
   return bytes_at(row, table_->shape->key.columns[0] - 1);
 }
 
+void ViewScan::describe(TupleDesc columns, StringInfo query) const {
+  for (int i = 0; i < search_count_; ++i) {
+    appendStringInfoString(query, i == 0 ? " WHERE true" : " OR true");
+    for (int j = 0; j < searches_[i].count; ++j) {
+      describe_key(searches_[i].keys[j], columns, query);
+    }
+  }
+  // The plan relies on an order only within one key, which is on one node.
+  for (int i = 0; list_length(reach_.nodes) == 1 && i < view_.key_columns; ++i) {
+    appendStringInfo(query, "%s %s%s", i == 0 ? " ORDER BY" : ",", name_of_column(columns, i),
+                     direction_ == BackwardScanDirection ? " DESC" : "");
+  }
+}
+
 void ViewScan::restart() {
   ResetExprContext(parameters_);
+  reach_ = {};
   returned_ = nullptr;
   search_ = -1;
   parts_left_ = 0;

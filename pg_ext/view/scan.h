@@ -4,6 +4,7 @@
 
 #include <optional>
 
+#include "pg_ext/engine/key_table.h"
 #include "pg_ext/view/view_table.h"
 
 extern "C" {
@@ -25,6 +26,11 @@ class ViewScan {
   // Starts again, with the current values of the searches' parameters.
   void restart();
   void end();
+
+  // Under Citus, once next() has returned nullptr: the other nodes that may have rows, and a WHERE
+  // and ORDER BY for them. The conditions may let more rows pass than the searches do.
+  List* other_nodes() const { return reach_.nodes; }
+  void describe(TupleDesc columns, StringInfo query) const;
 
  private:
   struct Search {
@@ -69,6 +75,7 @@ class ViewScan {
 
   // The position: these are nested loops, from the outermost to the innermost.
   int search_ = -1;
+  Reach reach_;  // the shards are those of the running search
   int parts_left_ = 0;
   const OwnTable* table_ = nullptr;
   bool by_namespace_ = false;

@@ -70,6 +70,8 @@ struct ViewTable {
   // Leases and locks are shown as they are now, also to a transaction with an older snapshot.
   bool shows_latest = false;
   bool unlogged = false;
+  // If Citus can distribute the source: a view in schema fence with the same column names.
+  const char* on_other_nodes = nullptr;
 
   // A standby has no files of an unlogged table.
   bool is_absent() const { return unlogged && RecoveryInProgress(); }

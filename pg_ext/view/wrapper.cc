@@ -6,11 +6,13 @@
 
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/arguments.h"
+#include "pg_ext/engine/node_rows.h"
 #include "pg_ext/view/scan.h"
 
 extern "C" {
 #include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
+#include "utils/builtins.h"
 }
 
 namespace fence {
@@ -23,6 +25,8 @@ struct Reader {
   ViewScan scan;
   ViewRow row;
   ExprState* cheap_filter;
+  NodeRows others = {};
+  bool asked_others = false;
 };
 
 ForeignScan* plan_of(ForeignScanState* node) { return castNode(ForeignScan, node->ss.ps.plan); }
@@ -59,6 +63,41 @@ void begin_scan(ForeignScanState* node, int) {
              ExecInitQual(cheap, &node->ss.ps)};
 }
 
+// Each node fills in its own rows, through the public view and with the caller's privileges there.
+void ask_other_nodes(ForeignScanState* node, Reader* reader) {
+  TupleDesc columns = RelationGetDescr(node->ss.ss_currentRelation);
+  StringInfoData query;
+  initStringInfo(&query);
+  for (int i = 0; i < columns->natts; ++i) {
+    const bool needed = i < reader->view.key_columns || reader->row.needs(i);
+    appendStringInfo(
+        &query, "%s %s", i == 0 ? "SELECT" : ",",
+        needed ? quote_identifier(NameStr(TupleDescAttr(columns, i)->attname)) : "NULL");
+  }
+  appendStringInfo(&query, " FROM fence.%s", reader->view.on_other_nodes);
+  reader->scan.describe(columns, &query);
+  reader->others.read(reader->scan.other_nodes(), query.data, columns,
+                      node->ss.ps.state->es_query_cxt);
+  reader->asked_others = true;
+}
+
+TupleTableSlot* next_row_of_other_nodes(ForeignScanState* node, Reader* reader) {
+  if (!reader->asked_others) {
+    ask_other_nodes(node, reader);
+  }
+  TupleTableSlot* slot = node->ss.ss_ScanTupleSlot;
+  ExprContext* context = node->ss.ps.ps_ExprContext;
+  for (; reader->others.next(slot->tts_values, slot->tts_isnull); ResetExprContext(context)) {
+    ExecStoreVirtualTuple(slot);
+    if (reader->view.may_see(bytes_of(slot->tts_values[0])) &&
+        ExecQual(node->fdw_recheck_quals, context)) {
+      break;
+    }
+    ExecClearTuple(slot);
+  }
+  return slot;
+}
+
 // Called in a memory context that the executor resets for each row.
 TupleTableSlot* next_row(ForeignScanState* node) {
   auto* reader = static_cast<Reader*>(node->fdw_state);
@@ -73,7 +112,7 @@ TupleTableSlot* next_row(ForeignScanState* node) {
     row.stored = reader->scan.next();
     MemoryContextSwitchTo(context->ecxt_per_tuple_memory);
     if (row.stored == nullptr) {
-      return slot;
+      return reader->scan.other_nodes() == NIL ? slot : next_row_of_other_nodes(node, reader);
     }
     slot_getallattrs(row.stored);
     std::memset(row.nulls, true, view.columns);
@@ -95,7 +134,11 @@ TupleTableSlot* next_row(ForeignScanState* node) {
   }
 }
 
-void restart_scan(ForeignScanState* node) { static_cast<Reader*>(node->fdw_state)->scan.restart(); }
+void restart_scan(ForeignScanState* node) {
+  auto* reader = static_cast<Reader*>(node->fdw_state);
+  reader->scan.restart();
+  reader->asked_others = false;
+}
 
 void end_scan(ForeignScanState* node) { static_cast<Reader*>(node->fdw_state)->scan.end(); }
 

@@ -7,7 +7,7 @@ SHARD = "get_shard_id_for_distribution_column('fence_internal.record', %s::text)
 
 
 class Cluster(Scene):
-    def __init__(self, servers):
+    def __init__(self, servers, version=""):
         coordinator, *self.workers = servers
         for server in servers:
             server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", "postgres")
@@ -16,7 +16,7 @@ class Cluster(Scene):
         coordinator.sql(f"SELECT citus_set_coordinator_host('{coordinator.folder}', {PORT})")
         for worker in self.workers:
             coordinator.sql(f"SELECT citus_add_node('{worker.folder}', {PORT})")
-        coordinator.sql("CREATE EXTENSION fence")
+        coordinator.sql(f"CREATE EXTENSION fence {version}")
         super().__init__(coordinator)
 
     def nodes(self, key=None):
@@ -31,7 +31,15 @@ class Cluster(Scene):
     def at_key(self):
         return self.connect_to(self.nodes()[0])
 
-    def move(self, mode="block_writes", by=None):
-        source, target = self.nodes()
+    def grant(self, namespace):
+        """To the role lessee, on every node."""
+        self.observer.execute("DROP ROLE IF EXISTS lessee")
+        self.observer.execute("CREATE ROLE lessee LOGIN")
+        assert self.ask("SELECT bool_and(success) FROM run_command_on_all_nodes(%s)",
+                        f"SELECT fence.fence_grant_writer('lessee', '{namespace}')")
+
+    def move(self, mode="block_writes", by=None, target=None):
+        source, other = self.nodes()
+        target = target or other
         self.ask(f"SELECT citus_move_shard_placement({SHARD}, '{source.folder}', {PORT}, '{target.folder}', {PORT}, '{mode}')",
                  self.key, by=by)

@@ -2,7 +2,8 @@
 -- Citus only when it runs.
 
 CREATE FUNCTION fence_internal.key_tables() RETURNS regclass[] STABLE LANGUAGE sql
-RETURN ARRAY['fence_internal.record', 'fence_internal.entry', 'fence_internal.value', 'fence_internal.trim_mark']::regclass[];
+RETURN ARRAY['fence_internal.record', 'fence_internal.entry', 'fence_internal.value', 'fence_internal.trim_mark',
+  'fence_internal.lease']::regclass[];
 COMMENT ON FUNCTION fence_internal.key_tables() IS
 'Returns the tables whose rows belong to keys, starting with the ownership records';
 

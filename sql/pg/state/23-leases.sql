@@ -17,3 +17,6 @@ COMMENT ON COLUMN fence_internal.lease.deadline_ms IS 'Expiry time, in milliseco
 COMMENT ON COLUMN fence_internal.lease.length_ms IS
 'Duration for which the lease restarts after a crash, reboot, promotion or restore';
 SELECT pg_catalog.pg_extension_config_dump('fence_internal.lease', ''); -- layer: dumped
+CREATE UNLOGGED SEQUENCE fence_internal.shards_arrived CACHE 1;
+COMMENT ON SEQUENCE fence_internal.shards_arrived IS
+'Time at which this node first noticed its present Citus shards (lower 40 bits). Leases from other nodes restart then';

@@ -1,0 +1,108 @@
+"""Leases and typed arguments through the coordinator, also in a cluster that 0.1.0 distributed."""
+import contextlib
+import time
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from cluster import Cluster
+from locks import outcome
+from pgserver import Server
+from scene import Background, wait_until
+
+
+def acquire(cluster: Cluster, lease_ms: int, wait_ms: int = 0, by: Any = None) -> Any:
+    return cluster.ask("SELECT fence.fence_acquire('n', %s, %s, %s)", cluster.key, lease_ms,
+                       wait_ms, by=by)
+
+
+def as_owner(cluster: Cluster, function: str, owner: Any) -> Any:
+    return cluster.ask(f"SELECT fence.{function}('n', %s, %s, %s)", cluster.key, owner["epoch"],
+                       owner["writer"])
+
+
+@pytest.fixture(name="either", params=["new", "upgraded", "upgraded in a block"])
+def new_or_upgraded(servers: list[Server], request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    """With a key that was claimed before the upgrade, and a role that was granted before it."""
+    version = "" if request.param == "new" else "VERSION '0.1.0'"
+    with contextlib.closing(Cluster(servers, version)) as cluster:
+        cluster.ask("SELECT fence.fence_distribute()")
+        cluster.grant("n")
+        cluster.claim(1, "old")
+        cluster.append(1, 1, key="old")
+        assert cluster.ask("SELECT key FROM fence.oplog_metadata") == "old"
+        if request.param == "upgraded":
+            cluster.observer.execute("ALTER EXTENSION fence UPDATE")
+        elif version:
+            with cluster.observer.transaction():
+                cluster.observer.execute("ALTER EXTENSION fence UPDATE")
+        assert cluster.append(1, 2, key="old") == 2
+        yield cluster
+
+
+def test_life_of_a_lease(either: Cluster) -> None:
+    first = acquire(either, 60000, by=either.connect(user="lessee"))
+    assert outcome(acquire, either, 100) == "ZF016"
+    assert not either.ask("SELECT fence.try_fence_acquire('n', %s)", either.key)["owned"]
+    assert as_owner(either, "fence_renew", first)["remaining_ms"] > 30000
+    waiter = Background(acquire, either, 60000, 30000, either.connect())
+    wait_until(lambda: either.ask("SELECT waiters FROM fence.fence_leases") == 1)
+    assert as_owner(either, "fence_release", first) is True
+    second = waiter.get()
+    assert int(second["epoch"]) > int(first["epoch"])
+    assert outcome(as_owner, either, "fence_renew", first) == "ZF001"
+    assert either.ask("SELECT fence.fenced_append_text('n', 'old', 1, %s, 3, 'text')",
+                      uuid.UUID(int=1)) == 3
+    assert either.ask("SELECT length FROM fence.oplog_status WHERE key = 'old'") == 3
+    either.move()
+    assert outcome(acquire, either, 100) == "ZF016"
+    for server in either.server, *either.workers:
+        assert server.sql("SELECT object, problem FROM fence.fence_verify()") == ""
+
+
+@pytest.mark.parametrize("mode", ["block_writes", "force_logical"])
+def test_moved_lease_runs_its_full_length_on_the_new_node(cluster: Cluster, mode: str) -> None:
+    """That node's leases have been running for longer than this one lasts."""
+    neighbour = next(key for key in map(str, range(99)) if cluster.nodes(key) != cluster.nodes())
+    for _ in range(2):
+        cluster.ask("SELECT fence.fence_acquire('n', %s, 1000, 5000)", neighbour)
+    owner = acquire(cluster, 1000)
+    for _ in "there", "back":
+        cluster.move(mode)
+        moved = time.monotonic()
+        assert outcome(as_owner, cluster, "fence_renew", owner) == "ZF007"
+        assert cluster.ask("SELECT count(*) FROM fence.fence_leases WHERE key = %s", cluster.key)
+        # Each refusal is rolled back, and must not restart the lease.
+        owner = wait_until(lambda: (got := outcome(acquire, cluster, 1000)) != "ZF016" and got)
+        assert time.monotonic() - moved > 0.99
+
+
+def test_call_in_a_subquery_that_the_planner_merges(cluster: Cluster) -> None:
+    merged = "SELECT * FROM (SELECT * FROM fence.fence_acquire('n', %s)) AS one"
+    assert cluster.ask(merged, cluster.key)["epoch"] == "1"
+
+
+def test_delete_removes_the_lease(cluster: Cluster) -> None:
+    owner = acquire(cluster, 60000)
+    assert cluster.ask("SELECT count(*) FROM fence_internal.lease") == 1
+    as_owner(cluster, "fenced_delete", owner)
+    assert cluster.ask("SELECT count(*) FROM fence_internal.lease") == 0
+
+
+@pytest.mark.parametrize("keys", [range(-4, 8), [uuid.UUID(int=i << 99) for i in range(12)]])
+def test_typed_key_reaches_the_node_of_its_text(cluster: Cluster, keys: Any) -> None:
+    """There are enough calls for the driver to prepare them, and the server to try a generic plan."""
+    for key in keys:
+        owner = cluster.ask("SELECT fence.fence_acquire('n', %s)", key)
+        me = key, owner["epoch"], uuid.UUID(owner["writer"])
+        assert outcome(cluster.ask, "SELECT fence.fence_acquire('n', %s)", str(key)) == "ZF016"
+        assert cluster.ask("SELECT fence.fenced_append_text('n', %s, %s, %s, 1, 'a\\b')", *me) == 1
+        assert cluster.ask("SELECT fence.fenced_put_text('n', %s, %s, %s, 'v', 'x')", *me) is True
+        assert cluster.ask("SELECT payload FROM fence.oplog_read('n', %s)", key) == b"a\\b"
+        assert cluster.ask("SELECT fence.fence_renew('n', %s, %s, %s)", *me)["remaining_ms"]
+        assert cluster.ask("SELECT fence.fence_release('n', %s, %s, %s)", *me) is True
+        assert cluster.ask("SELECT count(*) FROM fence_internal.entry WHERE key = %s", str(key))
+    assert {cluster.nodes(str(key))[0] for key in keys} == set(cluster.workers)
+    for kind in "bigint", "uuid":
+        assert outcome(cluster.ask, f"SELECT fence.fence_acquire('n', NULL::{kind})") == "ZF010"
