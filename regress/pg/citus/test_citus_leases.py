@@ -106,3 +106,20 @@ def test_typed_key_reaches_the_node_of_its_text(cluster: Cluster, keys: Any) -> 
     assert {cluster.nodes(str(key))[0] for key in keys} == set(cluster.workers)
     for kind in "bigint", "uuid":
         assert outcome(cluster.ask, f"SELECT fence.fence_acquire('n', NULL::{kind})") == "ZF010"
+
+
+def test_policy_is_that_of_the_keys_node(cluster: Cluster) -> None:
+    """No standby exists, so the node gets its policy as from a dump."""
+    assert cluster.ask("SELECT bool_and(success) FROM"
+                       " run_command_on_all_nodes($$SELECT fence.fence_policy_set('local')$$)")
+    node = cluster.nodes()[0]
+    node.sql("INSERT INTO fence_internal.policy VALUES ('quorum')")
+    assert outcome(acquire, cluster, 100) == "ZF012"
+    node.conf(synchronous_standby_names="absent")
+    try:
+        call = Background(acquire, cluster, 100, 0, cluster.connect())
+        wait_until(lambda: node.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity"
+                                    " WHERE wait_event = 'SyncRep' AND query ~ 'fence_acquire'"))
+        assert call.get() == "08007"
+    finally:
+        node.conf(synchronous_standby_names=None)
