@@ -92,7 +92,7 @@ def test_delete_removes_the_lease(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("keys", [range(-4, 8), [uuid.UUID(int=i << 99) for i in range(12)]])
 def test_typed_key_reaches_the_node_of_its_text(cluster: Cluster, keys: Any) -> None:
-    """There are enough calls for the driver to prepare them, and the server to try a generic plan."""
+    """Enough calls for the driver to prepare them, and for the server to try a generic plan."""
     for key in keys:
         owner = cluster.ask("SELECT fence.fence_acquire('n', %s)", key)
         me = key, owner["epoch"], uuid.UUID(owner["writer"])

@@ -69,7 +69,8 @@ def test_role_sees_its_namespaces_on_each_node(cluster: Cluster) -> None:
     cluster.grant("n")
     session = cluster.connect(user="lessee")
     for view in "oplog_metadata", "oplog_status", "oplog_entries", "fenced_values":
-        assert session.execute(f"SELECT DISTINCT namespace FROM fence.{view}").fetchall() == [("n",)]
+        shown = session.execute(f"SELECT DISTINCT namespace FROM fence.{view}").fetchall()
+        assert shown == [("n",)]
     for call in "oplog_keys('other')", "oplog_read('other', 'k1') WHERE idx > 0":
         assert outcome(session.execute, f"SELECT * FROM fence.{call}") == "42501"
     assert session.execute("SELECT DISTINCT writer = fence.fence_fingerprint(%s) FROM"
