@@ -12,7 +12,6 @@
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/policy.h"
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/bare_call.h"

@@ -6,7 +6,7 @@
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lineage.h"
-#include "pg_ext/state/policy.h"
+#include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/term_store.h"
 
 namespace fence {

@@ -118,4 +118,50 @@ void write_namespace_rule(std::string_view ns, const NamespaceRule& rule, std::s
   table_close(table, NoLock);
 }
 
+namespace {
+
+// Invalid under policy local.
+ItemPointerData find_policy_row() {
+  ItemPointerData place{};
+  find_current_row(
+      relations().policy, [](IndexScan*) {}, [&](TupleTableSlot* row) { place = row->tts_tid; });
+  return place;
+}
+
+}  // namespace
+
+bool under_quorum() {
+  static uint64_t known_since = 0;
+  static bool known = false;
+  if (!OidIsValid(relations().policy.table)) {
+    return false;
+  }
+  if (!is_current(Layer::cache_policy, known_since)) {
+    const uint64_t before = settings_generation();
+    const ItemPointerData row = find_policy_row();
+    known = ItemPointerIsValid(&row);
+    known_since = before;
+  }
+  return known;
+}
+
+void write_policy(Policy policy) {
+  hold_table_for(relations().policy.table, ShareRowExclusiveLock, settings.commit_wait);
+  const ItemPointerData row = find_policy_row();
+  if (ItemPointerIsValid(&row) == (policy == Policy::quorum)) {
+    return;
+  }
+  RowWriter table(relations().policy);
+  if (policy == Policy::quorum) {
+    lock_namespace_rules();
+    Datum name = text_datum(policy_name(policy));
+    bool is_null = false;
+    table.store({}, &name, &is_null);
+  } else {
+    table.remove(row);
+  }
+  CacheInvalidateRelcacheByRelid(relations().policy.table);
+  table.end();
+}
+
 }  // namespace fence

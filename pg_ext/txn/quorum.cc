@@ -3,7 +3,7 @@
 #include "core/base/layer.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/held_reply.h"
-#include "pg_ext/state/policy.h"
+#include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/transaction_state.h"
