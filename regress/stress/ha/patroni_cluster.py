@@ -136,6 +136,10 @@ class Cluster(contextlib.ExitStack):
         self.callback(self.tree.remove)
         self.tree.make()
         self.tree.watch()
+        rewind = self.tree.bindir / "pg_rewind"  # its flush would be a quarter of each scene
+        real = rewind.rename(rewind.with_suffix(".real"))
+        rewind.write_text(f'#!/bin/sh\nexec "{real}" "$@" --no-sync\n')
+        rewind.chmod(0o755)
         self.start_etcd()
         self.nodes = {name: Node(self, name) for name in ("node1", "node2", "node3")}
         for node in self.nodes.values():
