@@ -26,7 +26,7 @@ const SQL = {
   assert: call('fence_assert', 4),
   append: call('fenced_append', 6),
   read: { sqlite: 'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)',
-    // The server knows the length of a large payload without fetching it. Beyond the page it is null.
+    // The server measures a large payload without fetching it. Beyond the page it is null.
     pg: 'SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
       + ` OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < ${PAGE_BYTES}`
       + " THEN pg_catalog.encode(payload, 'base64') END FROM fence.oplog_read($1, $2, $3)" },
