@@ -12,15 +12,13 @@ namespace {
 enum Column { column_namespace, column_key, column_epoch, column_trimmed, column_count };
 static_assert(column_count == trim_mark_columns, "as many as the table has");
 
-// Calls take(scan) for each mark of the key up to that epoch, until it answers false. Backwards,
+// Calls take(scan) for each mark of the key, until it answers false. Backwards,
 // the newest version of the newest mark comes first, so the dead ones are not visited.
 template <typename Take>
-void scan_marks(const RecordName& name, int64_t epoch, Snapshot snapshot, Take take) {
+void scan_marks(const RecordName& name, Snapshot snapshot, Take take) {
   IndexScan scan(table_of(relations().trim_mark, name));
   scan.equal(name.ns);
   scan.equal(name.key);
-  scan.at_least(unfenced_epoch);
-  scan.at_most(epoch);
   scan.begin(snapshot);
   while (scan.next(BackwardScanDirection) && take(scan)) {
   }
@@ -31,7 +29,7 @@ void scan_marks(const RecordName& name, int64_t epoch, Snapshot snapshot, Take t
 // there.
 int64_t find_newest(const RecordName& name, const StoredRecord& record, Snapshot snapshot) {
   int64_t trimmed = record.trimmed;
-  scan_marks(name, INT64_MAX, snapshot, [&](const IndexScan& scan) {
+  scan_marks(name, snapshot, [&](const IndexScan& scan) {
     const bool found = record.counts(number_at(scan.row(), column_epoch));
     if (found) {
       trimmed = Max(trimmed, number_at(scan.row(), column_trimmed));
@@ -64,21 +62,24 @@ int64_t find_trimmed_in_snapshot(const RecordName& name, const StoredRecord& rec
 bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
   Relation table = open_table(table_of(relations().trim_mark, name), RowExclusiveLock);
   ItemPointerData own{};
-  scan_marks(name, epoch, SnapshotSelf, [&](const IndexScan& scan) {
-    if (number_at(scan.row(), column_epoch) == epoch) {
+  bool hidden = false;
+  scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {
+    const int64_t other = number_at(scan.row(), column_epoch);
+    if (other == epoch) {
       own = scan.row()->tts_tid;
-    } else {
-      remove_row(table, scan.row()->tts_tid);
+    } else if (!remove_row(table, scan.row()->tts_tid) && other > epoch) {
+      hidden = true;
     }
-    return false;
+    // A trim without an epoch, or after fence_reset, finds higher marks, which would hide its own.
+    return other > epoch;
   });
   Datum values[column_count] = {text_datum(name.ns), text_datum(name.key), Int64GetDatum(epoch),
                                 Int64GetDatum(trimmed)};
   bool nulls[column_count] = {};
-  bool stored = true;
-  if (ItemPointerIsValid(&own)) {
+  bool stored = !hidden;
+  if (stored && ItemPointerIsValid(&own)) {
     stored = replace_row(table, own, values, nulls);
-  } else {
+  } else if (stored) {
     insert_row(table, values, nulls);
   }
   table_close(table, NoLock);
@@ -88,7 +89,7 @@ bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
 Removal remove_trim_marks(const RecordName& name, const StoredRecord& record) {
   Removal removal;
   Relation table = open_table(table_of(relations().trim_mark, name), RowExclusiveLock);
-  scan_marks(name, INT64_MAX, SnapshotSelf, [&](const IndexScan& scan) {
+  scan_marks(name, SnapshotSelf, [&](const IndexScan& scan) {
     removal.note(remove_row(table, scan.row()->tts_tid),
                  record.may_stay(number_at(scan.row(), column_epoch)));
     return true;

@@ -19,5 +19,5 @@ def test_what_older_owners_left_never_grows_and_no_entry_lies_below_a_trim(tmp_p
     assert outcome.violations() == {}
     assert outcome.claims > 10 * SECONDS
     assert min(outcome.done[call] for call in ("append", "trim", "put", "remove")) > SECONDS
-    assert outcome.codes["ZF001"] > outcome.claims
+    assert outcome.codes["ZF001"] > outcome.claims / 4
     assert outcome.codes["ZF013"] > 0

@@ -123,3 +123,12 @@ SELECT oplog_metadata_upsert('r', 'to', 1, :w1);
 SELECT fenced_append('n', 'staged', NULL, NULL, 1, 'again');
 SELECT fenced_publish('r', 'to', 1, :w1, 'n', 'staged', 1);
 SELECT idx, epoch, payload FROM oplog_read('r', 'to');
+
+-- A trim without an epoch continues the owner's.
+SELECT oplog_metadata_upsert('n', 'trims', 1, :w1);
+SELECT fenced_append('n', 'trims', 1, :w1, 1, 'one');
+SELECT fenced_append('n', 'trims', 1, :w1, 5, 'five');
+SELECT fenced_drop_prefix('n', 'trims', 1, :w1, 1);
+SELECT fenced_drop_prefix('n', 'trims', NULL, NULL, 5);
+SELECT first_idx, last_idx, length FROM oplog_status WHERE namespace = 'n' AND key = 'trims';
+SELECT fenced_append('n', 'trims', 1, :w1, 3, 'three');
