@@ -17,7 +17,7 @@ struct Site {
 };
 
 struct Term {
-  enum class Cause : int64_t { install, promotion, copy, adoption };
+  enum class Cause : int64_t { install, promotion, copy, adoption, quorum_promotion };
 
   Site site;
   int64_t copies = 0;  // how often the data has changed its server and kept its timeline

@@ -256,6 +256,7 @@ FENCE_FUNCTION(fence_pg_policy_set) {
   warn_of_other_nodes();
   begin_own_transaction();
   note_policy_change(policy);
+  begin_term();  // under the policy that the promotion found
   write_policy(policy);
   flush_with_this_transaction();
   PG_RETURN_VOID();

@@ -9,7 +9,6 @@
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/subscription.h"
-#include "pg_ext/state/term_store.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 

@@ -9,7 +9,6 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/oplog/claim.h"
-#include "pg_ext/state/failover.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/lineage.h"

@@ -7,7 +7,6 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
-#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/space_store.h"

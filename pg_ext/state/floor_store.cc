@@ -3,7 +3,6 @@
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 
 extern "C" {

@@ -5,7 +5,6 @@
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/subscription.h"
-#include "pg_ext/state/term_store.h"
 
 extern "C" {
 #include "access/xlog.h"

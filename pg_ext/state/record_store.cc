@@ -6,7 +6,6 @@
 #include "pg_ext/engine/key_table.h"
 #include "pg_ext/engine/relations.h"
 #include "pg_ext/engine/row_place.h"
-#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 

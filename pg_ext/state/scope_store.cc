@@ -1,8 +1,8 @@
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/failover.h"
 #include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
 
 extern "C" {

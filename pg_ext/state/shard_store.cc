@@ -6,7 +6,6 @@
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_writes.h"
-#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 

@@ -19,6 +19,7 @@ from scene import owner, wait_until
 
 PORTS = itertools.count(5560)
 HOUR = 3_600_000
+CONF = {"shared_buffers": "8MB", "wal_keep_size": "256MB"}  # a backup must not strand a standby
 T1, T2, T3 = (f"{2:016x}-{1:016x}-{counter:016x}" for counter in (1, 2, 3))
 
 
@@ -100,7 +101,7 @@ def commit_what_is_lost(primary, past):
 @pytest.fixture(scope="module")
 def past():
     """The primary has stopped. past.standby() is one more copy of its standby, not yet started."""
-    with Server(conf={"shared_buffers": "8MB"}) as primary, ExitStack() as servers:
+    with Server(conf=CONF) as primary, ExitStack() as servers:
         def make(kind=Replica, **more):
             port = next(PORTS)
             made = kind(primary, f"replica{port}", port, **more)
@@ -308,24 +309,35 @@ def follow(past, server):
     return standby
 
 
-def test_under_quorum_only_recorded_leases_are_waited_for(past):
-    old = restarted_alone(past)
-    new = follow(past, old)
-    with session(old) as db:
+def test_quorum_spares_the_wait_only_where_it_has_covered_everything(past):
+    first = promoted(past)
+    second = follow(past, first)
+    with session(first) as db:
         db.execute("SELECT fence.fence_policy_set('quorum')")
-        assert acquire(db, "unknown")["code"] == "ZF016"  # it could have been a backup
-        db.execute("SET fence.failover_wait = 0")
+        assert acquire(db, "new")["code"] == "ZF016"  # it was set too late
+    remove(first)
+    second.promote()
+    third = follow(past, second)
+    with session(second) as db:
+        assert acquire(db, "new")["code"] == "ZF016"  # the earlier wait had not ended
+        db.execute("SELECT fence.fence_lineage_accept()")
+        backup = past.make(of=second, standby=False)
         owned = acquire(db, "unknown", HOUR)
-    remove(old)
-    new.promote()
-    last = follow(past, new)
-    with session(new) as db:
+    remove(second)
+    third.promote()
+    fourth = follow(past, third)
+    with session(third) as db:
         assert acquire(db, "new")["owned"] is True
         assert acquire(db, "unknown")["remaining_ms"] > HOUR // 2
         assert as_owner(db, "fence_renew", "unknown", owned) == "ZF007"
         assert as_owner(db, "fence_release", "unknown", owned) is True
         assert int(acquire(db, "unknown")["epoch"]) > int(owned["epoch"])
-    remove(new, last)
+    remove(third, fourth)
+    backup.recover(restore_command="false", recovery_target="immediate")
+    backup.start().wait_for_end_of_recovery()
+    with session(backup) as db:
+        assert acquire(db, "unknown")["code"] == "ZF016"
+    remove(backup)
 
 
 @pytest.fixture

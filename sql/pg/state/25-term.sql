@@ -15,7 +15,8 @@ COMMENT ON COLUMN fence_internal.term.server IS
 COMMENT ON COLUMN fence_internal.term.copies IS
 'Number of times that the server changed and the timeline did not. Claims record timeline + copies * 2^20';
 COMMENT ON COLUMN fence_internal.term.began_us IS 'Unix time of the first use by this server, in microseconds';
-COMMENT ON COLUMN fence_internal.term.cause IS '0 for an installation or update, 1 for a promotion, 2 for a copy of the files, 3 for an adoption';
+COMMENT ON COLUMN fence_internal.term.cause IS
+'0 for an installation or update, 1 for a promotion, 2 for a copy of the files, 3 for an adoption, 4 for a promotion under policy quorum';
 COMMENT ON COLUMN fence_internal.term.accepted IS '1 after fence_lineage_accept, else 0';
 CREATE FUNCTION fence_internal.server() RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_server';
 INSERT INTO fence_internal.term
