@@ -62,12 +62,13 @@ class Patroni(Postgresql):
     def wait_for_successor(self, former):
         """Returns the seconds from when it accepted connections until the last log was written
         again, and that log."""
-        logs = set(acknowledged_writes(self.histories.read()))
-        since = self.from_now_on()
+        known = len(self.histories.events)
+        # First of all: the writers wait for this, and reading a long history takes seconds.
         wait_until(lambda: self.keep_alive() is not former)
+        logs = {event.words[1] for event in self.histories.read() if event.what == "try"}
 
         def first_writes():
-            writes = acknowledged_writes(since("try") + since("ack"))
+            writes = acknowledged_writes(self.histories.read()[known:])
             first = [next(((done - self.cluster.elected, log) for done, begun, *_
                            in writes.get(log, []) if begun > self.cluster.elected), None)
                      for log in logs]
