@@ -108,7 +108,7 @@ void KeptText::set(std::string_view text) {
     room_ = static_cast<uint32_t>(text.size());
   }
   size_ = static_cast<uint32_t>(text.size());
-  if (size_ > 0) {  // no text has no bytes to point to
+  if (bytes_ != nullptr && size_ > 0) {
     std::memcpy(bytes_, text.data(), size_);
   }
 }
