@@ -2,6 +2,7 @@
 #include "core/state/policy.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -19,7 +20,7 @@ bool set_policy(Connection* connection, sqlite3_value* value, Failure* failure) 
     failure->refuse(known ? reasons::no_standby : reasons::bad_policy);
     return false;
   }
-  return check_alone(connection, failure);
+  return check_installed(connection, failure) && check_alone(connection, failure);
 }
 
 }  // namespace
