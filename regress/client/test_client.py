@@ -49,6 +49,7 @@ def test_failover_while_the_old_primary_still_answers():  # pain 35
     with Postgresql(variant.built(""), isolated=False) as world:
         world.set_up()
         old = world.server
+        old.conf(fence__failover_wait=2000)
         new = Replica(old, "new", 5433).start()
         world.callback(new.stop)
         old.conf(synchronous_standby_names="*")

@@ -6,7 +6,7 @@ from scene import owner
 
 KEYS = 100_000
 ENTRIES = 10  # of each key
-PAGES = 250   # a descent in an index is four of them; a whole table here has thousands
+PAGES = 400   # a descent in an index is four of them; a whole table here has thousands
 
 FILL = f"""
 INSERT INTO fence_internal.record(namespace, key, hash, epoch, writer, tail_at_claim, trimmed, born, timeline, lineage)
