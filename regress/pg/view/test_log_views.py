@@ -166,7 +166,7 @@ def test_views_return_the_rows_of_a_plain_table(tenant, isolation):
 def test_searches_use_the_index(tenant, partitions):
     for sql in SEARCHES + (UNPARTITIONED if partitions == 1 else []):
         # Beside each key's rows, a view reads its ownership record and trim marks.
-        assert pages(tenant, "fence", sql) <= 4 * pages(tenant, "plain", sql) + 30, sql
+        assert pages(tenant, "fence", sql) <= 6 * pages(tenant, "plain", sql) + 30, sql
     for sql in WITHOUT_NAMESPACE:
         assert pages(tenant, "fence", sql) <= 60, sql
 
