@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from pgserver import DATABASE, TOP, Server
+from sql_edition import SqlServer
 
 pytest_plugins = ["groups", "gtest_cases", "places"]
 
@@ -56,3 +57,17 @@ def server(shared_server):
     yield shared_server
     shared_server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
     shared_server.create_database()
+
+
+@pytest.fixture(scope="session")
+def shared_sql_server(reuse_new_clusters):
+    with SqlServer() as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def sql_server(shared_sql_server):
+    """Like `server`, with the SQL edition instead of the extension."""
+    yield shared_sql_server
+    shared_sql_server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
+    shared_sql_server.create_database()

@@ -63,10 +63,10 @@ pytest = mkdir -p $(BUILD)/pytest && $(PYTHON) -m pytest -c regress/pytest.ini -
 
 built:
 	@scripts/deps check
-	@$(QUIETLY) sqlite pg client-built clients tests $(BUILD)/bench/load
+	@$(QUIETLY) sqlite pg sql-edition client-built clients tests $(BUILD)/bench/load
 
 # The longest first, so that no worker ends with one of them alone.
-SUITES := pg client sqlite conformance docs drivers support stress core
+SUITES := pg client sqlite conformance portable docs drivers support stress core
 GROUP := quick
 
 check: built  ## build and run the quick tests of every suite
@@ -117,7 +117,7 @@ check-majors:
 	@export FENCE_OLD_BUILD=$(BUILD) FENCE_OLD_PG_CONFIG='$(PG_CONFIG)'; status=0; \
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
-	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg && \
+	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg sql-edition && \
 	  $(call pytest,pg$$major) -k 'not ([sqlite- or not_upgraded or any_superuser)' \
 	    $(MAJOR_TESTS:%=regress/%) || status=1; \
 	done; exit $$status

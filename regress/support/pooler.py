@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 import pgserver
+from sql_edition import APP, INSTALLER
 
 PORT = "6432"
 PROGRAM = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
@@ -53,7 +54,8 @@ class Pooler:
                             listen_addr="", auth_type="trust")
 
     def write_settings(self, database, password="", **settings):
-        self.write("users", f'"{pgserver.USER}" "{password}"\n')
+        self.write("users", "".join(f'"{user}" "{password}"\n'
+                                    for user in (pgserver.USER, INSTALLER, APP)))
         self.write("pgbouncer.ini", f"""[databases]
 {database}
 [pgbouncer]
@@ -81,6 +83,5 @@ logfile = {self.folder}/log
     def write(self, name, text):
         (self.folder / name).write_text(text)
 
-    def dsn(self):
-        return (f"host={self.folder} port={self.port} user={pgserver.USER}"
-                f" dbname={pgserver.DATABASE}")
+    def dsn(self, user=pgserver.USER, dbname=pgserver.DATABASE):
+        return f"host={self.folder} port={self.port} user={user} dbname={dbname}"

@@ -90,3 +90,10 @@ def build_unchecked(layers=OWNERSHIP_CHECK, *more_targets):
 def pg_build(layers):
     """The same for PostgreSQL; returns the folder of the build."""
     return without(layers, "pg")
+
+
+def sql_build(layers):
+    """The same for the SQL edition, which has no objects to share."""
+    with locked(f"without/sql-{layers.replace(',', '-')}") as place:
+        make(place, f"WITHOUT={layers}", "sql-edition")
+    return place

@@ -1,0 +1,63 @@
+"""The SQL edition as a provider runs it: no extension files, and no superuser for the customer.
+
+    with SqlServer() as server:
+        psycopg.connect(server.dsn(user=APP))
+"""
+import contextlib
+import itertools
+from pathlib import Path
+from typing import Any, Iterator
+
+from pgserver import DATABASE, Server, ServerError
+
+# Owns the database and installs Fence. Its two memberships let it evict.
+INSTALLER = "installer"
+# May write in every namespace, and use the tables that the installer creates.
+APP = "app"
+ROLES = f"""CREATE ROLE {INSTALLER} LOGIN IN ROLE pg_signal_backend, pg_read_all_stats;
+            CREATE ROLE {APP} LOGIN"""
+GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
+             GRANT CREATE ON SCHEMA public TO {APP};
+             ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO {APP};
+             ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON SEQUENCES TO {APP}"""
+NUMBERS = itertools.count(1)
+
+
+class SqlServer(Server):
+    """Takes the options of Server. With extension=True the server has the extension's files, but
+    no database has the extension. sql() and dsn() are the superuser's, as on any Server."""
+
+    def __init__(self, extension: bool = False, **options: Any) -> None:
+        super().__init__(extension=extension, **options)
+        self.script: Path = self.build / "fence.sql"
+
+    def psql(self, user: str, *arguments: str | Path, database: str = DATABASE) -> str:
+        command = [self.bindir / "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", user,
+                   "-d", database, *arguments]
+        return str(self.output(command, env=self.environment())).strip()
+
+    def sql_as(self, user: str, text: str, database: str = DATABASE) -> str:
+        return self.psql(user, "-c", text, database=database)
+
+    def install(self, database: str = DATABASE) -> None:
+        if not self.script.exists():
+            raise ServerError(f"{self.script} does not exist; run `make sql-edition`")
+        self.psql(INSTALLER, "-f", self.script, database=database)
+        self.sql_as(INSTALLER, GRANTS, database)
+
+    def create_database(self, name: str = DATABASE, install: bool = True) -> None:
+        if not self.sql(f"SELECT to_regrole('{INSTALLER}')", database="postgres"):
+            self.sql(ROLES, database="postgres")
+        self.sql(f"CREATE DATABASE {name} OWNER {INSTALLER}", database="postgres")
+        if install:
+            self.install(name)
+
+    @contextlib.contextmanager
+    def database(self, install: bool = True) -> Iterator[str]:
+        """The name of a new database, which is dropped in the end."""
+        name = f"edition{next(NUMBERS)}"
+        self.create_database(name, install)
+        try:
+            yield name
+        finally:
+            self.sql(f"DROP DATABASE {name} WITH (FORCE)", database="postgres")
