@@ -284,7 +284,8 @@ FENCE_FUNCTION(fence_pg_capabilities) {
   }
   json.put(",\"policy\":");
   json.put_name(policy_name(under_quorum() ? Policy::quorum : Policy::local));
-  json.put(",\"journal_mode\":null,\"grant_flushes\":null,\"authorizer\":null,\"defensive\":null}");
+  json.put(",\"journal_mode\":null,\"grant_flushes\":null,\"authorizer\":null,\"defensive\":null");
+  json.put(",\"edition\":\"extension\",\"lacks\":[]}");
   PG_RETURN_DATUM(json.as_jsonb());
 }
 

@@ -237,7 +237,7 @@ void put_capabilities(const Connection& connection, const Capabilities& found,
   put_flag(json, ",\"grant_flushes\":", std::strcmp(found.journal.name, "wal") != 0);
   put_flag(json, ",\"authorizer\":", connection.authorizer);
   put_flag(json, ",\"defensive\":", found.defensive);
-  json->put("}");
+  json->put(",\"edition\":\"extension\",\"lacks\":[]}");
 }
 
 }  // namespace

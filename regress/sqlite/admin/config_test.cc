@@ -123,7 +123,7 @@ std::string capability(Database& db, const std::string& member) {
 TEST_F(Config, capabilities_have_the_members_of_the_contract) {
   const std::string members =
       "engine,engine_version,fence_version,format,fencing,reason,policy,journal_mode,grant_flushes,"
-      "authorizer,defensive";
+      "authorizer,defensive,edition,lacks";
   EXPECT_EQ(db.value("SELECT group_concat(key) FROM json_each(fence_capabilities())"), members);
   EXPECT_EQ(capability(db, "engine"), "sqlite");
   EXPECT_EQ(capability(db, "engine_version"), sqlite3_libversion());
@@ -131,6 +131,8 @@ TEST_F(Config, capabilities_have_the_members_of_the_contract) {
   EXPECT_EQ(capability(db, "format"), db.value("SELECT fence_install()"));
   EXPECT_EQ(capability(db, "fencing"), "1");
   EXPECT_EQ(capability(db, "reason"), "NULL");
+  EXPECT_EQ(capability(db, "edition"), "extension");
+  EXPECT_EQ(capability(db, "lacks"), "[]");
   for (const char* flag : {"fencing", "grant_flushes", "authorizer", "defensive"}) {
     const std::string type =
         db.value(std::string("SELECT json_type(fence_capabilities(), '$.") + flag + "')");
