@@ -51,6 +51,7 @@ class Failure:
 
 class Sqlite:
     name = "sqlite"
+    verifies = True
 
     @contextlib.contextmanager
     def session(self):
@@ -182,6 +183,7 @@ class SqliteSession:
 class Postgresql:
     """Of the server that PGHOST and the like name: call it by `scripts/pg run`."""
     name = "postgresql"
+    verifies = True
 
     def __init__(self, version=None):
         self.version = f" VERSION '{version}'" if version else ""

@@ -5,7 +5,8 @@ usage: run.py [--engine NAME] [--update] [--folder DIR] [NAME...]
 
 Each NAME.sql runs on a fresh database. What is printed, every statement followed
 by its result, must equal expected/NAME.out beside it. --update writes those files instead:
-then read the difference line by line, for it is the contract.
+then read the difference line by line, for it is the contract. After each file,
+fence_verify must find no error on an engine that has it.
 
 In the files
   - a statement ends with a semicolon at the end of a line;
@@ -125,6 +126,10 @@ def transcript(engine, path):
                 lines += map(tokens.name_in, show_result(result))
             except Broken as broken:
                 raise Broken(f"{broken}\nstatement: {source}") from None
+        if engine.verifies:
+            found = session.execute("SELECT * FROM fence_verify() WHERE severity = 'error'")
+            if found != Rows([]):
+                raise Broken(f"fence_verify finds errors after the file: {found}")
     return "\n".join(lines) + "\n"
 
 

@@ -11,7 +11,8 @@ DATABASES = {
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     "not_upgraded": (Postgresql(version="0.1.0"), ""),
 }
-NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "driver_arguments", "policy"}
+NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
+                 "driver_arguments", "policy"}
 
 
 @pytest.mark.parametrize("database, path", [

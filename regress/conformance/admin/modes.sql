@@ -132,3 +132,23 @@ SELECT fenced_drop_prefix('n', 'trims', 1, :w1, 1);
 SELECT fenced_drop_prefix('n', 'trims', NULL, NULL, 5);
 SELECT first_idx, last_idx, length FROM oplog_status WHERE namespace = 'n' AND key = 'trims';
 SELECT fenced_append('n', 'trims', 1, :w1, 3, 'three');
+
+-- Given a namespace that fence_purge has left with the floor 9.
+SELECT oplog_metadata_upsert('p', 'a', 9, :w1);
+SELECT oplog_metadata_upsert('p', 'lives', 2, :w2);
+SELECT fenced_delete('p', 'a', 9, :w1);
+SELECT fence_purge('p', 0);
+
+-- The floor holds for keys that unfenced writes make, and outlives a change of the mode.
+SELECT fence_namespace_set('p', 'optional');
+SELECT fenced_append('p', 'a', NULL, NULL, 1, 'x');
+SELECT oplog_metadata_upsert('p', 'a', 9, :w1);
+SELECT oplog_metadata_upsert('p', 'a', 10, :w1);
+SELECT namespace, mode, floor FROM fence_namespaces WHERE namespace = 'p';
+
+-- It never falls; a key that nobody ever owned adds nothing.
+SELECT fenced_append('p', 'free', NULL, NULL, 1, 'x');
+SELECT fenced_delete('p', 'free', NULL, NULL);
+SELECT fenced_delete('p', 'lives', 2, :w2);
+SELECT fence_purge('p', 0);
+SELECT namespace, mode, floor FROM fence_namespaces WHERE namespace = 'p';

@@ -24,16 +24,7 @@ SELECT oplog_metadata_upsert('n', 'new', 10, :w1);
 SELECT oplog_metadata_upsert('n', 'lives', 2, :w2);
 SELECT oplog_metadata_upsert('m', 'a', 0, :w1);
 
--- The floor holds for keys that unfenced writes make, and outlives a change of the mode.
-SELECT fence_namespace_set('n', 'optional');
-SELECT fenced_append('n', 'a', NULL, NULL, 1, 'x');
-SELECT oplog_metadata_upsert('n', 'a', 9, :w1);
-SELECT oplog_metadata_upsert('n', 'a', 10, :w1);
-SELECT namespace, mode, floor FROM fence_namespaces;
-
--- It never falls; a key that nobody ever owned adds nothing.
-SELECT fenced_append('n', 'free', NULL, NULL, 1, 'x');
-SELECT fenced_delete('n', 'free', NULL, NULL);
+-- It never falls.
 SELECT fenced_delete('n', 'lives', 2, :w2);
 SELECT fence_purge('n', 0);
 SELECT namespace, mode, floor FROM fence_namespaces;

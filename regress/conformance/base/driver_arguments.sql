@@ -16,9 +16,6 @@ SELECT fence_acquire('n', 42);
 SELECT fence_renew('n', 42, 2, :a1);
 SELECT fence_release('n', 42, 2, :a1);
 SELECT key, epoch FROM oplog_status ORDER BY key;
-SELECT delegation_grant('s', 42, :w1, 30000, 0);
-SELECT key FROM delegations;
-SELECT delegation_recall('s', 42);
 
 -- It opens the row that has it in an integer column.
 CREATE TABLE job (id INTEGER NOT NULL PRIMARY KEY);

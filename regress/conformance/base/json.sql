@@ -17,15 +17,6 @@ SELECT oplog_metadata_upsert_many('x', '[{"key": "h", "epoch": 1e-400}]', :w1);
 SELECT oplog_metadata_upsert_many('x', '[{"key": "h", "epoch": 9.223372036854775808e18}]', :w1);
 SELECT oplog_metadata_upsert_many('x', '[{"key": "h", "epoch": 1e131071}]', :w1);
 
--- The same in the reports of executors.
-SELECT shard_space_create('s', 3);
-SELECT executor_register('s', :e1, :w1, 'host-1:80', '[{"shard": 1, "shard": 0, "epoch": 70, "epoch": 7}, {"shard": 0.2e1, "epoch": 9007199254740993.0}]');
-SELECT executor_renew('s', :e1, '[{"shard": 1e131071, "epoch": 1e131071}]', '[{"shard": 1, "epoch": 0, "other_writer": 1, "other_writer": false}]');
-SELECT shard_release('s', :e1, '[1e131071, -1e131071]');
-SELECT shard_release('s', :e1, '[1e-400]');
-SELECT shard_release('s', :e1, '[1.00000000000000000001]');
-SELECT shard_release('s', :e1, '[10e-1]');
-
 -- Tables and key columns may be spelled as in SQL.
 CREATE TABLE "Order" ("Group" TEXT NOT NULL, id TEXT NOT NULL);
 SELECT fence_protect('"Order"', 'n', '["\"Group\"", "ID"]');

@@ -5,10 +5,9 @@ SELECT oplog_metadata_upsert('n', :k1023 || 'l', 1, :w1);
 SELECT fenced_append('n', :k1024, 1, :w1, 1, 'one');
 SELECT fenced_put('n', :k1024, 1, :w1, 'name', 'value');
 SELECT fenced_put('n', :k1024, 1, :w1, :k256, 'value');
-SELECT fenced_publish('n', :k1023 || 'l', 1, :w1, 'n', :k1024, 1);
-SELECT idx, payload FROM oplog_read('n', :k1023 || 'l');
+SELECT idx, payload FROM oplog_read('n', :k1024);
+SELECT fenced_delete('n', :k1024, 1, :w1);
 SELECT length(key), substr(key, 1024) FROM oplog_keys('n', :k1023, :k1024);
-SELECT fence_reset('n', :k1023 || 'l', 0);
 SELECT fence_purge('n', 0);
 
 -- Protected rows, by a column and by a constant key.
@@ -25,15 +24,3 @@ INSERT INTO job VALUES (:k1024);
 INSERT INTO lead VALUES (1);
 COMMIT;
 SELECT length(job.id), lead.id FROM job, lead;
-
--- Shards and delegations.
-SELECT shard_space_create('s', 64);
-SELECT shard_of('s', :k1024), shard_of('s', :k1023 || 'l'), home_of('s', :k1024);
-SELECT shard_of('s', :k1025);
-SELECT delegation_grant('s', :k1024, :w1, 30000, 0);
-SELECT delegation_grant('s', :k1025, :w1, 30000, 0);
-SELECT delegation_grant('s', :k1024, :w2, 30000, 20);
-SELECT length(key) FROM delegations;
-
-SELECT count(*) FROM fence_verify('n', :k1024);
-SELECT count(*) FROM fence_verify() WHERE severity = 'error';

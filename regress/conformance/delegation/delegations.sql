@@ -118,3 +118,9 @@ SELECT delegation_grant('s', 'k', :w1, 30000, 0, NULL, NULL, 0);
 SELECT delegation_renew('s', 'k', :w1, 'any', 99);
 SELECT delegation_release('s', 'k', 'me', 'any');
 SELECT delegation_recall('s', NULL);
+
+-- A key has up to 1,024 bytes.
+SELECT delegation_grant('long', :k1024, :w1, 30000, 0);
+SELECT delegation_grant('long', :k1025, :w1, 30000, 0);
+SELECT delegation_grant('long', :k1024, :w2, 30000, 20);
+SELECT length(key) FROM delegations WHERE scope = 'long';

@@ -17,3 +17,8 @@ SELECT token FROM delegations;
 
 -- The same id for another key is another request.
 SELECT delegation_grant('s', 'other', :w1, 30000, 0, 'r1');
+
+-- An integer key is the key with its decimal text.
+SELECT delegation_grant('s', 42, :w1, 30000, 0);
+SELECT key FROM delegations ORDER BY key;
+SELECT delegation_recall('s', 42);

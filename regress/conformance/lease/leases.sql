@@ -61,9 +61,6 @@ SELECT fence_acquire('n', 'new');
 SELECT oplog_metadata_upsert('n', 'last', 9223372036854775807, :w1);
 SELECT fence_acquire('n', 'last');
 
--- A lease and a delegation of the same names have nothing to do with each other.
-SELECT delegation_grant('n', 'new', :w1, 30000, 0);
-
 -- The longest key, lease and wait.
 SELECT fence_acquire('long', :k1024, 86400000, 86400000);
 SELECT namespace, length(key) FROM fence_leases ORDER BY namespace;
@@ -82,17 +79,3 @@ SELECT fence_renew('n', 'new', 12, :a6, NULL);
 SELECT fence_renew('n', 'new', NULL, :a6);
 SELECT fence_release('n', 'new', 12, 'me');
 SELECT fence_release('n', 'new', NULL, :a6);
-
--- Namespaces whose keys cannot be acquired, and one whose keys can.
-SELECT fence_namespace_set('free', 'unfenced');
-SELECT try_fence_acquire('free', 'k');
-SELECT fence_renew('free', 'k', 1, :w1);
-SELECT fence_release('free', 'k', 1, :w1);
-SELECT shard_space_create('s', 2);
-SELECT fence_namespace_set('bound', 'required', false, 's');
-SELECT fence_acquire('bound', 'k');
-SELECT fence_namespace_set('either', 'optional');
-SELECT fenced_append('either', 'k', NULL, NULL, 1, 'one');
-SELECT fence_acquire('either', 'k');
-
-SELECT count(*) FROM fence_verify() WHERE severity = 'error';

@@ -40,13 +40,6 @@ ROLLBACK TO s;
 COMMIT;
 SELECT fence_renew('n', 'k', 1, :a2, 0);
 
--- A refused one dooms the transaction.
-BEGIN;
-SAVEPOINT s;
-SELECT fence_renew('n', 'k', 1, :a1);
-ROLLBACK TO s;
-COMMIT;
-
 -- ROLLBACK TO undoes a release.
 BEGIN;
 SAVEPOINT s;
@@ -89,4 +82,3 @@ SELECT fence_release('n', 'k', 3, :a4);
 SELECT fenced_delete('n', 'k', 3, :a4);
 COMMIT;
 SELECT epoch, writer, deleted FROM oplog_status;
-SELECT count(*) FROM fence_verify() WHERE severity = 'error';

@@ -93,3 +93,23 @@ SAVEPOINT s;
 SELECT fenced_publish('n', 'x', 7, :w1, 'n', 'b', 1);
 ROLLBACK TO s;
 COMMIT;
+
+-- pain 19: a stale owner cannot publish.
+SELECT oplog_metadata_upsert('jobs', 'j3', 3, :w1);
+SELECT fenced_publish('jobs', 'j3', 2, :w2, 'jobs', 'staged', 1);
+
+-- Publishing stays outside.
+BEGIN;
+SELECT fenced_publish('m', 'a', 2, :w2, 'm', 'b', 1);
+ROLLBACK;
+
+-- Keys of 1,024 bytes.
+SELECT oplog_metadata_upsert('n', :k1024, 1, :w1);
+SELECT oplog_metadata_upsert('n', :k1023 || 'l', 1, :w1);
+SELECT fenced_append('n', :k1024, 1, :w1, 1, 'one');
+SELECT fenced_put('n', :k1024, 1, :w1, 'name', 'value');
+SELECT fenced_publish('n', :k1023 || 'l', 1, :w1, 'n', :k1024, 1);
+SELECT idx, payload FROM oplog_read('n', :k1023 || 'l');
+SELECT length(key), substr(key, 1024) FROM oplog_keys('n', :k1023, :k1024);
+SELECT fence_reset('n', :k1023 || 'l', 0);
+SELECT count(*) FROM fence_verify('n', :k1024);

@@ -91,6 +91,5 @@ INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('
 SELECT fenced_put('jobs', 'j3', 2, :w2, 'v', 'x');
 SELECT fenced_remove('jobs', 'j3', 2, :w2, 'v');
 SELECT fenced_drop_prefix('jobs', 'j3', 2, :w2, 7);
-SELECT fenced_publish('jobs', 'j3', 2, :w2, 'jobs', 'staged', 1);
 SELECT fenced_delete('jobs', 'j3', 2, :w2);
 SELECT fence_check('jobs', 'j3', 2, :w2);

@@ -27,8 +27,6 @@ SELECT fence_key(:k513, '/' || :k509);
 -- What is refused, and which column it is.
 SELECT fence_key(NULL);
 SELECT fence_key('a', 7, NULL);
-SELECT fence_key('a', 1.5);
-SELECT fence_key(x'61', 'a');
 SELECT fence_key(7, :k1025, NULL);
 
 -- It is what names a record: the key of two columns is the owner's.

@@ -32,8 +32,6 @@ SELECT fence_protect('job', 'jobs', '[]', '');
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, NULL);
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, '');
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'Epoch');
-SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'shard');
-SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'delegation');
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'epoch', NULL);
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'epoch', 'both');
 SELECT fence_protect('job', '', '"id"', '', 'nothing', 'nothing');

@@ -133,3 +133,17 @@ SELECT shard_of('n', 'k');
 COMMIT;
 SELECT t FROM note;
 SELECT count(*) FROM executors WHERE space = 's';
+
+-- Duplicate members and exact numbers in the reports of executors, as in json.sql.
+SELECT shard_space_create('json', 3);
+SELECT executor_register('json', :e1, :w1, 'host-1:80', '[{"shard": 1, "shard": 0, "epoch": 70, "epoch": 7}, {"shard": 0.2e1, "epoch": 9007199254740993.0}]');
+SELECT executor_renew('json', :e1, '[{"shard": 1e131071, "epoch": 1e131071}]', '[{"shard": 1, "epoch": 0, "other_writer": 1, "other_writer": false}]');
+SELECT shard_release('json', :e1, '[1e131071, -1e131071]');
+SELECT shard_release('json', :e1, '[1e-400]');
+SELECT shard_release('json', :e1, '[1.00000000000000000001]');
+SELECT shard_release('json', :e1, '[10e-1]');
+
+-- A key has up to 1,024 bytes.
+SELECT shard_space_create('long', 64);
+SELECT shard_of('long', :k1024), shard_of('long', :k1023 || 'l'), home_of('long', :k1024);
+SELECT shard_of('long', :k1025);

@@ -57,41 +57,9 @@ ROLLBACK TO s;
 COMMIT;
 SELECT idx, epoch FROM oplog_read('n', 'a', 3);
 
--- A refusal on a claimed key dooms the transaction until the newest claim of it is rolled back.
-BEGIN;
-SELECT oplog_metadata_upsert('n', 'b', 2, :w1);
-SAVEPOINT test;
-SELECT oplog_metadata_upsert('n', 'b', 3, :w1);
-SAVEPOINT s;
-SELECT fenced_append('n', 'b', 3, :w2, 1, 'refused');
-ROLLBACK TO s;
-SELECT fenced_append('n', 'b', 3, :w1, 1, 'doomed');
-ROLLBACK TO test;
-SELECT fenced_append('n', 'b', 2, :w1, 1, 'one');
-COMMIT;
-BEGIN;
-SELECT oplog_metadata_upsert('n', 'b', 3, :w1);
-SAVEPOINT s;
-SELECT fenced_append('n', 'b', 3, :w2, 2, 'refused');
-ROLLBACK TO s;
-COMMIT;
-
--- A refusal on another key, or on one that was only re-opened, dooms it for good.
-BEGIN;
-SAVEPOINT test;
-SELECT oplog_metadata_upsert('n', 'b', 3, :w1);
-SELECT fenced_append('n', 'a', 1, :w1, 5, 'stale');
-ROLLBACK TO test;
-COMMIT;
-BEGIN;
-SAVEPOINT test;
-SELECT oplog_metadata_upsert('n', 'b', 2, :w1);
-SELECT fenced_append('n', 'b', 2, :w2, 2, 'refused');
-ROLLBACK TO test;
-COMMIT;
-SELECT epoch, length FROM oplog_status WHERE namespace = 'n' AND key = 'b';
-
 -- After a delete the key's protected rows can be written, but not its log.
+SELECT oplog_metadata_upsert('n', 'b', 2, :w1);
+SELECT fenced_append('n', 'b', 2, :w1, 1, 'one');
 BEGIN;
 SAVEPOINT test;
 SELECT fenced_delete('n', 'b', 2, :w1);
@@ -102,14 +70,7 @@ DELETE FROM job WHERE id = 'b';
 COMMIT;
 SELECT id FROM job;
 
--- A stale delete dooms, as any stale write does.
+-- A stale delete is refused.
 BEGIN;
-SAVEPOINT s;
 SELECT fenced_delete('n', 'a', 1, :w1);
-ROLLBACK TO s;
-COMMIT;
-
--- Publishing stays outside.
-BEGIN;
-SELECT fenced_publish('m', 'a', 2, :w2, 'm', 'b', 1);
 ROLLBACK;

@@ -94,3 +94,48 @@ ROLLBACK;
 SELECT fenced_append('n', 'k', 5, :w1, 1, 'one');
 SELECT key, epoch, last_idx, length FROM oplog_status ORDER BY key;
 SELECT count(*) FROM work;
+
+-- Claims and deletes inside the transaction. Given a at epoch 2 and b at epoch 1:
+SELECT oplog_metadata_upsert('n', 'a', 2, :w1);
+SELECT oplog_metadata_upsert('n', 'b', 1, :w1);
+
+-- A refusal on a claimed key dooms the transaction until the newest claim of it is rolled back.
+BEGIN;
+SELECT oplog_metadata_upsert('n', 'b', 2, :w1);
+SAVEPOINT test;
+SELECT oplog_metadata_upsert('n', 'b', 3, :w1);
+SAVEPOINT s;
+SELECT fenced_append('n', 'b', 3, :w2, 1, 'refused');
+ROLLBACK TO s;
+SELECT fenced_append('n', 'b', 3, :w1, 1, 'doomed');
+ROLLBACK TO test;
+SELECT fenced_append('n', 'b', 2, :w1, 1, 'one');
+COMMIT;
+BEGIN;
+SELECT oplog_metadata_upsert('n', 'b', 3, :w1);
+SAVEPOINT s;
+SELECT fenced_append('n', 'b', 3, :w2, 2, 'refused');
+ROLLBACK TO s;
+COMMIT;
+
+-- A refusal on another key, or on one that was only re-opened, dooms it for good.
+BEGIN;
+SAVEPOINT test;
+SELECT oplog_metadata_upsert('n', 'b', 3, :w1);
+SELECT fenced_append('n', 'a', 1, :w1, 5, 'stale');
+ROLLBACK TO test;
+COMMIT;
+BEGIN;
+SAVEPOINT test;
+SELECT oplog_metadata_upsert('n', 'b', 2, :w1);
+SELECT fenced_append('n', 'b', 2, :w2, 2, 'refused');
+ROLLBACK TO test;
+COMMIT;
+SELECT epoch, length FROM oplog_status WHERE namespace = 'n' AND key = 'b';
+
+-- A stale delete dooms, as any stale write does.
+BEGIN;
+SAVEPOINT s;
+SELECT fenced_delete('n', 'a', 1, :w1);
+ROLLBACK TO s;
+COMMIT;
