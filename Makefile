@@ -77,7 +77,7 @@ all: sqlite  ## build the extensions and the client, if their headers are found
 	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory pg
 	+@[ -z '$(HAVE_CLIENT_LIBS)' ] || $(MAKE) --no-print-directory client-built
 
-help:  ## list the main targets
+help:
 	@sed -nE 's/^([a-z-]+):.*## /\1\t/p; s/^## ([^:]+): /\1\t/p' Makefile client/client.mk regress/suites.mk \
 	  bench/bench.mk packaging/packages.mk | expand -t 16
 
@@ -212,6 +212,12 @@ pg-stop:  ## stop the temporary server and delete its data
 pg-env:  ## print its connection variables; use eval "$(make -s pg-env)"
 	@scripts/pg env
 
+sql-edition: $(BUILD)/fence.sql  ## write build/fence.sql, the edition for managed PostgreSQL
+
+$(BUILD)/fence.sql: $(wildcard scripts/sql-edition*) $(call under,sql/portable sql/pg,*.sql) $(call under,core pg_ext,*.cc) Makefile
+	@mkdir -p $(@D)
+	scripts/sql-edition $(WITHOUT) > $@
+
 demo-pg: pg-built  ## show a paused owner's COMMIT being refused, on PostgreSQL
 	@scripts/pg run $(PYTHON) examples/demo/paused_transaction.py
 
@@ -235,6 +241,6 @@ clean:  ## remove all build output and the temporary server
 	rm -rf $(BUILD)
 
 .PHONY: all help deps sqlite install uninstall sqlite-shell demo pg install-pg uninstall-pg pg-start pg-stop \
-  pg-built pg-env demo-pg installcheck format dist clean
+  pg-built pg-env sql-edition demo-pg installcheck format dist clean
 
 -include $(if $(wildcard $(BUILD)/obj),$(call under,$(BUILD)/obj,*.d))

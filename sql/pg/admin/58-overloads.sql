@@ -12,9 +12,9 @@ BEGIN
     FROM pg_proc AS p,
       LATERAL (
         SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(pg_get_function_arguments(p.oid),
-          E'\\m(keys?) text\\M', E'\\1 ' || k.type), E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
+          E'\\m(key|keys) text\\M', E'\\1 ' || k.type), E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
           -- No array type is preferred, so an untyped array would be ambiguous. The namespace decides.
-          '^namespace text(?=, keys (bigint|uuid))', 'namespace varchar')
+          '^namespace text(, keys (bigint|uuid))', E'namespace varchar\\1')
         FROM unnest('{text,bigint,uuid}'::text[]) AS k(type), unnest('{text,uuid}'::text[]) AS w(type)
       ) AS a(arguments)
     WHERE p.pronamespace = 'fence'::regnamespace AND a.arguments <> pg_get_function_arguments(p.oid) AND p.proname IN (

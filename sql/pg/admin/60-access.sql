@@ -1,10 +1,5 @@
 -- Who may use it. Nothing is PUBLIC's. Under Citus the rights are those of each node, and so are the
--- GRANTs that go with them.
-
-CREATE FUNCTION fence_internal.begin_access(role name, namespace text)
-RETURNS regrole LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_begin_access';
-COMMENT ON FUNCTION fence_internal.begin_access(name, text) IS
-'Validates the arguments and returns the role. It serializes grants and revokes until the transaction ends';
+-- GRANTs that go with them. The SQL edition includes this file.
 
 CREATE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET citus.enable_ddl_propagation = off AS $$
@@ -106,10 +101,3 @@ COMMENT ON VIEW fence.fence_grants IS
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
 REVOKE ALL ON ALL TABLES IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
 REVOKE ALL ON SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
--- The server clones this trigger onto a new partition with the rights of whoever makes it. Nobody
--- can name the function without USAGE on its schema, and on a table that is not protected it
--- refuses to work.
-GRANT EXECUTE ON FUNCTION fence_internal.check_row() TO PUBLIC;
--- Nor can anybody name this one, and it returns only what the caller may read. Two views call it,
--- also for the roles of a restored dump of 0.1.0, which does not grant it.
-GRANT EXECUTE ON FUNCTION fence_internal.lock_names(bigint[], boolean) TO PUBLIC;

@@ -1,0 +1,7 @@
+-- The server clones this trigger onto a new partition with the rights of whoever makes it. Nobody
+-- can name the function without USAGE on its schema, and on a table that is not protected it
+-- refuses to work.
+GRANT EXECUTE ON FUNCTION fence_internal.check_row() TO PUBLIC;
+-- Nor can anybody name this one, and it returns only what the caller may read. Two views call it,
+-- also for the roles of a restored dump of 0.1.0, which does not grant it.
+GRANT EXECUTE ON FUNCTION fence_internal.lock_names(bigint[], boolean) TO PUBLIC;

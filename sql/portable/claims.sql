@@ -1,0 +1,158 @@
+-- Claims and deletes. They hold the key's exclusive lock until their transaction ends.
+
+-- A snapshot from before the lock could miss the previous owner's last commit. Unlike the extension,
+-- SQL cannot read past it, not even in autocommit mode.
+CREATE FUNCTION fence_internal.check_isolation(me fence_internal.claimant) RETURNS void LANGUAGE sql
+RETURN fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
+  'configuration: the SQL edition cannot take or delete %1$s at isolation level REPEATABLE READ or SERIALIZABLE',
+  'make this call in a READ COMMITTED transaction; later writes may use any level'], me.ns, me.key);
+
+-- Under the exclusive lock, before the record changes. An earlier assertion is checked before it is
+-- replaced, or rows written under a lost epoch would commit.
+CREATE FUNCTION fence_internal.replace_assertion(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_owner(ROW(a.namespace, a.key, a.epoch, a.writer)) FROM fence_internal.assertion AS a  -- layer: claim_rechecks
+  WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key) AND NOT a.claimed;  -- layer: claim_rechecks
+  INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, claimed) VALUES (me.ns, me.key, me.epoch, me.writer, true)
+  ON CONFLICT (xact, namespace, key) DO UPDATE SET epoch = me.epoch, writer = me.writer, claimed = true, released = false, lease_ms = 0;
+END $$;
+
+-- The last idx ever stored, or -1.
+CREATE FUNCTION fence_internal.last_idx(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN coalesce((SELECT l.last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key)), -1);
+END $$;
+
+-- Under the exclusive lock. Makes the caller the owner and returns the last idx, or NULL.
+CREATE FUNCTION fence_internal.take(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  last bigint := fence_internal.last_idx(me);
+BEGIN
+  PERFORM fence_internal.replace_assertion(me);
+  INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, me.epoch - 1, fence_internal.site())
+  ON CONFLICT (namespace, key) DO UPDATE SET epoch = me.epoch, writer = me.writer, deleted_at = NULL, tail = last, site = excluded.site;
+  RETURN nullif(last, -1);
+END $$;
+
+-- True for a takeover, false if the caller is the owner already. These are the rules of judge_claim in
+-- core/state/ownership.cc.
+CREATE FUNCTION fence_internal.judge_claim(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.read_record(me);
+  reason text[];
+BEGIN
+  IF r.epoch IS NULL THEN
+    r.epoch := (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns);
+  END IF;
+  IF me.epoch > coalesce(r.epoch, -1) THEN
+    RETURN true;
+  END IF;
+  reason := CASE
+    WHEN r.key IS NULL THEN @claim_below_namespace_floor
+    WHEN r.deleted_at IS NOT NULL THEN @claim_below_floor
+    WHEN r.writer IS NULL THEN @claim_below_used
+    WHEN me.epoch < r.epoch THEN @stale_claim
+    WHEN r.site <> fence_internal.site() THEN @outdated_claim
+    WHEN me.writer <> r.writer THEN @claimed_by_other END;
+  IF reason IS NOT NULL THEN
+    PERFORM fence_internal.refuse_owner(reason, me, r, jsonb_build_object('deleted', CASE reason[1] WHEN 'ZF001' THEN r.deleted_at IS NOT NULL END));
+  END IF;
+  RETURN false;
+END $$;
+
+-- The check comes before the lock too, so that a stale claim never queues, and a re-open only asserts.
+CREATE FUNCTION fence_internal.claim(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := clock_timestamp();
+  locked boolean := false;
+BEGIN
+  WHILE fence_internal.judge_claim(me) LOOP
+    IF locked THEN
+      RETURN fence_internal.take(me);
+    END IF;
+    PERFORM fence_internal.check_isolation(me);
+    locked := fence_internal.lock_key(me, 'claim', began);
+  END LOOP;
+  PERFORM fence_internal.own(me);
+  RETURN nullif(fence_internal.last_idx(me), -1);
+END $$;
+
+CREATE FUNCTION fence.oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text) RETURNS bigint
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+BEGIN
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
+  RETURN fence_internal.claim(me);
+END $$;
+
+CREATE FUNCTION fence.try_oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+  detail text;
+BEGIN
+  RETURN jsonb_build_object('owned', true, 'last', fence.oplog_metadata_upsert(namespace, key, epoch, writer)::text);
+EXCEPTION WHEN SQLSTATE 'ZF001' OR SQLSTATE 'ZF002' THEN
+  GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+  RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+
+-- The epoch in a JSON number or decimal string, or NULL.
+CREATE FUNCTION fence_internal.json_epoch(given jsonb) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  number numeric := CASE WHEN jsonb_typeof(given) = 'number' OR given #>> '{}' ~ '^(0|[1-9][0-9]{0,18})$' THEN given #>> '{}' END;
+BEGIN
+  RETURN CASE WHEN number BETWEEN 0 AND 9223372036854775807 AND number = trunc(number) THEN number END;
+END $$;
+
+-- The keys are checked in the caller's order, and locked in byte order so that two calls cannot deadlock.
+CREATE FUNCTION fence.oplog_metadata_upsert_many(namespace text, claims jsonb, writer text) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, @bad_namespace), NULL, NULL, NULL);
+  claimants fence_internal.claimant[];
+  repeated bigint;
+BEGIN
+  PERFORM fence_internal.check_list(claims, 'claims', 1000000, ARRAY(SELECT CASE
+    WHEN jsonb_typeof(c.element) <> 'object' THEN 'is not an object'
+    WHEN fence_internal.string_fault(c.element->'key', 1024) IS NOT NULL THEN 'has no key that is a string of 1 to 1024 bytes'
+    WHEN fence_internal.json_epoch(c.element->'epoch') IS NULL THEN 'has no epoch that is an integer from 0 to 9223372036854775807' END
+    FROM fence_internal.elements(claims) AS c), @claims, me.ns);
+  repeated := (SELECT min(second) FROM (SELECT (array_agg(c.place ORDER BY c.place))[2]
+    FROM fence_internal.elements(claims) AS c GROUP BY c.element->>'key') AS places(second));
+  PERFORM fence_internal.require(repeated IS NULL, @repeated_claim, me.ns, NULL, repeated);
+  me := fence_internal.identify(me.ns, NULL, 0, writer);
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
+  claimants := ARRAY(SELECT ROW(me.ns, c.element->>'key', fence_internal.json_epoch(c.element->'epoch'), me.writer)::fence_internal.claimant
+    FROM fence_internal.elements(claims) AS c);
+  PERFORM fence_internal.judge_claim(c) FROM unnest(claimants) AS c;
+  RETURN (SELECT coalesce(jsonb_agg(jsonb_build_object('key', t.key, 'last', t.last::text) ORDER BY t.ordinality), '[]') FROM (
+    SELECT c.key, c.ordinality, fence_internal.claim(ROW(c.ns, c.key, c.epoch, c.writer)) AS last
+    FROM unnest(claimants) WITH ORDINALITY AS c ORDER BY c.key) AS t);
+END $$;
+
+CREATE FUNCTION fence.fenced_delete(namespace text, key text, epoch bigint, writer text) RETURNS bigint
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  began timestamptz := clock_timestamp();
+  locked boolean := false;
+  r fence_internal.record;
+  entries bigint;
+BEGIN
+  PERFORM fence_internal.admit(me, 'write'), fence_internal.check_home(me.ns);
+  LOOP
+    r := fence_internal.read_record(me);
+    IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
+      RETURN 0;
+    END IF;
+    PERFORM fence_internal.own(me), fence_internal.check_isolation(me);
+    EXIT WHEN locked;
+    locked := fence_internal.lock_key(me, 'claim', began);
+  END LOOP;
+  PERFORM fence_internal.replace_assertion(me);
+  SELECT count(*) INTO entries FROM fence_internal.log_entry AS e WHERE (e.namespace, e.key) = (me.ns, me.key);
+  UPDATE fence_internal.record AS one SET deleted_at = clock_timestamp(), buried = me.epoch WHERE (one.namespace, one.key) = (me.ns, me.key);
+  PERFORM fence_internal.erase(me);
+  RETURN entries;
+END $$;

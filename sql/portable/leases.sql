@@ -1,0 +1,158 @@
+-- Leases on keys. They decide who may acquire, and no write reads them, so the clock cannot let two
+-- owners write.
+
+-- After a restart, promotion or adoption a lease runs its full length again, because its owner could not renew.
+CREATE VIEW fence_internal.running_lease AS
+SELECT r.namespace, r.key, r.epoch, r.writer, greatest(0, l.length_ms - greatest(0, fence_internal.ms_since(greatest(
+  l.renewed_at, pg_postmaster_start_time(), (SELECT to_timestamp(t.last_value / 1e6) FROM fence_internal.term_began AS t))))) AS remaining_ms
+FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch)
+WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL;
+
+-- Counts a renewal or release that this transaction has not yet committed.
+CREATE FUNCTION fence_internal.remaining_ms(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  stored_ms bigint := coalesce((SELECT l.remaining_ms FROM fence_internal.running_lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key)), 0);
+BEGIN
+  RETURN coalesce((SELECT CASE WHEN a.released THEN 0 ELSE greatest(a.lease_ms, stored_ms) END FROM fence_internal.assertion AS a
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key)), stored_ms);
+END $$;
+
+-- Under the key's lock. The maximum is taken on the locked row, since two sessions may renew at once.
+CREATE FUNCTION fence_internal.extend_lease(me fence_internal.claimant, lease_ms bigint) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO fence_internal.lease AS l VALUES (me.ns, me.key, me.epoch, clock_timestamp(), greatest(lease_ms, fence_internal.remaining_ms(me)))
+  ON CONFLICT (namespace, key) DO UPDATE SET epoch = me.epoch, renewed_at = excluded.renewed_at, length_ms = excluded.length_ms
+  WHERE l.epoch <> me.epoch OR l.length_ms - greatest(0, fence_internal.ms_since(l.renewed_at)) <= excluded.length_ms;
+END $$;
+
+-- For how long a key that was not claimed at this site may have a lease that a failover or restore has lost.
+CREATE FUNCTION fence_internal.missed_ms(r fence_internal.record) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  began_us bigint := coalesce(pg_sequence_last_value('fence_internal.wait_began'), 0);
+BEGIN
+  IF began_us = 0 OR r.site = fence_internal.site() THEN
+    RETURN 0;
+  END IF;
+  RETURN greatest(0, fence_internal.setting_ms('failover_wait') - greatest(0, fence_internal.ms_since(to_timestamp(began_us / 1e6))));
+END $$;
+
+-- Whether no earlier waiter is left. One that has the key keeps its ticket until it commits, and counts
+-- as gone, so that the next one evicts it if it is paused.
+CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  -- The waiters may be waiting for this very transaction.
+  RETURN EXISTS (SELECT FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key))
+    OR NOT EXISTS (SELECT FROM fence_internal.lock AS l GROUP BY l.pid
+      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key) AND l.ticket < coalesce(own_ticket, 2147483647))
+        AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key)));
+END $$;
+
+CREATE FUNCTION fence.fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  minted text := gen_random_uuid();
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, minted);
+  began timestamptz := clock_timestamp();
+  free_since timestamptz;
+  patience_ms bigint;
+  r fence_internal.record;
+  left_ms bigint;
+  ticket integer;
+  last bigint;
+BEGIN
+  PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, @bad_key_lease_ms, me.ns, me.key),
+    fence_internal.require(wait_ms BETWEEN 0 AND 86400000, @bad_lease_wait_ms, me.ns, me.key),
+    fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns), fence_internal.check_isolation(me);
+  LOOP
+    r := fence_internal.read_record(me);
+    left_ms := greatest(fence_internal.remaining_ms(me), fence_internal.missed_ms(r));
+    free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
+    -- While no lease runs, another claim is waited for until a paused one would have been evicted.
+    patience_ms := greatest(wait_ms, CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END) - fence_internal.ms_since(began);
+    IF left_ms = 0 AND (r.epoch IS NULL AND ticket IS NULL OR fence_internal.is_first(me, ticket)) THEN
+      BEGIN
+        IF fence_internal.lock_key(me, 'claim', free_since, fence_internal.ms_since(free_since) + patience_ms) THEN
+          EXIT WHEN fence_internal.remaining_ms(me) = 0;
+          RAISE lock_not_available;  -- the owner has renewed, and only a rollback releases the lock
+        END IF;
+      EXCEPTION WHEN lock_not_available THEN
+        CONTINUE;
+      END;
+    END IF;
+    IF patience_ms <= 0 THEN
+      PERFORM fence_internal.refuse_owner(CASE left_ms WHEN 0 THEN @being_claimed WHEN fence_internal.missed_ms(r) THEN @lease_missed
+        ELSE @lease_running END, ROW(me.ns, me.key, NULL, NULL), r, jsonb_build_object('n', left_ms, 'remaining_ms', left_ms));
+    ELSIF ticket IS NULL THEN
+      ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+      PERFORM pg_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+    END IF;
+    -- Nothing can wake a function, so it polls, less often the longer it has waited.
+    PERFORM pg_sleep(least(greatest(left_ms, 2), patience_ms, 2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
+  END LOOP;
+
+  r := fence_internal.read_record(me);
+  IF r.epoch IS NOT NULL THEN
+    PERFORM fence_internal.evict_holders(me);
+  END IF;
+  me.epoch := greatest(r.epoch, (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns),
+    pg_sequence_last_value('fence_internal.term_began'), 0);
+  IF me.epoch = 9223372036854775807 THEN
+    PERFORM fence_internal.refuse_owner(@epochs_used_up, ROW(me.ns, me.key, NULL, NULL), r);
+  END IF;
+  me.epoch := me.epoch + 1;
+  last := fence_internal.take(me);
+  IF lease_ms > 0 THEN
+    PERFORM fence_internal.extend_lease(me, lease_ms);
+  END IF;
+  RETURN jsonb_build_object('epoch', me.epoch::text, 'writer', minted, 'last', last::text, 'remaining_ms', lease_ms);
+END $$;
+
+CREATE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+  detail text;
+BEGIN
+  RETURN fence.fence_acquire(namespace, key, lease_ms, wait_ms) || jsonb_build_object('owned', true);
+EXCEPTION WHEN SQLSTATE 'ZF016' THEN
+  GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+  RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+
+-- A renewal and a release are stored at commit, so that a paused transaction locks no row that its successor needs.
+CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+BEGIN
+  PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, @bad_key_lease_ms, me.ns, me.key),
+    fence_internal.admit(me, 'own'), fence_internal.own(me);
+  UPDATE fence_internal.assertion AS a SET lease_ms = fence_renew.lease_ms
+  WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.lease_ms < fence_renew.lease_ms;
+  RETURN jsonb_build_object('remaining_ms', greatest(lease_ms, fence_internal.remaining_ms(me)));
+END $$;
+
+CREATE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writer text) RETURNS boolean
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  began timestamptz := clock_timestamp();
+  locked boolean := false;
+  r fence_internal.record;
+BEGIN
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
+  LOOP
+    r := fence_internal.read_record(me);
+    IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
+      RETURN false;
+    ELSIF r.site = fence_internal.site() THEN
+      -- In one statement, or the commit would first take the shared lock, and two releases could deadlock.
+      INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, released) VALUES (me.ns, me.key, me.epoch, me.writer, true)
+      ON CONFLICT ON CONSTRAINT assertion_pkey DO UPDATE SET released = true;
+      RETURN pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(me.ns, me.key, me.epoch)) OR true;
+    ELSIF locked THEN  -- an owner from before a failover may end its lease, but must not get an assertion
+      UPDATE fence_internal.record AS one SET writer = NULL WHERE (one.namespace, one.key) = (me.ns, me.key);
+      RETURN true;
+    END IF;
+    locked := fence_internal.lock_key(me, 'release', began);
+  END LOOP;
+END $$;

@@ -1,0 +1,85 @@
+-- Restores and promotions. A claim is valid only at the site where it was made, which is a database
+-- and a WAL timeline. What the server refuses to tell counts as 0, and fence_doctor reports it.
+--
+-- These functions are declared IMMUTABLE so that the planner evaluates them once, instead of reading
+-- the control file for each write. That is sound because a primary's backend never sees them change.
+
+CREATE FUNCTION fence_internal.system_identifier() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (pg_control_system()).system_identifier;
+EXCEPTION WHEN OTHERS THEN
+  RETURN 0;
+END $$;
+
+CREATE FUNCTION fence_internal.current_timeline() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+  IF pg_is_in_recovery() THEN  -- a plan made now could outlive a promotion
+    RAISE read_only_sql_transaction USING MESSAGE = 'cannot use ownership on a standby';
+  END IF;
+  BEGIN
+    RETURN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
+  EXCEPTION WHEN OTHERS THEN
+    RETURN 0;
+  END;
+END $$;
+
+CREATE FUNCTION fence_internal.current_home() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN hashtextextended(concat_ws('/', fence_internal.system_identifier(), 'fence_internal.record'::regclass::oid,
+    (SELECT d.oid FROM pg_database AS d WHERE d.datname = current_database())), 0);
+END $$;
+
+CREATE FUNCTION fence_internal.site() RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN fence_internal.current_home() # fence_internal.current_timeline();
+
+-- The database that may write. A schema-only copy has no row, and is a new database.
+CREATE TABLE fence_internal.lineage(generation bigint PRIMARY KEY, home bigint NOT NULL);
+CREATE VIEW fence_internal.not_adopted AS
+SELECT FROM (SELECT l.home FROM fence_internal.lineage AS l ORDER BY l.generation DESC LIMIT 1) AS newest
+WHERE newest.home <> fence_internal.current_home();
+
+-- The last timeline seen, and the Unix time in microseconds at which that promotion or an adoption was
+-- seen. They are sequences because the first caller to notice is usually refused, and rolls back.
+CREATE SEQUENCE fence_internal.timeline MINVALUE 0;
+CREATE SEQUENCE fence_internal.term_began MINVALUE 0;
+CREATE SEQUENCE fence_internal.wait_began MINVALUE 0;  -- the same, until fence_lineage_accept
+
+CREATE FUNCTION fence_internal.begin_term() RETURNS void LANGUAGE sql AS $$
+  SELECT setval('fence_internal.wait_began', setval('fence_internal.term_began',
+    greatest((extract(epoch FROM clock_timestamp()) * 1000000)::bigint, t.last_value + 1))) FROM fence_internal.term_began AS t;
+  SELECT setval('fence_internal.timeline', fence_internal.current_timeline())
+$$;
+
+-- Precedes every change of ownership.
+CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  seen bigint := pg_sequence_last_value('fence_internal.timeline');
+BEGIN
+  IF EXISTS (SELECT FROM fence_internal.not_adopted) THEN
+    PERFORM fence_internal.refuse(@foreign_database, ns);
+  ELSIF seen IS NULL THEN
+    PERFORM setval('fence_internal.timeline', fence_internal.current_timeline());
+  ELSIF seen <> fence_internal.current_timeline() THEN
+    PERFORM fence_internal.begin_term();
+  END IF;
+END $$;
+
+CREATE FUNCTION fence.fence_adopt() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  LOCK fence_internal.lineage IN EXCLUSIVE MODE;
+  IF EXISTS (SELECT FROM fence_internal.not_adopted) THEN
+    PERFORM fence_internal.begin_term();
+    INSERT INTO fence_internal.lineage SELECT max(l.generation) + 1, fence_internal.current_home() FROM fence_internal.lineage AS l;
+  END IF;
+  RETURN (SELECT coalesce(max(l.generation), 1) FROM fence_internal.lineage AS l);
+END $$;
+
+-- A timeline whose number is one less is the parent, or a sibling whose claims never got here.
+CREATE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_home(NULL);
+  UPDATE fence_internal.record AS r SET site = fence_internal.site()
+  WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1);
+  PERFORM setval('fence_internal.wait_began', 0);
+  RETURN fence.fence_adopt();
+END $$;

@@ -1,0 +1,119 @@
+-- Advisory locks, all of them transaction-level so that a pooler never inherits one.
+--
+--   lock     mode       taken by                      purpose
+--   key      shared     a commit, before its check    keeps the owner unchanged
+--            exclusive  a claim, delete or release    waits for commits in progress
+--   holder   shared     an assertion                  lets a successor find it, and blocks nothing
+--   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
+--   ticket   shared     a waiter in fence_acquire     shows its place in the queue
+
+CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
+
+-- Its low 16 bits come from the epoch, and the others identify the key.
+CREATE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN ~fence_internal.key_lock(ns, key) & ~65535 | epoch & 65535;
+
+CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
+RETURN pg_advisory_xact_lock(hashint8extended(me.epoch, fence_internal.key_lock(me.ns, me.key)));
+
+-- A ticket is a lock with two 32-bit arguments, which are this queue and a number.
+CREATE FUNCTION fence_internal.queue(ns text, key text) RETURNS integer IMMUTABLE LANGUAGE sql
+RETURN fence_internal.key_lock(ns, key) & 2147483647;
+
+CREATE VIEW fence_internal.lock AS
+SELECT l.pid, l.virtualtransaction, l.objsubid = 2 AS is_ticket, l.classid::bigint AS queue, l.objid::bigint AS ticket,
+  l.classid::bigint << 32 | l.objid::bigint AS id
+FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
+WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
+
+-- The other transactions that have asserted the key.
+CREATE FUNCTION fence_internal.holders(me fence_internal.claimant) RETURNS SETOF fence_internal.lock STABLE LANGUAGE sql AS $$
+  SELECT * FROM fence_internal.lock AS l
+  WHERE l.id & ~65535 = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
+$$;
+
+-- Terminates those sessions that have waited for their client for evict_after, as far as the installer
+-- may see and signal them. due_ms is the time until the next one is due, or NULL.
+CREATE FUNCTION fence_internal.evict(pids integer[], OUT evicted integer[], OUT due_ms bigint) LANGUAGE plpgsql AS $$
+DECLARE
+  one record;
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  FOR one IN
+    SELECT a.pid, fence_internal.setting_ms('evict_after') - fence_internal.ms_since(a.state_change) AS left_ms
+    FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
+    WHERE a.pid = ANY (pids) AND a.wait_event = 'ClientRead' AND NOT (a.state = 'active' AND a.query ~* E'^\\s*copy')
+      AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
+      AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
+  LOOP
+    IF one.left_ms > 0 THEN
+      due_ms := least(due_ms, one.left_ms);
+    ELSIF pg_terminate_backend(one.pid) THEN
+      evicted := evicted || one.pid;
+    END IF;
+  END LOOP;
+END $$;
+
+-- Evicts the key's holders, waiting for those that are idle but not yet due. Returns their number.
+CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := clock_timestamp();
+  pids integer[];
+  ended integer[] := '{}';
+  round record;
+BEGIN
+  LOOP
+    pids := ARRAY(SELECT h.pid FROM fence_internal.holders(me) AS h WHERE h.pid <> ALL (ended));
+    EXIT WHEN pids = '{}';
+    round := fence_internal.evict(pids);
+    ended := ended || round.evicted;
+    EXIT WHEN round.due_ms IS NULL OR fence_internal.ms_since(began) > fence_internal.setting_ms('evict_after') + 300;
+    PERFORM pg_sleep(0.01);
+  END LOOP;
+  RETURN cardinality(ended);
+END $$;
+
+-- One attempt to lock the key for a 'claim', a 'release' or a 'commit'. Callers repeat it, and check in
+-- between that they are not superseded, so that they never evict their successor.
+-- An attempt that times out loses its place in the lock's queue, so each waits as long as all before it.
+-- A caller that passes most_ms watches the time itself; the others get 55P03.
+CREATE FUNCTION fence_internal.lock_key(me fence_internal.claimant, purpose text, began timestamptz, most_ms bigint DEFAULT NULL)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  callers_timeout text;
+  waited_ms bigint;
+  slice_ms bigint;
+  pids integer[];
+BEGIN
+  IF (CASE purpose WHEN 'commit' THEN pg_try_advisory_xact_lock_shared(wanted) ELSE pg_try_advisory_xact_lock(wanted) END) THEN
+    RETURN true;
+  END IF;
+  callers_timeout := current_setting('lock_timeout');
+  waited_ms := fence_internal.ms_since(began);
+  slice_ms := coalesce(most_ms, least(fence_internal.setting_ms('commit_wait'),
+    nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
+  IF slice_ms <= 0 AND most_ms IS NULL THEN
+    RAISE lock_not_available USING MESSAGE = format('could not lock key "%s/%s" within %s ms',
+      fence_internal.plain(me.ns, 64), fence_internal.plain(me.key, 64), waited_ms),
+      HINT = 'retry, and run fence_doctor to see whether Fence can evict paused sessions';
+  END IF;
+  IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
+    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
+    -- The server would let the new owner lose, whose wait for our row began first.
+    IF purpose <> 'claim' AND EXISTS (SELECT FROM unnest(pids) AS p(pid) WHERE pg_backend_pid() = ANY (pg_blocking_pids(p.pid))) THEN
+      RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key', HINT = 'retry the transaction';
+    END IF;
+    slice_ms := least(slice_ms, (fence_internal.evict(pids)).due_ms);
+  END IF;
+  BEGIN
+    PERFORM set_config('lock_timeout',
+      greatest(1, least(slice_ms, greatest(waited_ms, 20), CASE WHEN purpose <> 'claim' THEN 100 END))::text, true);
+    PERFORM CASE purpose WHEN 'commit' THEN pg_advisory_xact_lock_shared(wanted) ELSE pg_advisory_xact_lock(wanted) END;
+    PERFORM set_config('lock_timeout', callers_timeout, true);
+    RETURN true;
+  EXCEPTION WHEN lock_not_available THEN
+    RETURN false;
+  END;
+END $$;

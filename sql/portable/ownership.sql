@@ -1,0 +1,216 @@
+-- The fence. A write checks the record, but only to refuse a superseded owner early, and adds a row to
+-- the table assertion. That row's deferred trigger makes the deciding check under the key's shared
+-- lock, which the server holds until the commit is visible. A claim takes that lock exclusively.
+
+-- Then each statement of a function sees all that was committed before it got a lock.
+CREATE FUNCTION fence_internal.reads_latest() RETURNS boolean STABLE LANGUAGE sql
+RETURN current_setting('transaction_isolation') IN ('read committed', 'read uncommitted');
+
+-- Why the caller does not own the key, or NULL. These are the rules of judge_owner in core/state/ownership.cc.
+CREATE FUNCTION fence_internal.judge_owner(r fence_internal.record, me fence_internal.claimant) RETURNS text[] LANGUAGE sql
+RETURN CASE
+  WHEN r.epoch IS NULL THEN @never_claimed
+  WHEN r.deleted_at IS NOT NULL THEN @key_deleted
+  WHEN r.writer IS NULL THEN @key_ownerless
+  WHEN r.site <> fence_internal.site() THEN @outdated_claim
+  WHEN me.epoch < r.epoch THEN CASE WHEN me.writer = r.writer THEN @left_epoch ELSE @stale_write END
+  WHEN me.epoch > r.epoch THEN @ahead_of_record
+  WHEN me.writer <> r.writer THEN @written_by_other END;
+
+CREATE FUNCTION fence_internal.refuse_owner(reason text[], me fence_internal.claimant, r fence_internal.record, facts jsonb DEFAULT '{}')
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.refuse(reason, me.ns, me.key, jsonb_build_object(
+    'asserted_epoch', me.epoch, 'asserted_writer', fence_internal.fingerprint(me.writer),
+    'stored_epoch', r.epoch, 'stored_writer', fence_internal.fingerprint(r.writer),
+    'deleted', CASE reason[1] WHEN 'ZF003' THEN r.deleted_at IS NOT NULL END) || facts);
+END $$;
+
+-- All NULL if the key has no record.
+CREATE FUNCTION fence_internal.read_record(me fence_internal.claimant, OUT r fence_internal.record) LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT * INTO r FROM fence_internal.record AS one WHERE (one.namespace, one.key) = (me.ns, me.key);
+END $$;
+
+-- Raises 40001 if the record has changed since the transaction's snapshot. The row lock that finds this
+-- out is rolled back, because it would block a successor.
+CREATE FUNCTION fence_internal.check_snapshot(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT fence_internal.reads_latest() THEN
+    PERFORM FROM fence_internal.record AS r WHERE (r.namespace, r.key) = (me.ns, me.key) FOR SHARE SKIP LOCKED;
+    RAISE transaction_rollback;
+  END IF;
+EXCEPTION WHEN transaction_rollback THEN
+  IF SQLSTATE <> '40000' THEN
+    RAISE;
+  END IF;
+END $$;
+
+-- Returns the record if the caller owns it. stored is what an append tells a superseded owner.
+CREATE FUNCTION fence_internal.check_owner(me fence_internal.claimant, stored boolean DEFAULT NULL) RETURNS fence_internal.record
+LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.read_record(me);
+  reason text[] := fence_internal.judge_owner(r, me);
+BEGIN
+  IF reason IS NOT NULL THEN
+    PERFORM fence_internal.check_home(me.ns);
+    IF reason[1] = 'ZF004' THEN  -- the caller's own claim may be newer than the snapshot
+      PERFORM fence_internal.check_snapshot(me);
+    END IF;
+    PERFORM fence_internal.refuse_owner(reason, me, r, jsonb_build_object('already_stored', CASE reason[1] WHEN 'ZF001' THEN stored END));
+  END IF;
+  RETURN r;
+END $$;
+
+-- A transaction must not commit the work of two owners of a key, unless it made the later claim itself.
+CREATE FUNCTION fence_internal.check_epoch(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.refuse(@two_epochs, me.ns, me.key, jsonb_build_object('asserted_epoch', me.epoch, 'stored_epoch', a.epoch))
+  FROM fence_internal.assertion AS a
+  WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key) AND a.epoch <> me.epoch AND NOT a.claimed;
+END $$;
+
+-- Asserts the key. The row of an earlier assertion stays, because the commit must check that one.
+CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL, payloads bytea[] DEFAULT NULL, findable boolean DEFAULT true)
+RETURNS fence_internal.record LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  IF fence_internal.judge_owner(r, me) IS NOT NULL THEN
+    PERFORM fence_internal.check_epoch(me);
+    r := fence_internal.check_owner(me, (SELECT bool_and(EXISTS (SELECT FROM fence_internal.log_entry AS e
+      WHERE (e.namespace, e.key, e.idx, e.epoch, e.payload) = (me.ns, me.key, b.idx, me.epoch, b.payload)))
+      FROM unnest(idxs, payloads) AS b(idx, payload)));
+  END IF;
+  INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) VALUES (me.ns, me.key, me.epoch, me.writer) ON CONFLICT DO NOTHING
+  RETURNING findable AND pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(me.ns, me.key, me.epoch)) INTO findable;
+  RETURN r;
+END $$;
+
+CREATE FUNCTION fence_internal.check_at_commit() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  stack text;
+  me fence_internal.claimant;
+  began timestamptz;
+  locked boolean;
+BEGIN
+  -- SET CONSTRAINTS fires this before the commit, from the client's statement or from a nested one. The
+  -- trigger then defers itself again, once for each statement, since a commit would loop. If it is
+  -- mistaken, the key is locked early, which is safe.
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  IF strpos(stack, E'\n') > 0 OR current_query() ~* 'constraints|prepare' THEN
+    IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
+      PERFORM fence_internal.refuse(@not_prepared);
+    ELSIF NEW.deferred_at IS DISTINCT FROM statement_timestamp() THEN
+      SET CONSTRAINTS fence_internal.check_at_commit DEFERRED;
+      UPDATE fence_internal.assertion SET deferred_at = statement_timestamp() WHERE ctid = NEW.ctid;
+      RETURN NULL;
+    END IF;
+  END IF;
+
+  -- The usual case, in one statement.
+  IF NOT (NEW.claimed OR NEW.released OR NEW.lease_ms > 0)
+    AND fence_internal.reads_latest()  -- layer: commit_snapshot
+    AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
+  THEN
+    DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid
+      AND EXISTS (SELECT FROM fence_internal.record AS r WHERE (r.namespace, r.key, r.epoch, r.writer)  -- layer: commit_check
+        = (NEW.namespace, NEW.key, NEW.epoch, NEW.writer) AND r.deleted_at IS NULL)  -- layer: commit_check
+    ;
+    IF FOUND THEN
+      RETURN NULL;
+    END IF;
+  END IF;
+
+  DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid;
+  IF NOT FOUND THEN  -- the row was updated, and its new version has its own event
+    RETURN NULL;
+  END IF;
+  me := ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer);
+  began := clock_timestamp();
+  WHILE NOT NEW.claimed LOOP
+    locked := true
+      AND fence_internal.lock_key(me, CASE WHEN NEW.released THEN 'release' ELSE 'commit' END, began)  -- layer: commit_lock
+    ;
+    PERFORM fence_internal.check_owner(me);  -- layer: commit_check
+    EXIT WHEN locked;
+  END LOOP;
+  -- An old snapshot still shows the superseded record, but locking that row raises 40001.
+  IF NOT fence_internal.reads_latest() THEN
+    PERFORM FROM fence_internal.record AS r WHERE (r.namespace, r.key) = (me.ns, me.key) FOR SHARE;  -- layer: commit_snapshot
+  END IF;
+
+  IF NEW.released THEN
+    UPDATE fence_internal.record AS r SET writer = NULL WHERE (r.namespace, r.key) = (me.ns, me.key) AND r.deleted_at IS NULL;
+  ELSIF NEW.lease_ms > 0 THEN
+    PERFORM fence_internal.extend_lease(me, NEW.lease_ms);
+  END IF;
+  IF (NEW.claimed OR NEW.released OR NEW.lease_ms > 0) AND current_setting('synchronous_commit') = 'off' THEN
+    PERFORM set_config('synchronous_commit', 'local', true);
+  END IF;
+  RETURN NULL;
+END $$;
+CREATE CONSTRAINT TRIGGER check_at_commit AFTER INSERT OR UPDATE ON fence_internal.assertion
+DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fence_internal.check_at_commit();
+ALTER TABLE fence_internal.assertion ENABLE ALWAYS TRIGGER check_at_commit;
+
+CREATE FUNCTION fence.fence_assert(namespace text, key text, epoch bigint, writer text) RETURNS void
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+BEGIN
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.own(me);
+END $$;
+
+-- Only the first 64 keys can be found for eviction, to leave room in the lock table for the commit.
+CREATE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint, writer text) RETURNS void
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, @bad_namespace), NULL, NULL, NULL);
+BEGIN
+  PERFORM fence_internal.check_list(keys, 'keys', 10000000,
+    ARRAY(SELECT fence_internal.string_fault(k.element, 1024) FROM fence_internal.elements(keys) AS k), @keys, me.ns);
+  me := fence_internal.identify(me.ns, NULL, epoch, writer);
+  PERFORM fence_internal.admit(me, 'own');
+  PERFORM fence_internal.check_epoch(ROW(me.ns, k.element #>> '{}', me.epoch, me.writer)) FROM fence_internal.elements(keys) AS k;
+  PERFORM fence_internal.own(ROW(me.ns, k.element #>> '{}', me.epoch, me.writer), findable => k.place <= 64)
+  FROM fence_internal.elements(keys) AS k;
+END $$;
+
+CREATE FUNCTION fence.fence_assert_keys(namespace text, keys text[], epoch bigint, writer text) RETURNS void LANGUAGE sql
+RETURN fence.fence_assert_many(namespace, to_jsonb(keys), epoch, writer);
+
+CREATE FUNCTION fence.fence_check(namespace text, key text, epoch bigint, writer text) RETURNS boolean
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+BEGIN
+  PERFORM fence_internal.admit(me, 'check'), fence_internal.check_owner(me), fence_internal.check_snapshot(me);
+  RETURN true;
+END $$;
+
+CREATE FUNCTION fence.fence_evict(namespace text, key text, epoch bigint, writer text) RETURNS bigint
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+BEGIN
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_owner(me), fence_internal.check_snapshot(me);
+  RETURN fence_internal.evict_holders(me);
+END $$;
+
+CREATE FUNCTION fence.fence_drain(namespace text, key text, epoch bigint, writer text, timeout_ms bigint) RETURNS boolean
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  began timestamptz := clock_timestamp();
+BEGIN
+  PERFORM fence_internal.require(timeout_ms >= 0, @bad_timeout, me.ns, me.key), fence_internal.admit(me, 'own'), fence_internal.check_owner(me);
+  WHILE EXISTS (SELECT FROM fence_internal.holders(me) AS h WHERE h.id <> fence_internal.holder_lock(me.ns, me.key, me.epoch)) LOOP
+    IF fence_internal.ms_since(began) >= timeout_ms THEN
+      RETURN false;
+    END IF;
+    PERFORM pg_sleep(0.01);
+  END LOOP;
+  RETURN true;
+END $$;

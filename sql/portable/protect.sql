@@ -1,0 +1,174 @@
+-- Protected tables. The check of a row is in the WHEN clause of its trigger, which reads the key columns
+-- without dynamic SQL, follows them through a rename, and queues no event.
+
+CREATE FUNCTION fence_internal.joined(columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT string_agg(replace(replace(c.part COLLATE "C", E'\\', E'\\\\'), '/', E'\\/'), '/' ORDER BY c.place)
+    FROM unnest(columns) WITH ORDINALITY AS c(part, place));
+END $$;
+
+CREATE FUNCTION fence.fence_key(VARIADIC columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require(columns IS NOT NULL AND coalesce(array_ndims(columns), 1) = 1, @bad_key_array),
+    fence_internal.require(cardinality(columns) > 0, @no_key_column);
+  PERFORM fence_internal.refuse(@bad_key_column, facts => jsonb_build_object('n', c.place, 'f', fence_internal.name_fault(c.part, 1024)))
+  FROM unnest(columns) WITH ORDINALITY AS c(part, place) WHERE c.part IS NULL OR octet_length(c.part) > 1024;
+  RETURN fence_internal.checked(fence_internal.joined(columns), 1024, @bad_composite_key);
+END $$;
+COMMENT ON FUNCTION fence.fence_key(text[]) IS
+'Joins values into one key with /, escaping / and backslash. It takes any number of texts, or up to three values of type text, integer, uuid or boolean. Raises ZF010 for NULL, or a key that is empty or longer than 1024 bytes.';
+
+-- Only a C function can take arguments of any type.
+DO $$
+DECLARE
+  types text[];
+BEGIN
+  FOR types IN
+    WITH type(name) AS (VALUES ('text'), ('bigint'), ('uuid'), ('boolean'), (NULL))
+    SELECT DISTINCT array_remove(ARRAY[a.name, b.name, c.name], NULL) FROM type AS a, type AS b, type AS c WHERE a.name IS NOT NULL
+  LOOP
+    EXECUTE format('CREATE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
+      array_to_string(types, ', '), (SELECT string_agg(format('$%s::text', place), ', ') FROM generate_subscripts(types, 1) AS place));
+  END LOOP;
+END $$;
+
+-- Returns false or raises. It reads no record, because the commit checks every assertion.
+CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[]) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  row_key text COLLATE "C" := CASE WHEN cardinality(columns) = 1 THEN columns[1]
+    WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
+BEGIN
+  PERFORM FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), ns COLLATE "C", row_key);
+  IF NOT FOUND THEN
+    PERFORM fence_internal.refuse(@not_asserted, ns, fence_internal.checked(row_key, 1024, @bad_row_key, ns),
+      jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
+  END IF;
+  RETURN false;
+END $$;
+
+-- The function of all these triggers. Only TRUNCATE gets this far.
+CREATE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.refuse(@no_truncate, TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
+END $$;
+
+-- The arguments of the triggers are the namespace, the constant key or '', and the key columns.
+CREATE VIEW fence_internal.declared AS
+SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, t.args[3 : g.tgnargs] AS key_columns, nullif(t.args[2], '') AS key
+FROM pg_trigger AS g, LATERAL (SELECT ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
+  FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m)) AS t(args)
+WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgname = 'fence_insert' AND g.tgparentid = 0;
+
+-- Makes the list agree with the table's triggers, and returns whether the table was on it.
+CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  listed boolean;
+BEGIN
+  IF EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target AND NOT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE')) THEN
+    RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
+  END IF;
+  DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
+  listed := FOUND;
+  INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared AS d WHERE d.relation = target;
+  RETURN listed;
+END $$;
+
+-- A table and its partitions.
+CREATE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_class STABLE LANGUAGE sql AS $$
+  SELECT * FROM pg_class AS c WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
+$$;
+
+CREATE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  statement text;
+BEGIN
+  FOR statement IN SELECT format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass)
+    FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
+    WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
+  LOOP
+    EXECUTE statement;
+  END LOOP;
+  RETURN FOUND;
+END $$;
+
+-- Why rows of the table could change without a check or be lost, or NULL.
+CREATE FUNCTION fence_internal.table_fault(root regclass) RETURNS text STABLE LANGUAGE sql
+RETURN (SELECT fault FROM fence_internal.tree(root) AS c, LATERAL (SELECT CASE
+  WHEN c.relkind = 'f' THEN 'it is or includes a foreign table, whose rows can be written without Fence''s checks'
+  WHEN c.relkind NOT IN ('r', 'p') THEN 'it is not a table'
+  WHEN c.relpersistence <> 'p' THEN 'it is temporary or unlogged'
+  WHEN c.relnamespace::regnamespace::text IN ('pg_catalog', 'fence_internal') THEN 'it is a system table or one of Fence''s tables'
+  WHEN c.oid = root AND c.relispartition THEN 'it is a partition (protect the partitioned table instead)'
+  WHEN c.oid = root AND c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits AS i WHERE c.oid IN (i.inhrelid, i.inhparent)) THEN 'it uses inheritance'
+  END) AS f(fault) WHERE fault IS NOT NULL LIMIT 1);
+
+-- These two run as their caller, because only a table's owner can change its triggers.
+CREATE FUNCTION fence.fence_protect(relation regclass, namespace text, key_columns jsonb DEFAULT '[]', key text DEFAULT NULL, by text DEFAULT 'epoch', subscriber text DEFAULT 'refuse')
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  fault text;
+  names text[];
+  old_key text;
+  new_key text;
+  one record;
+BEGIN
+  PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation), fence_internal.checked(namespace, 255, @bad_namespace);
+  -- A column with exactly the given name comes before the one that the name spells in SQL.
+  names := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
+      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name) ORDER BY a.attname <> k.name LIMIT 1), k.name)
+    FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(key_columns) AS e) AS k(name));
+  PERFORM fence_internal.check_list(key_columns, 'key_columns', 32, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, 63),
+      CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END) FROM fence_internal.elements(key_columns) AS k), @key_columns, namespace),
+    CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, 1024, @bad_constant_key, namespace) END,
+    fence_internal.require((key IS NULL) <> (names = '{}'), CASE WHEN key IS NULL THEN @no_key ELSE @two_keys END, namespace),
+    fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), @bad_authority, namespace),
+    fence_internal.require(subscriber IN ('refuse', 'apply'), @bad_subscriber, namespace);
+  IF ($5, subscriber) <> ('epoch', 'refuse') THEN
+    PERFORM fence_internal.lacks(format('fence_protect with by => %L and subscriber => %L', $5, subscriber));
+  END IF;
+
+  IF fence_internal.table_fault(relation) IS NULL THEN
+    EXECUTE format('LOCK %s', relation);
+  END IF;
+  fault := coalesce(fence_internal.table_fault(relation), (SELECT f.words FROM unnest(names) WITH ORDINALITY AS k(name, place)
+    LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attname = k.name AND a.attnum > 0, LATERAL (SELECT CASE
+      WHEN a.attnum IS NULL THEN format('column %I does not exist', k.name)
+      WHEN (SELECT t.typoutput::text NOT IN ('int2out', 'int4out', 'int8out', 'textout', 'varcharout', 'uuid_out', 'boolout') FROM pg_type AS t WHERE t.oid = a.atttypid)
+        THEN format('key column %I is not of type smallint, integer, bigint, text, varchar, uuid or boolean', k.name)
+      WHEN EXISTS (SELECT FROM pg_collation AS c WHERE c.oid = a.attcollation AND NOT c.collisdeterministic) THEN format('key column %I has a nondeterministic collation', k.name)
+      WHEN a.attgenerated NOT IN ('', 's') THEN format('key column %I is a virtual generated column', k.name)
+      WHEN NOT a.attnotnull THEN format('key column %I allows NULL', k.name) END) AS f(words)
+    WHERE f.words IS NOT NULL ORDER BY k.place LIMIT 1));
+  IF fault IS NOT NULL THEN
+    PERFORM fence_internal.refuse(@cannot_protect, facts => jsonb_build_object('f', fault));
+  END IF;
+
+  SELECT format('ARRAY[%s]', coalesce(string_agg(format('OLD.%I::text COLLATE "C"', name), ', '), quote_literal(key))),
+    format('ARRAY[%s]', coalesce(string_agg(format('NEW.%I::text COLLATE "C"', name), ', '), quote_literal(key)))
+  INTO old_key, new_key FROM unnest(names) AS name;
+  PERFORM fence_internal.drop_triggers(relation);
+  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind. The server
+  -- clones row triggers to partitions, but not those on TRUNCATE.
+  FOR one IN
+    SELECT relation AS target, 'fence_' || t.event AS name, format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
+      format(t.condition, format('fence_internal.check_row(%L, %L, ', relation, namespace), old_key, new_key)) AS definition
+    FROM (VALUES ('insert', '%1$s%3$s)'), ('delete', '%1$s%2$s)'), ('update', '%1$s%2$s) OR %2$s IS DISTINCT FROM %3$s AND %1$s%3$s)')) AS t(event, condition)
+    UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass) FROM fence_internal.tree(relation) AS c
+  LOOP
+    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%s); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', one.definition,
+      (SELECT string_agg(quote_literal(argument), ', ') FROM unnest(ARRAY[namespace, coalesce(key, '')] || names) AS argument), one.target, one.name);
+  END LOOP;
+  PERFORM fence_internal.register(relation);
+END $$;
+
+CREATE FUNCTION fence.fence_unprotect(relation regclass) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  had_triggers boolean;
+BEGIN
+  PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation);
+  had_triggers := NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = relation AND c.relispartition) AND fence_internal.drop_triggers(relation);
+  IF NOT fence_internal.register(relation) AND NOT had_triggers THEN
+    PERFORM fence_internal.refuse(@not_protected,
+      facts => jsonb_build_object('f', coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation), relation::text)));
+  END IF;
+END $$;

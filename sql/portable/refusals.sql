@@ -1,0 +1,136 @@
+-- Errors and arguments. The build replaces an at sign and a name with the Reason of that name in the
+-- C++ sources, as {SQLSTATE, message, hint}. Their placeholders become the arguments of format below.
+
+-- A user's text in a message, without what could forge a line of the log. The detail has all of it.
+CREATE FUNCTION fence_internal.plain(name text, most_bytes integer) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  shown text COLLATE "C" := left(name, most_bytes);
+BEGIN
+  WHILE octet_length(shown) > most_bytes LOOP
+    shown := left(shown, -1);
+  END LOOP;
+  RETURN replace(regexp_replace(shown, E'[\\u0001-\\u001f\\u007f-\\u009f\\u061c\\u200e\\u200f\\u2028-\\u202e\\u2066-\\u2069{}]',
+    chr(63), 'g'), '; hint: ', chr(63) || ' hint: ') || CASE WHEN length(shown) < length(name) THEN '...' ELSE '' END;
+END $$;
+
+-- facts has members of the detail, and the number n and the words f that a message may need.
+CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, facts jsonb DEFAULT '{}')
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  words text[] := ARRAY[
+    coalesce('key "' || fence_internal.plain(ns, 64) || '/' || fence_internal.plain(key, 64) || '"', 'the key'),
+    coalesce('namespace "' || fence_internal.plain(ns, 64) || '"', 'the namespace'),
+    facts->>'asserted_epoch', facts->>'stored_epoch', facts->>'stored_writer', facts->>'n', fence_internal.plain(facts->>'f', 512),
+    '; for a migration, run fence_unprotect, the change and fence_protect in one transaction'];
+  detail text COLLATE "C" := json_build_object('code', reason[1], 'namespace', ns, 'key', key,
+    'asserted_epoch', facts->>'asserted_epoch', 'stored_epoch', facts->>'stored_epoch',
+    'asserted_writer', facts->'asserted_writer', 'stored_writer', facts->'stored_writer',
+    'already_stored', facts->'already_stored', 'deleted', facts->'deleted');
+BEGIN
+  detail := left(detail, -1) || coalesce(', "remaining_ms" : ' || (facts->>'remaining_ms'), '') || '}';
+  RAISE USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words), HINT = format(reason[3], VARIADIC words),
+    DETAIL = CASE WHEN detail ~ '[^ -~]' THEN fence_internal.escaped(detail) ELSE detail END;
+END $$;
+
+-- NULL is not ok.
+CREATE FUNCTION fence_internal.require(ok boolean, reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, n bigint DEFAULT NULL)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF ok IS NOT TRUE THEN
+    PERFORM fence_internal.refuse(reason, ns, key, jsonb_build_object('n', n));
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.name_fault(name text, longest integer) RETURNS text LANGUAGE sql
+RETURN CASE WHEN name IS NULL THEN 'is NULL' WHEN octet_length(name) = 0 THEN 'is empty'
+  WHEN octet_length(name) > longest THEN format('is longer than %s bytes', longest) END;
+
+-- Returns the name if it has 1 to longest bytes.
+CREATE FUNCTION fence_internal.checked(name text, longest integer, reason text[], ns text DEFAULT NULL, key text DEFAULT NULL)
+RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+  IF (octet_length(name) BETWEEN 1 AND longest) IS NOT TRUE THEN
+    PERFORM fence_internal.refuse(reason, ns, key, jsonb_build_object('f', fence_internal.name_fault(name, longest)));
+  END IF;
+  RETURN name;
+END $$;
+
+-- Checks a JSON array whose elements have these faults, or NULL where they have none.
+CREATE FUNCTION fence_internal.check_list(list jsonb, name text, most integer, faults text[], reason text[], ns text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  fault text := CASE WHEN jsonb_typeof(list) IS DISTINCT FROM 'array' THEN name || ' is not a JSON array'
+    WHEN jsonb_array_length(list) > most THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
+    ELSE (SELECT format('element %s of %s %s', f.place, name, f.words)
+      FROM unnest(faults) WITH ORDINALITY AS f(words, place) WHERE f.words IS NOT NULL ORDER BY f.place LIMIT 1) END;
+BEGIN
+  IF fault IS NOT NULL THEN
+    PERFORM fence_internal.refuse(reason, ns, NULL, jsonb_build_object('f', fault));
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.elements(list jsonb) RETURNS TABLE(element jsonb, place bigint) IMMUTABLE LANGUAGE sql AS $$
+  SELECT * FROM jsonb_array_elements(CASE jsonb_typeof(list) WHEN 'array' THEN list END) WITH ORDINALITY
+$$;
+
+CREATE FUNCTION fence_internal.string_fault(element jsonb, longest integer) RETURNS text LANGUAGE sql
+RETURN CASE jsonb_typeof(element) WHEN 'string' THEN fence_internal.name_fault(element #>> '{}', longest) ELSE 'is not a string' END;
+
+-- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret.
+CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE sql
+RETURN CASE WHEN writer COLLATE "C" ~ '^(([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}|[{]([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}[}])$'
+  THEN substr(sha256(uuid_send(writer::uuid)), 1, 16) END;
+
+CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LANGUAGE sql RETURN encode(substr(hash, 1, 4), 'hex');
+
+CREATE FUNCTION fence.fence_fingerprint(writer text) RETURNS text IMMUTABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.fingerprint((fence_internal.identify(NULL, NULL, 0, writer)).writer);
+END $$;
+
+-- A NULL epoch passes, because fence_internal.admit refuses it after the other arguments are checked.
+CREATE FUNCTION fence_internal.identify(ns text, key text, epoch bigint, writer text) RETURNS fence_internal.claimant
+LANGUAGE plpgsql AS $$
+DECLARE
+  hash bytea := fence_internal.writer_hash(writer);
+BEGIN
+  IF epoch < 0 OR epoch >= 0 AND hash IS NULL THEN
+    PERFORM fence_internal.refuse(CASE WHEN epoch < 0 THEN @bad_epoch ELSE @bad_writer END, ns, key);
+  END IF;
+  RETURN ROW(ns, key, epoch, hash)::fence_internal.claimant;
+END $$;
+
+-- The first arguments of most calls.
+CREATE FUNCTION fence_internal.arguments(ns text, key text, epoch bigint DEFAULT NULL, writer text DEFAULT NULL)
+RETURNS fence_internal.claimant LANGUAGE sql
+RETURN fence_internal.identify(fence_internal.checked(ns, 255, @bad_namespace), fence_internal.checked(key, 1024, @bad_key, ns), epoch, writer);
+
+-- Inside Fence's functions current_user is the installer, so privileges are those of the session's role.
+CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
+RETURN coalesce(nullif(current_setting('role'), 'none')::name, session_user);
+
+-- purpose is 'read', 'check', 'write' (of a key's content) or 'own' (any other change).
+CREATE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  writes boolean := purpose IN ('write', 'own');
+BEGIN
+  IF writes AND current_setting('transaction_read_only')::boolean OR purpose = 'check' AND pg_is_in_recovery() THEN
+    RAISE read_only_sql_transaction USING MESSAGE = 'cannot use ownership in a read-only transaction or on a standby';
+  END IF;
+  PERFORM FROM fence_internal.access AS a
+  WHERE coalesce(a.namespace, '') IN (me.ns, '') AND a.may_write >= writes AND pg_has_role(fence_internal.caller(), a.role, 'USAGE') LIMIT 1;
+  IF NOT FOUND AND NOT pg_has_role(fence_internal.caller(), current_user, 'USAGE') THEN
+    RAISE insufficient_privilege USING MESSAGE = format('permission denied for namespace "%s"', fence_internal.plain(me.ns, 64)),
+      HINT = 'ask the installer to call fence_grant_writer or fence_grant_reader for the role of this session';
+  ELSIF me.epoch IS NULL AND purpose <> 'read' THEN
+    PERFORM fence_internal.refuse(CASE
+      WHEN purpose = 'write' THEN CASE WHEN me.writer IS NULL THEN @no_claimant ELSE @epoch_missing END
+      WHEN me.writer IS NULL THEN @bad_writer ELSE @owner_epoch_missing END, me.ns, me.key);
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.lacks(feature text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: %7$s is not in the SQL edition and requires the extension fence',
+    'use a server that has the extension; fence_capabilities() lists what this edition lacks'], facts => jsonb_build_object('f', feature));
+END $$;

@@ -1,0 +1,97 @@
+-- The epoch is part of the key of everything that an owner writes before its commit, so a successor
+-- never waits for a paused predecessor's rows.
+
+CREATE SCHEMA fence;
+COMMENT ON SCHEMA fence IS 'Public functions and views of Fence (SQL edition)';
+CREATE SCHEMA fence_internal;
+COMMENT ON SCHEMA fence_internal IS 'Internal tables and functions of Fence, not for direct use';
+
+-- Who calls, about which key. The collation keeps a caller's own out of every comparison.
+CREATE TYPE fence_internal.claimant AS (ns text COLLATE "C", key text COLLATE "C", epoch bigint, writer bytea);
+
+-- Changed only under the key's exclusive lock.
+CREATE TABLE fence_internal.record(
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  epoch bigint NOT NULL,
+  writer bytea,            -- its hash; NULL after a release
+  deleted_at timestamptz,
+  tail bigint NOT NULL,    -- the last idx at the claim, or -1
+  buried bigint NOT NULL,  -- content up to this epoch was deleted, even if a locked row is left
+  site bigint NOT NULL,    -- fence_internal.site() at the claim
+  PRIMARY KEY (namespace, key)
+) WITH (fillfactor = 70);
+CREATE INDEX record_deleted ON fence_internal.record(namespace, deleted_at) WHERE deleted_at IS NOT NULL;
+
+CREATE TABLE fence_internal.entry(
+  idx bigint, epoch bigint, namespace text COLLATE "C", key text COLLATE "C", payload bytea NOT NULL,
+  PRIMARY KEY (namespace, key, idx, epoch));
+ALTER TABLE fence_internal.entry ALTER COLUMN payload SET STORAGE EXTERNAL;
+
+-- The highest mark of a key counts.
+CREATE TABLE fence_internal.trim_mark(
+  namespace text COLLATE "C", key text COLLATE "C", epoch bigint, trimmed bigint NOT NULL,
+  PRIMARY KEY (namespace, key, epoch));
+
+-- The row of the highest epoch counts. NULL hides an earlier value whose row was locked.
+CREATE TABLE fence_internal.value(
+  namespace text COLLATE "C", key text COLLATE "C", name text COLLATE "C", epoch bigint, value bytea,
+  PRIMARY KEY (namespace, key, name, epoch));
+
+-- Valid while the record has an owner at this epoch.
+CREATE TABLE fence_internal.lease(
+  namespace text COLLATE "C", key text COLLATE "C", epoch bigint NOT NULL,
+  renewed_at timestamptz NOT NULL, length_ms bigint NOT NULL,
+  PRIMARY KEY (namespace, key)) WITH (fillfactor = 70);
+
+-- The keys that open transactions use. Each row is deleted by the commit that checks it, so none is
+-- ever visible to another transaction, and a crash may empty the table.
+CREATE UNLOGGED TABLE fence_internal.assertion(
+  xact xid8 DEFAULT pg_current_xact_id(),
+  namespace text COLLATE "C",
+  key text COLLATE "C",
+  epoch bigint NOT NULL,
+  writer bytea NOT NULL,
+  claimed boolean NOT NULL DEFAULT false,   -- the transaction has the key's exclusive lock
+  released boolean NOT NULL DEFAULT false,  -- a release and a renewal are stored at commit
+  lease_ms bigint NOT NULL DEFAULT 0,
+  deferred_at timestamptz,
+  PRIMARY KEY (xact, namespace, key)
+) WITH (vacuum_truncate = false);
+
+CREATE TABLE fence_internal.namespace(namespace text COLLATE "C" PRIMARY KEY, floor bigint NOT NULL);
+CREATE TABLE fence_internal.setting(name text COLLATE "C" PRIMARY KEY, value bigint NOT NULL);
+
+-- The triggers do the protecting. This list lets fence_doctor notice that they are gone.
+CREATE TABLE fence_internal.protected(
+  relation regclass PRIMARY KEY, namespace text COLLATE "C" NOT NULL, key_columns text[] NOT NULL, key text COLLATE "C");
+
+-- A NULL namespace means all of them. Without a replica identity, a published table refuses DELETE.
+CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE "C", may_write boolean NOT NULL);
+CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
+ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
+
+-- Each record with the range of its log. A trim or delete skips the rows that a paused predecessor
+-- has locked, so an entry exists only if its epoch is above buried and its idx above trimmed.
+CREATE VIEW fence_internal.log AS
+SELECT r.*, t.trimmed, coalesce((SELECT max(e.idx) FROM fence_internal.entry AS e
+  WHERE (e.namespace, e.key) = (r.namespace, r.key) AND e.epoch > r.buried AND e.idx > t.trimmed), t.trimmed) AS last
+FROM fence_internal.record AS r, LATERAL (SELECT coalesce(max(m.trimmed), -1) FROM fence_internal.trim_mark AS m
+  WHERE (m.namespace, m.key) = (r.namespace, r.key) AND m.epoch > r.buried) AS t(trimmed);
+
+CREATE VIEW fence_internal.log_entry AS
+SELECT e.namespace, e.key, e.idx, e.epoch, e.payload FROM fence_internal.log AS l
+JOIN fence_internal.entry AS e ON (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed;
+
+-- Only a superuser can give a custom parameter a lasting value, so the settings are in a table.
+CREATE VIEW fence_internal.config AS
+SELECT d.name, coalesce((SELECT s.value FROM fence_internal.setting AS s WHERE s.name = d.name), d.fallback) AS value, d.lowest, d.highest
+FROM (VALUES ('evict_after', 1000, 100, 3600000), ('commit_wait', 10000, 10, 3600000), ('failover_wait', 60000, 0, 86400000))
+  AS d(name, fallback, lowest, highest);
+CREATE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT c.value FROM fence_internal.config AS c WHERE c.name = setting_ms.name);
+END $$;
+
+CREATE FUNCTION fence_internal.ms_since(moment timestamptz) RETURNS bigint LANGUAGE sql
+RETURN floor(extract(epoch FROM clock_timestamp() - moment) * 1000);
