@@ -40,11 +40,14 @@ class Stage(contextlib.ExitStack):
             other.execute(f"DROP DATABASE IF EXISTS {self.database} (FORCE)")
             other.execute(f"CREATE DATABASE {self.database}")
         self.session = self.connect()
-        self.sql("SET synchronous_commit = off; CREATE EXTENSION fence")
+        self.install()
         self.tables = [name for name in variants if name != "fence"]
         self.first_idxs = itertools.count(10**9, 10**9)  # each Load appends above those before it
         if variants:
             self.make_logs(entries)
+
+    def install(self) -> None:
+        self.sql("SET synchronous_commit = off; CREATE EXTENSION fence")
 
     def connect(self):
         return self.enter_context(contextlib.closing(psycopg.connect(self.dsn, autocommit=True)))

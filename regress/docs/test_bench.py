@@ -13,6 +13,7 @@ BENCH = Path(__file__).resolve().parents[2] / "bench"
 sys.path.append(str(BENCH))
 from figure import Figure  # noqa: E402 (the line before is for these)
 from parts import scaling  # noqa: E402
+from parts.sql_edition import SqlStage  # noqa: E402
 from rounds import interleave  # noqa: E402
 from scaling_calls import CALLS, UNMEASURED  # noqa: E402
 from stage import Stage  # noqa: E402
@@ -49,11 +50,11 @@ def test_what_was_not_measured_is_not_met():
 
 def test_a_run_leaves_figures_and_their_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "append", "batch", "traces", "acquire",
-                           "quorum"],
+                           "quorum", "sql_edition"],
                           capture_output=True, text=True, check=False, timeout=300)
     assert done.returncode == 0, done.stderr
     figures = json.loads((tmp_path / "latest.json").read_text())
-    assert {key for _, key, _ in TARGETS if key.startswith(("acquire.", "pg.quorum."))} <= set(figures)
+    assert {key for _, key, _ in TARGETS if key.startswith(("acquire.", "pg.quorum.", "sql_edition."))} <= set(figures)
     # Only the hand-written renewal waits for the disk.
     assert figures["acquire.fence.renew.flushes"] < 0.5 < figures["acquire.table.renew.flushes"]
     for key in ("pg.append.cpu_ratio", "pg.batch100.cpu_ratio", "pg.psycopg.random_key.cpu_ratio"):
@@ -106,3 +107,13 @@ def test_a_session_without_work_does_none(server):
     """Those that count instructions begin so."""
     with Stage(server) as stage:
         assert stage.load(Work([])).run(times=3).done == 0
+
+
+def test_a_run_calls_the_sql_edition_as_the_application(server):
+    """The installer and a superuser would skip the look-up of their grants."""
+    with SqlStage(server) as stage:
+        [pid] = stage.load(Work([])).pids
+        assert server.sql(f"SELECT usename FROM pg_stat_activity WHERE pid = {pid}") == "bench_app"
+        assert stage.sql("SELECT fence.fence_capabilities()->>'edition', rolname, rolsuper FROM pg_roles"
+                         " JOIN pg_namespace ON nspowner = pg_roles.oid WHERE nspname = 'fence'"
+                         ).fetchone() == ("sql", "bench_installer", False)

@@ -1,0 +1,85 @@
+"""The SQL edition vs the extension and the baselines of the other parts."""
+# The modules of bench/ have no annotations and are not on the path that mypy searches.
+# mypy: disable-error-code="import, misc"
+from typing import Iterator
+
+from parts import acquire, locks
+from parts.append import SYNC, scale_for
+from pgserver import Server
+from report import Report
+from rounds import compare
+from scale import Scale
+from stage import Stage
+from variants import BY_HAND, OWNER, PAIR, ROW, TITLES, batches, changed, in_block
+from work import HOT, NAMESPACE, Work
+
+INSTALLER, APP = "bench_installer", "bench_app"
+NAMES = TITLES | {"table": "lease table", "fence": "extension", "sql": "**SQL edition**"}
+APPENDS = PAIR | {"for_update": BY_HAND["for_update"]}
+BATCH = batches(100)
+PROTECTED = Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})",
+                  f"INSERT INTO guarded VALUES ({ROW})", "COMMIT"])
+# By the name of its figures: the title, and the works, of which the first is the baseline.
+CASES = {
+    "append": ("append", PAIR),
+    "protect": ("assert and one row, in a block", in_block(1) | {"fence": PROTECTED}),
+    "acquire": ("acquire and release", {"table": acquire.PAIRS["table"],
+                                        "fence": acquire.PAIRS["fence"].but(prefix="leased-")}),
+    "batch100": ("batch of 100, per entry", {name: BATCH[name] for name in PAIR}),
+    "hot": ("append to one hot key", changed(APPENDS, keys=HOT))}
+
+
+class SqlStage(Stage):
+    """As at a provider: no superuser installs it, and the loads connect as another role, whose
+    grant is looked up in each call."""
+    database = "bench_sql"
+
+    def install(self) -> None:
+        for role in INSTALLER, APP:
+            if not self.value("SELECT to_regrole(%s)", role):
+                self.sql(f"CREATE ROLE {role} LOGIN")
+        self.sql(f"GRANT pg_signal_backend, pg_read_all_stats TO {INSTALLER};"
+                 f" ALTER DATABASE {self.database} OWNER TO {INSTALLER}")
+        self.sql(f"SET synchronous_commit = off; SET SESSION AUTHORIZATION {INSTALLER}")
+        self.sql((self.server.build / "fence.sql").read_text())
+        self.sql("SELECT fence.fence_grant_writer(%s, %s)", APP, NAMESPACE)
+        self.dsn = self.server.dsn(dbname=self.database, user=APP)
+
+
+def protect_a_table(stage: Stage) -> None:
+    stage.sql("CREATE TABLE guarded(LIKE fence_internal.entry INCLUDING ALL);"
+              " INSERT INTO guarded TABLE fence_internal.entry;"
+              f" GRANT INSERT ON guarded TO {APP}")
+    stage.sql("SELECT fence.fence_protect('guarded', %s, '[\"key\"]')", NAMESPACE)
+
+
+def rows_of(stage: Stage, edition: SqlStage, scale: Scale, report: Report,
+            case: str) -> Iterator[list[object]]:
+    title, works = CASES[case]
+    clients = max(scale.clients) if case == "hot" else 1
+    loads = stage.loads(works, clients) | {"sql": edition.load(works["fence"], clients)}
+    for sync, end in SYNC.items():
+        if (case, sync) == ("acquire", "off"):  # Fence would flush anyway, and the table would not
+            continue
+        found = compare(stage, loads, scale_for(scale, clients, sync), sync)
+        key, baseline, sql = f"sql_edition.{case}{end}", found[next(iter(works))], found["sql"]
+        report.note(f"{key}.cpu_ratio", sql.cpu_us / baseline.cpu_us)
+        for name in works:
+            report.note(f"{key}.over_{name}", sql.rate / found[name].rate)
+        for name, one in found.items():
+            yield [*((title, clients, sync) if one is baseline else ("", "", "")), NAMES[name],
+                   report.note(f"{key}.{name}.cpu_us", one.cpu_us).median,
+                   one.cpu_us / baseline.cpu_us, one.rate.median, one.rate / baseline.rate]
+
+
+def run(server: Server, scale: Scale, report: Report) -> None:
+    # The baselines stay in the extension's database, so no table of the SQL edition shapes theirs.
+    with Stage(server, APPENDS) as stage, SqlStage(server, ["fence"]) as edition:
+        locks.make_tables(stage.session)
+        protect_a_table(stage)
+        protect_a_table(edition)
+        rows = [row for case in CASES for row in rows_of(stage, edition, scale, report, case)]
+    report.table("The SQL edition", ("what", "clients", "synchronous_commit", "variant", "CPU µs",
+                                     "vs baseline", "per second", "vs baseline"), rows,
+                 "A role that is no superuser installs the SQL edition, and another, with a grant"
+                 " for the namespace, calls it. A superuser runs the other variants.")
