@@ -10,12 +10,13 @@
 CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
 
--- Its low 16 bits come from the epoch, and the others identify the key.
+-- Its low 16 bits come from the epoch, and the others identify the key. The modulus is a prime, so that
+-- epochs which differ only in their high bits get different locks.
 CREATE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
-RETURN ~fence_internal.key_lock(ns, key) & ~65535 | epoch & 65535;
+RETURN (~fence_internal.key_lock(ns, key) & ~65535) | (epoch % 65521);
 
 CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
-RETURN pg_advisory_xact_lock(hashint8extended(me.epoch, fence_internal.key_lock(me.ns, me.key)));
+RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
 
 -- A ticket is a lock with two 32-bit arguments, which are this queue and a number.
 CREATE FUNCTION fence_internal.queue(ns text, key text) RETURNS integer IMMUTABLE LANGUAGE sql
