@@ -36,7 +36,7 @@ GROUPS = {
         "*/test_protect_copy.py*", "*/test_replication.py*", "*/test_delegation_copies.py*",
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/state/test_failover.py*",
-        "pg/base/test_memory.py*", "pg/oplog/test_scale.py*",
+        "pg/base/test_memory.py*", "*/test_scale.py*",
         "pg/view/test_lock_views.py*", "docs/test_demo_pg.py*",
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "*/test_quorum*.py*",

@@ -79,8 +79,9 @@ SELECT r.*, t.trimmed, coalesce((SELECT max(e.idx) FROM fence_internal.entry AS 
 FROM fence_internal.record AS r, LATERAL (SELECT coalesce(max(m.trimmed), -1) FROM fence_internal.trim_mark AS m
   WHERE (m.namespace, m.key) = (r.namespace, r.key) AND m.epoch > r.buried) AS t(trimmed);
 
+-- It has the record's namespace, so that a view checks the grant once for a key and not for each entry.
 CREATE VIEW fence_internal.log_entry AS
-SELECT e.namespace, e.key, e.idx, e.epoch, e.payload FROM fence_internal.log AS l
+SELECT l.namespace, e.key, e.idx, e.epoch, e.payload FROM fence_internal.log AS l
 JOIN fence_internal.entry AS e ON (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed;
 
 -- Only a superuser can give a custom parameter a lasting value, so the settings are in a table.

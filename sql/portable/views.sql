@@ -1,9 +1,9 @@
 -- Each view is a security barrier, or a cheap function in the caller's WHERE would see the rows of other namespaces.
 
--- The namespaces that current_user may read, with NULL for all.
+-- The namespaces that current_user may read, with '' for all, as in the index of the grants.
 CREATE VIEW fence_internal.readable AS
-SELECT a.namespace FROM fence_internal.access AS a WHERE pg_has_role(a.role, 'USAGE')
-UNION ALL SELECT NULL WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT');
+SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a WHERE pg_has_role(a.role, 'USAGE')
+UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT');
 
 DO $$
 DECLARE
@@ -37,6 +37,7 @@ BEGIN
       FROM fence_internal.namespace$v$)) AS v(name, query)
   LOOP
     EXECUTE format('CREATE VIEW fence.%I WITH (security_barrier) AS SELECT * FROM (%s) AS shown
-      WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace IS NULL) OR namespace IN (TABLE fence_internal.readable)', one.name, one.query);
+      WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '''')
+        OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace)', one.name, one.query);
   END LOOP;
 END $$;
