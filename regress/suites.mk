@@ -106,7 +106,8 @@ check-ha:
 # Each major has a build folder of its own, and links the core objects of the ordinary build.
 # FENCE_OLD_*: the build and the server from which pg_upgrade starts.
 MAJORS ?= 16 17 18
-MAJOR_TESTS := conformance/test_conformance.py $(addprefix pg/,test_installcheck.py txn/test_wire.py \
+MAJOR_TESTS := conformance/test_conformance.py portable/test_interface.py \
+  $(addprefix pg/,test_installcheck.py txn/test_wire.py \
   txn/test_hanging_claim.py base/test_server.py protect/test_majors.py view/test_log_views.py \
   engine/test_leaf_insert.py \
   admin/test_upgrade.py::test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption) \

@@ -1,8 +1,8 @@
 """The database engines that the conformance files run on.
 
-An engine is a class with a `name` and a method `session()`: a context manager that
-gives a fresh database with Fence installed, as an object with one method,
-`execute(sql)`. That runs one statement in autocommit and answers with
+An engine is a class with a `name`, `verifies` (whether it has fence_verify) and a method
+`session()`: a context manager that gives a fresh database with Fence installed, as an object with
+one method, `execute(sql)`. That runs one statement in autocommit and answers with
 
     Rows     what a query gave (None, bool, int, str, bytes; JSON as list or dict)
     Done     a statement that gives no rows
@@ -19,6 +19,7 @@ import pathlib
 import re
 import sqlite3
 import subprocess
+import sys
 import tempfile
 import types
 import uuid
@@ -203,6 +204,30 @@ class Postgresql:
                 administrator.execute(f"DROP DATABASE {database}")
 
 
+class SqlEdition:
+    """Installed by a role that is no superuser, and used by another through pgbouncer in
+    transaction mode. Of the server that PGHOST names, which must be one of pgserver.py."""
+    name = "sql"
+    verifies = False
+
+    def __init__(self):
+        sys.path += [str(TOP / "scripts"), str(TOP / "regress/support")]
+
+    @contextlib.contextmanager
+    def session(self):
+        import psycopg  # pylint: disable=import-outside-toplevel
+        from pooler import Pooler  # pylint: disable=import-outside-toplevel
+        from sql_edition import APP, SqlServer  # pylint: disable=import-outside-toplevel
+        server = SqlServer.attach(os.environ["PGHOST"])
+        with server.database() as database, Pooler(server) as pooler:
+            server.sql(f"ALTER DATABASE {database} SET search_path = public, fence;"
+                       " GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect,"
+                       f" fence.fence_purge TO {APP}", database)
+            with psycopg.connect(pooler.dsn(APP, database), autocommit=True,
+                                 prepare_threshold=None) as connection:
+                yield PostgresqlSession(connection)
+
+
 class PostgresqlSession:
     # A call that returns nothing is of type void, which SQLite has not.
     VOID = 2278
@@ -232,4 +257,4 @@ class PostgresqlSession:
                        said.message_hint)
 
 
-ENGINES = {engine.name: engine for engine in (Sqlite, Postgresql, Aarch64, Windows)}
+ENGINES = {engine.name: engine for engine in (Sqlite, Postgresql, SqlEdition, Aarch64, Windows)}

@@ -8,7 +8,7 @@ from typing import Any, Callable, Iterator
 
 import psycopg
 import pytest
-from engines import TOP, Postgresql, Sqlite
+from engines import TOP, Postgresql, SqlEdition, Sqlite
 from pgserver import Server
 from run import EXECUTORS, WRITERS
 
@@ -71,16 +71,19 @@ def server_under_the_cap() -> Iterator[Server]:
 
 
 @pytest.fixture(name="engines", scope="module")
-def both_engines(capped_server: Server) -> Iterator[dict[str, Database]]:
+def all_engines(capped_server: Server) -> Iterator[dict[str, Database]]:
     with pytest.MonkeyPatch.context() as patch:
         for name, value in capped_server.variables().items():
             patch.setenv(name, value)
-        with Sqlite().session() as sqlite, Postgresql().session() as postgresql:
+        with Sqlite().session() as sqlite, Postgresql().session() as postgresql, \
+                SqlEdition().session() as edition:
             engines = {"sqlite": Database(sqlite.connection),
                        "postgresql": Database(postgresql.connection)}
             for db in engines.values():
                 db.call("shard_space_create", "s", 1, 86400000)
                 db.call("executor_register", "s", EXECUTOR, WRITER, "here")
+            engines["sql"] = Database(edition.connection)
+            for db in engines.values():
                 db.connection.execute("CREATE TABLE t(id text NOT NULL)")
             yield engines
 
@@ -146,8 +149,17 @@ LARGE: dict[str, Probe] = {
     "Elements in a list of shards":
         lambda db, n: db.error("shard_release", "s", EXECUTOR, array("7", n)),
     "Bytes in a JSON argument":
-        lambda db, n: db.error("shard_release", "s", EXECUTOR, '["' + "x" * (n - 4) + '"]'),
+        lambda db, n: db.error("fence_assert_many", "n", '["' + "x" * (n - 4) + '"]', 1, WRITER),
 }
+
+
+def probed(rows: dict[str, Probe]) -> list[tuple[str, str]]:
+    """Each engine with the rows that apply to it. In the SQL edition only the server's stack
+    limits nesting."""
+    others = {"sqlite": "PostgreSQL", "postgresql": "SQLite",
+              "sql": "SQLite|[Ss]hard|Homes|record lock|nesting"}
+    return [(engine, row) for engine in others for row in rows
+            if not re.search(others[engine], row)]
 
 
 def names(limit: int, error: str) -> bool:
@@ -158,7 +170,7 @@ def test_every_stated_limit_has_a_probe() -> None:
     assert sorted(stated_limits()) == sorted([*SMALL, *LARGE])
 
 
-@pytest.mark.parametrize("row", SMALL)
+@pytest.mark.parametrize("db, row", probed(SMALL), indirect=["db"])
 def test_a_stated_range_is_the_one_that_is_enforced(db: Database, row: str) -> None:
     least, most = stated_limits()[row]
     probe = SMALL[row]
@@ -175,9 +187,7 @@ def test_a_setting_out_of_range_is_told_its_range(engines: dict[str, Database]) 
             engines["sqlite"].error("fence_config", "recall_grace", value)
 
 
-@pytest.mark.parametrize("db, row", [
-    (engine, row) for engine, other in (("sqlite", "PostgreSQL"), ("postgresql", "SQLite"))
-    for row in LARGE if other not in row], indirect=["db"])
+@pytest.mark.parametrize("db, row", probed(LARGE), indirect=["db"])
 def test_large_input_is_refused_and_nothing_is_lost(db: Database, row: str) -> None:
     most = stated_limits()[row][1]
     db.call("oplog_metadata_upsert", "kept", row, 1, WRITER)
@@ -240,6 +250,7 @@ def test_the_same_text_has_the_same_result(engines: dict[str, Database]) -> None
     for text in json_texts():
         expected = result(engines["postgresql"], text)
         assert result(engines["sqlite"], text) == expected, text
+        assert result(engines["sql"], text) == expected, text
         kinds.add(expected[:7] if isinstance(expected, str) else "claimed")
     assert kinds == {"claimed", "element", "not JSO"}
 
@@ -252,6 +263,7 @@ def is_harmless(text: str) -> bool:
     return not set(text) & set(ODD) - set("a[2Jb\n") and "\nb" not in text
 
 
+@pytest.mark.parametrize("db", ["sqlite", "postgresql", "sql"], indirect=True)
 def test_an_error_escapes_names_and_its_detail_has_them_whole(db: Database) -> None:
     db.connection.execute(f'CREATE TABLE "{{{ODD}}}"(id text NOT NULL)')
     db.call("fence_protect", f'"{{{ODD}}}"', ODD, '["id"]')

@@ -1,7 +1,7 @@
 """Every conformance file, on each kind of database that must print the same."""
 import pytest
 import run
-from engines import Postgresql, Sqlite
+from engines import Postgresql, SqlEdition, Sqlite
 
 # name: (engine, settings of the session that creates the extension)
 DATABASES = {
@@ -10,20 +10,53 @@ DATABASES = {
     "partitioned": (Postgresql(), "-c fence.entry_partitions=3"),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     "not_upgraded": (Postgresql(version="0.1.0"), ""),
+    "sql": (SqlEdition(), ""),
 }
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
                  "driver_arguments", "policy"}
+# The files that do not run on the SQL edition, each with what it lacks for them.
+NEEDS_EXTENSION = {
+    "delegations": "delegations",
+    "delegations_assert": "delegations",
+    "delegations_late": "delegations",
+    "leases_extension": "ZF009, delegations, modes and shards",
+    "membership": "the memberships of delegations",
+    "modes": "fence_namespace_set",
+    "policy": "fence_policy_set",
+    "protect_extension": "ZF009, ZF012 for an assertion outside a block, ZF010 for the type of a"
+                         " key column, fence_reset, modes, and protection by shard or delegation",
+    "publish": "fenced_publish",
+    "reset": "fence_reset, and ZF012 for fence_purge inside a block",
+    "shards": "shards",
+    "shards_arguments": "shards",
+    "shards_assert": "shards",
+    "shards_claims": "shards",
+    "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
+}
+EXCLUDED = {"not_upgraded": NEEDS_UPGRADE, "sql": NEEDS_EXTENSION}
+
+
+@pytest.fixture(name="engine")
+def engine_of(database, request, monkeypatch):
+    engine, options = DATABASES[database]
+    if database != "sqlite":
+        server = request.getfixturevalue("sql_server" if database == "sql" else "server")
+        for name, value in {**server.variables(), "PGOPTIONS": options}.items():
+            monkeypatch.setenv(name, value)
+    return engine
 
 
 @pytest.mark.parametrize("database, path", [
     pytest.param(database, path, id=f"{database}-{path.stem}")
     for database in DATABASES for path in run.find_files(run.HERE, [])
-    if database != "not_upgraded" or path.stem not in NEEDS_UPGRADE])
-def test_output_is_as_expected(database, path, request, monkeypatch):
-    engine, options = DATABASES[database]
-    if database != "sqlite":
-        variables = request.getfixturevalue("server").variables()
-        for name, value in {**variables, "PGOPTIONS": options}.items():
-            monkeypatch.setenv(name, value)
+    if path.stem not in EXCLUDED.get(database, ())])
+def test_output_is_as_expected(engine, path):
     problem = run.check_file(engine, path, update=False)
     assert problem is None, problem
+
+
+@pytest.mark.parametrize("database, name", [("sql", name) for name in NEEDS_EXTENSION])
+def test_an_excluded_file_would_fail(engine, name):
+    path, = run.find_files(run.HERE, [name])
+    assert path.exists()
+    assert run.check_file(engine, path, update=False) is not None

@@ -107,6 +107,17 @@ def test_error_of_the_engine_is_never_an_expected_result(folder, engine):
     assert (folder / "expected/claim.out").read_text() == CLAIM_OUT
 
 
+def test_damage_that_no_statement_shows_fails(folder, server):
+    (folder / "claim.sql").write_text(CLAIM + """\
+SELECT fenced_append('n', 'k', 4, :w1, 1, 'one');
+SET session_replication_role = replica;
+INSERT INTO fence_internal.entry(namespace, key, idx, epoch, payload) VALUES ('n', 'k', 2, 5, '');
+""")
+    status, output = run(folder, "--update", "--engine", "postgresql",
+                         environment=server.environment())
+    assert status == 1 and "fence_verify finds errors after the file" in output, output
+
+
 def test_statement_without_an_end_fails(folder):
     (folder / "claim.sql").write_text("SELECT 1;\nSELECT 2\n")
     status, output = run(folder)

@@ -41,7 +41,7 @@ GROUPS = {
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "*/test_quorum*.py*",
         "pg/txn/test_large_claims.py*", "*::test_index_stays_sound_*",
-        "conformance/test_arguments.py*",
+        "conformance/test_arguments.py*", "*::test_an_excluded_file_*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
         "client/test_cli_memory.py*", "client/test_cli.py::test_modes_of_a_file*",

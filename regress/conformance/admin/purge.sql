@@ -29,17 +29,12 @@ SELECT fenced_delete('n', 'lives', 2, :w2);
 SELECT fence_purge('n', 0);
 SELECT namespace, mode, floor FROM fence_namespaces;
 
--- What cannot be, and a transaction of its own.
+-- What cannot be.
 SELECT fence_purge(NULL, 0);
 SELECT fence_purge('', 0);
 SELECT fence_purge('n', NULL);
 SELECT fence_purge('n', -1);
 SELECT fence_purge('nothing here', 0);
-BEGIN;
-SAVEPOINT s;
-SELECT fence_purge('n', 0);
-ROLLBACK TO s;
-COMMIT;
 
 -- pain 32: epochs begin anew after delete and create, and a clean-up loses the newest fence.
 SELECT oplog_metadata_upsert('jobs', 'j4', 8, :w1);

@@ -63,3 +63,10 @@ SELECT oplog_metadata_upsert('jobs', 'last', 2, :w2);
 -- pain 31: "you are ahead of me" is not "you are stale": the database went back, or the claim was
 -- forgotten.
 SELECT fenced_append('jobs', 'last', 3, :w2, 1, 'x');
+
+-- Like fence_reset, fence_purge is a transaction of its own.
+BEGIN;
+SAVEPOINT s;
+SELECT fence_purge('n', 0);
+ROLLBACK TO s;
+COMMIT;

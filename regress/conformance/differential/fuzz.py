@@ -12,7 +12,8 @@ views and oplog_read show.
 On a difference it is printed what was asked and answered, and a shorter sequence that
 shows the same is left in FOLDER: --replay runs such a file. --calls leaves out the other
 calls, --coverage counts what came of each. For PostgreSQL: `scripts/pg run fuzz.py`;
-without engines (--engines "") only the model runs.
+without engines (--engines "") only the model runs. With the engine sql, the steps that the SQL
+edition lacks are left out.
 """
 import argparse
 import collections
@@ -81,6 +82,9 @@ class Run:
         if not said.applies(step, self.model) or (
                 # SQLite does not answer it where it might read what is old: ZF012.
                 step[0] == "fence_check" and self.model.stack and not self.may_check):
+            return
+        if any(side.name == "sql" for side in self.sides) and \
+                not said.in_sql_edition(step, self.model):
             return
         self.taken.append(step)
         self.compare(step, count=True)

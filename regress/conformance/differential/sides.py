@@ -98,7 +98,11 @@ class PostgresqlSide:
         self.ask_sql("ROLLBACK")  # likewise
 
 
-SIDES = {side.name: side for side in (SqliteSide, PostgresqlSide)}
+class SqlEditionSide(PostgresqlSide):
+    name = "sql"
+
+
+SIDES = {side.name: side for side in (SqliteSide, PostgresqlSide, SqlEditionSide)}
 
 
 @contextlib.contextmanager

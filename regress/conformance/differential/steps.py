@@ -56,6 +56,15 @@ def applies(step, model):
                                   or step[1] in [name for name, _ in model.stack])
 
 
+def in_sql_edition(step, model):
+    """False for what that edition lacks. Without ZF009, a doomed transaction only goes back."""
+    if model.doomed:
+        return step[0].startswith("ROLLBACK")
+    # Nor can it tell whether a call is inside a transaction block.
+    return not step[0].startswith(("fenced_publish", "fence_namespace_set", "fence_reset",
+                                   "fence_purge" if model.stack else "fence_assert"))
+
+
 # ---- to the model ------------------------------------------------------------------
 
 def for_model(kind, value):

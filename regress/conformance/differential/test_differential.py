@@ -122,6 +122,14 @@ def test_random_steps_have_the_same_answers(both):
         assert missed == set()
 
 
+def test_the_sql_edition_has_the_same_answers(sql_server, monkeypatch):
+    monkeypatch.setenv("PGHOST", str(sql_server.folder))
+    for seed in range(SEED, SEED + -(-STEPS // fuzz.ROUND)):
+        _, difference = fuzz.run_round(["sqlite", "sql"], seed, fuzz.ROUND)
+        assert difference is None, \
+            f"fuzz.py --engines sqlite,sql --seed {seed} --steps {fuzz.ROUND}\n{difference}"
+
+
 # ---- the fuzzer itself -------------------------------------------------------------
 
 WRONG = {
