@@ -146,7 +146,7 @@ BEGIN
     IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
       RETURN 0;
     END IF;
-    PERFORM fence_internal.own(me), fence_internal.check_isolation(me);
+    PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me);
     EXIT WHEN locked;
     locked := fence_internal.lock_key(me, 'claim', began);
   END LOOP;

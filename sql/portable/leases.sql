@@ -124,7 +124,8 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
-  PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, @bad_key_lease_ms, me.ns, me.key),
+  PERFORM fence_internal.require(me.writer IS NOT NULL, @bad_writer, me.ns, me.key),
+    fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, @bad_key_lease_ms, me.ns, me.key),
     fence_internal.admit(me, 'own'), fence_internal.own(me);
   UPDATE fence_internal.assertion AS a SET lease_ms = fence_renew.lease_ms
   WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.lease_ms < fence_renew.lease_ms;

@@ -77,5 +77,6 @@ SELECT fence_acquire('n', 'k', 0, NULL);
 SELECT fence_renew('n', 'new', 12, :a6, -1);
 SELECT fence_renew('n', 'new', 12, :a6, NULL);
 SELECT fence_renew('n', 'new', NULL, :a6);
+SELECT fence_renew('n', 'new', NULL, NULL, 99);
 SELECT fence_release('n', 'new', 12, 'me');
 SELECT fence_release('n', 'new', NULL, :a6);

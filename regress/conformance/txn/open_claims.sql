@@ -70,7 +70,8 @@ DELETE FROM job WHERE id = 'b';
 COMMIT;
 SELECT id FROM job;
 
--- A stale delete is refused.
+-- A stale delete is refused as stale, also where the transaction has used another epoch.
 BEGIN;
+SELECT fence_assert('n', 'a', 2, :w1);
 SELECT fenced_delete('n', 'a', 1, :w1);
 ROLLBACK;
