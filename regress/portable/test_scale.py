@@ -126,11 +126,11 @@ def test_a_call_does_not_grow_with_the_tables(server, when_empty, with_one_key):
             assert installer.execute(COPY.format(*growth, MANY)).rowcount == MANY
         assert installer.execute("SELECT pg_relation_size('fence_internal.assertion') / 8192"
                                  ).fetchone()[0] > 100
-        # A view is planned as part of the caller's statement. If that is prepared, it keeps the
-        # scan of a table that was known to be small until the next ANALYZE, as on any table.
+        # A view is planned as part of the caller's statement. So, as on any table, statistics of
+        # a small table can make it scan the large one until the next ANALYZE.
         stale = VIEWS if when_empty or with_one_key else ()
         found = {"old plans": grown(measure(old, numbers, warm_up=0), stale),
-                 "new plans": grown(measure(other, numbers))}
+                 "new plans": grown(measure(other, numbers), VIEWS if with_one_key else ())}
         installer.execute("ANALYZE")
         found["new statistics"] = grown(measure(old, numbers))
         assert not any(found.values()), str(found)
