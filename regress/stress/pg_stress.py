@@ -18,6 +18,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 import psycopg
+from sql_edition import APP
 
 CLAIM_EVERY = 0.010
 APPENDERS = 3
@@ -171,13 +172,17 @@ class Outcome:
 
 
 class Stress:
-    """folder: for the diaries. disturbed: clients and their sessions are paused and killed."""
+    """folder: for the diaries. disturbed: clients and their sessions are paused and killed.
+    sql_edition: claims run at READ COMMITTED, and a superseded append may get 40001."""
 
-    def __init__(self, server, folder, disturbed=False, seed=1):
-        self.dsn = server.dsn()
+    def __init__(self, server, folder, disturbed=False, seed=1, sql_edition=False):
+        self.dsn = server.dsn(user=APP) if sql_edition else server.dsn()
+        self.expected = EXPECTED | {"40001"} if sql_edition else EXPECTED
         self.folder, self.disturbed = folder, disturbed
         self.random = random.Random(seed)
         self.connection = connect(self.dsn)
+        if sql_edition:
+            self.connection.execute("SET default_transaction_isolation = 'read committed'")
         self.context = multiprocessing.get_context("spawn")
         self.processes, self.orders, self.thaws = [], [], {}
         self.older = {}  # (key, epoch) -> entries of older epochs when its claim returned
@@ -291,7 +296,7 @@ class Stress:
         self.outcome.duplicates = [place for place, count in times.items() if count > 1]
         self.outcome.late = [claim for claim, count in self.older.items()
                              if self.count_older(*claim) != count]
-        allowed = EXPECTED | (LOST_CONNECTION if self.disturbed else set())
+        allowed = self.expected | (LOST_CONNECTION if self.disturbed else set())
         for what, key, epoch, at, *code in self.diaries():
             if what == "stored":
                 self.outcome.stored += len(at)

@@ -10,6 +10,7 @@ import pg_stress
 import pytest
 import variant
 from pgserver import Server
+from sql_edition import SqlServer
 
 SECONDS = float(os.environ.get("PG_STRESS_SECONDS", "30"))
 LEVELS = ["read committed", "repeatable read", "serializable"]
@@ -40,6 +41,14 @@ def test_nor_when_clients_are_paused_and_killed(tmp_path, level):
         outcome = pg_stress.Stress(server, tmp_path, disturbed=True).run(SECONDS)
         check(outcome, SECONDS)
         assert len(outcome.events) == 3
+
+
+@pytest.mark.parametrize("level", LEVELS)
+def test_nor_on_the_sql_edition(tmp_path, level):
+    with SqlServer(conf={"default_transaction_isolation": level}) as server:
+        outcome = pg_stress.Stress(server, tmp_path, disturbed=True, sql_edition=True).run(SECONDS)
+    check(outcome, SECONDS)
+    assert len(outcome.events) == 3
 
 
 def test_nor_on_partitions_while_records_leave_the_places_that_sessions_remember(tmp_path):

@@ -20,7 +20,7 @@ GROUPS = {
     "long": [
         # These show that another test can fail, with a build or a model that is wrong.
         "*without_the_check*", "*without_a_check*", "*notices_a_wrong_rule*", "*two_builds*",
-        "stress/test_soak.py*", "sqlite/newest/*",
+        "stress/test_soak.py*", "sqlite/newest/*", "*::test_nor_on_the_sql_edition*",
         # Gigabytes of arguments.
         "*::test_what_users_bring_*", "*::test_large_input_*Bytes in*",
         "*::test_large_input_*Entries in*", "*::test_large_input_*Keys in*",
@@ -37,6 +37,8 @@ GROUPS = {
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/state/test_failover.py*",
         "pg/base/test_memory.py*", "*/test_scale.py*",
+        "portable/test_waits.py*", "portable/test_crash.py*", "portable/test_as_the_extension.py*",
+        "portable/test_paused.py*",
         "pg/view/test_lock_views.py*", "docs/test_demo_pg.py*",
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "*/test_quorum*.py*",
