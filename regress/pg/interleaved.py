@@ -72,7 +72,8 @@ class Failed(Exception):
 
 
 class Run:
-    """connect(): a connection in autocommit; features: of unfenced, identical, reset, purge."""
+    """connect(): a connection in autocommit; features: of unfenced, identical, reset, purge, and
+    sql, which leaves out what the SQL edition lacks."""
 
     def __init__(self, connect, seed, features):
         self.random = random.Random(seed)
@@ -83,8 +84,10 @@ class Run:
         self.keys = dict.fromkeys(KEYS, Key())
         self.said = []
         self.number = 0
-        self.call(self.administrator, "fence_namespace_set",
-                  "optional" if "unfenced" in features else "required", "identical" in features)
+        self.extension = "sql" not in features
+        if self.extension:
+            self.call(self.administrator, "fence_namespace_set",
+                      "optional" if "unfenced" in features else "required", "identical" in features)
 
     # ---- calls ---------------------------------------------------------------------
 
@@ -216,7 +219,8 @@ class Run:
         if session.in_block:
             steps += [self.commit] * 4 + [self.rollback, self.savepoint, self.undo]
         else:
-            steps += [self.begin] * 5 + [self.claim] * 4 + [self.delete] * 2 + [self.publish]
+            steps += [self.begin] * 5 + [self.claim] * 4 + [self.delete] * 2
+            steps += [self.publish] * self.extension
             steps += [self.reset] * ("reset" in self.features)
             steps += [self.purge] * ("purge" in self.features)
         return self.random.choice(steps)
@@ -247,9 +251,10 @@ class Run:
         try:
             for _ in range(steps):
                 self.step()
-            found = self.administrator.execute(
-                "SELECT * FROM fence.fence_verify(%s) WHERE severity = 'error'", [self.namespace])
-            assert found.fetchall() == []
+            if self.extension:
+                found = self.administrator.execute("SELECT * FROM fence.fence_verify(%s)"
+                                                   " WHERE severity = 'error'", [self.namespace])
+                assert found.fetchall() == []
         except AssertionError:
             print("\n".join(self.said[-60:]))
             raise

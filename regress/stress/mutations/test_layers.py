@@ -14,7 +14,8 @@ from commands import run
 from pgserver import TOP
 
 TREES = {"sqlite": ("core/", "sqlite_ext/", "sql/sqlite/"),
-         "postgresql": ("core/", "pg_ext/", "sql/pg/")}
+         "postgresql": ("core/", "pg_ext/", "sql/pg/"),
+         "sql": ("sql/portable/",)}
 
 
 def read_witnesses():
@@ -46,7 +47,8 @@ def run_without(engine, layer, tests, folder):
     if engine == "sqlite":
         build = {"FENCE_EXTENSION": variant.build_unchecked(layer)}
     else:
-        build = {"BUILD": str(variant.pg_build(layer).relative_to(TOP))}
+        make = variant.sql_build if engine == "sql" else variant.pg_build
+        build = {"BUILD": str(make(layer).relative_to(TOP))}
     return run(sys.executable, "-m", "pytest", "-c", "regress/pytest.ini", "-x", "--timeout=120",
                f"--basetemp={folder}", *tests, env={**os.environ, **build})
 
@@ -54,7 +56,7 @@ def run_without(engine, layer, tests, folder):
 def test_every_layer_has_a_witness_on_each_engine_that_uses_it():
     assert set(WITNESSES) == {(engine, layer) for engine in TREES for layer in layers_of(engine)}
     declared = re.findall(r"^  (\w+), +// ", (TOP / "core/base/layer.h").read_text(), re.M)
-    assert set(declared) == {layer for _, layer in WITNESSES}
+    assert set(declared) == {layer for engine, layer in WITNESSES if engine != "sql"}
 
 
 @pytest.mark.parametrize("engine", TREES)

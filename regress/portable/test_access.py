@@ -1,0 +1,73 @@
+"""A role reaches only its namespaces, through every function and view."""
+from app_scene import app_scene, restricted_server  # noqa: F401
+from scene import owner
+
+READS = ["fence_check({owner})", "oplog_read('n', {key})", "oplog_keys('n')"]
+WRITES = ["fence_acquire('n', {key})", "try_fence_acquire('n', {key})", "fence_renew({owner})",
+          "fence_release({owner})", "oplog_metadata_upsert({owner})",
+          "try_oplog_metadata_upsert({owner})",
+          "oplog_metadata_upsert_many('n', jsonb_build_array(jsonb_build_object('key', {key},"
+          " 'epoch', 1)), {writer})",
+          "fenced_append({owner}, 2, 'p')", "fenced_append_text({owner}, 2, 'p')",
+          "fenced_append_many({owner}, '{2}', '{p}')", "fenced_drop_prefix({owner}, 1)",
+          "fenced_delete({owner})", "fenced_put({owner}, 'x', 'p')",
+          "fenced_put_text({owner}, 'x', 'p')", "fenced_remove({owner}, 'x')",
+          "fence_assert({owner})", "fence_assert_many('n', jsonb_build_array({key}), 1, {writer})",
+          "fence_assert_keys('n', ARRAY[{key}], 1, {writer})", "fence_evict({owner})",
+          "fence_drain({owner}, 0)"]
+VIEWS = ["oplog_metadata", "oplog_entries", "oplog_status", "fenced_values", "fence_leases",
+         "fence_holders", "fence_namespaces", "fence_protected"]
+
+
+def denied(scene, session):
+    """The calls that the session may not make. The others succeed and are rolled back."""
+    statements = {call: f"SELECT fence.{call}" for call in READS + WRITES}
+    statements["view"] = "INSERT INTO fence.fenced_append VALUES ({owner}, 2, 'p')"
+    codes = {call: (scene.run(session, "BEGIN", statement), session.rollback())[0]
+             for call, statement in statements.items()}
+    assert set(codes.values()) <= {None, "42501"}, codes
+    return [call for call, code in codes.items() if code]
+
+
+def test_each_call_needs_its_privilege_on_the_namespace(scene):
+    scene.claim(1)
+    own, member = scene.writer_role("n")
+    other, stranger = scene.writer_role("other")
+    assert denied(scene, member) == []
+    assert denied(scene, stranger) == [*READS, *WRITES, "view"]
+    scene.ask("SELECT fence.fence_grant_reader(%s)", other, by=scene.installer)
+    assert denied(scene, stranger) == [*WRITES, "view"]
+
+    scene.server.provider.sql(f"GRANT {own} TO {other}")
+    assert denied(scene, stranger) == []
+    scene.server.provider.sql(f"REVOKE {own} FROM {other}; GRANT {other} TO {own}")
+    assert denied(scene, stranger) == [*WRITES, "view"]
+    member.execute(f"SET ROLE {other}")
+    assert denied(scene, member) == [*WRITES, "view"]
+    member.execute("RESET ROLE")
+    scene.ask("SELECT fence.fence_revoke_writer(%s, 'n')", own, by=scene.installer)
+    assert denied(scene, member) == [*WRITES, "view"]
+
+
+def test_a_function_in_where_sees_only_the_roles_namespace(scene):
+    _, session = scene.writer_role("open")
+    holder = scene.connect()
+    scene.installer.execute("INSERT INTO fence_internal.namespace VALUES ('open', 0), ('n', 0)")
+    for namespace in ("open", "n"):
+        scene.installer.execute(f"CREATE TABLE {namespace}_rows ();"
+                                f" SELECT fence.fence_protect('{namespace}_rows', '{namespace}',"
+                                " key => 'k')")
+        mine = f"'{namespace}', 'k', 1, '{owner(1)}'"
+        scene.observer.execute(f"SELECT fence.oplog_metadata_upsert({mine})")
+        scene.observer.execute(f"SELECT fence.fenced_append({mine}, 1, 'p'),"
+                               f" fence.fence_renew({mine}), fence.fenced_put({mine}, 'x', 'p')")
+        holder.execute(f"BEGIN; SELECT fence.fence_assert({mine})")
+    scene.installer.execute("ANALYZE fence_internal.record, fence_internal.entry")
+    shown = []
+    session.add_notice_handler(lambda notice: shown.append(notice.message_primary))
+    session.execute("CREATE FUNCTION pg_temp.leak(text) RETURNS boolean LANGUAGE plpgsql COST 1e-9"
+                    " AS $$ BEGIN RAISE NOTICE '%', $1; RETURN true; END $$")
+    for view in VIEWS:
+        shown.clear()
+        found = session.execute(f"SELECT namespace FROM fence.{view} WHERE pg_temp.leak(namespace)")
+        assert (found.fetchall(), set(shown)) == ([("open",)], {"open"}), view

@@ -1,0 +1,225 @@
+"""Who waits for whom, who is evicted, and who loses a deadlock."""
+import pytest
+from app_scene import LEVELS, app_scene, restricted_server  # noqa: F401
+from protected import rows, write
+from scene import Background, evict, owner, wait_until
+
+ASSERT = "SELECT fence.fence_assert({owner})"
+APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"
+CLAIM = "SELECT fence.oplog_metadata_upsert({owner})"
+UPDATE = "UPDATE job SET v = {writer} WHERE id = {key}"
+EVICTS = "pg_signal_backend, pg_read_all_stats"
+
+
+def session(scene, *statements, epoch=1):
+    connection = scene.connect()
+    assert scene.run(connection, *statements, epoch=epoch) is None
+    return connection
+
+
+def start_waiting(scene, connection, *statements, epoch=1):
+    pid = connection.info.backend_pid
+    call = Background(lambda: scene.run(connection, *statements, epoch=epoch))
+    wait_until(lambda: call.done() or pid in [one[0] for one in scene.waiting()])
+    assert not call.done()
+    return call
+
+
+def advisory_locks(scene, connection):
+    return scene.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND locktype = 'advisory'",
+                     connection.info.backend_pid)
+
+
+@pytest.fixture(name="stall")
+def stalled_commits(scene):
+    """A transaction that inserts into `stall` waits after Fence's check until stall() is called."""
+    scene.installer.execute("""
+        CREATE TABLE stall();
+        CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql
+          AS $$ BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN NULL; END $$;
+        CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON stall DEFERRABLE INITIALLY DEFERRED
+          FOR EACH ROW EXECUTE FUNCTION stall()""")
+    scene.installer.execute("SELECT pg_advisory_lock(1)")
+    yield lambda: scene.installer.execute("SELECT pg_advisory_unlock_all()")
+    scene.installer.execute("SELECT pg_advisory_unlock_all()")
+    scene.close()
+    scene.server.sql("DROP TABLE stall; DROP FUNCTION stall")
+
+
+def test_a_claim_waits_for_a_commit_that_has_passed_the_check(scene, stall):
+    scene.claim(1)
+    old = session(scene, "BEGIN", APPEND, "INSERT INTO stall DEFAULT VALUES")
+    commit = start_waiting(scene, old, "COMMIT")
+    claim = Background(scene.claim, 2, None, scene.connect())
+    wait_until(lambda: claim.done() or len(scene.waiting()) == 2)
+    stall()
+    assert (commit.get(), claim.get()) == (None, 1)
+
+
+@pytest.mark.parametrize("level", LEVELS)
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+def test_a_commit_waits_for_an_open_claim_and_shares_its_fate(scene, level, end):
+    scene.claim(1)
+    old = session(scene, f"BEGIN ISOLATION LEVEL {level}", APPEND)
+    new = session(scene, "BEGIN", CLAIM, epoch=2)
+    commit = start_waiting(scene, old, "COMMIT")
+    new.execute(end)
+    refusal = "ZF001" if level == LEVELS[0] else "40001"
+    assert commit.get() == (refusal if end == "COMMIT" else None)
+    assert scene.log() == ([] if end == "COMMIT" else [(1, 1, "p")])
+
+
+def test_rollback_to_before_a_claim_brings_back_the_check_of_the_old_epoch(scene):
+    scene.claim(1)
+    old = session(scene, "BEGIN", APPEND, "SAVEPOINT s")
+    assert scene.run(old, CLAIM, "ROLLBACK TO s", epoch=3) is None
+    scene.without_waiting(scene.claim, 2, by=scene.connect())
+    assert scene.run(old, "COMMIT") == "ZF001"
+
+
+@pytest.mark.parametrize("level", LEVELS[1:])
+def test_an_old_snapshot_gets_no_claim_and_no_yes_from_fence_check(scene, level):
+    scene.claim(1)
+    check = "SELECT fence.fence_check({owner})"
+    assert scene.run(scene.connect(), f"BEGIN ISOLATION LEVEL {level}", check, "COMMIT") is None
+    for call, epoch, code in ((check, 1, "40001"), (CLAIM, 2, "ZF012"), (CLAIM, 3, "ZF012"),
+                              ("SELECT fence.fence_acquire('n', {key})", 1, "ZF012"),
+                              ("SELECT fence.fenced_delete({owner})", 1, "ZF012")):
+        scene.key += "+"
+        scene.claim(1)
+        old = session(scene, f"BEGIN ISOLATION LEVEL {level}", "SELECT")
+        scene.claim(2)
+        assert scene.run(old, call, epoch=epoch) == code, call
+
+
+@pytest.mark.parametrize("first", ["commit", "update"])
+def test_the_old_owner_loses_a_deadlock_with_an_open_claim(scene, first):
+    scene.claim(1)
+    write(scene, 1, "first")
+    old = session(scene, "BEGIN", ASSERT, UPDATE)
+    new = session(scene, "BEGIN", CLAIM, epoch=2)
+    steps = {"commit": lambda: scene.run(old, "COMMIT"),
+             "update": lambda: scene.run(new, UPDATE, epoch=2)}
+    calls = {first: Background(steps.pop(first))}
+    wait_until(scene.waiting)
+    calls.update({name: Background(step) for name, step in steps.items()})
+    assert (calls["commit"].get(), calls["update"].get()) == ("40P01", None)
+    new.execute("COMMIT")
+    assert rows(scene) == [(1, owner(2))]
+
+
+@pytest.mark.parametrize("call", [
+    APPEND, "SELECT fence.oplog_metadata_upsert('n', {key}, 5, {writer})",
+    "SELECT fence.fence_renew({owner})",
+    "SELECT fence.fence_release({owner})", "SELECT fence.fenced_delete({owner})",
+    "SELECT fence.fence_acquire('n', {key})"], ids=lambda call: call.split(".")[1].split("(")[0])
+def test_whoever_waits_evicts_an_idle_claimant(scene, call):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    pid = session(scene, "BEGIN", CLAIM, epoch=2).info.backend_pid
+    assert scene.run(scene.connect(), call) is None
+    wait_until(lambda: not scene.is_alive(pid))
+
+
+def test_a_claimant_that_keeps_working_is_not_evicted(scene):
+    scene.configure(evict_after=1000, commit_wait=1500)
+    scene.claim(1)
+    new = session(scene, "BEGIN", CLAIM, epoch=2)
+    append = start_waiting(scene, scene.connect(), APPEND)
+    while not append.done():
+        new.execute("SELECT pg_sleep(0.01)")
+    assert append.get() == "55P03"
+    new.execute("COMMIT")
+
+
+@pytest.mark.parametrize("roles, evicts", [("", False), ("pg_signal_backend", False),
+                                           ("pg_read_all_stats", False), ("app", True)])
+def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evicts):
+    scene.configure(evict_after=100, commit_wait=5000 if evicts else 300)
+    scene.claim(1)
+    sql_server.sql(f"REVOKE {EVICTS} FROM installer;" + (roles and f"GRANT {roles} TO installer"))
+    try:
+        new = session(scene, "BEGIN", CLAIM, epoch=2)
+        assert scene.run(scene.connect(), APPEND) == (None if evicts else "55P03")
+        assert (scene.run(new, "COMMIT") is None) != evicts
+    finally:
+        sql_server.sql(f"REVOKE app FROM installer; GRANT {EVICTS} TO installer")
+
+
+def test_fence_evict_ends_only_the_idle_holders_of_its_key(scene):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    scene.claim(1, key=scene.key + "x")
+    frozen, busy, other = session(scene, "BEGIN", ASSERT), session(scene, "BEGIN", ASSERT), \
+        session(scene, "BEGIN")
+    scene.append(1, 1, key=scene.key + "x", by=other)
+    sleep = Background(busy.execute, "SELECT pg_sleep(60)")
+    pids = [one.info.backend_pid for one in (frozen, busy, other)]
+    wait_until(lambda: not scene.waits_for_client(pids[1]))
+    scene.claim(2)
+    assert Background(evict, scene, 1, scene.connect()).get() == "ZF001"
+    assert evict(scene, 2, scene.connect()) == 1
+    assert [scene.is_alive(pid) for pid in pids] == [False, True, True]
+    busy.cancel()
+    assert sleep.get() == "57014"
+
+
+def test_fence_holders_and_fence_drain_tell_the_old_owner_from_the_new(scene):
+    def holders():
+        return scene.observer.execute("SELECT pid, role, state FROM fence.fence_holders"
+                                      " WHERE key = %s ORDER BY state", [scene.key]).fetchall()
+
+    def drain(timeout_ms):
+        return scene.ask("SELECT fence.fence_drain('n', %s, 2, %s, %s)", scene.key, owner(2),
+                         timeout_ms, by=drainer)
+
+    scene.claim(1)
+    old, drainer = session(scene, "BEGIN", APPEND), scene.connect()
+    assert holders() == [(old.info.backend_pid, "app", "current")]
+    scene.claim(2)
+    new = session(scene, "BEGIN", APPEND, epoch=2)
+    assert holders() == [(new.info.backend_pid, "app", "current"),
+                         (old.info.backend_pid, "app", "superseded")]
+    assert drain(20) is False
+    waiting = Background(drain, 60_000)
+    scene.without_waiting(scene.append, 2, 2, by=scene.connect())
+    assert not waiting.done()
+    old.rollback()
+    assert waiting.get() is True
+    new.commit()
+    assert holders() == []
+
+
+@pytest.mark.parametrize("how, code", [("cancel", "57014"), ("statement_timeout", "57014"),
+                                       ("lock_timeout", "55P03")])
+def test_a_claim_that_stops_waiting_leaves_no_lock_and_no_setting(scene, how, code):
+    scene.claim(1)
+    new = session(scene, "BEGIN", CLAIM, epoch=2)
+    rival = session(scene, "BEGIN", "SAVEPOINT s")
+    if how == "cancel":
+        call = start_waiting(scene, rival, CLAIM, epoch=3)
+        rival.cancel()
+        assert call.get() == code
+    else:
+        assert scene.run(rival, f"SET {how} = 50", CLAIM, epoch=3) == code
+    rival.execute("ROLLBACK TO s")
+    assert advisory_locks(scene, rival) == 0
+    call = start_waiting(scene, rival, "SET lock_timeout = '1min'", CLAIM, epoch=3)
+    new.commit()
+    assert call.get() is None
+    assert scene.ask("SHOW lock_timeout", by=rival) == "1min"
+
+
+def test_a_role_that_takes_the_keys_lock_itself_gains_no_write(scene):
+    scene.claim(1)
+    old = session(scene, "BEGIN", APPEND)
+    new = session(scene, "BEGIN", CLAIM, epoch=2)
+    locks = scene.observer.execute(
+        "SELECT classid::int4, objid::int4, objsubid FROM pg_locks"
+        " WHERE pid = %s AND locktype = 'advisory'", [new.info.backend_pid]).fetchall()
+    new.commit()
+    assert locks
+    for high, low, form in locks:
+        key = f"{high}, {low}" if form == 2 else f"{high << 32 | low & 0xffffffff}"
+        old.execute(f"SELECT pg_advisory_lock({key})")
+    assert scene.run(old, "COMMIT") == "ZF001"
