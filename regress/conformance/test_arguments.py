@@ -149,15 +149,15 @@ LARGE: dict[str, Probe] = {
     "Elements in a list of shards":
         lambda db, n: db.error("shard_release", "s", EXECUTOR, array("7", n)),
     "Bytes in a JSON argument":
-        lambda db, n: db.error("fence_assert_many", "n", '["' + "x" * (n - 4) + '"]', 1, WRITER),
+        lambda db, n: db.error("shard_release", "s", EXECUTOR, '["' + "x" * (n - 4) + '"]'),
 }
 
 
 def probed(rows: dict[str, Probe]) -> list[tuple[str, str]]:
-    """Each engine with the rows that apply to it. In the SQL edition only the server's stack
-    limits nesting."""
+    """Each engine with the rows that apply to it. The SQL edition leaves the limits of JSON to the
+    server. PL/pgSQL copies an array argument, so the largest batch exceeds the memory cap there."""
     others = {"sqlite": "PostgreSQL", "postgresql": "SQLite",
-              "sql": "SQLite|[Ss]hard|Homes|record lock|nesting"}
+              "sql": "SQLite|[Ss]hard|Homes|record lock|JSON|Bytes in a batch"}
     return [(engine, row) for engine in others for row in rows
             if not re.search(others[engine], row)]
 
