@@ -48,6 +48,11 @@ def superseded_session(scene):
     assert scene.content() == STORED
 
 
+def replace(trigger):
+    return ("CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'"
+            f"; CREATE OR REPLACE TRIGGER {trigger} EXECUTE FUNCTION nothing()")
+
+
 REFUSED = [
     ("ZF005", UPDATE), ("ZF005", INSERT), ("ZF005", "DELETE FROM job WHERE id = {key}"),
     ("ZF005", "INSERT INTO job VALUES ({key}, 1, '') ON CONFLICT (id, part) DO UPDATE SET v = ''"),
@@ -76,10 +81,8 @@ REFUSED = [
     ("42501", "SELECT setval('fence_internal.term_began', 1)"),
     ("42501", "CREATE TEMP TABLE t(); CREATE TRIGGER t AFTER INSERT ON t FOR EACH ROW"
               " EXECUTE FUNCTION fence_internal.check_at_commit()"),
-    ("0A000", "CREATE OR REPLACE CONSTRAINT TRIGGER fence_update AFTER UPDATE ON job FOR EACH ROW"
-              " EXECUTE FUNCTION suppress_redundant_updates_trigger()"),
-    ("42710", "CREATE OR REPLACE TRIGGER fence_update AFTER UPDATE ON job"
-              " EXECUTE FUNCTION suppress_redundant_updates_trigger()"),
+    ("42501", replace("fence_truncate BEFORE TRUNCATE ON job") + "; TRUNCATE job"),
+    ("42501", replace("fence_truncate BEFORE TRUNCATE ON first") + "; TRUNCATE first"),
     ("42501", "SET session_replication_role = replica"),
     ("42501", "SET role = installer"),
 ]
@@ -89,6 +92,16 @@ def test_plain_sql_is_refused(scene, old):
     found = [(scene.run(old, "BEGIN", statement), statement, old.rollback())[:2]
              for _, statement in REFUSED]
     assert found == REFUSED
+
+
+def test_the_doctor_reports_the_trigger_privilege_granted_again(scene):
+    doctor = "SELECT problem, repair FROM fence.fence_doctor() WHERE object = 'table public.job'"
+    scene.installer.execute("GRANT ALL ON job TO PUBLIC")
+    assert scene.run(scene.connect(), replace("fence_update AFTER UPDATE ON job")) == "42710"
+    (problem, repair), = scene.installer.execute(doctor).fetchall()
+    assert "TRIGGER privilege" in problem
+    scene.installer.execute(repair)
+    assert scene.installer.execute(doctor).fetchall() == []
 
 
 @pytest.mark.parametrize("table, row, code", [

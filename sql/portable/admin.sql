@@ -84,6 +84,8 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   WHERE g.tgenabled IS DISTINCT FROM 'A'
   UNION ALL SELECT 'error', 'table ' || p.relation, 'protection is incomplete because ' || fence_internal.table_fault(p.relation), '-- undo that change'
   FROM protected AS p WHERE fence_internal.table_fault(p.relation) IS NOT NULL
+  UNION ALL SELECT DISTINCT 'warning', 'table ' || p.relation, 'a role with the TRIGGER privilege can replace fence_truncate', p.repair
+  FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
   UNION ALL SELECT 'warning', 'table ' || p.relation, 'protected table was dropped', format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
   FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
   UNION ALL SELECT 'error', 'database', 'database was restored, copied or upgraded and has not been adopted', 'SELECT fence.fence_adopt()'

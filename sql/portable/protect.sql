@@ -158,6 +158,12 @@ BEGIN
     EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%s); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', one.definition,
       (SELECT string_agg(quote_literal(argument), ', ') FROM unnest(ARRAY[namespace, coalesce(key, '')] || names) AS argument), one.target, one.name);
   END LOOP;
+  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
+  FOR one IN SELECT c.oid::regclass AS target, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
+    FROM fence_internal.tree(relation) AS c, aclexplode(c.relacl) AS a WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
+  LOOP
+    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', one.target, one.role);
+  END LOOP;
   PERFORM fence_internal.register(relation);
 END $$;
 
