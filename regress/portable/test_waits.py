@@ -25,9 +25,8 @@ def start_waiting(scene, connection, *statements, epoch=1):
     return call
 
 
-def advisory_locks(scene, connection):
-    return scene.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND locktype = 'advisory'",
-                     connection.info.backend_pid)
+def advisory_locks(scene, pid):
+    return scene.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND locktype = 'advisory'", pid)
 
 
 @pytest.fixture(name="stall")
@@ -83,6 +82,8 @@ def test_an_old_snapshot_gets_no_claim_and_no_yes_from_fence_check(scene, level)
     check = "SELECT fence.fence_check({owner})"
     assert scene.run(scene.connect(), f"BEGIN ISOLATION LEVEL {level}", check, "COMMIT") is None
     for call, epoch, code in ((check, 1, "40001"), (CLAIM, 2, "ZF012"), (CLAIM, 3, "ZF012"),
+                              ("SELECT fence.fence_drain({owner}, 0)", 1, "40001"),
+                              ("SELECT fence.fence_release({owner})", 2, "40001"),
                               ("SELECT fence.fence_acquire('n', {key})", 1, "ZF012"),
                               ("SELECT fence.fenced_delete({owner})", 1, "ZF012")):
         scene.key += "+"
@@ -119,6 +120,17 @@ def test_whoever_waits_evicts_an_idle_claimant(scene, call):
     pid = session(scene, "BEGIN", CLAIM, epoch=2).info.backend_pid
     assert scene.run(scene.connect(), call) is None
     wait_until(lambda: not scene.is_alive(pid))
+
+
+@pytest.mark.parametrize("level", LEVELS)
+def test_a_superseded_commit_neither_waits_for_a_later_claim_nor_evicts_it(scene, level):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    old = session(scene, f"BEGIN ISOLATION LEVEL {level}", APPEND)
+    scene.claim(2)
+    new = session(scene, "BEGIN", CLAIM, epoch=3)
+    assert scene.run(old, "COMMIT") == ("ZF001" if level == LEVELS[0] else "40001")
+    new.execute("COMMIT")
 
 
 def test_a_claimant_that_keeps_working_is_not_evicted(scene):
@@ -159,7 +171,7 @@ def test_fence_evict_ends_only_the_idle_holders_of_its_key(scene):
     scene.claim(2)
     assert Background(evict, scene, 1, scene.connect()).get() == "ZF001"
     assert evict(scene, 2, scene.connect()) == 1
-    assert [scene.is_alive(pid) for pid in pids] == [False, True, True]
+    assert [advisory_locks(scene, pid) > 0 for pid in pids] == [False, True, True]
     busy.cancel()
     assert sleep.get() == "57014"
 
@@ -203,7 +215,7 @@ def test_a_claim_that_stops_waiting_leaves_no_lock_and_no_setting(scene, how, co
     else:
         assert scene.run(rival, f"SET {how} = 50", CLAIM, epoch=3) == code
     rival.execute("ROLLBACK TO s")
-    assert advisory_locks(scene, rival) == 0
+    assert advisory_locks(scene, rival.info.backend_pid) == 0
     call = start_waiting(scene, rival, "SET lock_timeout = '1min'", CLAIM, epoch=3)
     new.commit()
     assert call.get() is None

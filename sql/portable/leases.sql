@@ -144,6 +144,7 @@ BEGIN
   LOOP
     r := fence_internal.read_record(me);
     IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
+      PERFORM fence_internal.check_snapshot(me);
       RETURN false;
     ELSIF r.site = fence_internal.site() THEN
       -- In one statement, or the commit would first take the shared lock, and two releases could deadlock.

@@ -56,7 +56,8 @@ BEGIN
   END LOOP;
 END $$;
 
--- Evicts the key's holders, waiting for those that are idle but not yet due. Returns their number.
+-- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
+-- released their locks. Returns their number.
 CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   began timestamptz := clock_timestamp();
@@ -65,11 +66,11 @@ DECLARE
   round record;
 BEGIN
   LOOP
-    pids := ARRAY(SELECT h.pid FROM fence_internal.holders(me) AS h WHERE h.pid <> ALL (ended));
+    pids := ARRAY(SELECT h.pid FROM fence_internal.holders(me) AS h);
     EXIT WHEN pids = '{}';
-    round := fence_internal.evict(pids);
+    round := fence_internal.evict(ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
     ended := ended || round.evicted;
-    EXIT WHEN round.due_ms IS NULL OR fence_internal.ms_since(began) > fence_internal.setting_ms('evict_after') + 300;
+    EXIT WHEN round.due_ms IS NULL AND NOT pids && ended OR fence_internal.ms_since(began) > fence_internal.setting_ms('evict_after') + 300;
     PERFORM pg_sleep(0.01);
   END LOOP;
   RETURN cardinality(ended);

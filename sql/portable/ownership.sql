@@ -135,6 +135,7 @@ BEGIN
     ;
     PERFORM fence_internal.check_owner(me);  -- layer: commit_check
     EXIT WHEN locked;
+    PERFORM fence_internal.check_snapshot(me);
   END LOOP;
   -- An old snapshot still shows the superseded record, but locking that row raises 40001.
   IF NOT fence_internal.reads_latest() THEN
@@ -205,7 +206,8 @@ DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
   began timestamptz := clock_timestamp();
 BEGIN
-  PERFORM fence_internal.require(timeout_ms >= 0, @bad_timeout, me.ns, me.key), fence_internal.admit(me, 'own'), fence_internal.check_owner(me);
+  PERFORM fence_internal.require(timeout_ms >= 0, @bad_timeout, me.ns, me.key), fence_internal.admit(me, 'own'),
+    fence_internal.check_owner(me), fence_internal.check_snapshot(me);
   WHILE EXISTS (SELECT FROM fence_internal.holders(me) AS h WHERE h.id <> fence_internal.holder_lock(me.ns, me.key, me.epoch)) LOOP
     IF fence_internal.ms_since(began) >= timeout_ms THEN
       RETURN false;
