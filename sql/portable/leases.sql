@@ -53,6 +53,7 @@ DECLARE
   minted text := gen_random_uuid();
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, minted);
   began timestamptz := clock_timestamp();
+  told timestamptz := began;
   free_since timestamptz;
   patience_ms bigint;
   r fence_internal.record;
@@ -85,10 +86,17 @@ BEGIN
     ELSIF ticket IS NULL THEN
       ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
       PERFORM pg_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+    ELSIF fence_internal.ms_since(told) >= 1000 THEN
+      -- Only a failed send tells a function that its client has gone. Such a waiter would keep the key idle for a whole lease.
+      RAISE NOTICE 'fence_acquire is waiting for the key';
+      told := clock_timestamp();
     END IF;
     -- Nothing can wake a function, so it polls, less often the longer it has waited.
     PERFORM pg_sleep(least(greatest(left_ms, 2), patience_ms, 2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
   END LOOP;
+  IF ticket IS NOT NULL THEN
+    RAISE NOTICE 'fence_acquire has finished waiting for the key';
+  END IF;
 
   r := fence_internal.read_record(me);
   IF r.epoch IS NOT NULL THEN
