@@ -155,12 +155,12 @@ class Owner {
   /** @param {number} end */
   async #tryAcquire(end) {
     const session = this.#session;
-    let granted = null;
+    let granted = null, wait = 0;
     try {
       await session.open();
       const sent = now();
       // A wait inside SQLite would block the event loop.
-      const wait = session.sqlite ? 0 : Math.ceil(Math.min(Math.max(end - sent, 0), DAY));
+      wait = session.sqlite ? 0 : Math.ceil(Math.min(Math.max(end - sent, 0), DAY));
       const values = [this.#namespace, this.#key, this.#lease, wait];
       granted = JSON.parse((await session.run(SQL.acquire, values)).rows[0][0]);
       this.#epoch = BigInt(granted.epoch);
@@ -171,9 +171,11 @@ class Owner {
       else await this.#renew(session);  // the lease began at an unknown moment of the wait
       return true;
     } catch (/** @type {any} */ error) {
-      // 57014 and 55P03 are the server's statement_timeout and lock_timeout.
+      // 57014 and 55P03 are the server's statement_timeout and lock_timeout. If one ends the last
+      // wait, a call that does not wait gives the answer.
+      if (wait && ['57014', '55P03'].includes(error?.code)) return false;
       const passing = error instanceof Contended || error instanceof ConnectionLost || isBusy(error)
-        || granted && error instanceof Refused || ['57014', '55P03'].includes(error?.code);
+        || granted && error instanceof Refused;
       if (passing && now() < end) return false;
       throw error instanceof Unconfirmed ? new UnknownOutcome(error.message) : error;
     }

@@ -99,10 +99,12 @@ class Lease:
             else:  # the lease began at an unknown moment of the wait
                 await self._renew(self._session, me)
         except Exception as error:
-            # 57014 and 55P03 are the server's statement_timeout and lock_timeout.
+            # 57014 and 55P03 are the server's statement_timeout and lock_timeout. If one ends the
+            # last wait, a call that does not wait gives the answer.
+            if wait and getattr(error, "sqlstate", "") in ("57014", "55P03"):
+                return False
             if now() < end and (isinstance(error, (Contended, ConnectionLost))
                                 or owner and isinstance(error, Refused)
-                                or getattr(error, "sqlstate", "") in ("57014", "55P03")
                                 or self._session.sqlite and "is locked" in str(error)):
                 return False
             if isinstance(error, Unconfirmed):
