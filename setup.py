@@ -1,4 +1,4 @@
-"""Adds the SQLite extension to the Python package, which pyproject.toml describes."""
+"""Adds the SQLite extension and the SQL edition to the package that pyproject.toml describes."""
 import os
 import shutil
 import subprocess
@@ -13,8 +13,8 @@ class BuildWithExtension(build_py):  # type: ignore[misc]
     def run(self) -> None:
         super().run()
         if not shutil.which("sh") and os.environ.get("FENCE_SQLITE") != "yes":
-            print("fencedb: warning: installing for PostgreSQL only, because sh was not found",
-                  file=sys.stderr)
+            print("fencedb: warning: installing for PostgreSQL only and without the SQL edition,"
+                  " because sh was not found", file=sys.stderr)
             return
         folder = (self.get_package_dir("fencedb") if self.editable_mode
                   else os.path.join(self.build_lib, "fencedb"))

@@ -23,6 +23,11 @@ $(BUILD)/obj/client/%.o: %.cc Makefile
 	@mkdir -p $(@D)
 	$(CXX) $(COMMON) $(CLIENT_INCLUDES) $(EXTRA_CXXFLAGS) -c $< -o $@
 
+$(BUILD)/obj/client/client/cli/install.o: $(BUILD)/obj/fence.sql.inc
+$(BUILD)/obj/fence.sql.inc: $(BUILD)/fence.sql
+	@mkdir -p $(@D)
+	{ printf 'R"fence.sql('; cat $<; echo ')fence.sql"'; } > $@
+
 $(CLIENT)/libfence_client.a: $(CLIENT_OBJ)
 	@mkdir -p $(@D)
 	rm -f $@
@@ -66,6 +71,7 @@ install-client: client-built
 	install -D $(CLIENT)/fence $(DESTDIR)$(PREFIX)/bin/fence
 	install -D -m 644 $(CLIENT)/fence.1 $(DESTDIR)$(PREFIX)/share/man/man1/fence.1
 	install -D -m 644 $(CLIENT)/fence.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/fence
+	install -D -m 644 $(BUILD)/fence.sql $(DESTDIR)$(PREFIX)/share/fence/fence.sql
 	install -d $(DESTDIR)$(LIBDIR)/pkgconfig $(CMAKE_DIR)
 	$(call fill,fence-client.pc,$(INCLUDEDIR),$(LIBDIR)) > $(DESTDIR)$(LIBDIR)/pkgconfig/fence-client.pc
 	$(call fill,FenceConfig.cmake,$(INCLUDEDIR),$(LIBDIR)) > $(CMAKE_DIR)/FenceConfig.cmake
@@ -74,14 +80,15 @@ install-client: client-built
 uninstall-client:
 	rm -f $(CLIENT_HEADERS:client/include/%=$(DESTDIR)$(INCLUDEDIR)/%) \
 	  $(addprefix $(DESTDIR)$(LIBDIR)/,libfence_client.a libfence_client.so $(SONAME) pkgconfig/fence-client.pc) \
-	  $(addprefix $(DESTDIR)$(PREFIX)/,bin/fence share/man/man1/fence.1 share/bash-completion/completions/fence) \
+	  $(addprefix $(DESTDIR)$(PREFIX)/,bin/fence share/man/man1/fence.1 share/bash-completion/completions/fence \
+	    share/fence/fence.sql) \
 	  $(CMAKE_DIR)/FenceConfig.cmake $(CMAKE_DIR)/FenceConfigVersion.cmake
 
 # The Python and Node packages as they are once installed, for the tests and the benchmark.
 clients: $(BUILD)/python-package/fencedb $(if $(wildcard client/node),$(BUILD)/node-package/fencedb)
 $(BUILD)/python-package/fencedb: $(wildcard client/python/fencedb/*.*)
 $(BUILD)/node-package/fencedb: $(wildcard client/node/*.*)
-$(BUILD)/python-package/fencedb $(BUILD)/node-package/fencedb: $(BUILD)/sqlite/fence.so
-	rm -rf $@ && mkdir -p $@ && cp $(filter-out client/%/fence.so,$^) $@
+$(BUILD)/python-package/fencedb $(BUILD)/node-package/fencedb: $(BUILD)/sqlite/fence.so $(BUILD)/fence.sql
+	rm -rf $@ && mkdir -p $@ && cp $(filter-out client/%/fence.so client/%/fence.sql,$^) $@
 
 .PHONY: client client-built clients examples install-client uninstall-client

@@ -138,7 +138,7 @@ check-mutations: built
 TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES)
 TIDY_FLAGS_PG = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I. \
   -isystem $(shell $(PG_CONFIG) --includedir-server)
-check-tidy: $(SQL)
+check-tidy: $(SQL) $(BUILD)/obj/fence.sql.inc
 	@scripts/deps check
 	@$(call pytest,tidy) -n 0 --timeout=0 regress/support/test_tidy.py
 

@@ -131,6 +131,18 @@ int64_t Arguments::number(const std::string& flag, int64_t otherwise, int64_t le
                    : otherwise;
 }
 
+std::string Arguments::choice(const std::string& flag, const std::string& usual,
+                              const std::string& other) const {
+  if (!has(flag)) {
+    return usual;
+  }
+  const auto& [typed, text] = given_.at(flag);
+  if (text != usual && text != other) {
+    reject(typed + " must be " + usual + " or " + other + ", not \"" + text + "\"");
+  }
+  return text;
+}
+
 std::optional<Duration> Arguments::duration(const std::string& flag, Duration least, Bare bare,
                                             std::chrono::hours most) const {
   if (!has(flag)) {

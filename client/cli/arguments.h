@@ -27,6 +27,9 @@ class Arguments {
   bool has(const std::string& flag) const { return given_.count(flag) > 0; }
   int64_t number(const std::string& flag, int64_t otherwise, int64_t least = 0,
                  int64_t most = INT64_MAX) const;
+  // The first of the two if the flag is not given.
+  std::string choice(const std::string& flag, const std::string& usual,
+                     const std::string& other) const;
   // A number with a unit (ms, s, m, h). None if the flag is not given.
   std::optional<Duration> duration(const std::string& flag, Duration least,
                                    Bare bare = Bare::milliseconds,

@@ -55,8 +55,10 @@ const std::vector<Command> commands = {
      "Use it only when the original database is permanently out of service, and confirm that with "
      "--yes. Otherwise each key would have an owner in both databases. Afterwards, each key must "
      "be claimed at a higher epoch. PostgreSQL only."},
-    {"install", "", "", install, "install Fence in a database",
-     "On PostgreSQL, runs CREATE EXTENSION, which requires a superuser. On SQLite, creates the "
+    {"install", "", "e", install, "install Fence in a database",
+     "On PostgreSQL, runs CREATE EXTENSION, which requires a superuser and the extension's files "
+     "on the server. With --edition sql, installs the SQL edition instead, which requires only "
+     "the CREATE privilege on the database. On SQLite, creates the "
      "file if needed, sets WAL mode, and installs or upgrades Fence's tables. It is safe to run "
      "again."},
     {"demo", "", "", demo, "show how a paused owner's write is refused",
@@ -82,6 +84,7 @@ const std::vector<Flag> flags = {
     {"wait", 'w', "TIME", "maximum time to wait for the key (default: no limit)", "run"},
     {"no-wait", 'N', "", "exit with status 5 if the key is busy"},
     {"yes", 'y', "", "confirm that the original database is out of service"},
+    {"edition", 'e', "NAME", "extension, or sql for managed PostgreSQL (default: extension)"},
     {"help", 'h', "", "show help for a command"},
     {"version", 'V', "", "print the version"},
 };

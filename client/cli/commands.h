@@ -52,6 +52,7 @@ Exit claim(const Arguments& arguments);
 Exit drain(const Arguments& arguments);
 Exit evict(const Arguments& arguments);
 Exit adopt(const Arguments& arguments);
+// install.cc
 Exit install(const Arguments& arguments);
 // run.cc. Returns the status of the command, which need not be an enumerator.
 Exit run_command(const Arguments& arguments);

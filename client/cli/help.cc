@@ -83,8 +83,8 @@ std::string for_bash() {
          cases +
          "    esac\n"
          "  done\n"
-         "  case ${COMP_WORDS[COMP_CWORD - 1]} in -d | --url) offered='sqlite: postgresql://' ;; "
-         "esac\n"
+         "  case ${COMP_WORDS[COMP_CWORD - 1]} in -d | --url) offered='sqlite: postgresql://' ;;\n"
+         "    -e | --edition) offered='extension sql' ;; esac\n"
          "  COMPREPLY=($(compgen -W \"$offered\" -- \"${COMP_WORDS[COMP_CWORD]}\"))\n"
          "}\n"
          "complete -o default -F _fence fence\n";
@@ -93,7 +93,8 @@ std::string for_bash() {
 std::string for_fish() {
   std::ostringstream script;
   script << "complete -c fence -f\n"
-         << "complete -c fence -n '__fish_seen_subcommand_from completion' -a '" << shells << "'\n";
+         << "complete -c fence -n '__fish_seen_subcommand_from completion' -a '" << shells << "'\n"
+         << "complete -c fence -l edition -xa 'extension sql'\n";
   for (const Command& command : commands) {
     script << "complete -c fence -f -n __fish_use_subcommand -a " << command.name << " -d \""
            << command.summary << "\"\n";

@@ -109,9 +109,11 @@ Exit top(const Arguments& arguments) {
   for (int64_t left = arguments.number("count", INT64_MAX, 1); left > 0; --left) {
     std::string picture;
     try {
-      const Report report = {views.owners(),      views.leases(),  views.executors(),
-                             views.delegations(), views.waiters(), views.holders(),
-                             views.refusals()};
+      const Report report =
+          views.is_sql_edition()
+              ? Report{views.owners(), views.leases(), views.holders()}
+              : Report{views.owners(),  views.leases(),  views.executors(), views.delegations(),
+                       views.waiters(), views.holders(), views.refusals()};
       if (screen) {
         picture = fitted(report, arguments);
       } else {

@@ -3,6 +3,8 @@
 #include <cstdio>
 
 #include "client/cli/report.h"
+#include "client/src/edition.h"
+#include "client/src/failure.h"
 
 namespace fence::cli {
 
@@ -33,10 +35,10 @@ std::string hint_for(const std::string& state) {
   constexpr const char* unwritable =
       "make the file and its directory writable; in WAL mode, SQLite needs this even to read";
   static const std::map<std::string, std::string> hints = {
-      {"3F000", "run `fence install`"},
+      {"3F000", how_to_install},
       {"42501",
        "grant access with fence.fence_grant_reader(role) to inspect keys or "
-       "fence.fence_grant_writer(role) to claim them; run verify, doctor, adopt and install as an "
+       "fence.fence_grant_writer(role) to claim them; run verify, doctor and adopt as an "
        "administrator"},
       {"42883", "if the extension is out of date, run ALTER EXTENSION fence UPDATE"},
       {"5", "run `fence holders` to find the process that holds the write lock"},
@@ -49,7 +51,8 @@ std::string hint_for(const std::string& state) {
 Exit complain(const Error& error, const Arguments& arguments) {
   const Detail& detail = error.detail();
   const auto known = [](const std::string& text) { return text.empty() ? Value() : text; };
-  const std::string message = printable(error.what()) + hint_for(detail.state);
+  const bool has_advice = detail.state == "42501" && problem_of(error) != error.what();
+  const std::string message = printable(error.what()) + (has_advice ? "" : hint_for(detail.state));
   const std::string json = json_line({"error", "state", "message", "stored_epoch", "stored_writer"},
                                      {to_string(error.kind()), known(detail.state), message,
                                       detail.stored_epoch, known(detail.stored_writer)});

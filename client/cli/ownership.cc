@@ -87,10 +87,4 @@ Exit adopt(const Arguments& arguments) {
   return show_answer(arguments, {"was_copy", "generation"}, {is_copy, generation.value()});
 }
 
-Exit install(const Arguments& arguments) {
-  Options options;
-  options.install = true;
-  return show({describe(arguments.open(options))}, arguments);
-}
-
 }  // namespace fence::cli

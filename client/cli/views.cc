@@ -1,5 +1,7 @@
 #include "client/cli/views.h"
 
+#include "client/src/edition.h"
+
 namespace fence::cli {
 
 namespace {
@@ -15,26 +17,29 @@ std::string in_utc(const std::string& column) {
 Json capabilities(const Database& database) {
   const bool sqlite = database.engine() == Engine::sqlite;
   Json able;
-  if (sqlite || !database.read("SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'fence'")
-                     .rows.empty()) {
+  if (sqlite || !database.read(find_edition).value().is_null()) {
     able = Json::parse(
         database.read("SELECT " + database.qualified("fence_capabilities()")).value().text());
   }
   if (able.is_null() ||
       (sqlite &&
        database.read("SELECT 1 FROM sqlite_schema WHERE name = 'fence_control_v1'").rows.empty())) {
-    throw ProgrammingError("Fence is not installed in this database; hint: run `fence install`");
+    throw ProgrammingError(std::string("Fence is not installed in this database; hint: ") +
+                           (sqlite ? "run `fence install`" : how_to_install));
   }
   return able;
 }
 
 Section describe(const Database& database) {
   const Json able = capabilities(database);
-  const Values row = {able["engine"].text(), able["engine_version"].text(),
-                      able["fence_version"].text(), able["fencing"].is_true(),
-                      able["reason"].is_null() ? Value() : able["reason"].text()};
+  const Values row = {able["engine"].text(),
+                      able["engine_version"].text(),
+                      able["fence_version"].text(),
+                      able["fencing"].is_true(),
+                      able["reason"].is_null() ? Value() : able["reason"].text(),
+                      able["edition"].text() == "sql" ? "sql" : "extension"};
   return {"database",
-          {{"engine", "engine_version", "fence_version", "fencing", "reason"}, {row}},
+          {{"engine", "engine_version", "fence_version", "fencing", "reason", "edition"}, {row}},
           Section::Form::record};
 }
 

@@ -18,6 +18,9 @@ class Views {
   const Database& database() const noexcept { return database_; }
   const Section& description() const noexcept { return description_; }
 
+  // The SQL edition has no shards, record locks or record of refusals.
+  bool is_sql_edition() const { return description_.result.rows[0].back().text() == "sql"; }
+
   Section keys() const;
   Section owners() const;
   // Empty if the database's schema is older than leases.

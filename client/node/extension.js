@@ -1,10 +1,19 @@
 'use strict';
-// The SQLite extension that ships in the package.
-const { existsSync } = require('node:fs');
+// What ships in the package: the SQLite extension, and the SQL edition for PostgreSQL.
+const { existsSync, readFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { SetupError } = require('./errors');
 
 const SUFFIX = { darwin: '.dylib', win32: '.dll' }[String(process.platform)] ?? '.so';
+
+function sqlEdition() {
+  const path = join(__dirname, 'fence.sql');
+  if (!existsSync(path)) {
+    throw new SetupError('fencedb was installed without the SQL edition; reinstall fencedb with'
+      + ' its install script where sh and awk are available');
+  }
+  return readFileSync(path, 'utf8');
+}
 
 function loadablePath() {
   const path = join(__dirname, `fence${SUFFIX}`);
@@ -48,4 +57,4 @@ function load(db) {
   }
 }
 
-module.exports = { load, loadablePath };
+module.exports = { load, loadablePath, sqlEdition };

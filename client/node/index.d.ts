@@ -28,6 +28,13 @@ export interface Entry {
 }
 
 /**
+ * Returns the one SQL statement that installs the SQL edition in a PostgreSQL database. Execute it
+ * without parameters.
+ * @throws {SetupError} if the package has none.
+ */
+export function sqlEdition(): string;
+
+/**
  * Returns the path of the SQLite extension.
  * @throws {SetupError} if the package has none.
  */

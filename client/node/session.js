@@ -41,7 +41,8 @@ const types = { getTypeParser: () => String };
 const INSTALL = 'install the server package postgresql-MAJOR-fence';
 /** @type {Record<string, string>} */
 const SETUP = {
-  '3F000': `Fence is not in this database; ${INSTALL}, then run CREATE EXTENSION fence`,
+  '3F000': `Fence is not in this database; ${INSTALL}, then run CREATE EXTENSION fence;`
+    + " or, on a managed server, execute the SQL that fencedb's sqlEdition() returns",
   42883: `this database does not have Fence 0.2 or later; ${INSTALL}, then run`
     + ' ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)',
   '58P01': `the server cannot find Fence's library; ${INSTALL}`,

@@ -1,5 +1,7 @@
 #include "fence/database.h"
 
+#include "client/src/edition.h"
+#include "client/src/failure.h"
 #include "client/src/json.h"
 #include "client/src/pool.h"
 
@@ -16,9 +18,22 @@ void install(Pool* pool) {
   }
   try {
     pool->run({"CREATE EXTENSION IF NOT EXISTS fence", {}}, Effect::commits);
-  } catch (const DatabaseError& error) {
-    if (error.detail().state != "23505") {  // another process did the same meanwhile
+  } catch (const Error& error) {
+    const std::string& state = error.detail().state;
+    if (state == "23505") {  // another process did the same meanwhile
+      return;
+    }
+    // The server has no control file, the server has no library, or the role is no superuser.
+    if (state != "0A000" && state != "58P01" && state != "42501") {
       throw;
+    }
+    if (pool->run({find_edition, {}}, Effect::none).value().is_null()) {
+      Error(error.kind(),
+            problem_of(error) +
+                "; hint: the extension needs its files on the server and a superuser; without "
+                "them, install the SQL edition with `fence install --edition sql`",
+            error.detail())
+          .raise();
     }
   }
 }
@@ -41,9 +56,7 @@ void require_ability(Pool* pool) {
     }
   } catch (const ProgrammingError& error) {
     if (error.detail().state == "3F000") {
-      reason =
-          "Fence is not installed; hint: run CREATE EXTENSION fence or `fence install` as a "
-          "superuser";
+      reason = std::string("Fence is not installed; hint: ") + how_to_install;
     } else if (error.detail().state == "42501") {
       reason =
           "permission denied for this role; hint: ask an administrator to call "

@@ -28,6 +28,7 @@ enum class Trace { sending, answered };
 struct Options {
   // Put Fence into the database where it is missing: CREATE EXTENSION (for superusers); on SQLite
   // the file is made, set to WAL, and fence_install() is called, which upgrades an older format.
+  // `fence install --edition sql` installs the SQL edition, which this option leaves in place.
   bool install = false;
   // For one round trip, lock waits included: 1 ms to 24 h. Keep it above fence.commit_wait.
   Duration timeout{30000};

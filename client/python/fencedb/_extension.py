@@ -1,4 +1,4 @@
-"""The SQLite extension that ships in the package."""
+"""What ships in the package: the SQLite extension, and the SQL edition for PostgreSQL."""
 from __future__ import annotations
 
 import sys
@@ -11,6 +11,16 @@ if TYPE_CHECKING:  # a Python without sqlite3 can still use PostgreSQL
     import sqlite3
 
 SUFFIX = {"darwin": ".dylib", "win32": ".dll"}.get(sys.platform, ".so")
+
+
+def sql_edition() -> str:
+    """Returns the one SQL statement that installs the SQL edition in a PostgreSQL database. Execute
+    it without parameters. Raises SetupError if the package has none."""
+    path = Path(__file__).with_name("fence.sql")
+    if not path.exists():
+        raise SetupError("fencedb was installed without the SQL edition; reinstall fencedb where"
+                         " sh and awk are available")
+    return path.read_text(encoding="ascii")
 
 
 def loadable_path() -> str:

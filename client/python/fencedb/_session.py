@@ -33,7 +33,8 @@ ON_POSTGRESQL[READ] = (
 
 INSTALL = "install the server package postgresql-MAJOR-fence"
 SETUP = {
-    "3F000": f"Fence is not in this database; {INSTALL}, then run CREATE EXTENSION fence",
+    "3F000": f"Fence is not in this database; {INSTALL}, then run CREATE EXTENSION fence;"
+             " or, on a managed server, execute the SQL that fencedb.sql_edition() returns",
     "42883": f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
              " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)",
     "58P01": f"the server cannot find Fence's library; {INSTALL}",
