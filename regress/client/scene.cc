@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 
 #include <filesystem>
+#include <fstream>
 #include <thread>
 
 namespace fence::test {
@@ -90,12 +91,28 @@ int Proxy::order(const std::string& line) {
 
 namespace {
 
+const char* sql_edition() { return getenv("FENCE_SQL_EDITION"); }
+
+// On the SQL edition, PGUSER is the application's role.
+std::string as_administrator(const std::string& url) {
+  return sql_edition() == nullptr ? url : url + "?user=installer";
+}
+
+void install_sql_edition(const std::string& url) {
+  std::string script;
+  std::getline(std::ifstream(sql_edition()), script, '\0');
+  const Database installer = Database::open(as_administrator(url), Fencing::unfenced);
+  installer.query(script);
+  installer.query("SELECT fence.fence_grant_writer('app')");
+  installer.query("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO app");
+}
+
 const Database& server() {
   static const Database database = [] {
     if (Value(getenv("PGHOST")).text().find("/fence-p") == std::string::npos) {
       throw std::runtime_error("these tests need a throw-away server: make check-client");
     }
-    Database opened = Database::open("postgresql:///postgres", Fencing::unfenced);
+    Database opened = Database::open("postgresql://postgres@/postgres", Fencing::unfenced);
     opened.query("CREATE EXTENSION IF NOT EXISTS pg_stat_statements");
     return opened;
   }();
@@ -125,17 +142,23 @@ std::string Scene::make_empty() {
     std::fclose(std::fopen((made_.back() + "/db").c_str(), "w"));
     return "sqlite:" + made_.back() + "/db";
   }
-  server().query("CREATE DATABASE " + made_.emplace_back(name));
+  server().query("CREATE DATABASE " + made_.emplace_back(name) +
+                 (sql_edition() == nullptr ? "" : " OWNER installer"));
   return "postgresql:///" + name;
 }
 
 std::string Scene::make_installed() {
   std::string at = make_empty();
+  if (sql_edition() != nullptr) {
+    install_sql_edition(at);  // which Options::install must then accept
+  }
   Options options;
   options.install = true;
   Database::open(at, Fencing::required, options);
   return at;
 }
+
+Database Scene::other() const { return Database::open(as_administrator(url), Fencing::required); }
 
 void Scene::Tap::see(Trace moment, std::string_view sql) {
   if (moment == Trace::sending) {
@@ -176,8 +199,8 @@ std::string Scene::ask(std::string sql, const Database* by) const {
 
 void Scene::set(const std::string& setting, int value) const {
   const std::string number = std::to_string(value);
-  if (on_sqlite()) {
-    ask("SELECT fence_config('" + setting + "', " + number + ")");
+  if (on_sqlite() || sql_edition() != nullptr) {
+    ask("SELECT @fence_config('" + setting + "', " + number + ")");
   } else {
     ask("ALTER DATABASE " + made_[0] + " SET fence." + setting + " = " + number);
     ask("SET fence." + setting + " = " + number);
@@ -203,8 +226,10 @@ int64_t Scene::statements() const {
     count +=
         sql.find("executor_") == std::string::npos && sql.find("shard_re") == std::string::npos;
   }
-  if (!on_sqlite()) {
+  if (!on_sqlite() && sql_edition() == nullptr) {
     count += std::stoll(ask("SELECT sum(count) FROM @fence_stat WHERE code <> 'ZF021'"));
+  }
+  if (!on_sqlite()) {
     count += server()
                  .query(
                      "SELECT sum(calls) FROM pg_stat_statements JOIN pg_database d ON d.oid = dbid"

@@ -1,4 +1,5 @@
 // A database of its own for each test, on either engine. The server is that of PGHOST.
+// If FENCE_SQL_EDITION names the script, it installs that; see test_client.py.
 #ifndef FENCE_REGRESS_CLIENT_SCENE_H
 #define FENCE_REGRESS_CLIENT_SCENE_H
 
@@ -76,7 +77,7 @@ class Scene : public testing::TestWithParam<Engine> {
   Database watched(Options options = {}, const std::string& at = "");
   std::string through(const Proxy& proxy) const;
   // Another process.
-  Database other() const { return Database::open(url, Fencing::required); }
+  Database other() const;
   // Once, in the thread of a watched Database that gets to a statement with this text.
   void when(Trace moment, const std::string& text, const Action& action);
 

@@ -14,6 +14,7 @@ import pytest
 import variant
 from log_file import new_writer
 from pgserver import url_of
+from places import AND_SQL_EDITION, BOTH_EDITIONS
 from pooler import Pooler
 from program import LONGEST, wait_until
 from shard_database import one
@@ -67,10 +68,12 @@ def on_terminal(line):
     return shown.decode()
 
 
+@AND_SQL_EDITION
 def test_status(owned, engine):
     fence(f"claim other k {2**63 - 1}")
     status = answer("status n")
-    assert (status["database"]["engine"], status["database"]["fencing"]) == (engine, True)
+    assert [status["database"][name] for name in ("engine", "edition", "fencing")] == (
+        ["postgresql", "sql", True] if engine == "sql" else [engine, "extension", True])
     assert status["keys"] == [{
         "namespace": "n", "key": "k", "epoch": "1", "writer": one(owned, "SELECT fence_fingerprint(?)", WRITER),
         "first_idx": "1", "last_idx": "12", "length": 12, "deleted": False}]
@@ -139,6 +142,7 @@ def test_output_ignores_the_settings_of_the_session(owned, server, monkeypatch):
         assert outputs() == usual
 
 
+@AND_SQL_EDITION
 def test_claim_drain_evict(owned, monkeypatch):
     assert "FENCE_WRITER" in fence("drain n k 1", status=2)
     claim = answer("claim n k 2")["claim"]
@@ -152,7 +156,7 @@ def test_claim_drain_evict(owned, monkeypatch):
         assert (refusal["error"], refusal["state"], refusal["stored_epoch"]) == ("refused", "ZF001", "2")
 
 
-@ON_POSTGRESQL
+@BOTH_EDITIONS
 def test_frozen_owner_is_shown_waited_for_and_evicted(owned, monkeypatch):  # pain 51
     owned.rows("BEGIN")
     append(owned, 13, b"late")
@@ -221,6 +225,7 @@ def test_a_timeout_interrupts_the_statement(owned):
     fence("verify")
 
 
+@AND_SQL_EDITION
 def test_tail(owned, start):
     assert fence("tail n k") == "".join(f"{idx}\t1\tentry\n" for idx in range(3, 13))
     fence("tail n missing", status=2)
@@ -283,6 +288,7 @@ def test_install_and_adopt(server, monkeypatch):
     fence("claim n k 1")
 
 
+@AND_SQL_EDITION
 def test_demo_touches_only_what_it_is_given(owned, url, tmp_path, monkeypatch):
     (tmp_path / "temporary").mkdir()
     monkeypatch.setenv("TMPDIR", str(tmp_path / "temporary"))
@@ -359,6 +365,7 @@ def test_manual_and_completion_know_every_command():
 
     assert set(COMMANDS) <= set(offered("")) & set(re.findall(r"^ {7}(\w+)", page.stdout, re.M))
     assert offered("completion", "z") == ["zsh"]
+    assert (offered("install", "--e"), offered("install", "--edition", "s")) == (["--edition"], ["sql"])
     assert (offered("tail", "--f"), offered("status", "--f")) == (["--follow"], [])
 
 

@@ -8,6 +8,7 @@ from pgserver import Server
 from pooler import PORT, Pooler
 from replica import Replica
 from soak_world import Postgresql
+from sql_edition import APP, SqlServer
 
 
 def errors_of(source, *flags):
@@ -43,6 +44,18 @@ def test_behind_a_pooler():  # pains 50, 51
             text=True, capture_output=True, timeout=300, check=False)
         assert said.returncode == 0 and said.stdout.count(" OK ]") > 15, said.stdout
         assert server.sql("SELECT count(*) FROM pg_stat_statements WHERE query ~ '^LISTEN'", "postgres") == "0"
+
+
+def test_on_the_sql_edition_behind_a_pooler():
+    tests = ["Logs.Entries*", "Logs.Values", "Logs.RefusedAppend*", "Logs.RefusedTransaction*", "Logs.OneRefusal*",
+             "Logs.EachStep*", "Logs.RefusedFinish*", "Owners.Writes*", "Owners.RefusedWrite*", "Network.Evicted*"]
+    with SqlServer(conf={"shared_preload_libraries": "pg_stat_statements"}) as server, Pooler(server, 4) as pooler:
+        said = subprocess.run(
+            [variant.built("regress/client"), "--gtest_filter=" + ":".join(f"{test}/postgresql" for test in tests)],
+            env={**server.environment(), "PGHOST": str(pooler.folder), "PGPORT": PORT, "PGUSER": APP,
+                 "FENCE_SQL_EDITION": str(server.script)},
+            cwd=variant.TOP, text=True, capture_output=True, timeout=300, check=False)
+        assert said.returncode == 0 and said.stdout.count(" OK ]") == len(tests), said.stdout
 
 
 def test_failover_while_the_old_primary_still_answers():  # pain 35

@@ -14,11 +14,11 @@ import pytest
 import variant
 from log_file import new_writer
 from pgserver import PORT
+from places import AND_SQL_EDITION, BOTH_EDITIONS
 from program import LONGEST, wait_until
 from shard_database import one
 
 FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
-ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
 ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
 LEASE = "2s"  # expires soon, and is still renewed in time on a busy machine
 # Both write the ids of their two processes to `pids`, and run until the file `go` exists, or
@@ -72,6 +72,7 @@ def assert_succeeds_alone(successor):
     assert (status_of(successor), successor.said()) == (0, "successor 2\n")
 
 
+@AND_SQL_EDITION
 def test_the_command_gets_the_ownership_in_its_environment(run, database, monkeypatch):
     monkeypatch.setenv("FENCE_EPOCH", "of an outer run")
     program = started(run(f"echo $FENCE_NAMESPACE $FENCE_KEY $FENCE_EPOCH $FENCE_WRITER; {LOOP}"))
@@ -92,6 +93,7 @@ def test_exit_status(run):
     fence("run n k --no-wait -- true")
 
 
+@AND_SQL_EDITION
 def test_three_take_turns_and_status_shows_them(run, database):
     first = started(run(f"echo in 1 >> turns; {LOOP}; echo out 1 >> turns"))
     others = []
@@ -111,6 +113,7 @@ def test_three_take_turns_and_status_shows_them(run, database):
     assert not Path("turns.busy").exists()
 
 
+@AND_SQL_EDITION
 def test_a_waiter_that_is_interrupted_leaves_the_queue(run, database):
     first = started(run(LOOP))
     waiter = run("echo ran")
@@ -153,6 +156,7 @@ def test_what_the_command_leaves_behind_ends_before_the_release(run, database):
     assert (status_of(run(STUBBORN, "--lease", LEASE)), survivors()) == (0, [])
 
 
+@AND_SQL_EDITION
 def test_a_takeover_ends_the_command(run, database):
     program = started(run(STUBBORN, "--lease", LEASE))
     database.rows("SELECT oplog_metadata_upsert('n', 'k', 9, ?)", new_writer())
@@ -168,14 +172,15 @@ def test_the_report_of_a_loss_keeps_a_key_with_a_semicolon(run, key):
     assert f'"n/{key}"' in said and "hint" not in said and "latched" not in said.replace(key, "")
 
 
+@AND_SQL_EDITION
 def test_a_takeover_that_only_the_release_finds_is_reported(run):
     assert status_of(run(f"unset FENCE_WRITER; {FENCE} claim n k 9")) == 3
 
 
-@ON_POSTGRESQL
-def test_cut_off_the_command_has_ended_before_another_starts(run, start, server, url):
+@BOTH_EDITIONS
+def test_cut_off_the_command_has_ended_before_another_starts(run, start, place_server, url):
     proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
-                  f"{server.folder}/.s.PGSQL.{PORT}", takes_orders=True)
+                  f"{place_server.folder}/.s.PGSQL.{PORT}", takes_orders=True)
     port = wait_until(proxy.said).strip()
     first = started(run(STUBBORN, "--lease", LEASE, "--url", f"{url}&port={port}"))
     proxy.freeze()  # statements and new connections now hang
@@ -198,6 +203,7 @@ def test_kill_9_ends_the_whole_group(run):
     wait_until(lambda: not survivors())
 
 
+@AND_SQL_EDITION
 def test_stopped_alone_its_command_has_ended_before_another_starts(run, database, engine):
     first = started(run(STUBBORN, "--lease", LEASE))
     # Stopped in the middle of a renewal, it would keep SQLite's write lock.

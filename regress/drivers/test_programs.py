@@ -14,9 +14,12 @@ from pathlib import Path
 
 import pytest
 import variant
+from log_file import new_writer
 from node_modules import node_path
 from pgserver import Server, free_port
+from program import LONGEST, wait_until
 from shard_database import answer, code_of, open_database
+from sql_edition import APP, INSTALLER, SqlServer
 
 HERE = Path(__file__).resolve().parent
 JDBC = Path("/usr/share/java/postgresql.jar")
@@ -24,17 +27,17 @@ JDBC = Path("/usr/share/java/postgresql.jar")
 TEXT = r'{"path": "C:\\café", "quote": "\"it' "'" r's\"\n"}'
 
 
-def python(module, *more):
+def python(module, *more, program=None):
     for name in module, *more:
         if not importlib.util.find_spec(name):
             pytest.skip(f"{name} is not installed; run `scripts/deps drivers`")
-    return [sys.executable, HERE / f"programs/with_{module}.py"]
+    return [sys.executable, HERE / (program or f"programs/with_{module}.py")]
 
 
-def jdbc():
+def jdbc(program="programs/WithJdbc.java"):
     if not (shutil.which("javac") and JDBC.exists()):
         pytest.skip("a JDK or the JDBC driver is not installed; run `scripts/deps drivers`")
-    return ["java", "-cp", JDBC, HERE / "programs/WithJdbc.java"]
+    return ["java", "-cp", JDBC, HERE / program]
 
 
 def node(program):
@@ -88,6 +91,60 @@ def test_postgresql(tcp_server, driver):
         database.rows("SELECT fence_grant_writer('app', 'app')")
         database.rows("GRANT SELECT, UPDATE ON accounts TO app")
         check(command, tcp_server.tcp_variables("app"), database)
+
+
+@pytest.fixture(scope="module", name="managed_server")
+def sql_server_with_a_port():
+    with SqlServer(tcp_port=free_port()) as server:
+        server.set_password(APP)
+        server.set_password(INSTALLER)
+        yield server
+
+
+def migration(driver):
+    if driver == "jdbc":
+        return [*jdbc("edition/Migrate.java"), variant.built("fence.sql")]
+    if driver == "node-postgres":
+        return node("../edition/migrate.js")
+    modules = {"psycopg3": ["psycopg"], "sqlalchemy": ["alembic", "psycopg2"]}.get(driver, [driver])
+    return [*python(*modules, program="edition/migrate.py"), modules[0]]
+
+
+@pytest.mark.parametrize("driver", POSTGRESQL)
+def test_sql_edition(managed_server, driver, start):
+    """A program in edition/ installs it in a transaction that it rolls back, and in one that it
+    commits. Then it appends in autocommit, and loses the key between the row and the commit."""
+    server, owner = managed_server, f"'late', 'k', 1, '{new_writer()}'"
+    server.sql("DROP DATABASE fence WITH (FORCE)", database="postgres")
+    server.create_database(install=False)
+    place = "postgresql", server.dsn(user=INSTALLER)
+    with contextlib.closing(open_database(place)) as database:
+        database.rows("SELECT pg_advisory_lock(1)")
+        program = start(*migration(driver), environment={
+            **server.tcp_variables(INSTALLER), "PYTHONPATH": str(variant.built("python-package")),
+            "PREPARE": "SET LOCAL search_path = mine",
+            "REPORT": "SELECT concat_ws(' ', current_setting('search_path'),"
+                      " to_regnamespace('fence')) AS report",
+            "CLAIM": f"SELECT fence.oplog_metadata_upsert({owner})",
+            "APPEND": f"SELECT fence.fenced_append_text({owner}, 1, ?), pg_advisory_xact_lock(1)"})
+        wait_until(lambda: program.process.poll() is not None
+                   or database.rows("SELECT pid FROM pg_locks WHERE NOT granted"))
+        database.rows("SELECT oplog_metadata_upsert('late', 'k', 2, ?)", new_writer())
+        database.rows("SELECT pg_advisory_unlock(1)")
+        assert program.process.wait(LONGEST) == 0
+        assert program.said().splitlines() == [
+            "mine fence", '"$user", public', "mine fence", '"$user", public fence', "ZF001"]
+
+        make_accounts(database)
+        database.rows("SELECT fence_grant_writer('app', 'app')")
+        database.rows("GRANT SELECT, UPDATE ON accounts TO app")
+        check(POSTGRESQL[driver](), server.tcp_variables(APP), database)
+
+
+def test_the_script_has_nothing_that_a_migration_tool_would_replace():
+    """The parameters of SQLAlchemy and Knex, and the placeholders of Flyway and Liquibase."""
+    script = variant.built("fence.sql").read_text(encoding="ascii")
+    assert re.findall(r".*(?:(?<![:\w]):\w|\\:|\?|\$\{).*", script) == []
 
 
 # In WAL mode better-sqlite3 defaults to synchronous = NORMAL, where a commit is not flushed.

@@ -2,13 +2,19 @@
 'use strict';
 const { once } = require('node:events');
 const Database = require('better-sqlite3');
-const { Owner, Refused, load } = require('fencedb');
+const { Owner, Refused, load, sqlEdition } = require('fencedb');
 const { Client } = require('pg');
 
 const [engine, file, name] = process.argv.slice(2);
 
-function connect() {
+async function connect() {
   if (engine === 'postgresql') return new Client();
+  if (engine === 'sql') {
+    const client = new Client();
+    await client.connect();
+    await client.query(sqlEdition());
+    return client;
+  }
   const db = new Database(file);
   load(db);
   db.exec('SELECT fence_install()');

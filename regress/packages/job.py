@@ -11,6 +11,10 @@ engine, file, name = sys.argv[1:]
 def connect():
     if engine == "postgresql":
         return psycopg.connect("")
+    if engine == "sql":
+        db = psycopg.connect("")
+        db.execute(fencedb.sql_edition())
+        return db
     db = sqlite3.connect(file)
     fencedb.load(db)
     db.execute("SELECT fence_install()").fetchall()

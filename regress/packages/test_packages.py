@@ -93,6 +93,7 @@ def test_the_debian_packages_work_in_an_empty_debian(packages):
     refused = "B  reads the log: 'created' 'shipped'"  # and not 'cancelled'
     assert {f"demo on sqlite: {refused}", f"demo on postgresql: {refused}",
             f"sqlite3 shell: {VERSION}", f"create extension: {VERSION}",
+            f"demo on the SQL edition: {refused}", f"fence.sql: {VERSION}",
             "pkg-config: refused at epoch 1", "files left: 0"} - set(said) == set()
 
 
@@ -177,6 +178,11 @@ def supersede(tool, folder, server, start):
     def job(engine):
         place = folder / "job.db"
         options = {"environment": server.variables(), "takes_orders": True}
+        if engine == "sql":  # the job installs the SQL edition, as a role that is no superuser
+            name = folder.name
+            server.sql(f"CREATE ROLE {name} LOGIN")
+            server.sql(f"CREATE DATABASE {name} OWNER {name}")
+            options["environment"].update(PGUSER=name, PGDATABASE=name)
         first = start(*tool.job, engine, place, "first", **options)
         first.wait_until_it_says("log: first")
         if engine == "sqlite":
@@ -234,6 +240,7 @@ def test_the_package_needs_no_compiler(tool, folder, packages, supersede):
         PATH=path_without(folder, "make", "gmake", "c++", "g++", "cc", "gcc"))
     supersede("sqlite")
     supersede("postgresql")
+    supersede("sql")
 
 
 def test_a_git_url_installs_despite_new_warnings(tool, folder, git_url, supersede):
@@ -241,6 +248,7 @@ def test_a_git_url_installs_despite_new_warnings(tool, folder, git_url, supersed
     shutil.rmtree(folder / "source.git")
     supersede("sqlite")
     supersede("postgresql")
+    supersede("sql")
 
 
 @pytest.mark.parametrize("missing", ["make", "g++", "sqlite3ext.h"])
@@ -252,6 +260,7 @@ def test_without_a_tool_it_warns_and_serves_postgresql(tool, folder, git_url, su
                cwd=folder, **variables)
     assert re.search(f"warning: installing for PostgreSQL only.*{re.escape(missing)} was not", said)
     supersede("postgresql")
+    supersede("sql")
     assert "without its SQLite extension" in run(*tool.job, "sqlite", "job.db", "first", cwd=folder,
                                                  fails=True)
 
@@ -267,3 +276,4 @@ def test_a_fault_fails_the_installation(tool, folder, git_url, variables, messag
 def test_the_extension_can_be_left_out(tool, folder, git_url, supersede):
     run(*tool.install, git_url, cwd=folder, CXXFLAGS="-Dstruct=@", FENCE_SQLITE="no")
     supersede("postgresql")
+    supersede("sql")

@@ -46,6 +46,7 @@ GROUPS = {
         "conformance/test_arguments.py*", "*::test_an_excluded_file_*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
+        "client/*[[]sql[]-]*", "client/test_cli_edition.py*",
         "client/test_cli_memory.py*", "client/test_cli.py::test_modes_of_a_file*",
         "*/test_leases.py::*waits_the_lease_out", "*/test_delegation_lives.py*",
         "*/test_differential.py*", "*/doctor_test.cc*", "*/durability_test.cc*",

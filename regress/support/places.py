@@ -1,4 +1,7 @@
-"""A database of either engine, for the tests that run on both (shard_database.py asks it)."""
+"""A database of either engine, for the tests that run on both (shard_database.py asks it).
+
+A test that also asks for the engine "sql" gets the SQL edition: `place` and `url` as the
+application's role, and `database` as the installer."""
 import contextlib
 import itertools
 
@@ -8,13 +11,21 @@ import variant
 from pgserver import Server, url_of
 from program import Program
 from shard_database import open_database
+from sql_edition import APP, INSTALLER
 
 NUMBERS = itertools.count(1)
+AND_SQL_EDITION = pytest.mark.parametrize("engine", ["sqlite", "postgresql", "sql"], indirect=True)
+BOTH_EDITIONS = pytest.mark.parametrize("engine", ["postgresql", "sql"], indirect=True)
 
 
 @pytest.fixture(name="engine", params=["sqlite", "postgresql"])
 def each_engine(request):
     return request.param
+
+
+@pytest.fixture(name="place_server")
+def server_of_place(engine, request):
+    return request.getfixturevalue("sql_server" if engine == "sql" else "server")
 
 
 @pytest.fixture(name="make_place")
@@ -26,6 +37,10 @@ def make_place_of(engine, tmp_path, request):
             missing = without[engine] if without else None
             if engine == "sqlite":
                 return sqlite_place(tmp_path, missing)
+            if engine == "sql":
+                server = request.getfixturevalue("sql_server")
+                name = opened.enter_context(server.database())
+                return "postgresql", server.dsn(user=APP, dbname=name)
             server = (opened.enter_context(Server(build=variant.pg_build(missing))) if missing
                       else request.getfixturevalue("server"))
             return postgresql_place(server, opened)
@@ -45,7 +60,9 @@ def url_of_place(place):
 
 
 @pytest.fixture(name="database")
-def open_place(place):
+def open_place(place, engine):
+    if engine == "sql":
+        place = place[0], f"{place[1]} user={INSTALLER}"
     with contextlib.closing(open_database(place)) as database:
         yield database
 

@@ -9,7 +9,7 @@ const { ConnectionLost, Owner, UnknownOutcome } = require('fencedb');
 const { ask, claim, entries, insert, newKey, notes, own, start, stored, takeOver, until } =
   require('./place');
 
-const { PGHOST, PGPORT, POOLER } = process.env;
+const { OLD_DATABASE, PGHOST, PGPORT, POOLER } = process.env;
 
 async function proxy(t) {
   const { child, line } = start(t, '/usr/bin/python3', join(__dirname, '../../support/proxy.py'),
@@ -164,17 +164,20 @@ test("a server's error does not quote the writer", async (t) => {
 
 test('a wait outlasts statement_timeout', async (t) => {
   const { key } = await own(t);
-  const impatient = () => new Client({ statement_timeout: 100 });
-  const error = await own(t, { wait: 400 }, impatient, key).catch((error) => error);
-  assert.equal(error.name, 'Contended');
+  const impatient = () => new Client({ statement_timeout: 200 });
+  // Both limits end the first wait at once.
+  for (const wait of [200, 400]) {
+    await assert.rejects(own(t, { wait }, impatient, key), { name: 'Contended' });
+  }
 });
 
-test('missing setup gives one message that says what to do', async (t) => {
+// The tests of the SQL edition have no superuser.
+test('missing setup gives one message that says what to do', { skip: !OLD_DATABASE }, async (t) => {
   await ask('CREATE ROLE stranger LOGIN');
   t.after(() => ask('DROP ROLE stranger'));
   for (const [config, name, message] of [
-    [{ database: 'postgres' }, 'SetupError', /CREATE EXTENSION fence/],
-    [{ database: process.env.OLD_DATABASE }, 'SetupError', /ALTER EXTENSION fence UPDATE/],
+    [{ database: 'postgres' }, 'SetupError', /CREATE EXTENSION fence.*sqlEdition/],
+    [{ database: OLD_DATABASE }, 'SetupError', /ALTER EXTENSION fence UPDATE/],
     [{ user: 'stranger' }, 'SetupError', /fence_grant_writer/],
     [{ port: 1 }, 'ConnectionLost', /ENOENT/],
   ]) await assert.rejects(own(t, {}, () => new Client(config)), { name, message });

@@ -11,6 +11,7 @@ from commands import run, succeed
 from node_modules import node_path
 from pooler import Pooler
 from psycopg.conninfo import conninfo_to_dict
+from sql_edition import APP
 
 HERE = Path(__file__).parent
 MODULES = variant.built("node/node_modules")
@@ -43,6 +44,13 @@ def test_on_postgresql(place, database, server):
                           "POOLER": str(pooler.folder), "OLD_DATABASE": "fence"})
 
 
+@pytest.mark.parametrize("engine", ["sql"])
+def test_on_the_sql_edition(place, database, sql_server):
+    with Pooler(sql_server, connections=2) as pooler:
+        passes(database, {**sql_server.variables(), "PGUSER": APP, "POOLER": str(pooler.folder),
+                          "PGDATABASE": conninfo_to_dict(place[1])["dbname"]})
+
+
 @pytest.mark.parametrize("library, advice", [(None, "install a C++ compiler"),
                                              ("damaged", "reinstall fencedb on this machine")])
 def test_a_module_imports_it_by_name_without_its_library(tmp_path, library, advice):
@@ -51,11 +59,13 @@ def test_a_module_imports_it_by_name_without_its_library(tmp_path, library, advi
         (tmp_path / "node_modules/fencedb/fence.so").write_text(library)
     (tmp_path / "main.mjs").write_text(f"""
         import Database from '{MODULES}/better-sqlite3/lib/index.js';
-        import {{ Owner, SetupError }} from 'fencedb';
+        import {{ Owner, SetupError, sqlEdition }} from 'fencedb';
         await Owner.acquire(() => new Database('{tmp_path}/app.db'), 'app', 1)
-          .catch((error) => console.log(error instanceof SetupError, error.message));""")
+          .catch((error) => console.log(error instanceof SetupError, error.message));
+        try {{ sqlEdition(); }} catch (error) {{ console.log(`${{error}}`); }}""")
     status, output = node(tmp_path / "main.mjs")
     assert status == 0 and output.startswith("true ") and advice in output
+    assert "SetupError: fencedb was installed without the SQL edition" in output
 
 
 def test_types():

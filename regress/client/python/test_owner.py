@@ -1,4 +1,4 @@
-"""Owner on both engines and AsyncOwner on PostgreSQL, through one set of tests."""
+"""Owner on both engines and AsyncOwner on PostgreSQL, in both editions, through one set of tests."""
 import asyncio
 import contextlib
 import functools
@@ -19,10 +19,9 @@ from shard_database import answer, one
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
 
-everywhere = pytest.mark.parametrize(
-    "engine, awaits", [("sqlite", False), ("postgresql", False), ("postgresql", True)])
-on_postgresql = pytest.mark.parametrize("engine, awaits",
-                                        [("postgresql", False), ("postgresql", True)])
+EXTENSIONS = [("sqlite", False), ("postgresql", False), ("postgresql", True)]
+everywhere = pytest.mark.parametrize("engine, awaits", [*EXTENSIONS, ("sql", False)])
+on_postgresql = pytest.mark.parametrize("engine, awaits", [*EXTENSIONS[1:], ("sql", True)])
 
 
 def in_loop(test):
@@ -58,9 +57,9 @@ def make_owners(place, database, awaits):
 
 
 @pytest.fixture(name="proxy")
-def start_proxy(start, server, place):
+def start_proxy(start, place_server, place):
     proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
-                  Path(server.folder, f".s.PGSQL.{server.port}"), takes_orders=True)
+                  Path(place_server.folder, f".s.PGSQL.{place_server.port}"), takes_orders=True)
     proxy.dsn = f"{place[1]} port={wait_until(proxy.said).strip()}"
 
     def obey(order):
@@ -184,7 +183,7 @@ async def test_a_busy_owner_does_not_lock_out_its_own_renewals(own):
                 assert owner.wait_for_loss(0.1) is None
 
 
-@everywhere
+@pytest.mark.parametrize("engine, awaits", EXTENSIONS)  # needs fence_stat and fence_reset
 @in_loop
 async def test_the_first_refusal_is_latched_and_hides_the_writer(own, database):
     async with own() as owner:
@@ -307,14 +306,17 @@ async def test_it_waits_through_timeouts_and_keeps_the_drivers_options(own, data
     async with own(driver=options, lease=0.9) as owner:
         async with inside(owner.transaction()) as db:
             row = await do((await do(db.execute("SELECT 1 AS n"))).fetchone())
+        with pytest.raises(fencedb.Contended):
+            async with own(driver=options, wait=0.2):  # both limits end at once
+                pass
     assert (owner.epoch, row) == (2, {"n": 1})
 
 
 @on_postgresql
 @in_loop
-async def test_behind_a_pooler(own, database, server, place):
-    with Pooler(server, 2) as pooler:
-        dsn = f"{pooler.dsn()} {place[1].split()[-1]}"
+async def test_behind_a_pooler(own, database, place_server, place):
+    with Pooler(place_server, 2) as pooler:
+        dsn = f"{place[1]} host={pooler.folder} port={pooler.port}"
         async with own(dsn, {"prepare_threshold": None}, lease=0.9) as owner:
             async with inside(owner.transaction()) as db:
                 assert await do(owner.wait_for_loss(1)) is None

@@ -19,7 +19,7 @@ def acquire(connect, **options):
 
 @pytest.mark.parametrize("engine", ["postgresql"])
 @pytest.mark.parametrize("change, user, advice", [
-    ("DROP EXTENSION fence", "postgres", "CREATE EXTENSION fence"),
+    ("DROP EXTENSION fence", "postgres", r"CREATE EXTENSION fence.*sql_edition\(\)"),
     ("DROP EXTENSION fence; CREATE EXTENSION fence VERSION '0.1.0'", "postgres",
      "ALTER EXTENSION fence UPDATE"),
     ("CREATE ROLE no_grant LOGIN", "no_grant", "fence_grant_writer")])
@@ -86,6 +86,12 @@ fencedb.loadable_path()"""
     done = subprocess.run([sys.executable, "-B", "-c", program], cwd=variant.TOP / "client/python",
                           env=server.environment(), capture_output=True, text=True, timeout=60)
     assert done.stdout == "1\n" and "reinstall fencedb" in done.stderr.splitlines()[-1]
+
+
+def test_a_package_without_the_script_says_so():
+    done = subprocess.run([sys.executable, "-B", "-c", "import fencedb; fencedb.sql_edition()"],
+                          cwd=variant.TOP / "client/python", capture_output=True, text=True)
+    assert "SetupError: fencedb was installed without the SQL edition" in done.stderr
 
 
 def test_renewals_never_share_the_connection_of_a_transaction(server, caplog):
