@@ -171,8 +171,7 @@ class Owner {
       else await this.#renew(session);  // the lease began at an unknown moment of the wait
       return true;
     } catch (/** @type {any} */ error) {
-      // 57014 and 55P03 are the server's statement_timeout and lock_timeout. If one ends the last
-      // wait, a call that does not wait gives the answer.
+      // After the server's statement_timeout or lock_timeout, the last call is one without a wait.
       if (wait && ['57014', '55P03'].includes(error?.code)) return false;
       const passing = error instanceof Contended || error instanceof ConnectionLost || isBusy(error)
         || granted && error instanceof Refused;

@@ -99,8 +99,7 @@ class Lease:
             else:  # the lease began at an unknown moment of the wait
                 await self._renew(self._session, me)
         except Exception as error:
-            # 57014 and 55P03 are the server's statement_timeout and lock_timeout. If one ends the
-            # last wait, a call that does not wait gives the answer.
+            # After the server's statement_timeout or lock_timeout, the last call does not wait.
             if wait and getattr(error, "sqlstate", "") in ("57014", "55P03"):
                 return False
             if now() < end and (isinstance(error, (Contended, ConnectionLost))
