@@ -1,4 +1,4 @@
-"""Owner on both engines and AsyncOwner on both editions for PostgreSQL, through one set of tests."""
+"""Owner on both engines and AsyncOwner on PostgreSQL (both editions), through one set of tests."""
 import asyncio
 import contextlib
 import functools
