@@ -1700,7 +1700,9 @@ COMMENT ON EVENT TRIGGER fence_triggers IS 'Refuses triggers and rules that Fenc
 DO $$
 DECLARE
   one record;
+  quoting text := current_setting('quote_all_identifiers');
 BEGIN
+  PERFORM set_config('quote_all_identifiers', 'off', true);  -- or the patterns below would not match
   FOR one IN
     SELECT p.proname, p.proretset, p.provolatile, p.oid::regprocedure AS base, pg_get_function_result(p.oid) AS result,
       a.arguments, (SELECT string_agg(format('$%s::%s', t.place, t.type::regtype), ', ' ORDER BY t.place)
@@ -1727,6 +1729,7 @@ BEGIN
     EXECUTE format('COMMENT ON FUNCTION fence.%I(%s) IS %L', one.proname,
       regexp_replace(one.arguments, ' DEFAULT [^,]*', '', 'g'), format('As %s', one.base));
   END LOOP;
+  PERFORM set_config('quote_all_identifiers', quoting, true);
 END
 $$;
 

@@ -2,7 +2,7 @@
 
 usage: PYTHONPATH=scripts release.py VERSION BUILD
 
-BUILD is a build of that release, made by `make all`. See migrations/README.md.
+BUILD is a build of that release, made by `make all sql-edition`. See migrations/README.md.
 """
 import contextlib
 import json
@@ -17,8 +17,10 @@ from typing import Any, Iterable
 
 import psycopg
 from pgserver import TOP, Server
+from sql_edition import INSTALLER, SqlServer
 
-PG, SQLITE, CLIENT = (TOP / f"regress/{suite}/fixtures" for suite in ("pg", "sqlite", "client"))
+PG, SQLITE, CLIENT, PORTABLE = (TOP / f"regress/{suite}/fixtures"
+                                for suite in ("pg", "sqlite", "client", "portable"))
 A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
 ROLES = "CREATE ROLE app; CREATE ROLE auditor"
 
@@ -36,6 +38,9 @@ QUERIES = [
     "SELECT id, v FROM job",
 ]
 PG_QUERIES = [*QUERIES, "SELECT role, namespace, may_write FROM fence_grants"]
+PORTABLE_QUERIES = [
+    *(query for query in PG_QUERIES if not re.search("shard_assign|executors|membership", query)),
+    "SELECT namespace, key, epoch, writer FROM fence_leases"]
 
 
 def answers(connection: Any, queries: Iterable[str]) -> dict[str, list[str]]:
@@ -75,15 +80,29 @@ def store_pg_state(server: Server, database: str) -> None:
                    "-f", PG / "make-state.sql"], env=server.environment())
 
 
+def write_dump(server: Server, folder: Path, version: str) -> None:
+    # Only recent minor versions of psql know \restrict.
+    dump = re.sub(r"^\\(un)?restrict .*\n", "", server.run("pg_dump"), flags=re.M)
+    (folder / f"{version}.dump").write_text(dump, encoding="utf-8")
+
+
+def write_portable(version: str, build: Path, folder: Path = PORTABLE) -> None:
+    """The dump has the functions too, so it needs no script to restore."""
+    with SqlServer(build=build) as server:
+        server.sql("CREATE ROLE auditor")
+        server.psql(INSTALLER, "-f", PORTABLE / "make-state.sql")
+        with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
+            record(folder, version, answers(connection, PORTABLE_QUERIES))
+        write_dump(server, folder, version)
+
+
 def write_pg(version: str, build: Path) -> None:
     with Server(build=build) as server:
         server.sql(ROLES)
         store_pg_state(server, "fence")
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
             record(PG, version, answers(connection, PG_QUERIES))
-        # Only recent minor versions of psql know \restrict.
-        dump = re.sub(r"^\\(un)?restrict .*\n", "", server.run("pg_dump"), flags=re.M)
-        (PG / f"{version}.dump").write_text(dump, encoding="utf-8")
+        write_dump(server, PG, version)
         server.stop()
         with tarfile.open(PG / f"{version}-pg15.tar.xz", "w:xz") as archive:
             for path in sorted(server.data.iterdir()):
@@ -119,6 +138,7 @@ def main(version: str, build: Path) -> None:
         sys.exit(f"the fixtures of {version} exist, and a release's fixtures never change")
     write_sqlite(version, build)
     write_pg(version, build)
+    write_portable(version, build)
     record(CLIENT, version, command_flags(build / "client/fence"))
 
 

@@ -20,7 +20,7 @@ END $$;
 CREATE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
-  INSERT INTO fence_internal.lineage VALUES (1, fence_internal.current_home()) ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home() WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN
     PERFORM setval('fence_internal.timeline', fence_internal.current_timeline());
   END IF;
@@ -69,7 +69,7 @@ END $$;
 CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text, repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
   WITH protected AS (
     SELECT p.relation, format('SELECT fence.fence_protect(%L, %L, %L, %L)', p.relation, p.namespace, to_jsonb(p.key_columns), p.key) AS repair
-    FROM fence_internal.protected AS p
+    FROM fence_internal.protection AS p
   ), expected(relation, name, function, repair) AS (
     SELECT c.oid, t.name, 'fence_internal.refuse_write'::regproc, p.repair FROM protected AS p, fence_internal.tree(p.relation) AS c,
       unnest('{fence_insert, fence_update, fence_delete, fence_truncate}'::text[]) AS t(name)
@@ -90,6 +90,10 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
   UNION ALL SELECT 'error', 'database', 'database was restored, copied or upgraded and has not been adopted', 'SELECT fence.fence_adopt()'
   FROM fence_internal.not_adopted
+  UNION ALL SELECT 'error', 'database', 'database is a schema-only copy that has not been completed', 'SELECT fence.fence_install()'
+  WHERE NOT EXISTS (TABLE fence_internal.lineage)
+  UNION ALL SELECT 'error', 'schema fence', 'privileges were not restored', 'SELECT fence_internal.set_privileges()'
+  WHERE NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
   UNION ALL SELECT 'warning', format('role %I', w.rolname), 'writer can change Fence''s tables directly, and so bypass the check',
     '-- give the application a role that is not a member of the installer or of pg_write_all_data'
   FROM writer AS w WHERE has_table_privilege(w.oid, 'fence_internal.assertion', 'INSERT, UPDATE, DELETE')

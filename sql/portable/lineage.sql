@@ -32,11 +32,11 @@ END $$;
 CREATE FUNCTION fence_internal.site() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN fence_internal.current_home() # fence_internal.current_timeline();
 
--- The database that may write. A schema-only copy has no row, and is a new database.
-CREATE TABLE fence_internal.lineage(generation bigint PRIMARY KEY, home bigint NOT NULL);
+-- The database that may write. A schema-only copy has no row, and a data-only restore adds to those it finds.
+CREATE TABLE fence_internal.lineage(generation bigint, home bigint, PRIMARY KEY (generation, home));
 CREATE VIEW fence_internal.not_adopted AS
-SELECT FROM (SELECT l.home FROM fence_internal.lineage AS l ORDER BY l.generation DESC LIMIT 1) AS newest
-WHERE newest.home <> fence_internal.current_home();
+SELECT FROM fence_internal.lineage AS l
+WHERE l.generation = (SELECT max(generation) FROM fence_internal.lineage) AND l.home <> fence_internal.current_home() LIMIT 1;
 
 -- The last timeline seen, and the Unix time in microseconds at which that promotion or an adoption was
 -- seen. They are sequences because the first caller to notice is usually refused, and rolls back.
@@ -57,6 +57,8 @@ DECLARE
 BEGIN
   IF EXISTS (SELECT FROM fence_internal.not_adopted) THEN
     PERFORM fence_internal.refuse(@foreign_database, ns);
+  ELSIF current_setting('transaction_read_only')::boolean THEN
+    RETURN;
   ELSIF seen IS NULL THEN
     PERFORM setval('fence_internal.timeline', fence_internal.current_timeline());
   ELSIF seen <> fence_internal.current_timeline() THEN

@@ -33,13 +33,20 @@ BEGIN
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
-CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[]) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[], inserts boolean DEFAULT false)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   row_key text COLLATE "C" := CASE WHEN cardinality(columns) = 1 THEN columns[1]
     WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
 BEGIN
   PERFORM FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), ns COLLATE "C", row_key);
-  IF NOT FOUND THEN
+  IF FOUND THEN
+    RETURN false;
+  END IF;
+  -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
+  IF NOT (inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
+    AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE'))
+  THEN
     PERFORM fence_internal.refuse(@not_asserted, ns, fence_internal.checked(row_key, 1024, @bad_row_key, ns),
       jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
   END IF;
@@ -52,12 +59,18 @@ BEGIN
   PERFORM fence_internal.refuse(@no_truncate, TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
 END $$;
 
--- The arguments of the triggers are the namespace, the constant key or '', and the key columns.
+-- The arguments of the triggers are the namespace and the constant key or ''. The key columns are those
+-- in the WHEN clause, under their present names.
 CREATE VIEW fence_internal.declared AS
-SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, t.args[3 : g.tgnargs] AS key_columns, nullif(t.args[2], '') AS key
+SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, ARRAY(SELECT (SELECT a.attname::text FROM pg_attribute AS a
+  WHERE a.attrelid = g.tgrelid AND a.attnum = m[1]::integer) FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key
 FROM pg_trigger AS g, LATERAL (SELECT ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
   FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m)) AS t(args)
 WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgname = 'fence_insert' AND g.tgparentid = 0;
+
+CREATE VIEW fence_internal.protection AS
+SELECT p.relation, p.namespace, coalesce(d.key_columns, p.key_columns) AS key_columns, p.key
+FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation);
 
 -- Makes the list agree with the table's triggers, and returns whether the table was on it.
 CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -97,8 +110,10 @@ RETURN (SELECT fault FROM fence_internal.tree(root) AS c, LATERAL (SELECT CASE
   WHEN c.relkind = 'f' THEN 'it is or includes a foreign table, whose rows can be written without Fence''s checks'
   WHEN c.relkind NOT IN ('r', 'p') THEN 'it is not a table'
   WHEN c.relpersistence <> 'p' THEN 'it is temporary or unlogged'
-  WHEN c.relnamespace::regnamespace::text IN ('pg_catalog', 'fence_internal') THEN 'it is a system table or one of Fence''s tables'
+  WHEN c.relnamespace IN ('pg_catalog'::regnamespace, 'fence_internal'::regnamespace) THEN 'it is a system table or one of Fence''s tables'
   WHEN c.oid = root AND c.relispartition THEN 'it is a partition (protect the partitioned table instead)'
+  WHEN c.oid <> root AND EXISTS (SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname, g.tgparentid) = (c.oid, 'fence_insert', 0))
+    THEN 'one of its partitions is protected separately (call fence_unprotect for the partition first)'
   WHEN c.oid = root AND c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits AS i WHERE c.oid IN (i.inhrelid, i.inhparent)) THEN 'it uses inheritance'
   END) AS f(fault) WHERE fault IS NOT NULL LIMIT 1);
 
@@ -133,7 +148,7 @@ BEGIN
   fault := coalesce(fence_internal.table_fault(relation), (SELECT f.words FROM unnest(names) WITH ORDINALITY AS k(name, place)
     LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attname = k.name AND a.attnum > 0, LATERAL (SELECT CASE
       WHEN a.attnum IS NULL THEN format('column %I does not exist', k.name)
-      WHEN (SELECT t.typoutput::text NOT IN ('int2out', 'int4out', 'int8out', 'textout', 'varcharout', 'uuid_out', 'boolout') FROM pg_type AS t WHERE t.oid = a.atttypid)
+      WHEN (SELECT t.typoutput <> ALL ('{int2out, int4out, int8out, textout, varcharout, uuid_out, boolout}'::regproc[]) FROM pg_type AS t WHERE t.oid = a.atttypid)
         THEN format('key column %I is not of type smallint, integer, bigint, text, varchar, uuid or boolean', k.name)
       WHEN EXISTS (SELECT FROM pg_collation AS c WHERE c.oid = a.attcollation AND NOT c.collisdeterministic) THEN format('key column %I has a nondeterministic collation', k.name)
       WHEN a.attgenerated NOT IN ('', 's') THEN format('key column %I is a virtual generated column', k.name)
@@ -152,11 +167,11 @@ BEGIN
   FOR one IN
     SELECT relation AS target, 'fence_' || t.event AS name, format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
       format(t.condition, format('fence_internal.check_row(%L, %L, ', relation, namespace), old_key, new_key)) AS definition
-    FROM (VALUES ('insert', '%1$s%3$s)'), ('delete', '%1$s%2$s)'), ('update', '%1$s%2$s) OR %2$s IS DISTINCT FROM %3$s AND %1$s%3$s)')) AS t(event, condition)
+    FROM (VALUES ('insert', '%1$s%3$s, true)'), ('delete', '%1$s%2$s)'), ('update', '%1$s%2$s) OR %2$s IS DISTINCT FROM %3$s AND %1$s%3$s)')) AS t(event, condition)
     UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass) FROM fence_internal.tree(relation) AS c
   LOOP
-    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%s); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', one.definition,
-      (SELECT string_agg(quote_literal(argument), ', ') FROM unnest(ARRAY[namespace, coalesce(key, '')] || names) AS argument), one.target, one.name);
+    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
+      one.definition, namespace, coalesce(key, ''), one.target, one.name);
   END LOOP;
   -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
   FOR one IN SELECT c.oid::regclass AS target, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role

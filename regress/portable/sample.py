@@ -1,0 +1,118 @@
+"""A database of the SQL edition with every kind of state, and what must hold wherever it goes."""
+import subprocess
+from contextlib import contextmanager
+
+import psycopg
+import release
+from copies import outcome
+from release import A, B
+from sql_edition import APP, INSTALLER
+
+SUPERUSER = "postgres"
+AUDITOR = "DO $$BEGIN CREATE ROLE auditor LOGIN; EXCEPTION WHEN duplicate_object THEN END$$"
+
+
+class Database:
+    """port: of a replica of the server."""
+
+    def __init__(self, server, name="fence", port=None):
+        self.server, self.name, self.port = server, name, port or server.port
+
+    def connect(self, user):
+        return psycopg.connect(self.server.dsn(user=user, dbname=self.name, port=self.port),
+                               autocommit=True, options="-c search_path=public,fence")
+
+    def ask(self, user, sql):
+        """The first value, or the SQLSTATE."""
+        with self.connect(user) as db:
+            return outcome(db, sql)
+
+    def rows(self, user, sql):
+        with self.connect(user) as db:
+            return db.execute(sql).fetchall()
+
+    def execute(self, user, sql):
+        with self.connect(user) as db:
+            db.execute(sql)
+
+    def run(self, user, program, *arguments, **variables):
+        """The exit status and the output."""
+        where = ["-U", user, "-p", self.port, "-d", self.name]
+        done = subprocess.run(
+            [self.server.bindir / program, *where, *arguments],
+            env={**self.server.environment(), **variables}, stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        return done.returncode, done.stdout
+
+    def psql(self, user, script, *arguments, **variables):
+        """What plain `psql -f` prints, which goes on after an error."""
+        return self.run(user, "psql", "-XAtq", "-v", "VERBOSITY=verbose", *arguments, "-f", script,
+                        **variables)[1]
+
+    def dump(self):
+        """Everything in it, to show that nothing has changed."""
+        status, text = self.run(SUPERUSER, "pg_dump", "--create")
+        assert status == 0, text
+        return [line for line in text.splitlines() if not line.startswith("\\")]
+
+    def views(self):
+        with self.connect(SUPERUSER) as db:
+            return release.answers(db, release.PORTABLE_QUERIES)
+
+    def findings(self, user=INSTALLER):
+        return self.rows(user, "SELECT severity, object, problem FROM fence_doctor() ORDER BY 2, 3")
+
+    def repair(self, user=INSTALLER):
+        for repair, in self.rows(user, "SELECT DISTINCT repair FROM fence_doctor()"):
+            self.execute(user, repair)
+
+    def fill(self):
+        self.execute(SUPERUSER, AUDITOR)
+        self.server.psql(INSTALLER, "-f", release.PORTABLE / "make-state.sql", database=self.name)
+        return self
+
+
+@contextmanager
+def new_database(server, install=True):
+    with server.database(install) as name:
+        yield Database(server, name)
+
+
+def claim(key, epoch, writer, namespace="orders"):
+    return f"SELECT oplog_metadata_upsert('{namespace}', '{key}', {epoch}, '{writer}')"
+
+
+def append(key, epoch, writer, idx, payload="new"):
+    return f"SELECT fenced_append('orders', '{key}', {epoch}, '{writer}', {idx}, '{payload}')"
+
+
+def acquire(key):
+    return f"SELECT try_fence_acquire('orders', '{key}', 0)"
+
+
+def assert_fenced(database, epoch=7, writer=A):
+    """That owner of o-1 writes and nobody else does, and every floor, trim and grant holds."""
+    with database.connect(APP) as db:
+        assert outcome(db, append("o-1", 3, B, 13)) == "ZF001"
+        assert outcome(db, append("o-1", epoch, writer, 10)) == "ZF013"
+        assert outcome(db, append("o-1", epoch, writer, 13)) == 13
+        for write in ("UPDATE job SET v = 2", "INSERT INTO \"Lea'der\" VALUES ('me')",
+                      "DELETE FROM part_1"):
+            assert outcome(db, write) == "ZF005"
+        assert outcome(db, claim("y/1", 1, A)) is None
+        db.execute(f"""BEGIN; SELECT fence_assert('orders', 'o-1', {epoch}, '{writer}'),
+                         fence_assert('orders', 'y/1', 1, '{A}');
+                       UPDATE job SET v = 2; INSERT INTO "Lea'der" VALUES ('me');
+                       INSERT INTO part VALUES (1, 'y'); COMMIT""")
+        assert [outcome(db, claim(*one)) for one in (("deleted", 4, B), ("released", 6, A))] == [
+            "ZF001", "ZF001"]
+        assert [outcome(db, claim(key, 9, B)) for key in ("trimmed", "emptied", "deleted")] == [
+            3, 1, None]
+        assert outcome(db, append("trimmed", 9, B, 2)) == "ZF013"
+        assert outcome(db, acquire("leased"))["remaining_ms"] > 3_000_000
+        assert outcome(db, claim("k", 1, A, "other")) == "42501"
+        assert outcome(db, "SELECT fence_purge('orders', 0)") == "42501"
+    assert database.ask(INSTALLER, "TRUNCATE part_1") == "ZF005"
+    assert database.ask("auditor", "SELECT count(*) FROM oplog_read('orders', 'o-1')") == 6
+    assert database.ask("auditor", claim("k", 1, A)) == "42501"
+    assert database.ask(INSTALLER, claim("old", 20, B, "purged")) == "ZF001"

@@ -1,0 +1,227 @@
+"""Copies, promotions and restarts, handled by the installer, who is no superuser."""
+import time
+
+import pytest
+import release
+from copies import outcome
+from release import A, B
+from replica import Replica
+from sample import SUPERUSER, Database, acquire, append, assert_fenced, claim, new_database
+from scene import wait_until
+from sql_edition import APP, INSTALLER, SqlServer
+
+CAPABILITIES = "SELECT fence_capabilities()"
+REFUSE = "REVOKE EXECUTE ON FUNCTION pg_control_system, pg_current_wal_lsn FROM PUBLIC"
+MINUTE = 60_000
+
+
+@pytest.fixture(scope="module")
+def source(sql_server):
+    """With more partitions than a parallel restore has jobs."""
+    database = Database(sql_server).fill()
+    database.execute(INSTALLER, "SELECT fence_unprotect('part');" + "".join(
+        f"CREATE TABLE part_{n} PARTITION OF part FOR VALUES IN ({n});"
+        f"INSERT INTO part VALUES ({n}, 'x');" for n in range(2, 30))
+        + """SELECT fence_protect('part', 'orders', '["b", "a"]')""")
+    return database
+
+
+@pytest.fixture
+def target(sql_server):
+    with new_database(sql_server, install=False) as database:
+        yield database
+
+
+def restore(source, target, dump=(), load=()):
+    file = source.server.folder / "dump"
+    assert source.run(INSTALLER, "pg_dump", "-f", file, "-Fc", *dump) == (0, "")
+    assert target.run(INSTALLER, "pg_restore", *load, file) == (0, "")
+
+
+def by_psql(source, target):
+    file = source.server.folder / "dump"
+    assert source.run(INSTALLER, "pg_dump", "-f", file) == (0, "")
+    assert target.psql(INSTALLER, file, "-o", "/dev/null") == ""
+
+
+def rows_last(source, target):
+    """The worst order that a parallel restore can choose for the partitions."""
+    restore(source, target, ["--exclude-table-data=part_*"])
+    restore(source, target, ["--data-only", "--table=part_*"])
+
+
+def data_only(source, target):
+    target.server.install(target.name)
+    target.execute(INSTALLER, "SELECT fence_revoke_writer('app'); ALTER DEFAULT PRIVILEGES"
+                              " IN SCHEMA public REVOKE ALL ON TABLES FROM app")
+    restore(source, target, ["-N", "fence*", "--section=pre-data"])
+    restore(source, target, ["--data-only"])
+    restore(source, target, ["-N", "fence*", "--section=post-data"])
+    target.execute(INSTALLER, "SELECT fence_grant_writer('app', 'orders'),"
+                              " fence_grant_reader('auditor')")
+
+
+def by_template(source, target):
+    source.server.sql(f"DROP DATABASE {target.name}", database="postgres")
+    source.server.sql(f"CREATE DATABASE {target.name} TEMPLATE {source.name} OWNER {INSTALLER}",
+                      database="postgres")
+
+
+COPIES = {"plain": by_psql, "custom": restore, "rows_last": rows_last, "data_only": data_only,
+          "parallel": lambda source, target: restore(source, target, load=["-j", "4"]),
+          "template": by_template}
+
+
+@pytest.mark.parametrize("how", COPIES)
+def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
+    COPIES[how](source, target)
+    assert target.views() == source.views()
+    assert target.ask(APP, "SELECT count(*) FROM part") == 29
+    assert target.ask(APP, CAPABILITIES)["fencing"] is False
+    with target.connect(APP) as db:
+        calls = (append("o-1", 7, A, 13), claim("o-1", 8, B), claim("new", 1, A), acquire("new"),
+                 f"SELECT fence_assert('orders', 'o-1', 7, '{A}')",
+                 f"SELECT fence_release('orders', 'o-1', 7, '{A}')")
+        assert [outcome(db, call) for call in calls] == ["ZF007"] * len(calls)
+        assert outcome(db, "INSERT INTO part VALUES (1, 'z')") == "ZF005"
+        assert target.ask(INSTALLER, "UPDATE job SET v = 3") == "ZF005"
+        assert target.ask(INSTALLER, "SELECT fence_install()") == 1
+        assert [one[:2] for one in target.findings()] == [("error", "database")]
+
+        target.repair()
+        assert target.findings() == []
+        assert target.ask(INSTALLER, "SELECT fence_adopt()") == 2
+        assert target.ask(INSTALLER, "INSERT INTO part VALUES (1, 'z')") == "ZF005"
+        assert [outcome(db, call) for call in (calls[0], claim("o-1", 7, A))] == ["ZF007"] * 2
+        assert 0 < outcome(db, acquire("new"))["remaining_ms"] <= MINUTE
+        assert target.ask(INSTALLER, "SELECT fence_lineage_accept()") == 2
+        assert outcome(db, calls[0]) == "ZF007"
+        assert 2**50 < int(outcome(db, acquire("new"))["epoch"]) < 2**53
+        assert outcome(db, calls[1]) == 12
+    assert_fenced(target, 8, B)
+
+
+def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
+    release.write_portable("next", source.server.build, tmp_path)
+    assert target.psql(INSTALLER, tmp_path / "next.dump", "-o", "/dev/null") == ""
+    assert target.views() == release.recorded(tmp_path, "next") == source.views()
+    assert all(target.views().values())
+
+
+def test_a_schema_only_copy_is_a_new_database(source, target):
+    restore(source, target, ["--schema-only"])
+    assert target.ask(APP, "INSERT INTO job VALUES ('k')") == "ZF005"
+    assert [one[:2] for one in target.findings()] == [("error", "database")]
+    assert target.ask(INSTALLER, "SELECT fence_install()") == 1
+    protected = "SELECT relation::text, namespace, key_columns, key FROM fence_protected ORDER BY 1"
+    assert target.rows(INSTALLER, protected) == source.rows(INSTALLER, protected)
+    assert target.findings() == []
+    assert target.ask(INSTALLER, "INSERT INTO job VALUES ('k')") == "ZF005"
+    target.execute(INSTALLER, "SELECT fence_grant_writer('app')")
+    assert target.ask(APP, acquire("k"))["epoch"] == "1"
+    with new_database(source.server, install=False) as second:
+        restore(target, second)
+        assert second.ask(APP, acquire("k")) == "ZF007"
+
+
+def test_the_doctor_repairs_a_restore_without_privileges(source, target):
+    restore(source, target, load=["--no-acl"])
+    target.execute(INSTALLER, "SELECT fence_adopt(); GRANT SELECT, INSERT, UPDATE, DELETE"
+                              " ON ALL TABLES IN SCHEMA public TO app")
+    assert [one[:2] for one in target.findings()] == [("error", "schema fence")]
+    target.repair()
+    assert target.findings() == []
+    target.execute(INSTALLER, "SELECT fence_lineage_accept()")
+    assert target.ask(APP, claim("o-1", 8, B)) == 12
+    assert_fenced(target, 8, B)
+
+
+def test_a_server_that_refuses_to_identify_itself(source, target):
+    target.execute(SUPERUSER, REFUSE)
+    target.server.install(target.name)
+    assert_fenced(target.fill())
+    lacks, usual = (set(one.ask(APP, CAPABILITIES)["lacks"]) for one in (target, source))
+    assert lacks - usual == {"cluster_detection", "failover_detection"}
+    assert [one[:2] for one in target.findings()] == [("warning", "server")] * 2
+    with new_database(source.server, install=False) as copy:
+        copy.execute(SUPERUSER, REFUSE)
+        restore(target, copy, ["-N", "pg_catalog"])
+        assert copy.ask(APP, append("o-1", 7, A, 14)) == "ZF007"
+
+    # What the server tells is a part of its identity.
+    target.execute(SUPERUSER, "GRANT EXECUTE ON FUNCTION pg_control_system, pg_current_wal_lsn"
+                              " TO PUBLIC")
+    assert target.ask(APP, append("o-1", 7, A, 14)) == "ZF007"
+    target.execute(INSTALLER, "SELECT fence_adopt()")
+    assert target.findings() == []
+    assert target.ask(APP, claim("o-1", 8, A)) == 13
+
+
+@pytest.fixture(scope="module")
+def primary():
+    """A commit is lost in a crash unless Fence has flushed it."""
+    with SqlServer(conf={"shared_buffers": "8MB", "synchronous_commit": "off",
+                         "wal_writer_delay": "10s", "autovacuum": "off"}) as server:
+        yield Database(server).fill()
+
+
+def test_a_promoted_standby(primary):
+    replica = Replica(primary.server, "standby", 5433).start()
+    standby = Database(primary.server, port=replica.port)
+    try:
+        with standby.connect(APP) as db:
+            assert standby.views() == primary.views()
+            assert outcome(db, "SELECT count(*) FROM oplog_read('orders', 'o-1')") == 5
+            assert outcome(db, CAPABILITIES)["edition"] == "sql"
+            assert standby.findings() == []
+            calls = (append("o-1", 7, A, 13), claim("o-1", 7, A), acquire("known"),
+                     f"SELECT fence_check('orders', 'o-1', 7, '{A}')")
+            assert [outcome(db, call) for call in calls] == ["25006"] * 4
+
+            replica.promote()
+            lost = int(primary.ask(APP, acquire("trimmed"))["epoch"])
+            db.execute("BEGIN READ ONLY")
+            assert outcome(db, calls[3]) == "ZF007"
+            db.execute("ROLLBACK")
+            assert [outcome(db, calls[n]) for n in (0, 1, 3)] == ["ZF007"] * 3
+            assert MINUTE / 2 < outcome(db, acquire("trimmed"))["remaining_ms"] <= MINUTE
+            standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 200)")
+            minted = outcome(db, "SELECT fence_acquire('orders', 'released', 0, 30000)")
+            assert int(minted["epoch"]) > max(lost, 2**50)
+            assert outcome(db, acquire("leased"))["remaining_ms"] > MINUTE
+
+            standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 60000)")
+            assert outcome(db, acquire("new"))["code"] == "ZF016"
+            assert standby.ask(INSTALLER, "SELECT fence_lineage_accept()") == 1
+            assert outcome(db, acquire("new"))["owned"] is True
+            assert outcome(db, calls[0]) == 13
+    finally:
+        replica.stop()
+
+
+def test_a_crash_keeps_every_change_of_ownership_and_restarts_leases(primary):
+    server = primary.server
+    primary.execute(INSTALLER, "CREATE TABLE control(n int); SELECT fence_purge('orders', 0)")
+    server.sql("CHECKPOINT")
+    status = "SELECT epoch, writer IS NULL, deleted FROM oplog_status WHERE key = 'k'"
+    for call, expected in [(claim("k", 30, A), (30, False, False)),
+                           (f"SELECT fence_release('orders', 'k', 30, '{A}')", (30, True, False)),
+                           (claim("k", 31, A), (31, False, False)),
+                           (f"SELECT fenced_delete('orders', 'k', 31, '{A}')", (31, False, True))]:
+        with primary.connect(APP) as db, primary.connect(APP) as paused:
+            paused.execute("BEGIN;" + append("o-1", 7, A, 99))
+            db.execute(call)
+            db.execute("INSERT INTO control VALUES (1)")
+            server.kill9()
+            paused.close()
+        server.start()
+        assert primary.rows(APP, status) == [expected]
+    assert primary.ask(APP, "SELECT count(*) FROM control") < 4, "the crashes lost nothing"
+    assert primary.ask(APP, append("o-1", 7, A, 99, "other bytes")) == 99
+
+    primary.execute(APP, f"SELECT fence_renew('orders', 'o-1', 7, '{A}', 1000)")
+    wait_until(lambda: not primary.rows(APP, "SELECT FROM fence_leases WHERE key = 'o-1'"))
+    began = time.monotonic()
+    server.restart()
+    assert primary.ask(APP, "SELECT fence_acquire('orders', 'o-1', 0, 30000)")["epoch"] == "8"
+    assert time.monotonic() - began >= 1
