@@ -1,3 +1,12 @@
+DO $$
+BEGIN
+  IF pg_catalog.to_regclass('fence_internal.assertion') IS NOT NULL THEN
+    RAISE EXCEPTION 'configuration: cannot create the extension because this database has the SQL edition of Fence'
+      USING ERRCODE = 'ZF012', HINT = 'run fence-from-sql-edition.sql from the server''s extension directory, which replaces the SQL edition and keeps its data';
+  END IF;
+END
+$$;
+
 -- Made here and not before: an attacker who owned a schema could plant functions in
 -- it, or drop all of it.
 CREATE SCHEMA fence;

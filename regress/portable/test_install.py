@@ -1,0 +1,125 @@
+"""Building, installing and removing the script. A refusal is tested under plain `psql -f`, which
+goes on after an error."""
+import shutil
+import subprocess
+
+import psycopg
+import pytest
+from pgserver import TOP
+from release import A
+from sample import SUPERUSER, Database, append, assert_fenced, claim, new_database
+from scene import Background, wait_until
+from sql_edition import APP, GRANTS, INSTALLER, SqlServer
+
+
+@pytest.fixture
+def empty(sql_server):
+    with new_database(sql_server, install=False) as database:
+        yield database
+
+
+def install(database, user=INSTALLER, **variables):
+    return database.psql(user, database.server.script, **variables)
+
+
+def assert_unchanged(database, words, user=INSTALLER):
+    before = database.dump()
+    printed = install(database, user)
+    assert printed.count("ERROR:") <= 1 and all(word in printed for word in words), printed
+    assert database.dump() == before
+
+
+def fence_objects(database):
+    return database.run(SUPERUSER, "pg_dump", "-s", "-n", "fence*")[1].partition("\nSET ")[2] \
+        .partition("\\unrestrict")[0]
+
+
+def test_the_build_needs_no_compiler(sql_server, tmp_path):
+    for name in ("make", "sh", "sed", "find", "sort", "dirname", "mkdir", "nproc"):
+        (tmp_path / name).symlink_to(shutil.which(name))
+    (tmp_path / "awk").symlink_to(shutil.which("mawk") or shutil.which("awk"))
+    done = subprocess.run(["make", "-s", f"BUILD={tmp_path}/build", "sql-edition"], cwd=TOP,
+                          env={"PATH": str(tmp_path)}, capture_output=True, check=False)
+    assert (done.returncode, done.stderr) == (0, b"")
+    assert (tmp_path / "build/fence.sql").read_text("ascii") == sql_server.script.read_text()
+
+
+def test_a_second_run_changes_nothing(empty):
+    empty.server.install(empty.name)
+    empty.fill()
+    for user in (INSTALLER, APP, "auditor", SUPERUSER):
+        assert_unchanged(empty, ["NOTICE", "0.2.0 is already installed"], user)
+    empty.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
+                             " LANGUAGE sql AS $$SELECT '0.10.0'$$")
+    assert_unchanged(empty, ["ZF012", "over version 0.10.0"])
+
+
+def test_of_two_at_once_the_second_waits_and_finds_it_installed(empty):
+    with empty.connect(INSTALLER) as first:
+        first.execute("BEGIN")
+        first.execute(empty.server.script.read_text())
+        assert first.execute("SHOW search_path").fetchone() == ("public,fence",)
+        second = Background(install, empty)
+        wait_until(lambda: empty.ask(SUPERUSER, "SELECT count(*) FROM pg_locks WHERE NOT granted"))
+        first.execute("COMMIT")
+    assert "already installed" in second.get()
+    assert empty.ask(INSTALLER, claim("k", 1, A)) is None
+
+
+def test_refusals_change_nothing(empty, sql_server):
+    assert_unchanged(empty, ["42501", "CREATE on it"], APP)
+    for schema in ("fence", "fence_internal"):
+        empty.execute(SUPERUSER, f"CREATE SCHEMA {schema} AUTHORIZATION {APP}")
+        assert_unchanged(empty, ["ZF012", "already exists"])
+        empty.execute(SUPERUSER, f"DROP SCHEMA {schema}")
+    sql_server.sql(f"CREATE DATABASE latin OWNER {INSTALLER} ENCODING 'LATIN1' LOCALE 'C'"
+                   " TEMPLATE template0")
+    assert_unchanged(Database(sql_server, "latin"), ["ZF012", "has encoding LATIN1"])
+    sql_server.sql("DROP DATABASE latin")
+
+
+def test_neither_edition_installs_over_the_other():
+    with SqlServer(extension=True) as server:
+        database = Database(server)
+        before = database.dump()
+        with pytest.raises(psycopg.Error, match="has the SQL edition") as refusal:
+            database.execute(SUPERUSER, "CREATE EXTENSION IF NOT EXISTS fence")
+        assert refusal.value.sqlstate == "ZF012"
+        assert (server.build / "pg" / refusal.value.diag.message_hint.split()[1]).is_file()
+        assert database.dump() == before
+
+        for version in ("0.1.0", "0.2.0"):
+            with new_database(server, install=False) as other:
+                other.execute(SUPERUSER, f"CREATE EXTENSION fence VERSION '{version}'")
+                for user in (INSTALLER, SUPERUSER):
+                    assert_unchanged(other, ["ZF012", "has the extension fence"], user)
+
+
+def test_the_installers_session_and_default_privileges_leave_no_trace(empty, sql_server):
+    empty.execute(INSTALLER, "".join(
+        f"ALTER DEFAULT PRIVILEGES GRANT ALL ON {kind} TO {APP}, PUBLIC;"
+        for kind in ("TABLES", "SEQUENCES", "FUNCTIONS", "SCHEMAS")) + """
+        CREATE DOMAIN text AS integer;
+        CREATE FUNCTION format(pg_catalog.text, VARIADIC pg_catalog.text[]) RETURNS int
+          RETURN 1 / 0;
+        CREATE TABLE pg_proc()""")
+    settings = ("search_path=public,pg_catalog", "standard_conforming_strings=off",
+                "backslash_quote=off", "array_nulls=off", "transform_null_equals=on",
+                "quote_all_identifiers=on", "bytea_output=escape", "DateStyle=German",
+                "IntervalStyle=sql_standard", "default_transaction_isolation=serializable")
+    assert install(empty, PGCLIENTENCODING="SJIS",
+                   PGOPTIONS=" ".join(f"-c {one}" for one in settings)) == ""
+    empty.execute(INSTALLER, "DROP DOMAIN public.text; DROP FUNCTION public.format;" + GRANTS)
+    with new_database(sql_server) as usual:
+        assert fence_objects(empty) == fence_objects(usual) != ""
+
+
+def test_dropping_the_schemas_removes_all_of_it(empty):
+    empty.server.install(empty.name)
+    empty.fill().execute(INSTALLER, "DROP SCHEMA fence, fence_internal CASCADE")
+    assert [line for line in empty.dump() if "fence" in line] == []
+    assert empty.ask(APP, "UPDATE job SET v = 2 RETURNING v") == 2
+    empty.execute(INSTALLER, "DROP TABLE job, part, \"Lea'der\"")
+    empty.server.install(empty.name)
+    assert empty.ask(APP, append("o-1", 7, A, 13)) == "ZF003"
+    assert_fenced(empty.fill())
