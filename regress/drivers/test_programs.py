@@ -16,7 +16,7 @@ import pytest
 import variant
 from log_file import new_writer
 from node_modules import node_path
-from pgserver import Server, free_port
+from pgserver import LOOPBACK, Server, free_port
 from program import LONGEST, wait_until
 from shard_database import answer, code_of, open_database
 from sql_edition import APP, INSTALLER, SqlServer
@@ -139,6 +139,22 @@ def test_sql_edition(managed_server, driver, start):
         database.rows("SELECT fence_grant_writer('app', 'app')")
         database.rows("GRANT SELECT, UPDATE ON accounts TO app")
         check(POSTGRESQL[driver](), server.tcp_variables(APP), database)
+
+
+def test_a_waiter_that_has_closed_its_tcp_connection_gets_no_key(managed_server):
+    server = managed_server
+    with server.database() as name, contextlib.closing(
+            open_database(("postgresql", server.dsn(user=APP, dbname=name)))) as database:
+        lease = answer(database, "SELECT fence_acquire('app', 'k')")
+        waiter = open_database(("postgresql", server.dsn(user=APP, dbname=name, host=LOOPBACK,
+                                                         password=server.password))).connection
+        pid = waiter.info.backend_pid
+        waiter.pgconn.send_query(b"SELECT fence_acquire('app', 'k', 30000, 30000)")
+        wait_until(lambda: database.rows("SELECT waiters FROM fence_leases") == [(1,)])
+        waiter.close()
+        database.rows("SELECT fence_release('app', 'k', 1, ?)", lease["writer"])
+        wait_until(lambda: not database.rows("SELECT 1 FROM pg_stat_activity WHERE pid = ?", pid))
+        assert database.rows("SELECT * FROM fence_leases") == []
 
 
 def test_the_script_has_nothing_that_a_migration_tool_would_replace():

@@ -112,6 +112,9 @@ BEGIN
   IF lease_ms > 0 THEN
     PERFORM fence_internal.extend_lease(me, lease_ms);
   END IF;
+  IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
+    RAISE NOTICE 'fence_acquire has claimed the key';
+  END IF;
   RETURN jsonb_build_object('epoch', me.epoch::text, 'writer', minted, 'last', last::text, 'remaining_ms', lease_ms);
 END $$;
 
