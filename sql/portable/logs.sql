@@ -42,18 +42,17 @@ DECLARE
 BEGIN
   -- The usual case in one statement, since each costs about as much as the INSERT. It is the owner
   -- appending a new entry. Anything else stores nothing here, and gets the full checks below.
-  WITH asserted AS (
-    INSERT INTO fence_internal.entry SELECT idx, r.epoch, r.namespace, r.key, payload FROM fence_internal.record AS r
-    WHERE (r.namespace, r.key, r.epoch, r.writer, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, fence_internal.writer_hash(writer), fence_internal.site())
-      AND r.deleted_at IS NULL AND idx > r.tail AND octet_length(payload) <= 536000000
-      AND NOT EXISTS (SELECT FROM fence_internal.trim_mark AS m WHERE (m.namespace, m.key, m.epoch) = (r.namespace, r.key, r.epoch) AND m.trimmed >= idx)
+  WITH owned AS (
+    SELECT r.writer FROM fence_internal.record AS r
+    WHERE (r.namespace, r.key, r.epoch, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, fence_internal.site())
+      AND r.writer = fence_internal.writer_hash(writer) AND r.deleted_at IS NULL AND idx > r.tail AND octet_length(payload) <= 536000000
+      AND NOT EXISTS (SELECT FROM fence_internal.trim_mark AS m WHERE (m.namespace, m.key) = (namespace COLLATE "C", key COLLATE "C") AND m.trimmed >= idx)
       AND (EXISTS (SELECT FROM fence_internal.access AS a WHERE coalesce(a.namespace, '') IN (namespace COLLATE "C", '') AND a.may_write
         AND pg_has_role(fence_internal.caller(), a.role, 'USAGE')) OR pg_has_role(fence_internal.caller(), current_user, 'USAGE'))
-    ON CONFLICT DO NOTHING RETURNING 1),
-  held AS (INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
-    SELECT namespace, key, epoch, fence_internal.writer_hash(writer) FROM asserted ON CONFLICT DO NOTHING
-    RETURNING pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(namespace, key, epoch)))
-  SELECT NULL::text, NULL::text, NULL::bigint, NULL::bytea INTO me FROM asserted;
+  ), asserted AS (
+    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) SELECT namespace, key, epoch, owned.writer FROM owned
+    WHERE pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(namespace, key, epoch)) IS NOT NULL ON CONFLICT DO NOTHING)
+  INSERT INTO fence_internal.entry SELECT idx, epoch, namespace, key, payload FROM owned ON CONFLICT DO NOTHING;
   IF NOT FOUND THEN
     me := fence_internal.arguments(namespace, key, epoch, writer);
     PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key), fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),

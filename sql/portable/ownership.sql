@@ -99,7 +99,7 @@ BEGIN
   -- trigger then defers itself again, once for each statement, since a commit would loop. If it is
   -- mistaken, the key is locked early, which is safe.
   GET DIAGNOSTICS stack = PG_CONTEXT;
-  IF strpos(stack, E'\n') > 0 OR current_query() ~* 'constraints|prepare' THEN
+  IF strpos(stack, E'\n') > 0 OR current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}') THEN
     IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
       PERFORM fence_internal.refuse(@not_prepared);
     ELSIF NEW.deferred_at IS DISTINCT FROM statement_timestamp() THEN

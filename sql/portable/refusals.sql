@@ -76,9 +76,12 @@ $$;
 CREATE FUNCTION fence_internal.string_fault(element jsonb, longest integer) RETURNS text LANGUAGE sql
 RETURN CASE jsonb_typeof(element) WHEN 'string' THEN fence_internal.name_fault(element #>> '{}', longest) ELSE 'is not a string' END;
 
--- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret.
+-- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret. The
+-- usual spelling is tested first, because the regular expression costs as much as an INSERT.
 CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE sql
-RETURN CASE WHEN writer COLLATE "C" ~ '^(([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}|[{]([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}[}])$'
+RETURN CASE WHEN writer COLLATE "C" LIKE '________-____-____-____-____________'
+    AND btrim(textsend(writer), '-0123456789abcdef') = '' AND octet_length(replace(writer COLLATE "C", '-', '')) = 32
+    OR writer COLLATE "C" ~ '^(([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}|[{]([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}[}])$'
   THEN substr(sha256(uuid_send(writer::uuid)), 1, 16) END;
 
 CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LANGUAGE sql RETURN encode(substr(hash, 1, 4), 'hex');
