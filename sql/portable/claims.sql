@@ -11,6 +11,7 @@ RETURN fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
 -- replaced, or rows written under a lost epoch would commit.
 CREATE FUNCTION fence_internal.replace_assertion(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
   PERFORM fence_internal.check_owner(ROW(a.namespace, a.key, a.epoch, a.writer)) FROM fence_internal.assertion AS a  -- layer: claim_rechecks
   WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key) AND NOT a.claimed;  -- layer: claim_rechecks
   INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, claimed) VALUES (me.ns, me.key, me.epoch, me.writer, true)
@@ -29,7 +30,7 @@ DECLARE
   last bigint := fence_internal.last_idx(me);
 BEGIN
   PERFORM fence_internal.replace_assertion(me);
-  INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, me.epoch - 1, fence_internal.site())
+  INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, -1, me.epoch - 1, fence_internal.site())
   ON CONFLICT (namespace, key) DO UPDATE SET epoch = me.epoch, writer = me.writer, deleted_at = NULL, tail = last, site = excluded.site;
   RETURN nullif(last, -1);
 END $$;
@@ -152,7 +153,8 @@ BEGIN
   END LOOP;
   PERFORM fence_internal.replace_assertion(me);
   SELECT count(*) INTO entries FROM fence_internal.log_entry AS e WHERE (e.namespace, e.key) = (me.ns, me.key);
-  UPDATE fence_internal.record AS one SET deleted_at = clock_timestamp(), buried = me.epoch WHERE (one.namespace, one.key) = (me.ns, me.key);
+  UPDATE fence_internal.record AS one SET deleted_at = clock_timestamp(), buried = me.epoch, trimmed = -1 WHERE (one.namespace, one.key) = (me.ns, me.key);
+  UPDATE fence_internal.assertion AS a SET trimmed = -1 WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.trimmed >= 0;
   PERFORM fence_internal.erase(me);
   RETURN entries;
 END $$;

@@ -39,25 +39,27 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
   me fence_internal.claimant;
+  first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
 BEGIN
   -- The usual case in one statement, since each costs about as much as the INSERT. It is the owner
   -- appending a new entry. Anything else stores nothing here, and gets the full checks below.
-  WITH owned AS (
-    SELECT r.writer FROM fence_internal.record AS r
-    WHERE (r.namespace, r.key, r.epoch, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, fence_internal.site())
-      AND r.writer = fence_internal.writer_hash(writer) AND r.deleted_at IS NULL AND idx > r.tail AND octet_length(payload) <= 536000000
-      AND NOT EXISTS (SELECT FROM fence_internal.trim_mark AS m WHERE (m.namespace, m.key) = (namespace COLLATE "C", key COLLATE "C") AND m.trimmed >= idx)
-      AND (EXISTS (SELECT FROM fence_internal.access AS a WHERE coalesce(a.namespace, '') IN (namespace COLLATE "C", '') AND a.may_write
-        AND pg_has_role(fence_internal.caller(), a.role, 'USAGE')) OR pg_has_role(fence_internal.caller(), current_user, 'USAGE'))
-  ), asserted AS (
-    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) SELECT namespace, key, epoch, owned.writer FROM owned
-    WHERE pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(namespace, key, epoch)) IS NOT NULL ON CONFLICT DO NOTHING)
-  INSERT INTO fence_internal.entry SELECT idx, epoch, namespace, key, payload FROM owned ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.entry
+  SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN pg_current_xact_id() END, CASE WHEN first_write THEN r.writer END
+  FROM fence_internal.record AS r
+  WHERE (r.namespace, r.key, r.epoch, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, fence_internal.site())
+    AND r.writer = fence_internal.writer_hash(writer) AND r.deleted_at IS NULL AND octet_length(payload) <= 536000000
+    AND idx > greatest(r.tail, r.trimmed, CASE WHEN NOT first_write THEN fence_internal.pending_trim(r.namespace, r.key) END)
+    AND CASE WHEN EXISTS (SELECT FROM fence_internal.access AS a WHERE coalesce(a.namespace, '') IN (namespace COLLATE "C", '') AND a.may_write
+      AND pg_has_role(fence_internal.caller(), a.role, 'USAGE')) OR pg_has_role(fence_internal.caller(), current_user, 'USAGE')
+      THEN pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(r.namespace, r.key, r.epoch)) END
+  ON CONFLICT DO NOTHING;
   IF NOT FOUND THEN
     me := fence_internal.arguments(namespace, key, epoch, writer);
     PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key), fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
       fence_internal.require(octet_length(payload) <= 536000000, @long_payload, me.ns, me.key, 536000000),
       fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
+  ELSIF NOT first_write THEN
+    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
   END IF;
   RETURN idx;
 END $$;
@@ -132,8 +134,6 @@ CREATE FUNCTION fence_internal.erase(me fence_internal.claimant, through_idx big
 BEGIN
   DELETE FROM fence_internal.entry WHERE ctid = ANY (ARRAY(SELECT e.ctid FROM fence_internal.entry AS e
     WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.idx <= coalesce(through_idx, 9223372036854775807) AND e.epoch <= me.epoch FOR UPDATE SKIP LOCKED));
-  DELETE FROM fence_internal.trim_mark WHERE ctid = ANY (ARRAY(SELECT m.ctid FROM fence_internal.trim_mark AS m
-    WHERE (m.namespace, m.key) = (me.ns, me.key) AND (m.epoch < me.epoch OR through_idx IS NULL) FOR UPDATE SKIP LOCKED));
   IF through_idx IS NULL THEN
     DELETE FROM fence_internal.value WHERE ctid = ANY (ARRAY(SELECT v.ctid FROM fence_internal.value AS v
       WHERE (v.namespace, v.key) = (me.ns, me.key) FOR UPDATE SKIP LOCKED));
@@ -156,7 +156,7 @@ BEGIN
     RETURN 0;
   END IF;
   SELECT count(*) INTO entries FROM fence_internal.log_entry AS e WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.idx <= reached;
-  INSERT INTO fence_internal.trim_mark VALUES (me.ns, me.key, me.epoch, reached) ON CONFLICT ON CONSTRAINT trim_mark_pkey DO UPDATE SET trimmed = reached;
+  UPDATE fence_internal.assertion AS a SET trimmed = reached WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key);
   PERFORM fence_internal.erase(me, reached);
   RETURN entries;
 END $$;

@@ -66,6 +66,7 @@ END $$;
 -- A transaction must not commit the work of two owners of a key, unless it made the later claim itself.
 CREATE FUNCTION fence_internal.check_epoch(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
   PERFORM fence_internal.refuse(@two_epochs, me.ns, me.key, jsonb_build_object('asserted_epoch', me.epoch, 'stored_epoch', a.epoch))
   FROM fence_internal.assertion AS a
   WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key) AND a.epoch <> me.epoch AND NOT a.claimed;
@@ -88,18 +89,49 @@ BEGIN
   RETURN r;
 END $$;
 
+-- False if a deferred trigger with this call stack may have been fired by SET CONSTRAINTS, from the
+-- client's statement or a nested one, or by PREPARE TRANSACTION. A wrong true only locks the key early.
+CREATE FUNCTION fence_internal.is_commit(stack text) RETURNS boolean LANGUAGE sql
+RETURN strpos(stack, E'\n') = 0 AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
+
+-- An append that is its transaction's first write saves the row in assertion, which is a quarter of its
+-- cost, and has this trigger on its entry. Unless that finds the owner at once, it adds the row after
+-- all. Whoever needs the row earlier fires the trigger with SET CONSTRAINTS.
+CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  stack text;
+BEGIN
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  IF fence_internal.is_commit(stack)
+    AND fence_internal.reads_latest()  -- layer: commit_snapshot
+    AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
+  THEN
+    PERFORM FROM fence_internal.record AS r WHERE r.namespace = NEW.namespace AND r.key = NEW.key
+      AND r.epoch = NEW.epoch AND r.writer IS NOT NULL AND r.deleted_at IS NULL  -- layer: commit_check
+    ;
+    IF FOUND THEN
+      RETURN NULL;
+    END IF;
+  END IF;
+  -- The commit must check the earliest epoch that the transaction used.
+  INSERT INTO fence_internal.assertion AS a(namespace, key, epoch, writer) VALUES (NEW.namespace, NEW.key, NEW.epoch, NEW.writer)
+  ON CONFLICT (xact, namespace, key) DO UPDATE SET epoch = NEW.epoch, writer = NEW.writer, claimed = false WHERE a.epoch <> NEW.epoch;
+  RETURN NULL;
+END $$;
+CREATE CONSTRAINT TRIGGER check_entry AFTER INSERT ON fence_internal.entry
+DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.xact = pg_current_xact_id()) EXECUTE FUNCTION fence_internal.check_entry();
+ALTER TABLE fence_internal.entry ENABLE ALWAYS TRIGGER check_entry;
+
 CREATE FUNCTION fence_internal.check_at_commit() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   stack text;
-  me fence_internal.claimant;
-  began timestamptz;
+  me fence_internal.claimant := ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer);
+  began timestamptz := clock_timestamp();
   locked boolean;
 BEGIN
-  -- SET CONSTRAINTS fires this before the commit, from the client's statement or from a nested one. The
-  -- trigger then defers itself again, once for each statement, since a commit would loop. If it is
-  -- mistaken, the key is locked early, which is safe.
+  -- Fired early, the trigger defers itself again. It does so once for each statement, or a commit would loop.
   GET DIAGNOSTICS stack = PG_CONTEXT;
-  IF strpos(stack, E'\n') > 0 OR current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}') THEN
+  IF NOT fence_internal.is_commit(stack) THEN
     IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
       PERFORM fence_internal.refuse(@not_prepared);
     ELSIF NEW.deferred_at IS DISTINCT FROM statement_timestamp() THEN
@@ -108,27 +140,10 @@ BEGIN
       RETURN NULL;
     END IF;
   END IF;
-
-  -- The usual case, in one statement.
-  IF NOT (NEW.claimed OR NEW.released OR NEW.lease_ms > 0)
-    AND fence_internal.reads_latest()  -- layer: commit_snapshot
-    AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
-  THEN
-    DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid
-      AND EXISTS (SELECT FROM fence_internal.record AS r WHERE (r.namespace, r.key, r.epoch, r.writer)  -- layer: commit_check
-        = (NEW.namespace, NEW.key, NEW.epoch, NEW.writer) AND r.deleted_at IS NULL)  -- layer: commit_check
-    ;
-    IF FOUND THEN
-      RETURN NULL;
-    END IF;
-  END IF;
-
   DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid;
   IF NOT FOUND THEN  -- the row was updated, and its new version has its own event
     RETURN NULL;
   END IF;
-  me := ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer);
-  began := clock_timestamp();
   WHILE NOT NEW.claimed LOOP
     locked := true
       AND fence_internal.lock_key(me, CASE WHEN NEW.released THEN 'release' ELSE 'commit' END, began)  -- layer: commit_lock
@@ -142,6 +157,9 @@ BEGIN
     PERFORM FROM fence_internal.record AS r WHERE (r.namespace, r.key) = (me.ns, me.key) FOR SHARE;  -- layer: commit_snapshot
   END IF;
 
+  IF NEW.trimmed >= 0 THEN
+    UPDATE fence_internal.record AS r SET trimmed = greatest(r.trimmed, NEW.trimmed) WHERE (r.namespace, r.key) = (me.ns, me.key);
+  END IF;
   IF NEW.released THEN
     UPDATE fence_internal.record AS r SET writer = NULL WHERE (r.namespace, r.key) = (me.ns, me.key) AND r.deleted_at IS NULL;
   ELSIF NEW.lease_ms > 0 THEN

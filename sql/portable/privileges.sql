@@ -22,7 +22,7 @@ BEGIN
     -- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
     -- Penalizing that scan would turn on JIT compilation where there is no other plan.
     SELECT format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s', p.oid::regprocedure,
-      CASE WHEN p.prosecdef THEN 'SET enable_seqscan = off SET jit = off' END)
+      CASE WHEN p.prosecdef THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END)
     FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
     -- ALTER DEFAULT PRIVILEGES may have given the application everything that the installer creates.
     UNION ALL

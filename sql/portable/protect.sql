@@ -39,10 +39,13 @@ DECLARE
   row_key text COLLATE "C" := CASE WHEN cardinality(columns) = 1 THEN columns[1]
     WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
 BEGIN
-  PERFORM FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), ns COLLATE "C", row_key);
-  IF FOUND THEN
-    RETURN false;
-  END IF;
+  FOR attempt IN 1..2 LOOP
+    PERFORM FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), ns COLLATE "C", row_key);
+    IF FOUND THEN
+      RETURN false;
+    END IF;
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+  END LOOP;
   -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
   IF NOT (inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
     AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE'))

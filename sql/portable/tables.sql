@@ -1,4 +1,4 @@
--- The epoch is part of the key of everything that an owner writes before its commit, so a successor
+-- The epoch is part of the key of all that an owner writes before its commit, so a successor
 -- never waits for a paused predecessor's rows.
 
 CREATE SCHEMA fence;
@@ -9,7 +9,7 @@ COMMENT ON SCHEMA fence_internal IS 'Internal tables and functions of Fence, not
 -- Who calls, about which key. The collation keeps a caller's own out of every comparison.
 CREATE TYPE fence_internal.claimant AS (ns text COLLATE "C", key text COLLATE "C", epoch bigint, writer bytea);
 
--- Changed only under the key's exclusive lock.
+-- Only the commit of a trim changes it without the key's exclusive lock.
 CREATE TABLE fence_internal.record(
   namespace text COLLATE "C",
   key text COLLATE "C",
@@ -17,6 +17,7 @@ CREATE TABLE fence_internal.record(
   writer bytea,            -- its hash; NULL after a release
   deleted_at timestamptz,
   tail bigint NOT NULL,    -- the last idx at the claim, or -1
+  trimmed bigint NOT NULL, -- the highest trimmed idx, or -1
   buried bigint NOT NULL,  -- content up to this epoch was deleted, even if a locked row is left
   site bigint NOT NULL,    -- fence_internal.site() at the claim
   PRIMARY KEY (namespace, key)
@@ -25,13 +26,9 @@ CREATE INDEX record_deleted ON fence_internal.record(namespace, deleted_at) WHER
 
 CREATE TABLE fence_internal.entry(
   idx bigint, epoch bigint, namespace text COLLATE "C", key text COLLATE "C", payload bytea NOT NULL,
+  xact xid8, writer bytea,  -- only if the entry stands in for an assertion; see check_entry
   PRIMARY KEY (namespace, key, idx, epoch));
 ALTER TABLE fence_internal.entry ALTER COLUMN payload SET STORAGE EXTERNAL;
-
--- The highest mark of a key counts.
-CREATE TABLE fence_internal.trim_mark(
-  namespace text COLLATE "C", key text COLLATE "C", epoch bigint, trimmed bigint NOT NULL,
-  PRIMARY KEY (namespace, key, epoch));
 
 -- The row of the highest epoch counts. NULL hides an earlier value whose row was locked.
 CREATE TABLE fence_internal.value(
@@ -53,8 +50,9 @@ CREATE UNLOGGED TABLE fence_internal.assertion(
   epoch bigint NOT NULL,
   writer bytea NOT NULL,
   claimed boolean NOT NULL DEFAULT false,   -- the transaction has the key's exclusive lock
-  released boolean NOT NULL DEFAULT false,  -- a release and a renewal are stored at commit
+  released boolean NOT NULL DEFAULT false,  -- a release, a renewal and a trim are stored at commit
   lease_ms bigint NOT NULL DEFAULT 0,
+  trimmed bigint NOT NULL DEFAULT -1,
   deferred_at timestamptz,
   PRIMARY KEY (xact, namespace, key)
 ) WITH (vacuum_truncate = false);
@@ -71,13 +69,20 @@ CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE
 CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
 ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
 
+-- A trim that this transaction has not yet committed. A view cannot read an unlogged table on a standby.
+CREATE FUNCTION fence_internal.pending_trim(ns text, key text) RETURNS bigint STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT a.trimmed FROM fence_internal.assertion AS a
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), ns COLLATE "C", pending_trim.key COLLATE "C"));
+END $$;
+
 -- Each record with the range of its log. A trim or delete skips the rows that a paused predecessor
 -- has locked, so an entry exists only if its epoch is above buried and its idx above trimmed.
 CREATE VIEW fence_internal.log AS
-SELECT r.*, t.trimmed, coalesce((SELECT max(e.idx) FROM fence_internal.entry AS e
+SELECT r.namespace, r.key, r.epoch, r.writer, r.deleted_at, r.buried, t.trimmed, coalesce((SELECT max(e.idx) FROM fence_internal.entry AS e
   WHERE (e.namespace, e.key) = (r.namespace, r.key) AND e.epoch > r.buried AND e.idx > t.trimmed), t.trimmed) AS last
-FROM fence_internal.record AS r, LATERAL (SELECT coalesce(max(m.trimmed), -1) FROM fence_internal.trim_mark AS m
-  WHERE (m.namespace, m.key) = (r.namespace, r.key) AND m.epoch > r.buried) AS t(trimmed);
+FROM fence_internal.record AS r, LATERAL (SELECT greatest(r.trimmed,
+  CASE WHEN pg_current_xact_id_if_assigned() IS NOT NULL THEN fence_internal.pending_trim(r.namespace, r.key) END) OFFSET 0) AS t(trimmed);
 
 -- It has the record's namespace, so that a view checks the grant once for a key and not for each entry.
 CREATE VIEW fence_internal.log_entry AS
