@@ -126,7 +126,7 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
     assert scene.observer.execute("""
         SELECT proname FROM pg_proc WHERE pronamespace = 'fence_internal'::regnamespace
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
-        ORDER BY 1""").fetchall() == [("check_row",), ("register",)]
+        ORDER BY 1""").fetchall() == [("check_row",), ("pending_trim",), ("register",)]
 
 
 def test_every_function_that_runs_as_the_installer_fixes_its_search_path(scene):

@@ -12,8 +12,9 @@ WRITES = {
     "reopen": "SELECT fence.oplog_metadata_upsert({owner})",
     "row": ASSERT + "; INSERT INTO job VALUES ({key}, 1, 'late')",
     "append": APPEND,
+    "later_append": "SELECT pg_current_xact_id(); " + APPEND,  # not the transaction's first write
     "resend": "SELECT fence.fenced_append({owner}, 3, 'c')",
-    "batch": "SELECT fence.fenced_append_many({owner}, '{4,5}', '{late,late}', 3)",
+    "batch": "SELECT fence.fenced_append_many({owner}, '{4,5}', '{late,late}')",
     "view": "INSERT INTO fence.fenced_append VALUES ({owner}, 4, 'late')",
     "put": "SELECT fence.fenced_put({owner}, 'x', 'late')",
     "remove": "SELECT fence.fenced_remove({owner}, 'y')",
@@ -28,6 +29,11 @@ DETOURS = {
     "twice": [NOW, "{write}", NOW, NOW, "SET CONSTRAINTS ALL DEFERRED", NOW],
     "one_message": [f"{{write}}; {NOW}; SET CONSTRAINTS ALL DEFERRED"],
     "by_name": ["{write}", "SET CONSTRAINTS fence_internal.check_at_commit IMMEDIATE"],
+    "entry_by_name": ["{write}", "SET CONSTRAINTS fence_internal.check_entry IMMEDIATE"],
+    "undone_row": ["{write}", "SAVEPOINT s", "INSERT INTO job VALUES ({key}, 2, '')",
+                   "ROLLBACK TO s"],
+    "undone_release": ["{write}", "SAVEPOINT s", "SELECT fence.fence_release({owner})",
+                     "ROLLBACK TO s"],
     "released": ["SAVEPOINT s", "{write}", NOW, "RELEASE s"],
     "undone": ["{write}", "SAVEPOINT s", NOW, "ROLLBACK TO s"],
     "undone_again": ["{write}", NOW, "SAVEPOINT s", NOW, "ROLLBACK TO s", NOW],
@@ -94,6 +100,15 @@ def test_a_paused_write_blocks_nothing_and_cannot_commit(scene, write):
         assert scene.content() == stored
         assert scene.ask("SELECT fence.fence_check('n', %s, %s, %s)", scene.key, 2 + deletes,
                          owner(2 + deletes))
+
+
+def test_an_old_snapshot_does_not_decide_about_the_end_of_the_log(scene):
+    old = scene.connect()
+    pause(scene, old, LEVELS[1], ["SAVEPOINT s", "SELECT"])
+    assert scene.run(scene.observer, "SELECT fence.fenced_append({owner}, 5, 'p')",
+                     "SELECT fence.fenced_drop_prefix({owner}, 5)") is None
+    assert scene.run(old, "SELECT fence.fenced_append_many({owner}, '{6}', '{late}', 3)") == "ZF012"
+    assert scene.run(old, "ROLLBACK TO s", APPEND, "COMMIT") == "40001"
 
 
 @pytest.mark.parametrize("first, second",

@@ -52,7 +52,7 @@ COPY = """WITH seed AS (SELECT * FROM fence_internal.{0} WHERE {1} LIMIT 1)
             jsonb_populate_record(seed::fence_internal.{0}, jsonb_build_object({2})) AS copy"""
 GROWTH = [
     *((table, "key = 'short'", "'key', 'k' || i")
-      for table in ("record", "entry", "trim_mark", "value", "lease")),
+      for table in ("record", "entry", "value", "lease")),
     ("entry", "key = 'k' ORDER BY idx DESC", "'idx', seed.idx + i"),
     ("access", "may_write", "'namespace', seed.namespace || i")]
 ASSERTIONS = f"""DO $$ DECLARE got jsonb := fence_acquire({N}, 'k', 0); BEGIN

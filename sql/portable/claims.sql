@@ -1,11 +1,11 @@
 -- Claims and deletes. They hold the key's exclusive lock until their transaction ends.
 
--- A snapshot from before the lock could miss the previous owner's last commit. Unlike the extension,
+-- A snapshot from before the lock could miss the commit that the lock waited for. Unlike the extension,
 -- SQL cannot read past it, not even in autocommit mode.
-CREATE FUNCTION fence_internal.check_isolation(me fence_internal.claimant) RETURNS void LANGUAGE sql
+CREATE FUNCTION fence_internal.check_isolation(me fence_internal.claimant, action text DEFAULT 'take') RETURNS void LANGUAGE sql
 RETURN fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
-  'configuration: the SQL edition cannot take or delete %1$s at isolation level REPEATABLE READ or SERIALIZABLE',
-  'make this call in a READ COMMITTED transaction; later writes may use any level'], me.ns, me.key);
+  'configuration: the SQL edition cannot ' || action || ' %1$s at isolation level REPEATABLE READ or SERIALIZABLE',
+  'make this call in a READ COMMITTED transaction; other writes may use any level'], me.ns, me.key);
 
 -- Under the exclusive lock, before the record changes. An earlier assertion is checked before it is
 -- replaced, or rows written under a lost epoch would commit.
@@ -147,7 +147,7 @@ BEGIN
     IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
       RETURN 0;
     END IF;
-    PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me);
+    PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete');
     EXIT WHEN locked;
     locked := fence_internal.lock_key(me, 'claim', began);
   END LOOP;

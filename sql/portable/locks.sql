@@ -22,17 +22,12 @@ RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key
 CREATE FUNCTION fence_internal.queue(ns text, key text) RETURNS integer IMMUTABLE LANGUAGE sql
 RETURN fence_internal.key_lock(ns, key) & 2147483647;
 
+-- For a holder lock, held is that of epoch 0.
 CREATE VIEW fence_internal.lock AS
-SELECT l.pid, l.virtualtransaction, l.objsubid = 2 AS is_ticket, l.classid::bigint AS queue, l.objid::bigint AS ticket,
-  l.classid::bigint << 32 | l.objid::bigint AS id
+SELECT l.pid, l.objsubid = 2 AS is_ticket, l.classid::bigint AS queue, l.objid::bigint AS ticket,
+  (l.classid::bigint << 32) | l.objid::bigint AS id, (l.classid::bigint << 32) | (l.objid::bigint & ~65535) AS held
 FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
 WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
-
--- The other transactions that have asserted the key.
-CREATE FUNCTION fence_internal.holders(me fence_internal.claimant) RETURNS SETOF fence_internal.lock STABLE LANGUAGE sql AS $$
-  SELECT * FROM fence_internal.lock AS l
-  WHERE l.id & ~65535 = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
-$$;
 
 -- Terminates those sessions that have waited for their client for evict_after, as far as the installer
 -- may see and signal them. due_ms is the time until the next one is due, or NULL.
@@ -66,7 +61,7 @@ DECLARE
   round record;
 BEGIN
   LOOP
-    pids := ARRAY(SELECT h.pid FROM fence_internal.holders(me) AS h);
+    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid());
     EXIT WHEN pids = '{}';
     round := fence_internal.evict(ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
     ended := ended || round.evicted;

@@ -10,7 +10,7 @@ DECLARE
   conflict record;
 BEGIN
   IF expected_last IS NOT NULL THEN
-    PERFORM fence_internal.lock_owner(me);
+    PERFORM fence_internal.check_isolation(me, 'check expected_last of'), fence_internal.lock_owner(me);
   END IF;
   SELECT l.trimmed, l.last INTO log FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
   -- The index finds only this epoch's entries. Those of earlier owners end at the record's tail.

@@ -226,7 +226,8 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require(timeout_ms >= 0, @bad_timeout, me.ns, me.key), fence_internal.admit(me, 'own'),
     fence_internal.check_owner(me), fence_internal.check_snapshot(me);
-  WHILE EXISTS (SELECT FROM fence_internal.holders(me) AS h WHERE h.id <> fence_internal.holder_lock(me.ns, me.key, me.epoch)) LOOP
+  WHILE EXISTS (SELECT FROM fence_internal.lock AS l WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0)
+      AND l.id <> fence_internal.holder_lock(me.ns, me.key, me.epoch) AND l.pid <> pg_backend_pid()) LOOP
     IF fence_internal.ms_since(began) >= timeout_ms THEN
       RETURN false;
     END IF;
