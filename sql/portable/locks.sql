@@ -111,6 +111,10 @@ BEGIN
     PERFORM set_config('lock_timeout', callers_timeout, true);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN
+    -- If both timeouts are pending, the server reports only the earlier one.
+    IF purpose = 'claim' AND clock_timestamp() - statement_timestamp() > nullif(current_setting('statement_timeout')::interval, '0') THEN
+      RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
+    END IF;
     RETURN false;
   END;
 END $$;
