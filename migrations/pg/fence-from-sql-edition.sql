@@ -68,7 +68,7 @@ BEGIN
     SELECT class, id FROM named
     WHERE schema = 'fence_replaced'::regnamespace
         AND (name = 'fence_config' OR (kind, name) IN (SELECT kind, name FROM named WHERE schema = 'fence'::regnamespace))
-      OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, trim_mark, value,
+      OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, value,
         lease, assertion, namespace, setting, protected, access, lineage, timeline, term_began, wait_began, claimant}'))
     UNION SELECT g.tableoid, g.oid FROM pg_trigger AS g JOIN pg_proc AS p ON p.oid = g.tgfoid
     WHERE p.pronamespace = 'fence_internal_replaced'::regnamespace
@@ -140,10 +140,11 @@ BEGIN
   INSERT INTO fence_internal.record(namespace, key, hash, epoch, writer, deleted_at, tail_at_claim, trimmed, born, timeline, lineage)
   SELECT l.namespace, l.key, fence_internal.record_hash(l.namespace, l.key), l.epoch, coalesce(l.writer, decode(repeat('00', 16), 'hex')),
     l.deleted_at, l.tail, l.trimmed, -1, t.timeline, CASE l.site WHEN here THEN newest ELSE 1 END
-  FROM fence_internal_replaced.log AS l, fence_internal.term AS t;
+  FROM fence_internal_replaced.record AS l, fence_internal.term AS t;
   -- Only what the views show, without the rows that a trim or delete had to leave behind.
   INSERT INTO fence_internal.entry(namespace, key, idx, epoch, payload)
-  SELECT namespace, key, idx, epoch, payload FROM fence_internal_replaced.log_entry;
+  SELECT namespace, key, e.idx, e.epoch, e.payload FROM fence_internal_replaced.entry AS e JOIN fence_internal_replaced.record AS r USING (namespace, key)
+  WHERE e.epoch > r.buried AND e.idx > r.trimmed;
   INSERT INTO fence_internal.value SELECT namespace, key, name, epoch, value FROM fence_replaced.fenced_values;
   INSERT INTO fence_internal.namespace SELECT namespace, 'required', false, NULL, floor FROM fence_internal_replaced.namespace;
   FOR one IN SELECT name, value FROM fence_internal_replaced.setting LOOP

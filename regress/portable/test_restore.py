@@ -112,6 +112,7 @@ def test_a_schema_only_copy_is_a_new_database(source, target):
     restore(source, target, ["--schema-only"])
     assert target.ask(APP, "INSERT INTO job VALUES ('k')") == "ZF005"
     assert [one[:2] for one in target.findings()] == [("error", "database")]
+    assert target.ask(INSTALLER, acquire("k")) == "ZF012"
     assert target.ask(INSTALLER, "SELECT fence_install()") == 1
     protected = "SELECT relation::text, namespace, key_columns, key FROM fence_protected ORDER BY 1"
     assert target.rows(INSTALLER, protected) == source.rows(INSTALLER, protected)

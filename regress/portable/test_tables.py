@@ -127,7 +127,8 @@ HARM = {"DROP TRIGGER {name} ON {table}": "missing",
         "ALTER TABLE {table} DISABLE TRIGGER {name}": "disabled",
         "ALTER TABLE {table} ENABLE TRIGGER {name}": "not ENABLE ALWAYS"}
 TRIGGERS = [*(("public.t", f"fence_{on}") for on in ("insert", "update", "delete", "truncate")),
-            ("public.t_eu", "fence_truncate"), ("fence_internal.assertion", "check_at_commit")]
+            ("public.t_eu", "fence_truncate"), ("fence_internal.assertion", "check_at_commit"),
+            ("fence_internal.entry", "check_entry")]
 
 
 def test_the_doctor_finds_and_repairs_every_trigger(database):

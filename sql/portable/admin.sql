@@ -74,10 +74,10 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
     SELECT c.oid, t.name, 'fence_internal.refuse_write'::regproc, p.repair FROM protected AS p, fence_internal.tree(p.relation) AS c,
       unnest('{fence_insert, fence_update, fence_delete, fence_truncate}'::text[]) AS t(name)
     UNION ALL SELECT t.relation::regclass, t.name, ('fence_internal.' || t.name)::regproc, format('DROP TRIGGER IF EXISTS %2$s ON %1$s;'
-      ' CREATE CONSTRAINT TRIGGER %2$s AFTER %3$s ON %1$s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (%4$s) EXECUTE FUNCTION fence_internal.%2$s();'
+      ' CREATE CONSTRAINT TRIGGER %2$s AFTER %3$s ON %1$s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW %4$s EXECUTE FUNCTION fence_internal.%2$s();'
       ' ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s', t.relation, t.name, t.events, t.condition)
-    FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 'INSERT OR UPDATE', 'true'),
-      ('fence_internal.entry', 'check_entry', 'INSERT', 'NEW.xact = pg_current_xact_id()')) AS t(relation, name, events, condition)
+    FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 'INSERT OR UPDATE', ''),
+      ('fence_internal.entry', 'check_entry', 'INSERT', 'WHEN (NEW.xact = pg_current_xact_id())')) AS t(relation, name, events, condition)
   ), writer AS (SELECT * FROM pg_roles AS r WHERE r.oid IN (SELECT a.role FROM fence_internal.access AS a WHERE a.may_write))
   SELECT 'error', 'table ' || e.relation::regclass, format('trigger %s is %s', e.name,
     CASE WHEN g.oid IS NULL THEN 'missing' WHEN g.tgenabled = 'D' THEN 'disabled' ELSE 'not ENABLE ALWAYS' END), e.repair

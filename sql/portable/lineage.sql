@@ -52,16 +52,15 @@ $$;
 
 -- Precedes every change of ownership.
 CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-  seen bigint := pg_sequence_last_value('fence_internal.timeline');
 BEGIN
   IF EXISTS (SELECT FROM fence_internal.not_adopted) THEN
     PERFORM fence_internal.refuse(@foreign_database, ns);
   ELSIF current_setting('transaction_read_only')::boolean THEN
     RETURN;
-  ELSIF seen IS NULL THEN
-    PERFORM setval('fence_internal.timeline', fence_internal.current_timeline());
-  ELSIF seen <> fence_internal.current_timeline() THEN
+  ELSIF NOT EXISTS (SELECT FROM fence_internal.lineage) THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: this schema-only copy of Fence has not been completed',
+      'run SELECT fence.fence_install() as the installer'], ns);
+  ELSIF pg_sequence_last_value('fence_internal.timeline') IS DISTINCT FROM fence_internal.current_timeline() THEN
     PERFORM fence_internal.begin_term();
   END IF;
 END $$;
