@@ -153,6 +153,9 @@ def test_the_doctor_finds_other_changes(database):
     database.execute(INSTALLER, "ALTER TABLE t_eu SET LOGGED; ALTER TABLE t ALTER n DROP NOT NULL")
     assert write(database, ["eu"], "INSERT INTO t VALUES ('eu', NULL)") == "ZF010"
     database.execute(INSTALLER, "DROP TABLE t")
-    assert [one[::2] for one in database.findings()] == [("warning", "protected table was dropped")]
+    database.execute(SUPERUSER, "CREATE ROLE gone; SELECT fence_grant_writer('gone');"
+                                "DROP OWNED BY gone; DROP ROLE gone")
+    assert [one[2].partition(",")[0] for one in database.findings()] == [
+        "role was dropped", "protected table was dropped"]
     database.repair()
     assert database.findings() == [] and database.ask(APP, claim("k", 1, A)) is None

@@ -89,6 +89,8 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
   UNION ALL SELECT 'warning', 'table ' || p.relation, 'protected table was dropped', format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
   FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
+  UNION ALL SELECT DISTINCT 'warning', 'role ' || a.role, 'role was dropped, and after a restore its grants could go to another role',
+    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid) FROM fence_internal.access AS a WHERE a.role NOT IN (SELECT oid FROM pg_roles)
   UNION ALL SELECT 'error', 'database', 'database was restored, copied or upgraded and has not been adopted', 'SELECT fence.fence_adopt()'
   FROM fence_internal.not_adopted
   UNION ALL SELECT 'error', 'database', 'database is a schema-only copy that has not been completed', 'SELECT fence.fence_install()'
