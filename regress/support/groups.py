@@ -36,7 +36,7 @@ GROUPS = {
         "*/test_protect_copy.py*", "*/test_replication.py*", "*/test_delegation_copies.py*",
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/state/test_failover.py*", "portable/test_move.py*", "portable/test_restore.py*",
-        "portable/test_install.py::test_neither_*", "portable/test_install.py::test_a_second_*",
+        "portable/test_install.py*",
         "pg/base/test_memory.py*", "*/test_scale.py*",
         "portable/test_waits.py*", "portable/test_crash.py*", "portable/test_as_the_extension.py*",
         "portable/test_paused.py*",
