@@ -1,4 +1,6 @@
 """What the application's role can send does not get a stale write past the check."""
+import itertools
+
 import pytest
 from app_scene import app_scene, restricted_server  # noqa: F401
 from protected import write
@@ -155,13 +157,13 @@ def test_an_assertion_covers_only_its_key_and_its_transaction(scene, old):
 
 def test_a_second_epoch_does_not_cover_what_the_first_wrote(scene):
     old = scene.connect()
-    for second in ("fence_assert({owner})", "oplog_metadata_upsert({owner})",
-                   "oplog_metadata_upsert('n', {key}, 3, {writer})", "fence_acquire('n', {key})",
-                   "fenced_append({owner}, 9, 'p')", "fence_release({owner})",
-                   "fenced_delete({owner})"):
+    seconds = ("fence_assert({owner})", "oplog_metadata_upsert({owner})",
+               "oplog_metadata_upsert('n', {key}, 3, {writer})", "fence_acquire('n', {key})",
+               "fenced_append({owner}, 9, 'p')", "fence_release({owner})", "fenced_delete({owner})")
+    for first, second in itertools.product((STALE, f"{ASSERT}; {INSERT}"), seconds):
         scene.key += "+"
         scene.claim(1)
-        assert scene.run(old, "BEGIN", STALE, INSERT) is None
+        assert scene.run(old, "BEGIN", first) is None
         scene.claim(2)
         assert scene.run(old, f"SELECT fence.{second}", "COMMIT", epoch=2) in ("ZF001", "ZF012")
         old.rollback()

@@ -72,6 +72,19 @@ COPIES = {"plain": by_psql, "custom": restore, "rows_last": rows_last, "data_onl
           "template": by_template}
 
 
+def test_a_restored_entry_is_not_checked_as_an_append_of_the_same_transaction_id():
+    with SqlServer() as old, SqlServer() as new:
+        source, target = Database(old), Database(new)
+        with source.connect(APP) as db:
+            db.execute(claim("k", 1, A))
+            for idx in range(100):  # with the ids that the other cluster will use next
+                db.execute(append("k", 1, A, idx))
+            db.execute(claim("k", 2, B))
+        target.execute(INSTALLER, "SELECT fence_revoke_writer('app')")
+        restore(source, target, ["--data-only"])
+        assert target.ask(INSTALLER, "SELECT count(*) FROM oplog_entries") == 100
+
+
 @pytest.mark.parametrize("how", COPIES)
 def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
     COPIES[how](source, target)

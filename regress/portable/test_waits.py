@@ -45,9 +45,10 @@ def stalled_commits(scene):
     scene.server.sql("DROP TABLE stall; DROP FUNCTION stall")
 
 
-def test_a_claim_waits_for_a_commit_that_has_passed_the_check(scene, stall):
+@pytest.mark.parametrize("write", [APPEND, f"{ASSERT}; {APPEND}"], ids=["entry", "assertion"])
+def test_a_claim_waits_for_a_commit_that_has_passed_the_check(scene, stall, write):
     scene.claim(1)
-    old = session(scene, "BEGIN", APPEND, "INSERT INTO stall DEFAULT VALUES")
+    old = session(scene, "BEGIN", write, "INSERT INTO stall DEFAULT VALUES")
     commit = start_waiting(scene, old, "COMMIT")
     claim = Background(scene.claim, 2, None, scene.connect())
     wait_until(lambda: claim.done() or len(scene.waiting()) == 2)

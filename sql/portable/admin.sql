@@ -77,7 +77,7 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
       ' CREATE CONSTRAINT TRIGGER %2$s AFTER %3$s ON %1$s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW %4$s EXECUTE FUNCTION fence_internal.%2$s();'
       ' ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s', t.relation, t.name, t.events, t.condition)
     FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 'INSERT OR UPDATE', ''),
-      ('fence_internal.entry', 'check_entry', 'INSERT', 'WHEN (NEW.xact = pg_current_xact_id())')) AS t(relation, name, events, condition)
+      ('fence_internal.entry', 'check_entry', 'INSERT', 'WHEN (NEW.xact_start = now())')) AS t(relation, name, events, condition)
   ), writer AS (SELECT * FROM pg_roles AS r WHERE r.oid IN (SELECT a.role FROM fence_internal.access AS a WHERE a.may_write))
   SELECT 'error', 'table ' || e.relation::regclass, format('trigger %s is %s', e.name,
     CASE WHEN g.oid IS NULL THEN 'missing' WHEN g.tgenabled = 'D' THEN 'disabled' ELSE 'not ENABLE ALWAYS' END), e.repair

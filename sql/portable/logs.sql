@@ -44,7 +44,7 @@ BEGIN
   -- The usual case in one statement, since each costs about as much as the INSERT. It is the owner
   -- appending a new entry. Anything else stores nothing here, and gets the full checks below.
   INSERT INTO fence_internal.entry
-  SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN pg_current_xact_id() END, CASE WHEN first_write THEN r.writer END
+  SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN now() END, CASE WHEN first_write THEN r.writer END
   FROM fence_internal.record AS r
   WHERE (r.namespace, r.key, r.epoch, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, fence_internal.site())
     AND r.writer = fence_internal.writer_hash(writer) AND r.deleted_at IS NULL AND octet_length(payload) <= 536000000

@@ -118,8 +118,9 @@ BEGIN
   ON CONFLICT (xact, namespace, key) DO UPDATE SET epoch = NEW.epoch, writer = NEW.writer, claimed = false WHERE a.epoch <> NEW.epoch;
   RETURN NULL;
 END $$;
+-- The condition exempts restored rows. A transaction id would not, because another cluster repeats it.
 CREATE CONSTRAINT TRIGGER check_entry AFTER INSERT ON fence_internal.entry
-DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.xact = pg_current_xact_id()) EXECUTE FUNCTION fence_internal.check_entry();
+DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.xact_start = now()) EXECUTE FUNCTION fence_internal.check_entry();
 ALTER TABLE fence_internal.entry ENABLE ALWAYS TRIGGER check_entry;
 
 CREATE FUNCTION fence_internal.check_at_commit() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$

@@ -26,7 +26,7 @@ CREATE INDEX record_deleted ON fence_internal.record(namespace, deleted_at) WHER
 
 CREATE TABLE fence_internal.entry(
   idx bigint, epoch bigint, namespace text COLLATE "C", key text COLLATE "C", payload bytea NOT NULL,
-  xact xid8, writer bytea,  -- only if the entry stands in for an assertion; see check_entry
+  xact_start timestamptz, writer bytea,  -- only if the entry stands in for an assertion; see check_entry
   PRIMARY KEY (namespace, key, idx, epoch));
 ALTER TABLE fence_internal.entry ALTER COLUMN payload SET STORAGE EXTERNAL;
 
