@@ -33,7 +33,7 @@ DETOURS = {
     "undone_row": ["{write}", "SAVEPOINT s", "INSERT INTO job VALUES ({key}, 2, '')",
                    "ROLLBACK TO s"],
     "undone_release": ["{write}", "SAVEPOINT s", "SELECT fence.fence_release({owner})",
-                     "ROLLBACK TO s"],
+                       "ROLLBACK TO s"],
     "released": ["SAVEPOINT s", "{write}", NOW, "RELEASE s"],
     "undone": ["{write}", "SAVEPOINT s", NOW, "ROLLBACK TO s"],
     "undone_again": ["{write}", NOW, "SAVEPOINT s", NOW, "ROLLBACK TO s", NOW],
