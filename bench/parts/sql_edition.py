@@ -30,8 +30,8 @@ CASES = {
 
 
 class SqlStage(Stage):
-    """As at a provider: no superuser installs it, and the loads connect as another role, whose
-    grant is looked up in each call."""
+    """As at a provider: no superuser installs it, and the loads connect as another role, which
+    has a grant for the namespace."""
     database = "bench_sql"
 
     def install(self) -> None:
@@ -44,6 +44,12 @@ class SqlStage(Stage):
         self.sql((self.server.build / "fence.sql").read_text())
         self.sql("SELECT fence.fence_grant_writer(%s, %s)", APP, NAMESPACE)
         self.dsn = self.server.dsn(dbname=self.database, user=APP)
+
+    def claim(self, keys: list[str], epoch: int = 1) -> None:
+        """By the role that will append, as an owner does."""
+        self.sql(f"SET SESSION AUTHORIZATION {APP}")
+        super().claim(keys, epoch)
+        self.sql(f"SET SESSION AUTHORIZATION {INSTALLER}")
 
 
 def protect_a_table(stage: Stage) -> None:

@@ -2,9 +2,9 @@
 
 -- A snapshot from before the lock could miss the commit that the lock waited for. Unlike the extension,
 -- SQL cannot read past it, not even in autocommit mode.
-CREATE FUNCTION fence_internal.check_isolation(me fence_internal.claimant, action text DEFAULT 'take') RETURNS void LANGUAGE sql
+CREATE FUNCTION fence_internal.check_isolation(me fence_internal.claimant, action text DEFAULT 'take %1$s') RETURNS void LANGUAGE sql
 RETURN fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
-  'configuration: the SQL edition cannot ' || action || ' %1$s at isolation level REPEATABLE READ or SERIALIZABLE',
+  'configuration: the SQL edition cannot ' || action || ' at isolation level REPEATABLE READ or SERIALIZABLE',
   'make this call in a READ COMMITTED transaction; other writes may use any level'], me.ns, me.key);
 
 -- Under the exclusive lock, before the record changes. An earlier assertion is checked before it is
@@ -25,15 +25,29 @@ BEGIN
 END $$;
 
 -- Under the exclusive lock. Makes the caller the owner and returns the last idx, or NULL.
-CREATE FUNCTION fence_internal.take(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.take(me fence_internal.claimant, given_writer text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := fence_internal.last_idx(me);
+  -- With this lock, a revocation is either visible already or waits for the commit; see forget_grantee.
+  role oid := CASE WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0)) THEN fence_internal.grantee(me.ns, true) END;
 BEGIN
   PERFORM fence_internal.replace_assertion(me);
-  INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, -1, me.epoch - 1, fence_internal.site())
-  ON CONFLICT (namespace, key) DO UPDATE SET epoch = me.epoch, writer = me.writer, deleted_at = NULL, tail = last, site = excluded.site;
+  INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, -1, me.epoch - 1, fence_internal.site(),
+    sha256(textsend(given_writer)), role, fence_internal.holder_lock(me.ns, me.key, me.epoch))
+  ON CONFLICT (namespace, key) DO UPDATE SET (epoch, writer, deleted_at, tail, site, spelled, grantee, holder)
+    = (me.epoch, me.writer, NULL, last, excluded.site, excluded.spelled, role, excluded.holder);
   RETURN nullif(last, -1);
 END $$;
+
+CREATE FUNCTION fence_internal.forget_grantee() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'revoke a grant'), pg_advisory_xact_lock(hashtextextended('fence revoke', 0));
+  UPDATE fence_internal.record AS r SET grantee = NULL
+  WHERE r.grantee = OLD.role AND r.namespace = coalesce(OLD.namespace, r.namespace) AND r.writer IS NOT NULL AND r.deleted_at IS NULL;
+  RETURN NULL;
+END $$;
+CREATE TRIGGER forget_grantee AFTER UPDATE OR DELETE ON fence_internal.access FOR EACH ROW WHEN (OLD.may_write) EXECUTE FUNCTION fence_internal.forget_grantee();
+ALTER TABLE fence_internal.access ENABLE ALWAYS TRIGGER forget_grantee;
 
 -- True for a takeover, false if the caller is the owner already. These are the rules of judge_claim in
 -- core/state/ownership.cc.
@@ -62,14 +76,14 @@ BEGIN
 END $$;
 
 -- The check comes before the lock too, so that a stale claim never queues, and a re-open only asserts.
-CREATE FUNCTION fence_internal.claim(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.claim(me fence_internal.claimant, writer text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   began timestamptz := clock_timestamp();
   locked boolean := false;
 BEGIN
   WHILE fence_internal.judge_claim(me) LOOP
     IF locked THEN
-      RETURN fence_internal.take(me);
+      RETURN fence_internal.take(me, writer);
     END IF;
     PERFORM fence_internal.check_isolation(me);
     locked := fence_internal.lock_key(me, 'claim', began);
@@ -84,7 +98,7 @@ DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
   PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
-  RETURN fence_internal.claim(me);
+  RETURN fence_internal.claim(me, writer);
 END $$;
 
 CREATE FUNCTION fence.try_oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text) RETURNS jsonb
@@ -128,7 +142,7 @@ BEGIN
     FROM fence_internal.elements(claims) AS c);
   PERFORM fence_internal.judge_claim(c) FROM unnest(claimants) AS c;
   RETURN (SELECT coalesce(jsonb_agg(jsonb_build_object('key', t.key, 'last', t.last::text) ORDER BY t.ordinality), '[]') FROM (
-    SELECT c.key, c.ordinality, fence_internal.claim(ROW(c.ns, c.key, c.epoch, c.writer)) AS last
+    SELECT c.key, c.ordinality, fence_internal.claim(ROW(c.ns, c.key, c.epoch, c.writer), $3) AS last
     FROM unnest(claimants) WITH ORDINALITY AS c ORDER BY c.key) AS t);
 END $$;
 
@@ -147,7 +161,7 @@ BEGIN
     IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
       RETURN 0;
     END IF;
-    PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete');
+    PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete %1$s');
     EXIT WHEN locked;
     locked := fence_internal.lock_key(me, 'claim', began);
   END LOOP;

@@ -108,7 +108,7 @@ BEGIN
     PERFORM fence_internal.refuse_owner(@epochs_used_up, ROW(me.ns, me.key, NULL, NULL), r);
   END IF;
   me.epoch := me.epoch + 1;
-  last := fence_internal.take(me);
+  last := fence_internal.take(me, minted);
   IF lease_ms > 0 THEN
     PERFORM fence_internal.extend_lease(me, lease_ms);
   END IF;

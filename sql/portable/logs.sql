@@ -10,7 +10,7 @@ DECLARE
   conflict record;
 BEGIN
   IF expected_last IS NOT NULL THEN
-    PERFORM fence_internal.check_isolation(me, 'check expected_last of'), fence_internal.lock_owner(me);
+    PERFORM fence_internal.check_isolation(me, 'check expected_last of %1$s'), fence_internal.lock_owner(me);
   END IF;
   SELECT l.trimmed, l.last INTO log FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
   -- The index finds only this epoch's entries. Those of earlier owners end at the record's tail.
@@ -34,30 +34,32 @@ BEGIN
   RETURN stored;
 END $$;
 
+CREATE FUNCTION fence_internal.append_one(me fence_internal.claimant, idx bigint, payload bytea) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key), fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
+    fence_internal.require(octet_length(payload) <= 536000000, @long_payload, me.ns, me.key, 536000000),
+    fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
+END $$;
+
+-- The usual case is one statement on one record, since each further one costs about as much as the
+-- INSERT. It is the owner appending a new entry. Anything else stores nothing, and goes to append_one.
 CREATE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text, idx bigint, payload bytea) RETURNS bigint
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
 DECLARE
-  me fence_internal.claimant;
   first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
 BEGIN
-  -- The usual case in one statement, since each costs about as much as the INSERT. It is the owner
-  -- appending a new entry. Anything else stores nothing here, and gets the full checks below.
   INSERT INTO fence_internal.entry
   SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN now() END, CASE WHEN first_write THEN r.writer END
   FROM fence_internal.record AS r
-  WHERE (r.namespace, r.key, r.epoch, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, fence_internal.site())
-    AND r.writer = fence_internal.writer_hash(writer) AND r.deleted_at IS NULL AND octet_length(payload) <= 536000000
-    AND idx > greatest(r.tail, r.trimmed, CASE WHEN NOT first_write THEN fence_internal.pending_trim(r.namespace, r.key) END)
-    AND CASE WHEN EXISTS (SELECT FROM fence_internal.access AS a WHERE coalesce(a.namespace, '') IN (namespace COLLATE "C", '') AND a.may_write
-      AND pg_has_role(fence_internal.caller(), a.role, 'USAGE')) OR pg_has_role(fence_internal.caller(), current_user, 'USAGE')
-      THEN pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(r.namespace, r.key, r.epoch)) END
+  WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, sha256(textsend(writer)), fence_internal.site())
+    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND octet_length(payload) <= 536000000
+    AND idx > greatest(r.tail, r.trimmed, CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
+    AND CASE WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE') OR fence_internal.grantee(namespace, true) IS NOT NULL
+      THEN pg_try_advisory_xact_lock_shared(r.holder) END
   ON CONFLICT DO NOTHING;
   IF NOT FOUND THEN
-    me := fence_internal.arguments(namespace, key, epoch, writer);
-    PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key), fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
-      fence_internal.require(octet_length(payload) <= 536000000, @long_payload, me.ns, me.key, 536000000),
-      fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
+    PERFORM fence_internal.append_one(fence_internal.arguments(namespace, key, epoch, writer), idx, payload);
   ELSIF NOT first_write THEN
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
   END IF;

@@ -89,20 +89,22 @@ BEGIN
   RETURN r;
 END $$;
 
--- False if a deferred trigger with this call stack may have been fired by SET CONSTRAINTS, from the
--- client's statement or a nested one, or by PREPARE TRANSACTION. A wrong true only locks the key early.
-CREATE FUNCTION fence_internal.is_commit(stack text) RETURNS boolean LANGUAGE sql
-RETURN strpos(stack, E'\n') = 0 AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
+-- False if the deferred trigger that calls this may have been fired by SET CONSTRAINTS, from the client's
+-- statement or a nested one, or by PREPARE TRANSACTION. A wrong true only locks the key early.
+CREATE FUNCTION fence_internal.is_commit() RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  stack text COLLATE "C";
+BEGIN
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  RETURN stack NOT LIKE E'%\n%\n%' AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
+END $$;
 
 -- An append that is its transaction's first write saves the row in assertion, which is a quarter of its
 -- cost, and has this trigger on its entry. Unless that finds the owner at once, it adds the row after
 -- all. Whoever needs the row earlier fires the trigger with SET CONSTRAINTS.
 CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  stack text;
 BEGIN
-  GET DIAGNOSTICS stack = PG_CONTEXT;
-  IF fence_internal.is_commit(stack)
+  IF (current_query() IS NULL OR fence_internal.is_commit())  -- no query runs at a driver's Sync
     AND fence_internal.reads_latest()  -- layer: commit_snapshot
     AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
   THEN
@@ -125,14 +127,12 @@ ALTER TABLE fence_internal.entry ENABLE ALWAYS TRIGGER check_entry;
 
 CREATE FUNCTION fence_internal.check_at_commit() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  stack text;
   me fence_internal.claimant := ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer);
   began timestamptz := clock_timestamp();
   locked boolean;
 BEGIN
   -- Fired early, the trigger defers itself again. It does so once for each statement, or a commit would loop.
-  GET DIAGNOSTICS stack = PG_CONTEXT;
-  IF NOT fence_internal.is_commit(stack) THEN
+  IF NOT fence_internal.is_commit() THEN
     IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
       PERFORM fence_internal.refuse(@not_prepared);
     ELSIF NEW.deferred_at IS DISTINCT FROM statement_timestamp() THEN

@@ -8,7 +8,7 @@ CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
     fence_internal.tree, fence_internal.table_fault, fence_internal.joined, fence_internal.refuse, fence_internal.require,
     fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
     fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
-    fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.holder_lock, fence_internal.queue TO PUBLIC;
+    fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue TO PUBLIC;
   SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write) FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
 $$;
 
@@ -20,9 +20,11 @@ BEGIN
   FOR statement IN
     -- A function whose body is parsed at run time must not resolve names by its caller's search_path.
     -- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
-    -- Penalizing that scan would turn on JIT compilation where there is no other plan.
+    -- Penalizing that scan would turn on JIT compilation where there is no other plan. An append has
+    -- no such query, and would notice the cost of each setting.
     SELECT format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s', p.oid::regprocedure,
-      CASE WHEN p.prosecdef THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END)
+      CASE WHEN p.proname IN ('fenced_append', 'check_entry') THEN 'SET enable_seqscan = off'
+        WHEN p.prosecdef THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END)
     FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
     -- ALTER DEFAULT PRIVILEGES may have given the application everything that the installer creates.
     UNION ALL

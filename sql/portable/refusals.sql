@@ -76,13 +76,13 @@ $$;
 CREATE FUNCTION fence_internal.string_fault(element jsonb, longest integer) RETURNS text LANGUAGE sql
 RETURN CASE jsonb_typeof(element) WHEN 'string' THEN fence_internal.name_fault(element #>> '{}', longest) ELSE 'is not a string' END;
 
--- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret. The
--- usual spelling is tested first, because the regular expression costs as much as an INSERT.
-CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE sql
-RETURN CASE WHEN writer COLLATE "C" LIKE '________-____-____-____-____________'
-    AND btrim(textsend(writer), '-0123456789abcdef') = '' AND octet_length(replace(writer COLLATE "C", '-', '')) = 32
-    OR writer COLLATE "C" ~ '^(([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}|[{]([0-9a-fA-F]{4}-{0,1}){7}[0-9a-fA-F]{4}[}])$'
-  THEN substr(sha256(uuid_send(writer::uuid)), 1, 16) END;
+-- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret.
+CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN substr(sha256(uuid_send(writer::uuid)), 1, 16);
+EXCEPTION WHEN invalid_text_representation THEN
+  RETURN NULL;
+END $$;
 
 CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LANGUAGE sql RETURN encode(substr(hash, 1, 4), 'hex');
 
@@ -112,6 +112,14 @@ RETURN fence_internal.identify(fence_internal.checked(ns, 255, @bad_namespace), 
 CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
 RETURN coalesce(nullif(current_setting('role'), 'none')::name, session_user);
 
+-- The role through which the caller may read or write the namespace, or NULL.
+CREATE FUNCTION fence_internal.grantee(ns text, writes boolean) RETURNS oid LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN coalesce((SELECT a.role FROM fence_internal.access AS a WHERE coalesce(a.namespace, '') IN (ns COLLATE "C", '')
+      AND a.may_write >= writes AND pg_has_role(fence_internal.caller(), a.role, 'USAGE') LIMIT 1),
+    CASE WHEN pg_has_role(fence_internal.caller(), current_user, 'USAGE') THEN quote_ident(current_user)::regrole END);
+END $$;
+
 -- purpose is 'read', 'check', 'write' (of a key's content) or 'own' (any other change).
 CREATE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -119,10 +127,7 @@ DECLARE
 BEGIN
   IF writes AND current_setting('transaction_read_only')::boolean OR purpose = 'check' AND pg_is_in_recovery() THEN
     RAISE read_only_sql_transaction USING MESSAGE = 'cannot use ownership in a read-only transaction or on a standby';
-  END IF;
-  PERFORM FROM fence_internal.access AS a
-  WHERE coalesce(a.namespace, '') IN (me.ns, '') AND a.may_write >= writes AND pg_has_role(fence_internal.caller(), a.role, 'USAGE') LIMIT 1;
-  IF NOT FOUND AND NOT pg_has_role(fence_internal.caller(), current_user, 'USAGE') THEN
+  ELSIF fence_internal.grantee(me.ns, writes) IS NULL THEN
     RAISE insufficient_privilege USING MESSAGE = format('permission denied for namespace "%s"', fence_internal.plain(me.ns, 64)),
       HINT = 'ask the installer to call fence_grant_writer or fence_grant_reader for the role of this session';
   ELSIF me.epoch IS NULL AND purpose <> 'read' THEN

@@ -20,6 +20,10 @@ CREATE TABLE fence_internal.record(
   trimmed bigint NOT NULL, -- the highest trimmed idx, or -1
   buried bigint NOT NULL,  -- content up to this epoch was deleted, even if a locked row is left
   site bigint NOT NULL,    -- fence_internal.site() at the claim
+  -- What the claim has worked out for fenced_append, which could not afford to.
+  spelled bytea NOT NULL,   -- the hash of the writer's text
+  grantee oid,              -- a role whose members may write the key
+  holder bigint NOT NULL,   -- the owner's holder lock
   PRIMARY KEY (namespace, key)
 ) WITH (fillfactor = 70);
 CREATE INDEX record_deleted ON fence_internal.record(namespace, deleted_at) WHERE deleted_at IS NOT NULL;

@@ -27,10 +27,10 @@ BEGIN
         (SELECT count(*) FROM ticket WHERE queue = fence_internal.queue(l.namespace, l.key)) AS waiters
       FROM fence_internal.running_lease AS l WHERE l.remaining_ms > 0$v$),
     ('fence_holders', $v$SELECT l.pid, a.usename AS role, a.application_name, r.namespace, r.key,
-        CASE WHEN l.id = fence_internal.holder_lock(r.namespace, r.key, r.epoch) AND r.writer IS NOT NULL AND r.deleted_at IS NULL
+        CASE WHEN l.id = r.holder AND r.writer IS NOT NULL AND r.deleted_at IS NULL
           THEN 'current' ELSE 'superseded' END AS state,
         a.xact_start AS since, CASE a.wait_event_type WHEN 'Client' THEN a.state_change END AS idle_since, NULL::text AS space, NULL::integer AS shard
-      FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = fence_internal.holder_lock(r.namespace, r.key, 0)
+      FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = r.holder & ~65535
       LEFT JOIN pg_stat_activity AS a ON a.pid = l.pid$v$),
     ('fence_protected', $v$SELECT *, 'epoch' AS by, 'refuse' AS subscriber FROM fence_internal.protection$v$),
     ('fence_namespaces', $v$SELECT namespace, 'required' AS mode, false AS identical_repeat, NULL::text AS shard_space, floor
