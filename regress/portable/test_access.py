@@ -1,6 +1,7 @@
 """A role reaches only its namespaces, through every function and view."""
+import pytest
 from app_scene import app_scene, restricted_server  # noqa: F401
-from scene import owner
+from scene import Background, owner, wait_until
 
 READS = ["fence_check({owner})", "oplog_read('n', {key})", "oplog_keys('n')"]
 WRITES = ["fence_acquire('n', {key})", "try_fence_acquire('n', {key})", "fence_renew({owner})",
@@ -71,3 +72,22 @@ def test_a_function_in_where_sees_only_the_roles_namespace(scene):
         shown.clear()
         found = session.execute(f"SELECT namespace FROM fence.{view} WHERE pg_temp.leak(namespace)")
         assert (found.fetchall(), set(shown)) == ([("open",)], {"open"}), view
+
+
+@pytest.mark.parametrize("when", ["after_the_claim", "during_the_claim", "membership"])
+def test_a_revocation_stops_the_appends_of_an_owner(scene, when):
+    """An append trusts the role that its claim found, and the role keeps EXECUTE here."""
+    role, db = scene.writer_role("other")
+    group, _ = scene.writer_role("n")
+    scene.server.provider.sql(f"GRANT {group} TO {role}")
+    claim = "SELECT fence.oplog_metadata_upsert({owner})"
+    revoke = f"SELECT fence.fence_revoke_writer('{group}', 'n')"
+    if when == "during_the_claim":
+        assert scene.run(db, "BEGIN", claim) is None
+        call = Background(scene.run, scene.installer, revoke)
+        wait_until(scene.waiting)
+        assert (scene.run(db, "COMMIT"), call.get()) == (None, None)
+    else:
+        assert scene.run(db, claim, "SELECT fence.fenced_append({owner}, 1, 'p')") is None
+        scene.server.provider.sql(f"REVOKE {group} FROM {role}" if when == "membership" else revoke)
+    assert scene.run(db, "SELECT fence.fenced_append({owner}, 2, 'p')") == "42501"
