@@ -20,7 +20,8 @@ END $$;
 CREATE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
-  INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home() WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
+    WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN
     PERFORM setval('fence_internal.timeline', fence_internal.current_timeline());
   END IF;
@@ -53,7 +54,8 @@ DECLARE
   purged bigint := 0;
 BEGIN
   PERFORM fence_internal.require(older_than_ms >= 0, @bad_age, ns), fence_internal.check_home(ns);
-  FOR me IN SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r WHERE r.namespace = ns AND r.deleted_at <= latest LIMIT 1000 LOOP
+  FOR me IN SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r
+    WHERE r.namespace = ns AND r.deleted_at <= latest LIMIT 1000 LOOP
     CONTINUE WHEN NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key));
     DELETE FROM fence_internal.record AS r WHERE (r.namespace, r.key, r.epoch) = (me.ns, me.key, me.epoch);
     CONTINUE WHEN NOT FOUND;
@@ -66,9 +68,11 @@ BEGIN
   RETURN purged;
 END $$;
 
-CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text, repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
+CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text,
+  repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
   WITH protected AS (
-    SELECT p.relation, format('SELECT fence.fence_protect(%L, %L, %L, %L)', p.relation, p.namespace, to_jsonb(p.key_columns), p.key) AS repair
+    SELECT p.relation, format('SELECT fence.fence_protect(%L, %L, %L, %L)', p.relation, p.namespace,
+      to_jsonb(p.key_columns), p.key) AS repair
     FROM fence_internal.protection AS p
   ), expected(relation, name, function, repair) AS (
     SELECT c.oid, t.name, 'fence_internal.refuse_write'::regproc, p.repair FROM protected AS p, fence_internal.tree(p.relation) AS c,
@@ -86,11 +90,14 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   UNION ALL SELECT 'error', 'table ' || p.relation, 'protection is incomplete because ' || fence_internal.table_fault(p.relation), '-- undo that change'
   FROM protected AS p WHERE fence_internal.table_fault(p.relation) IS NOT NULL
   UNION ALL SELECT DISTINCT 'warning', 'table ' || p.relation, 'a role with the TRIGGER privilege can replace fence_truncate', p.repair
-  FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
-  UNION ALL SELECT 'warning', 'table ' || p.relation, 'protected table was dropped', format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
+  FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a
+    WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
+  UNION ALL SELECT 'warning', 'table ' || p.relation, 'protected table was dropped',
+    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
   FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
   UNION ALL SELECT DISTINCT 'warning', 'role ' || a.role, 'role was dropped, and after a restore its grants could go to another role',
-    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid) FROM fence_internal.access AS a WHERE a.role NOT IN (SELECT oid FROM pg_roles)
+    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid) FROM fence_internal.access AS a
+      WHERE a.role NOT IN (SELECT oid FROM pg_roles)
   UNION ALL SELECT 'error', 'database', 'database was restored, copied or upgraded and has not been adopted', 'SELECT fence.fence_adopt()'
   FROM fence_internal.not_adopted
   UNION ALL SELECT 'error', 'database', 'database is a schema-only copy that has not been completed', 'SELECT fence.fence_install()'
@@ -100,8 +107,10 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   UNION ALL SELECT 'warning', format('role %I', w.rolname), 'writer can change Fence''s tables directly, and so bypass the check',
     '-- give the application a role that is not a member of the installer or of pg_write_all_data'
   FROM writer AS w WHERE has_table_privilege(w.oid, 'fence_internal.assertion', 'INSERT, UPDATE, DELETE')
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), 'Fence cannot evict paused sessions of this writer', format('GRANT %I TO %I', w.rolname, current_user)
-  FROM writer AS w WHERE NOT pg_has_role(w.oid, 'USAGE') AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
+  UNION ALL SELECT 'warning', format('role %I', w.rolname), 'Fence cannot evict paused sessions of this writer',
+    format('GRANT %I TO %I', w.rolname, current_user)
+  FROM writer AS w WHERE NOT pg_has_role(w.oid, 'USAGE')
+    AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
   UNION ALL SELECT 'warning', 'server', u.problem, '-- after such an event, claim every key above the highest epoch that it ever had'
   FROM (VALUES ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
     ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')) AS u(name, problem)
@@ -111,7 +120,8 @@ $$;
 -- For fence_grant_writer and its relatives. The lock makes them take turns.
 CREATE FUNCTION fence_internal.begin_access(role name, namespace text) RETURNS regrole LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require(role IS NOT NULL, @no_role), CASE WHEN namespace IS NOT NULL THEN fence_internal.checked(namespace, 255, @bad_namespace) END;
+  PERFORM fence_internal.require(role IS NOT NULL, @no_role), CASE WHEN namespace IS NOT NULL
+    THEN fence_internal.checked(namespace, 255, @bad_namespace) END;
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
   RETURN quote_ident(role)::regrole;
 END $$;

@@ -41,12 +41,14 @@ END $$;
 
 CREATE FUNCTION fence_internal.forget_grantee() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'revoke a grant'), pg_advisory_xact_lock(hashtextextended('fence revoke', 0));
+  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'revoke a grant'),
+    pg_advisory_xact_lock(hashtextextended('fence revoke', 0));
   UPDATE fence_internal.record AS r SET grantee = NULL
   WHERE r.grantee = OLD.role AND r.namespace = coalesce(OLD.namespace, r.namespace) AND r.writer IS NOT NULL AND r.deleted_at IS NULL;
   RETURN NULL;
 END $$;
-CREATE TRIGGER forget_grantee AFTER UPDATE OR DELETE ON fence_internal.access FOR EACH ROW WHEN (OLD.may_write) EXECUTE FUNCTION fence_internal.forget_grantee();
+CREATE TRIGGER forget_grantee AFTER UPDATE OR DELETE ON fence_internal.access FOR EACH ROW WHEN (OLD.may_write)
+  EXECUTE FUNCTION fence_internal.forget_grantee();
 ALTER TABLE fence_internal.access ENABLE ALWAYS TRIGGER forget_grantee;
 
 -- True for a takeover, false if the caller is the owner already. These are the rules of judge_claim in
@@ -70,7 +72,8 @@ BEGIN
     WHEN r.site <> fence_internal.site() THEN @outdated_claim
     WHEN me.writer <> r.writer THEN @claimed_by_other END;
   IF reason IS NOT NULL THEN
-    PERFORM fence_internal.refuse_owner(reason, me, r, jsonb_build_object('deleted', CASE reason[1] WHEN 'ZF001' THEN r.deleted_at IS NOT NULL END));
+    PERFORM fence_internal.refuse_owner(reason, me, r, jsonb_build_object('deleted', CASE reason[1] WHEN 'ZF001'
+      THEN r.deleted_at IS NOT NULL END));
   END IF;
   RETURN false;
 END $$;
@@ -167,8 +170,10 @@ BEGIN
   END LOOP;
   PERFORM fence_internal.replace_assertion(me);
   SELECT count(*) INTO entries FROM fence_internal.log_entry AS e WHERE (e.namespace, e.key) = (me.ns, me.key);
-  UPDATE fence_internal.record AS one SET deleted_at = clock_timestamp(), buried = me.epoch, trimmed = -1 WHERE (one.namespace, one.key) = (me.ns, me.key);
-  UPDATE fence_internal.assertion AS a SET trimmed = -1 WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.trimmed >= 0;
+  UPDATE fence_internal.record AS one SET deleted_at = clock_timestamp(), buried = me.epoch, trimmed = -1
+    WHERE (one.namespace, one.key) = (me.ns, me.key);
+  UPDATE fence_internal.assertion AS a SET trimmed = -1
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.trimmed >= 0;
   PERFORM fence_internal.erase(me);
   RETURN entries;
 END $$;

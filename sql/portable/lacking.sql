@@ -13,7 +13,8 @@ BEGIN
     ('fence_refusals', 'at timestamptz, pid integer, role name, application_name text, code text, namespace text, key text,'
       ' asserted_epoch bigint, asserted_writer text, stored_epoch bigint, stored_writer text')) AS v(name, columns)
   LOOP
-    EXECUTE format('CREATE VIEW fence.%I AS SELECT * FROM jsonb_to_record(fence_internal.lacks(%1$L)::text::jsonb) AS nothing(%s)', one.name, one.columns);
+    EXECUTE format('CREATE VIEW fence.%I AS SELECT * FROM jsonb_to_record(fence_internal.lacks(%1$L)::text::jsonb) AS nothing(%s)',
+      one.name, one.columns);
   END LOOP;
 END $$;
 

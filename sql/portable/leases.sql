@@ -4,14 +4,16 @@
 -- After a restart, promotion or adoption a lease runs its full length again, because its owner could not renew.
 CREATE VIEW fence_internal.running_lease AS
 SELECT r.namespace, r.key, r.epoch, r.writer, greatest(0, l.length_ms - greatest(0, fence_internal.ms_since(greatest(
-  l.renewed_at, pg_postmaster_start_time(), (SELECT to_timestamp(t.last_value / 1e6) FROM fence_internal.term_began AS t))))) AS remaining_ms
+  l.renewed_at, pg_postmaster_start_time(), (SELECT to_timestamp(t.last_value / 1e6)
+    FROM fence_internal.term_began AS t))))) AS remaining_ms
 FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch)
 WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL;
 
 -- Counts a renewal or release that this transaction has not yet committed.
 CREATE FUNCTION fence_internal.remaining_ms(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
-  stored_ms bigint := coalesce((SELECT l.remaining_ms FROM fence_internal.running_lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key)), 0);
+  stored_ms bigint := coalesce((SELECT l.remaining_ms FROM fence_internal.running_lease AS l
+    WHERE (l.namespace, l.key) = (me.ns, me.key)), 0);
 BEGIN
   RETURN coalesce((SELECT CASE WHEN a.released THEN 0 ELSE greatest(a.lease_ms, stored_ms) END FROM fence_internal.assertion AS a
     WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key)), stored_ms);
@@ -20,7 +22,8 @@ END $$;
 -- Under the key's lock. The maximum is taken on the locked row, since two sessions may renew at once.
 CREATE FUNCTION fence_internal.extend_lease(me fence_internal.claimant, lease_ms bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  INSERT INTO fence_internal.lease AS l VALUES (me.ns, me.key, me.epoch, clock_timestamp(), greatest(lease_ms, fence_internal.remaining_ms(me)))
+  INSERT INTO fence_internal.lease AS l
+    VALUES (me.ns, me.key, me.epoch, clock_timestamp(), greatest(lease_ms, fence_internal.remaining_ms(me)))
   ON CONFLICT (namespace, key) DO UPDATE SET epoch = me.epoch, renewed_at = excluded.renewed_at, length_ms = excluded.length_ms
   WHERE l.epoch <> me.epoch OR l.length_ms - greatest(0, fence_internal.ms_since(l.renewed_at)) <= excluded.length_ms;
 END $$;
@@ -41,7 +44,8 @@ END $$;
 CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   -- The waiters may be waiting for this very transaction.
-  RETURN EXISTS (SELECT FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key))
+  RETURN EXISTS (SELECT FROM fence_internal.assertion AS a
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key))
     OR NOT EXISTS (SELECT FROM fence_internal.lock AS l GROUP BY l.pid
       HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key) AND l.ticket < coalesce(own_ticket, 2147483647))
         AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key)));
@@ -69,7 +73,8 @@ BEGIN
     left_ms := greatest(fence_internal.remaining_ms(me), fence_internal.missed_ms(r));
     free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
     -- While no lease runs, another claim is waited for until a paused one would have been evicted.
-    patience_ms := greatest(wait_ms, CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END) - fence_internal.ms_since(began);
+    patience_ms := greatest(wait_ms, CASE left_ms WHEN 0
+      THEN fence_internal.setting_ms('evict_after') + 300 END) - fence_internal.ms_since(began);
     IF left_ms = 0 AND (r.epoch IS NULL AND ticket IS NULL OR fence_internal.is_first(me, ticket)) THEN
       BEGIN
         IF fence_internal.lock_key(me, 'claim', free_since, fence_internal.ms_since(free_since) + patience_ms) THEN
@@ -84,7 +89,8 @@ BEGIN
       PERFORM fence_internal.refuse_owner(CASE left_ms WHEN 0 THEN @being_claimed WHEN fence_internal.missed_ms(r) THEN @lease_missed
         ELSE @lease_running END, ROW(me.ns, me.key, NULL, NULL), r, jsonb_build_object('n', left_ms, 'remaining_ms', left_ms));
     ELSIF ticket IS NULL THEN
-      ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+      ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l
+        WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
       PERFORM pg_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
     ELSIF fence_internal.ms_since(told) >= 1000 THEN
       -- Only a failed send tells a function that its client has gone. Such a waiter would keep the key idle for a whole lease.

@@ -6,6 +6,8 @@
 --   holder   shared     an assertion                  lets a successor find it, and blocks nothing
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
 --   ticket   shared     a waiter in fence_acquire     shows its place in the queue
+--   revoke   shared     a claim                       keeps the grant that it stores in the record
+--            exclusive  a revocation                  waits for those claims
 
 CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
@@ -61,7 +63,8 @@ DECLARE
   round record;
 BEGIN
   LOOP
-    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid());
+    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
+      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid());
     EXIT WHEN pids = '{}';
     round := fence_internal.evict(ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
     ended := ended || round.evicted;
@@ -100,7 +103,8 @@ BEGIN
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
     -- The server would let the new owner lose, whose wait for our row began first.
     IF purpose <> 'claim' AND EXISTS (SELECT FROM unnest(pids) AS p(pid) WHERE pg_backend_pid() = ANY (pg_blocking_pids(p.pid))) THEN
-      RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key', HINT = 'retry the transaction';
+      RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key',
+        HINT = 'retry the transaction';
     END IF;
     slice_ms := least(slice_ms, (fence_internal.evict(pids)).due_ms);
   END IF;

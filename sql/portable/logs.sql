@@ -25,7 +25,8 @@ BEGIN
       WHERE (e.namespace, e.key, e.idx) = (me.ns, me.key, b.idx) AND e.epoch > r.buried AND e.idx > log.trimmed LIMIT 1) AS e ON true
     WHERE (e.epoch, e.payload) IS DISTINCT FROM (me.epoch, b.payload) ORDER BY b.idx LIMIT 1;
     IF FOUND THEN  -- check the owner again, because the conflict may be with a successor
-      PERFORM fence_internal.refuse_owner(conflict.reason, me, fence_internal.own(me, idxs, payloads), jsonb_build_object('n', conflict.idx));
+      PERFORM fence_internal.refuse_owner(conflict.reason, me, fence_internal.own(me, idxs, payloads),
+        jsonb_build_object('n', conflict.idx));
     END IF;
   END IF;
   IF stored > 0 AND expected_last <> log.last THEN
@@ -34,9 +35,11 @@ BEGIN
   RETURN stored;
 END $$;
 
-CREATE FUNCTION fence_internal.append_one(me fence_internal.claimant, idx bigint, payload bytea) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.append_one(me fence_internal.claimant, idx bigint,
+  payload bytea) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key), fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
+  PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key),
+    fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
     fence_internal.require(octet_length(payload) <= 536000000, @long_payload, me.ns, me.key, 536000000),
     fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
 END $$;
@@ -52,7 +55,8 @@ BEGIN
   INSERT INTO fence_internal.entry
   SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN now() END, CASE WHEN first_write THEN r.writer END
   FROM fence_internal.record AS r
-  WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, sha256(textsend(writer)), fence_internal.site())
+  WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, sha256(textsend(writer)),
+    fence_internal.site())
     AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND octet_length(payload) <= 536000000
     AND idx > greatest(r.tail, r.trimmed, CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
     AND CASE WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE') OR fence_internal.grantee(namespace, true) IS NOT NULL
@@ -61,7 +65,8 @@ BEGIN
   IF NOT FOUND THEN
     PERFORM fence_internal.append_one(fence_internal.arguments(namespace, key, epoch, writer), idx, payload);
   ELSIF NOT first_write THEN
-    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
+    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
+      VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
   END IF;
   RETURN idx;
 END $$;
@@ -69,14 +74,16 @@ END $$;
 CREATE FUNCTION fence.fenced_append_text(namespace text, key text, epoch bigint, writer text, idx bigint, payload text) RETURNS bigint
 LANGUAGE sql RETURN fence.fenced_append(namespace, key, epoch, writer, idx, convert_to(payload, 'UTF8'));
 
-CREATE FUNCTION fence.fenced_append_many(namespace text, key text, epoch bigint, writer text, idxs bigint[], payloads bytea[], expected_last bigint DEFAULT NULL)
+CREATE FUNCTION fence.fenced_append_many(namespace text, key text, epoch bigint, writer text, idxs bigint[], payloads bytea[],
+  expected_last bigint DEFAULT NULL)
 RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
   batch record;
   repeated bigint;
 BEGIN
-  PERFORM fence_internal.require(idxs IS NOT NULL AND payloads IS NOT NULL AND coalesce(greatest(array_ndims(idxs), array_ndims(payloads)), 1) = 1, @bad_array, me.ns, me.key),
+  PERFORM fence_internal.require(idxs IS NOT NULL AND payloads IS NOT NULL
+    AND coalesce(greatest(array_ndims(idxs), array_ndims(payloads)), 1) = 1, @bad_array, me.ns, me.key),
     fence_internal.require(greatest(cardinality(idxs), cardinality(payloads)) <= 10000000, @many_entries, me.ns, me.key, 10000000);
   SELECT min(b.place) FILTER (WHERE coalesce(b.idx, -1) < 0 AND b.place <= cardinality(idxs)) AS bad_idx,
     min(b.place) FILTER (WHERE b.payload IS NULL AND b.place <= cardinality(payloads)) AS bad_payload,
@@ -135,7 +142,8 @@ END $$;
 CREATE FUNCTION fence_internal.erase(me fence_internal.claimant, through_idx bigint DEFAULT NULL) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   DELETE FROM fence_internal.entry WHERE ctid = ANY (ARRAY(SELECT e.ctid FROM fence_internal.entry AS e
-    WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.idx <= coalesce(through_idx, 9223372036854775807) AND e.epoch <= me.epoch FOR UPDATE SKIP LOCKED));
+    WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.idx <= coalesce(through_idx, 9223372036854775807) AND e.epoch <= me.epoch
+      FOR UPDATE SKIP LOCKED));
   IF through_idx IS NULL THEN
     DELETE FROM fence_internal.value WHERE ctid = ANY (ARRAY(SELECT v.ctid FROM fence_internal.value AS v
       WHERE (v.namespace, v.key) = (me.ns, me.key) FOR UPDATE SKIP LOCKED));
@@ -178,10 +186,12 @@ BEGIN
   IF old.value IS NOT DISTINCT FROM bytes AND (bytes IS NULL OR old.epoch = me.epoch) THEN
     RETURN false;
   END IF;
-  INSERT INTO fence_internal.value VALUES (me.ns, me.key, wanted, me.epoch, bytes) ON CONFLICT (namespace, key, name, epoch) DO UPDATE SET value = bytes;
+  INSERT INTO fence_internal.value VALUES (me.ns, me.key, wanted, me.epoch, bytes)
+    ON CONFLICT (namespace, key, name, epoch) DO UPDATE SET value = bytes;
   DELETE FROM fence_internal.value WHERE ctid = ANY (ARRAY(SELECT v.ctid FROM fence_internal.value AS v
     WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch < me.epoch FOR UPDATE SKIP LOCKED));
-  IF bytes IS NULL AND NOT EXISTS (SELECT FROM fence_internal.value AS v WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch < me.epoch) THEN
+  IF bytes IS NULL AND NOT EXISTS (SELECT FROM fence_internal.value AS v
+    WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch < me.epoch) THEN
     DELETE FROM fence_internal.value AS v WHERE (v.namespace, v.key, v.name, v.epoch) = (me.ns, me.key, wanted, me.epoch);
   END IF;
   RETURN true;
@@ -192,7 +202,8 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
-  PERFORM fence_internal.checked(name, 255, @bad_value_name, me.ns, me.key), fence_internal.require(value IS NOT NULL, @bad_value, me.ns, me.key),
+  PERFORM fence_internal.checked(name, 255, @bad_value_name, me.ns, me.key),
+    fence_internal.require(value IS NOT NULL, @bad_value, me.ns, me.key),
     fence_internal.require(octet_length(value) <= 536000000, @long_payload, me.ns, me.key, 536000000);
   RETURN fence_internal.set_value(me, name, value);
 END $$;

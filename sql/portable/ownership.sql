@@ -73,7 +73,8 @@ BEGIN
 END $$;
 
 -- Asserts the key. The row of an earlier assertion stays, because the commit must check that one.
-CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL, payloads bytea[] DEFAULT NULL, findable boolean DEFAULT true)
+CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL, payloads bytea[] DEFAULT NULL,
+  findable boolean DEFAULT true)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
 DECLARE
   r fence_internal.record := fence_internal.read_record(me);

@@ -9,7 +9,8 @@ CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
     fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
     fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
     fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue TO PUBLIC;
-  SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write) FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
+  SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
+    FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
 $$;
 
 -- The settings and privileges of all objects above.
@@ -28,7 +29,8 @@ BEGIN
     FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
     -- ALTER DEFAULT PRIVILEGES may have given the application everything that the installer creates.
     UNION ALL
-    SELECT DISTINCT format('REVOKE ALL ON %s fence, fence_internal FROM %s', o.kind, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END)
+    SELECT DISTINCT format('REVOKE ALL ON %s fence, fence_internal FROM %s', o.kind, CASE a.grantee WHEN 0
+      THEN 'PUBLIC' ELSE a.grantee::regrole::text END)
     FROM pg_default_acl AS d, aclexplode(d.defaclacl) AS a,
       unnest('{SCHEMA, ALL TABLES IN SCHEMA, ALL SEQUENCES IN SCHEMA, ALL FUNCTIONS IN SCHEMA}'::text[]) AS o(kind)
     WHERE d.defaclnamespace = 0 AND a.grantee <> d.defaclrole AND pg_get_userbyid(d.defaclrole) = current_user

@@ -66,7 +66,8 @@ END $$;
 -- in the WHEN clause, under their present names.
 CREATE VIEW fence_internal.declared AS
 SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, ARRAY(SELECT (SELECT a.attname::text FROM pg_attribute AS a
-  WHERE a.attrelid = g.tgrelid AND a.attnum = m[1]::integer) FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key
+  WHERE a.attrelid = g.tgrelid AND a.attnum = m[1]::integer)
+    FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key
 FROM pg_trigger AS g, LATERAL (SELECT ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
   FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m)) AS t(args)
 WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgname = 'fence_insert' AND g.tgparentid = 0;
@@ -117,11 +118,13 @@ RETURN (SELECT fault FROM fence_internal.tree(root) AS c, LATERAL (SELECT CASE
   WHEN c.oid = root AND c.relispartition THEN 'it is a partition (protect the partitioned table instead)'
   WHEN c.oid <> root AND EXISTS (SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname, g.tgparentid) = (c.oid, 'fence_insert', 0))
     THEN 'one of its partitions is protected separately (call fence_unprotect for the partition first)'
-  WHEN c.oid = root AND c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits AS i WHERE c.oid IN (i.inhrelid, i.inhparent)) THEN 'it uses inheritance'
+  WHEN c.oid = root AND c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits AS i WHERE c.oid IN (i.inhrelid, i.inhparent))
+    THEN 'it uses inheritance'
   END) AS f(fault) WHERE fault IS NOT NULL LIMIT 1);
 
 -- These two run as their caller, because only a table's owner can change its triggers.
-CREATE FUNCTION fence.fence_protect(relation regclass, namespace text, key_columns jsonb DEFAULT '[]', key text DEFAULT NULL, by text DEFAULT 'epoch', subscriber text DEFAULT 'refuse')
+CREATE FUNCTION fence.fence_protect(relation regclass, namespace text, key_columns jsonb DEFAULT '[]', key text DEFAULT NULL,
+  by text DEFAULT 'epoch', subscriber text DEFAULT 'refuse')
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   fault text;
@@ -133,10 +136,12 @@ BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation), fence_internal.checked(namespace, 255, @bad_namespace);
   -- A column with exactly the given name comes before the one that the name spells in SQL.
   names := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
-      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name) ORDER BY a.attname <> k.name LIMIT 1), k.name)
+      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name)
+        ORDER BY a.attname <> k.name LIMIT 1), k.name)
     FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(key_columns) AS e) AS k(name));
   PERFORM fence_internal.check_list(key_columns, 'key_columns', 32, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, 63),
-      CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END) FROM fence_internal.elements(key_columns) AS k), @key_columns, namespace),
+      CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END)
+        FROM fence_internal.elements(key_columns) AS k), @key_columns, namespace),
     CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, 1024, @bad_constant_key, namespace) END,
     fence_internal.require((key IS NULL) <> (names = '{}'), CASE WHEN key IS NULL THEN @no_key ELSE @two_keys END, namespace),
     fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), @bad_authority, namespace),
@@ -151,9 +156,11 @@ BEGIN
   fault := coalesce(fence_internal.table_fault(relation), (SELECT f.words FROM unnest(names) WITH ORDINALITY AS k(name, place)
     LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attname = k.name AND a.attnum > 0, LATERAL (SELECT CASE
       WHEN a.attnum IS NULL THEN format('column %I does not exist', k.name)
-      WHEN (SELECT t.typoutput <> ALL ('{int2out, int4out, int8out, textout, varcharout, uuid_out, boolout}'::regproc[]) FROM pg_type AS t WHERE t.oid = a.atttypid)
+      WHEN (SELECT t.typoutput <> ALL ('{int2out, int4out, int8out, textout, varcharout, uuid_out, boolout}'::regproc[])
+        FROM pg_type AS t WHERE t.oid = a.atttypid)
         THEN format('key column %I is not of type smallint, integer, bigint, text, varchar, uuid or boolean', k.name)
-      WHEN EXISTS (SELECT FROM pg_collation AS c WHERE c.oid = a.attcollation AND NOT c.collisdeterministic) THEN format('key column %I has a nondeterministic collation', k.name)
+      WHEN EXISTS (SELECT FROM pg_collation AS c WHERE c.oid = a.attcollation AND NOT c.collisdeterministic)
+        THEN format('key column %I has a nondeterministic collation', k.name)
       WHEN a.attgenerated NOT IN ('', 's') THEN format('key column %I is a virtual generated column', k.name)
       WHEN NOT a.attnotnull THEN format('key column %I allows NULL', k.name) END) AS f(words)
     WHERE f.words IS NOT NULL ORDER BY k.place LIMIT 1));
@@ -168,10 +175,13 @@ BEGIN
   -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind. The server
   -- clones row triggers to partitions, but not those on TRUNCATE.
   FOR one IN
-    SELECT relation AS target, 'fence_' || t.event AS name, format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
+    SELECT relation AS target, 'fence_' || t.event AS name,
+      format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
       format(t.condition, format('fence_internal.check_row(%L, %L, ', relation, namespace), old_key, new_key)) AS definition
-    FROM (VALUES ('insert', '%1$s%3$s, true)'), ('delete', '%1$s%2$s)'), ('update', '%1$s%2$s) OR %2$s IS DISTINCT FROM %3$s AND %1$s%3$s)')) AS t(event, condition)
-    UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass) FROM fence_internal.tree(relation) AS c
+    FROM (VALUES ('insert', '%1$s%3$s, true)'), ('delete', '%1$s%2$s)'),
+      ('update', '%1$s%2$s) OR %2$s IS DISTINCT FROM %3$s AND %1$s%3$s)')) AS t(event, condition)
+    UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
+      FROM fence_internal.tree(relation) AS c
   LOOP
     EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
       one.definition, namespace, coalesce(key, ''), one.target, one.name);
@@ -190,7 +200,8 @@ DECLARE
   had_triggers boolean;
 BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation);
-  had_triggers := NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = relation AND c.relispartition) AND fence_internal.drop_triggers(relation);
+  had_triggers := NOT EXISTS (SELECT FROM pg_class AS c
+    WHERE c.oid = relation AND c.relispartition) AND fence_internal.drop_triggers(relation);
   IF NOT fence_internal.register(relation) AND NOT had_triggers THEN
     PERFORM fence_internal.refuse(@not_protected,
       facts => jsonb_build_object('f', coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation), relation::text)));

@@ -106,7 +106,8 @@ END $$;
 -- The first arguments of most calls.
 CREATE FUNCTION fence_internal.arguments(ns text, key text, epoch bigint DEFAULT NULL, writer text DEFAULT NULL)
 RETURNS fence_internal.claimant LANGUAGE sql
-RETURN fence_internal.identify(fence_internal.checked(ns, 255, @bad_namespace), fence_internal.checked(key, 1024, @bad_key, ns), epoch, writer);
+RETURN fence_internal.identify(fence_internal.checked(ns, 255, @bad_namespace),
+  fence_internal.checked(key, 1024, @bad_key, ns), epoch, writer);
 
 -- Inside Fence's functions current_user is the installer, so privileges are those of the session's role.
 CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql

@@ -14,9 +14,11 @@ BEGIN
       FROM fence_internal.record WHERE writer IS NOT NULL AND deleted_at IS NULL$v$),
     ('oplog_entries', $v$SELECT * FROM fence_internal.log_entry$v$),
     ('oplog_status', $v$SELECT l.namespace, l.key, l.epoch, fence_internal.fingerprint(l.writer) AS writer,
-        (SELECT min(e.idx) FROM fence_internal.entry AS e WHERE (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed) AS first_idx,
+        (SELECT min(e.idx) FROM fence_internal.entry AS e
+          WHERE (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed) AS first_idx,
         nullif(l.last, -1) AS last_idx,
-        (SELECT count(*) FROM fence_internal.entry AS e WHERE (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed) AS length,
+        (SELECT count(*) FROM fence_internal.entry AS e
+          WHERE (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed) AS length,
         l.deleted_at IS NOT NULL AS deleted
       FROM fence_internal.log AS l$v$),
     ('fenced_values', $v$SELECT v.* FROM fence_internal.value AS v JOIN fence_internal.record AS r USING (namespace, key)
@@ -29,7 +31,8 @@ BEGIN
     ('fence_holders', $v$SELECT l.pid, a.usename AS role, a.application_name, r.namespace, r.key,
         CASE WHEN l.id = r.holder AND r.writer IS NOT NULL AND r.deleted_at IS NULL
           THEN 'current' ELSE 'superseded' END AS state,
-        a.xact_start AS since, CASE a.wait_event_type WHEN 'Client' THEN a.state_change END AS idle_since, NULL::text AS space, NULL::integer AS shard
+        a.xact_start AS since, CASE a.wait_event_type WHEN 'Client'
+          THEN a.state_change END AS idle_since, NULL::text AS space, NULL::integer AS shard
       FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = r.holder & ~65535
       LEFT JOIN pg_stat_activity AS a ON a.pid = l.pid$v$),
     ('fence_protected', $v$SELECT *, 'epoch' AS by, 'refuse' AS subscriber FROM fence_internal.protection$v$),
