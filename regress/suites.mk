@@ -167,7 +167,7 @@ NOT_SCALE := --deselect sqlite/oplog/scale_test.cc
 check-sanitize: built  ## run the C++ tests under AddressSanitizer and UBSan
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
 	  sqlite $(addprefix $(BUILD)/asan/,client/fence regress/core regress/sqlite regress/client)
-	@$(call clang_variant,ubsan,$(UBSAN),$(SANITIZER_RUNTIME)) pg
+	@$(call clang_variant,ubsan,$(UBSAN),$(SANITIZER_RUNTIME)) pg sql-edition
 	@export FENCE_EXTENSION=$(ASAN)/sqlite/fence.so; \
 	  $(call pytest,asan) --programs=$(ASAN) -m gtest $(NOT_SCALE) --deselect sqlite/base/host_test.cc \
 	    regress/sqlite regress/client regress/core
