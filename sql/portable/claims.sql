@@ -39,6 +39,8 @@ BEGIN
   RETURN nullif(last, -1);
 END $$;
 
+-- fenced_append trusts the role in the record, so a revocation must clear it. The lock waits for open
+-- claims, whose records the UPDATE would not see.
 CREATE FUNCTION fence_internal.forget_grantee() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'revoke a grant'),

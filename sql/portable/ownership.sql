@@ -100,9 +100,9 @@ BEGIN
   RETURN stack NOT LIKE E'%\n%\n%' AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
 END $$;
 
--- An append that is its transaction's first write saves the row in assertion, which is a quarter of its
--- cost, and has this trigger on its entry. Unless that finds the owner at once, it adds the row after
--- all. Whoever needs the row earlier fires the trigger with SET CONSTRAINTS.
+-- An append that is its transaction's first write adds no row to the table assertion, which would be a
+-- quarter of its cost. Its entry has this deferred trigger instead. If the trigger cannot confirm the
+-- owner at once, it adds the row. Code that needs the row earlier fires the trigger with SET CONSTRAINTS.
 CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   IF (current_query() IS NULL OR fence_internal.is_commit())  -- no query runs at a driver's Sync
