@@ -113,7 +113,7 @@ def write_pg(version: str, build: Path) -> None:
 def write_sqlite(version: str, build: Path) -> None:
     library, path = build / "sqlite/fence.so", SQLITE / f"{version}.db"
     shell = ["sqlite3", "-bail", "-cmd", f".load {library}", "-cmd", ".timeout 10000", str(path)]
-    subprocess.check_output([*shell, f".read {SQLITE}/make-format-4.sql"], cwd=TOP)
+    subprocess.check_output([*shell, f".read {SQLITE}/make-format-5.sql"], cwd=TOP)
     with contextlib.closing(sqlite3.connect(path, timeout=10)) as connection:
         # Only a waiter that is killed leaves its row.
         with subprocess.Popen([*shell, f"SELECT delegation_grant('docs', 'd2', '{B}', 100, 30000)"]
