@@ -7,7 +7,7 @@
 #   make BUILD=build/x FAILPOINTS=1 sqlite         can be killed at named points
 #   make BUILD=build/x CROSS_COMPILE=aarch64-linux-gnu- sqlite   for another platform
 
-VERSION := 0.2.0
+VERSION := 0.3.0
 BUILD := build
 WITHOUT :=
 FAILPOINTS :=
@@ -214,7 +214,8 @@ pg-env:  ## print its connection variables; use eval "$(make -s pg-env)"
 
 sql-edition: $(BUILD)/fence.sql  ## write build/fence.sql, the edition for managed PostgreSQL
 
-$(BUILD)/fence.sql: $(wildcard scripts/sql-edition*) $(call under,sql/portable sql/pg,*.sql) $(call under,core pg_ext,*.cc) Makefile
+$(BUILD)/fence.sql: $(wildcard scripts/sql-edition*) $(call under,sql/portable sql/pg migrations/portable,*.sql) \
+  $(call under,core pg_ext,*.cc) Makefile
 	@mkdir -p $(@D)
 	scripts/sql-edition $(WITHOUT) > $@
 

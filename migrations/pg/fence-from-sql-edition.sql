@@ -1,4 +1,4 @@
--- Replaces the SQL edition of Fence 0.2.0 with the extension, and keeps its data. A superuser runs
+-- Replaces the SQL edition of Fence 0.3.0 with the extension, and keeps its data. A superuser runs
 --
 --   psql -v ON_ERROR_STOP=1 -f "$(pg_config --sharedir)/extension/fence-from-sql-edition.sql"
 --
@@ -46,9 +46,9 @@ BEGIN
   -- As the installer, because the site consists of what the server tells that role.
   PERFORM set_config('role', installer, true);
   edition := fence.fence_version();
-  IF edition <> '0.2.0' THEN
-    RAISE 'configuration: this script replaces the SQL edition 0.2.0, but the database has version %', edition
-      USING ERRCODE = 'ZF012', HINT = 'install that version of the extension, and run its copy of this script';
+  IF edition <> '0.3.0' THEN
+    RAISE 'configuration: this script replaces the SQL edition 0.3.0, but the database has version %', edition
+      USING ERRCODE = 'ZF012', HINT = 'run fence.sql of version 0.3.0 to upgrade an earlier one, or install the extension of a later one';
   END IF;
   PERFORM fence_internal.check_home(NULL);
   here := fence_internal.site();
@@ -57,7 +57,7 @@ BEGIN
   -- Other sessions see none of this before the commit, and go on writing.
   ALTER SCHEMA fence RENAME TO fence_replaced;
   ALTER SCHEMA fence_internal RENAME TO fence_internal_replaced;
-  CREATE EXTENSION fence VERSION '0.2.0';
+  CREATE EXTENSION fence VERSION '0.3.0';
 
   -- What DROP SCHEMA would take along although it is not Fence's.
   WITH RECURSIVE named(class, id, schema, name, kind) AS (

@@ -33,8 +33,9 @@ def without_value_names(flags):
     return {re.sub(r" [A-Z]+$", " VALUE", flag) for flag in flags}
 
 
-def test_every_subcommand_and_flag_of_0_1_0_is_still_there():
-    released = release.recorded(release.CLIENT, "0.1.0")
+@pytest.mark.parametrize("version", release.VERSIONS)
+def test_every_subcommand_and_flag_of_the_release_is_still_there(version):
+    released = release.recorded(release.CLIENT, version)
     today = release.command_flags(variant.built("client/fence"))
     assert len(released) > 10
     for name, flags in released.items():

@@ -9,7 +9,8 @@ DATABASES = {
     "postgresql": (Postgresql(), ""),
     "partitioned": (Postgresql(), "-c fence.entry_partitions=3"),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
-    "not_upgraded": (Postgresql(version="0.1.0"), ""),
+    "not_upgraded_0_1_0": (Postgresql(version="0.1.0"), ""),
+    "not_upgraded_0_2_0": (Postgresql(version="0.2.0"), ""),
     "sql": (SqlEdition(), ""),
 }
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
@@ -33,7 +34,7 @@ NEEDS_EXTENSION = {
     "shards_claims": "shards",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
-EXCLUDED = {"not_upgraded": NEEDS_UPGRADE, "sql": NEEDS_EXTENSION}
+EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE, "sql": NEEDS_EXTENSION}
 
 
 @pytest.fixture(name="engine")

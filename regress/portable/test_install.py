@@ -1,15 +1,19 @@
-"""Building, installing and removing the script. A refusal is tested under plain `psql -f`, which
-goes on after an error."""
+"""Building, installing, upgrading and removing the script. A refusal is tested under plain
+`psql -f`, which goes on after an error."""
 import shutil
 import subprocess
 
 import psycopg
 import pytest
+import release
+from commands import make_variable
 from pgserver import TOP
-from release import A
-from sample import SUPERUSER, Database, append, assert_fenced, claim, new_database
+from release import A, B
+from sample import AUDITOR, SUPERUSER, Database, append, assert_fenced, claim, new_database
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
+
+each_release = pytest.mark.parametrize("version", release.VERSIONS[1:])  # 0.1.0 had no SQL edition
 
 
 @pytest.fixture
@@ -48,10 +52,43 @@ def test_a_second_run_changes_nothing(empty):
     empty.server.install(empty.name)
     empty.fill()
     for user in (INSTALLER, APP, "auditor", SUPERUSER):
-        assert_unchanged(empty, ["NOTICE", "0.2.0 is already installed"], user)
+        assert_unchanged(empty, ["NOTICE", "is already installed"], user)
     empty.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
                              " LANGUAGE sql AS $$SELECT '0.10.0'$$")
     assert_unchanged(empty, ["ZF012", "over version 0.10.0"])
+
+
+@each_release
+@pytest.mark.parametrize("upgraded", [False, True], ids=["as_released", "upgraded"])
+def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgraded):
+    empty.execute(SUPERUSER, AUDITOR)
+    assert empty.psql(INSTALLER, release.PORTABLE / f"{version}.dump", "-o", "/dev/null") == ""
+    if upgraded:
+        assert install(empty) == ""
+    assert empty.views() == release.recorded(release.PORTABLE, version)
+    assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
+    empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
+    assert empty.findings() == []
+    assert empty.ask(APP, claim("o-1", 8, B)) == 12
+    assert_fenced(empty, 8, B)
+
+
+@each_release
+@pytest.mark.parametrize("user", [INSTALLER, SUPERUSER])
+def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(empty, version, user):
+    assert empty.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
+    empty.execute(INSTALLER, GRANTS)
+    empty.fill()
+    assert_unchanged(empty, ["42501", f"connect as role {INSTALLER}"], APP)
+    with empty.connect(APP) as paused:
+        paused.execute("BEGIN;" + append("leased", 8, A, 1))
+        assert install(empty, user) == ""
+        assert empty.views() == release.recorded(release.PORTABLE, version)
+        paused.execute("COMMIT")
+    with new_database(empty.server) as new:
+        assert fence_objects(empty) == fence_objects(new.fill()) != ""
+    assert_unchanged(empty, ["NOTICE", "is already installed"])
+    assert_fenced(empty)
 
 
 def test_of_two_at_once_the_second_waits_and_finds_it_installed(empty):
@@ -88,7 +125,7 @@ def test_neither_edition_installs_over_the_other():
         assert (server.build / "pg" / refusal.value.diag.message_hint.split()[1]).is_file()
         assert database.dump() == before
 
-        for version in ("0.1.0", "0.2.0"):
+        for version in (*release.VERSIONS, *make_variable("VERSION")):
             with new_database(server, install=False) as other:
                 other.execute(SUPERUSER, f"CREATE EXTENSION fence VERSION '{version}'")
                 for user in (INSTALLER, SUPERUSER):

@@ -44,6 +44,8 @@ GROUPS = {
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "*/test_quorum*.py*",
         "pg/txn/test_large_claims.py*", "*::test_index_stays_sound_*",
+        # The newest release stays quick.
+        "*not_upgraded_0_1_0*", "pg/admin/test_upgrade.py::*[[]0.1.0*",
         "conformance/test_arguments.py*", "*::test_an_excluded_file_*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",

@@ -67,6 +67,16 @@ def test_every_copy_of_the_version_is_that_of_the_makefile(path):
     assert copies == make_variable("VERSION")
 
 
+def test_released_files_are_unchanged():
+    succeed("sha256sum", "--check", "--quiet", "migrations/released.sha256")
+    listed = set((TOP / "migrations/released.sha256").read_text().split())
+    version, = make_variable("VERSION")
+    open_to_change = ("README.md", ".sha256", "from-sql-edition.sql", f"--{version}.sql")
+    found = [*TOP.glob("migrations/**/*.*"), *TOP.glob("regress/*/fixtures/[0-9]*")]
+    assert {str(path.relative_to(TOP)) for path in found
+            if not path.name.endswith(open_to_change)} - listed == set()
+
+
 def test_format():
     succeed("clang-format", "--dry-run", "-Werror", *sources.files(".cc", ".h"))
 

@@ -5,13 +5,15 @@
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');
+  callers_role pg_catalog.text := pg_catalog.current_setting('role');
   installed pg_catalog.text;
+  installer pg_catalog.name;
 BEGIN
   PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
   -- Several instances of an application may migrate at once.
   PERFORM pg_advisory_xact_lock(hashtextextended('fence install', 0));
 
-  SELECT substring(p.prosrc FROM '[0-9][0-9.]+') INTO installed
+  SELECT substring(p.prosrc FROM '[0-9][0-9.]+'), pg_get_userbyid(p.proowner) INTO installed, installer
   FROM pg_namespace AS n JOIN pg_proc AS p ON p.pronamespace = n.oid
   WHERE n.nspname = 'fence' AND p.proname = 'fence_version';
   IF EXISTS (SELECT FROM pg_extension WHERE extname = 'fence') THEN
@@ -19,6 +21,14 @@ BEGIN
       USING ERRCODE = 'ZF012', HINT = 'keep using the extension, which has everything that the SQL edition has';
   ELSIF installed = '@VERSION' THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
+  ELSIF installed = '0.2.0' THEN
+    IF NOT pg_has_role(installer, 'MEMBER') THEN
+      RAISE 'permission denied to upgrade the SQL edition of Fence'
+        USING ERRCODE = '42501', HINT = format('connect as role %I, which installed it', installer);
+    END IF;
+    PERFORM set_config('role', installer, true);  -- so that it owns the new objects too
+\ir ../../migrations/portable/0.2.0--0.3.0.sql
+    PERFORM set_config('role', callers_role, true);
   ELSIF installed IS NOT NULL THEN
     RAISE 'configuration: cannot install the SQL edition of Fence @VERSION over version %', installed
       USING ERRCODE = 'ZF012', HINT = 'run the script of that version or of a later one';

@@ -4,6 +4,6 @@ from ._errors import (Conflict, ConnectionLost, Contended, FenceError, Refused, 
 from ._extension import load, loadable_path, sql_edition
 from ._owner import AsyncOwner, Entry, Owner
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 __all__ = ["AsyncOwner", "Conflict", "ConnectionLost", "Contended", "Entry", "FenceError", "Owner",
            "Refused", "SetupError", "UnknownOutcome", "load", "loadable_path", "sql_edition"]

@@ -1,4 +1,4 @@
-"""A cluster and a dump that 0.1.0 wrote, under this library. See migrations/README.md."""
+"""The cluster and the dump of each release, under this library. See migrations/README.md."""
 import itertools
 import os
 import re
@@ -16,11 +16,14 @@ from release import A, B
 
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
-RECORDED = release.recorded(release.PG, "0.1.0")
 
 
 class Released(Server):
-    """The data directory of 0.1.0, as it is found after the package was upgraded."""
+    """The data directory of a release, as it is found after the package was upgraded."""
+
+    def __init__(self, version, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.release = version
 
     def make(self):
         super().make()
@@ -29,25 +32,34 @@ class Released(Server):
         for path in self.data.iterdir():
             if path.is_dir():
                 shutil.rmtree(path)
-        with tarfile.open(release.PG / "0.1.0-pg15.tar.xz") as archive:
+        with tarfile.open(release.PG / f"{self.release}-pg15.tar.xz") as archive:
             archive.extractall(self.data)
         if self.identity:
             subprocess.run(["chown", "-R", str(self.identity["user"]), self.data], check=True)
 
     def create_database(self):
-        pass
+        """Unpacking gave the control file a new birth time, so Fence would take it for a copy."""
+        if self.release != "0.1.0":
+            self.sql("ALTER TABLE fence_internal.term DISABLE TRIGGER guard_rows;"
+                     " UPDATE fence_internal.term SET server = 0;"
+                     " ALTER TABLE fence_internal.term ENABLE ALWAYS TRIGGER guard_rows")
+
+
+@pytest.fixture(scope="module", params=release.VERSIONS)
+def version(request):
+    return request.param
 
 
 @pytest.fixture
-def old():
-    with Released() as server:
+def old(version):
+    with Released(version) as server:
         yield server
 
 
 @pytest.fixture(scope="module")
-def shared():
+def shared(version):
     """For tests that leave the database `fence` as it is."""
-    with Released() as server:
+    with Released(version) as server:
         yield server
 
 
@@ -80,8 +92,13 @@ def catalog(server, database):
     ).splitlines()
 
 
-def assert_whole(db):
-    assert release.answers(db, RECORDED) == RECORDED
+def assert_same_answers(db, version):
+    recorded = release.recorded(release.PG, version)
+    assert release.answers(db, recorded) == recorded
+
+
+def assert_whole(db, version):
+    assert_same_answers(db, version)
     assert db.execute("SELECT * FROM fence_verify() WHERE severity = 'error'").fetchall() == []
 
 
@@ -107,19 +124,22 @@ def test_the_fixture_has_a_row_in_every_table(shared):
     tables = shared.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'fence_internal'")
     empty = [name for name in tables.split()
              if shared.sql(f"SELECT count(*) FROM fence_internal.{name}") == "0"]
-    assert tables and empty == []
+    # Only policy quorum stores a row, and it needs a standby.
+    assert tables and set(empty) <= {"policy"}
 
 
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
-def test_the_cluster_opens_whole_and_its_owners_go_on(old, updated):
+def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
     with connect(old) as db:
-        assert_whole(db)
+        assert_whole(db, version)
         if updated:
             old.sql(UPDATE)  # beside a session that has used the old objects
-            assert_whole(db)
-        version = db.execute("SELECT fence_version()").fetchone()[0] if updated else "0.1.0"
-        assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == version
+            assert_whole(db, version)
+        expected = db.execute("SELECT fence_version()").fetchone()[0] if updated else version
+        assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == expected
         assert_fenced(db, 7, A)
+        if version != "0.1.0":
+            assert outcome(db, "SELECT fence_acquire('orders', 'leased')") == "ZF016"
 
         newest = db.execute("SELECT max(counter) FROM fence_internal.delegation").fetchone()[0]
         grant = outcome(db, f"SELECT delegation_grant('docs', 'd2', '{B}', 1000, 30000)")
@@ -128,7 +148,7 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, updated):
         assert [int(shard["epoch"]) > 1 for shard in lease["shards"]] == [True] * 4
 
 
-def test_the_doctor_says_that_the_update_is_outstanding(old):
+def test_the_doctor_says_that_the_update_is_outstanding(old, version):
     def said():
         command = subprocess.run([variant.built("client/fence"), "doctor", "--url", old.url()],
                                  capture_output=True, text=True)
@@ -138,7 +158,8 @@ def test_the_doctor_says_that_the_update_is_outstanding(old):
             db.execute("SELECT * FROM fence_doctor()")
         return hints, UPDATE in command.stdout
 
-    assert said() == ([f"Run {UPDATE}."], True)
+    # The function of 0.1.0 has no row for it, so the library warns.
+    assert said() == ([f"Run {UPDATE}."] if version == "0.1.0" else [], True)
     old.sql(UPDATE)
     assert said() == ([], False)
 
@@ -153,10 +174,11 @@ def test_a_session_from_before_the_update_gets_its_fixes(old):
         assert duplicate == first and len(first) == 50
 
 
-def test_the_frozen_script_is_the_one_that_0_1_0_installed(shared):
-    frozen = create(shared, "frozen", "VERSION '0.1.0'")
-    # This library adds an argument to the triggers that it creates.
-    made = [re.sub(r"check_row\('.*'\)", "check_row()", line) for line in catalog(shared, frozen)]
+def test_the_frozen_script_is_the_one_that_the_release_installed(shared, version):
+    frozen = create(shared, "frozen", f"VERSION '{version}'")
+    made = catalog(shared, frozen)
+    if version == "0.1.0":  # later libraries add an argument to the triggers that they create
+        made = [re.sub(r"check_row\('.*'\)", "check_row()", line) for line in made]
     # The extension's comment comes from the control file, not from the script.
     comment = "COMMENT ON EXTENSION "
     assert ([line for line in made if not line.startswith(comment)]
@@ -175,13 +197,13 @@ def test_the_updated_catalog_equals_a_fresh_one(old):
         assert catalog(old, "fence") != before, f"the comparison misses: {difference}"
 
 
-def test_so_does_one_with_partitioned_entries(shared):
-    shared.sql(UPDATE, create(shared, "parts_updated", "VERSION '0.1.0'", partitions=3))
+def test_so_does_one_with_partitioned_entries(shared, version):
+    shared.sql(UPDATE, create(shared, "parts_updated", f"VERSION '{version}'", partitions=3))
     fresh = create(shared, "parts_fresh", partitions=3)
     assert catalog(shared, "parts_updated") == catalog(shared, fresh)
 
 
-def test_every_function_and_column_of_0_1_0_is_still_there(shared):
+def test_every_function_and_column_of_the_release_is_still_there(shared):
     interface = (
         "SELECT format('%s(%s) %s', proname, pg_get_function_arguments(oid),"
         " pg_get_function_result(oid)) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
@@ -193,9 +215,9 @@ def test_every_function_and_column_of_0_1_0_is_still_there(shared):
 
 
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
-def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(updated):
+def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updated):
     """`make check-majors` names the build and the server of 15; PG_CONFIG is the later one."""
-    with Released(os.environ.get("FENCE_OLD_BUILD"),
+    with Released(version, os.environ.get("FENCE_OLD_BUILD"),
                   pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, Server() as new:
         if updated:
             old.sql(UPDATE)
@@ -215,7 +237,7 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(updated):
                 "-D", new.data, "-U", "postgres", "-s", new.folder)
         new.start()
         with connect(new) as db:
-            assert release.answers(db, RECORDED) == RECORDED
+            assert_same_answers(db, version)
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
             append = f"SELECT fenced_append('orders', 'o-1', 7, '{A}', 13, 'late')"
             assert (outcome(db, claim), outcome(db, append)) == ("ZF007", "ZF007")
@@ -228,13 +250,13 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(updated):
             assert db.execute(errors).fetchall() == []
 
 
-def test_the_dump_restores_whole_and_is_fenced():
+def test_the_dump_restores_whole_and_is_fenced(version):
     with Server() as server:
         server.sql(release.ROLES)
         server.sql("CREATE DATABASE restored")
-        load(server, release.PG / "0.1.0.dump", "restored")
+        load(server, release.PG / f"{version}.dump", "restored")
         with connect(server, "restored") as db:
-            assert release.answers(db, RECORDED) == RECORDED
+            assert_same_answers(db, version)
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
             assert outcome(db, claim) == "ZF007"
             db.execute("SELECT fence_adopt()")

@@ -1,4 +1,4 @@
-"""A file and a dump that 0.1.0 wrote, under this library. See migrations/README.md."""
+"""The file and the dump that each release wrote, under this library. See migrations/README.md."""
 import contextlib
 import json
 import shutil
@@ -10,7 +10,7 @@ from every_call import contents, plain
 from fenced_file import code_of, connect
 from release import A, B
 
-RECORDED = release.recorded(release.SQLITE, "0.1.0")
+each_release = pytest.mark.parametrize("version", release.VERSIONS)
 
 
 def loaded(path):
@@ -24,30 +24,33 @@ def outcome(db, sql):
         return code_of(error) or str(error)
 
 
-def assert_whole(db):
-    assert release.answers(db, RECORDED["answers"]) == RECORDED["answers"]
+def assert_whole(db, version):
+    recorded = release.recorded(release.SQLITE, version)["answers"]
+    assert release.answers(db, recorded) == recorded
     assert db.execute("SELECT * FROM fence_verify WHERE severity = 'error'").fetchall() == []
 
 
-def test_the_fixture_has_a_row_in_every_table(tmp_path):
-    _, rows, _ = contents(shutil.copy(release.SQLITE / "0.1.0.db", tmp_path))
+@each_release
+def test_the_fixture_has_a_row_in_every_table(tmp_path, version):
+    _, rows, _ = contents(shutil.copy(release.SQLITE / f"{version}.db", tmp_path))
     tables = [name for name in rows if name.startswith("fence_")]
     assert tables and [name for name in tables if not rows[name]] == []
 
 
 @pytest.mark.parametrize("installed", [False, True], ids=["library_only", "upgraded"])
 @pytest.mark.parametrize("source", ["file", "dump"])
-def test_it_opens_whole_and_its_owners_go_on(tmp_path, source, installed):
+@each_release
+def test_it_opens_whole_and_its_owners_go_on(tmp_path, version, source, installed):
     path = tmp_path / "old.db"
     if source == "file":
-        shutil.copy(release.SQLITE / "0.1.0.db", path)
+        shutil.copy(release.SQLITE / f"{version}.db", path)
     else:
         with plain(path) as db:
-            db.executescript((release.SQLITE / "0.1.0.dump").read_text(encoding="utf-8"))
+            db.executescript((release.SQLITE / f"{version}.dump").read_text(encoding="utf-8"))
     with loaded(path) as db:
         if installed:
             db.execute("SELECT fence_install()")
-        assert_whole(db)
+        assert_whole(db, version)
 
         append = "SELECT fenced_append('orders', 'o-1', {}, '{}', 111, 'new')"
         assert outcome(db, append.format(3, B)) == "ZF001"
@@ -68,9 +71,9 @@ def test_it_opens_whole_and_its_owners_go_on(tmp_path, source, installed):
         assert json.loads(grant)["token"] > newest
 
 
-@pytest.mark.parametrize("name", ["format-1.db", "format-2.db", "format-3.db", "0.1.0.db"])
+@pytest.mark.parametrize("name", ["format-1", "format-2", "format-3", *release.VERSIONS])
 def test_the_upgraded_schema_equals_a_fresh_one(tmp_path, name):
-    path = shutil.copy(release.SQLITE / name, tmp_path)
+    path = shutil.copy(release.SQLITE / f"{name}.db", tmp_path)
     schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema"
     with loaded(path) as old, loaded(":memory:") as fresh:
         # A file is verified against the frozen scripts of its own format.
@@ -83,8 +86,12 @@ def test_the_upgraded_schema_equals_a_fresh_one(tmp_path, name):
                 if row[2] in tables or row[2].startswith("fence_")} == wanted
 
 
-def test_every_function_and_column_of_0_1_0_is_still_there():
+@each_release
+def test_every_function_and_column_of_the_release_is_still_there(version):
+    interface = release.recorded(release.SQLITE, version)["interface"]
     with loaded(":memory:") as db:
         db.execute("SELECT fence_install()")
-        assert len(RECORDED["interface"]) > 100
-        assert set(RECORDED["interface"]) - release.sqlite_interface(db) == set()
+        db.execute("CREATE TABLE job(id TEXT PRIMARY KEY)")
+        db.execute("SELECT fence_protect('job', 'n', '[\"id\"]')")  # creates fence_protect_calls
+        assert len(interface) > 100
+        assert set(interface) - release.sqlite_interface(db) == set()
