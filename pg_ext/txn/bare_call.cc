@@ -5,6 +5,7 @@
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
+#include "optimizer/optimizer.h"
 #include "tcop/dest.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
@@ -57,8 +58,16 @@ bool is_whole_statement(FunctionCallInfo call) {
     return false;
   }
   const auto* column = static_cast<const TargetEntry*>(linitial(plan->targetlist));
-  return call->flinfo->fn_mcxt == query->estate->es_query_cxt &&
+  return call->flinfo->fn_mcxt == query->estate->es_query_cxt && IsA(column->expr, FuncExpr) &&
          reinterpret_cast<const Node*>(column->expr) == call->flinfo->fn_expr;
+}
+
+// The commit runs a cursor WITH HOLD to its end, and only a volatile function may declare one.
+// ThereAreNoReadyPortals() cannot be asked: when it says no it leaks a hash scan, and the hundredth
+// of those is a PANIC.
+bool may_declare_cursor(FunctionCallInfo call) {
+  List* arguments = castNode(FuncExpr, call->flinfo->fn_expr)->args;
+  return contain_volatile_functions(reinterpret_cast<Node*>(arguments));
 }
 
 }  // namespace
@@ -84,10 +93,9 @@ bool is_bare_call(FunctionCallInfo call) {
   const bool written = TransactionIdIsValid(GetTopTransactionIdIfAny());
   // A client that asked for more than notices is sent messages in the middle of a commit.
   const bool chatty = client_min_messages < NOTICE;
-  // A cursor that an argument declared WITH HOLD is run to its end by the commit.
-  const bool held = !ThereAreNoReadyPortals();
-  return in_autocommit() && !in_pipeline() && !has_assertions() && !written && !chatty && !held &&
-         is_whole_statement(call) && (is_simple_query() || has_sync_at_hand());
+  return in_autocommit() && !in_pipeline() && !has_assertions() && !written && !chatty &&
+         is_whole_statement(call) && !may_declare_cursor(call) &&
+         (is_simple_query() || has_sync_at_hand());
 }
 
 void commit_before_report() {
