@@ -202,8 +202,8 @@ EntryWriter::Other EntryWriter::find_other(const NewEntry& entry, int64_t last_i
   scan.begin(&dirty);
   while (scan.next()) {
     TupleTableSlot* row = scan.row();
-    if (epoch_of_entry(row) != epoch_ || ItemPointerEquals(&row->tts_tid, &mine_) ||
-        (!observed_ && was_taken_back(row))) {
+    const bool is_mine = ItemPointerIsValid(&mine_) && ItemPointerEquals(&row->tts_tid, &mine_);
+    if (epoch_of_entry(row) != epoch_ || is_mine || (!observed_ && was_taken_back(row))) {
       continue;
     }
     other = {Outcome::open, TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax,
@@ -232,8 +232,7 @@ EntryWriter::Other EntryWriter::reserve(const NewEntry& first, int64_t last_idx)
 }
 
 void EntryWriter::end_reservation() {
-  const LOCKTAG tag = insert_tag(name_.hash, epoch_);
-  LockRelease(&tag, ExclusiveLock, false);
+  let_go_in_savepoint(insert_tag(name_.hash, epoch_), ExclusiveLock);
   reserved_ = false;
 }
 
