@@ -240,6 +240,7 @@ void make_protection_triggers(const List* tree, const Protection& protection) {
 }
 
 int mend_protection_triggers(Oid table) {
+  LockRelationOid(table, AccessShareLock);  // find_all_inheritors() locks only the children
   if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table))) {
     return 0;  // it was dropped
   }
@@ -254,6 +255,7 @@ int mend_protection_triggers(Oid table) {
 }
 
 void complete_protection_triggers(Oid table, bool restore) {
+  LockRelationOid(table, AccessShareLock);
   const List* tree = find_all_inheritors(table, AccessShareLock, nullptr);
   as_owner_of_fence([&] {
     for (int i = 0; i < list_length(tree); ++i) {

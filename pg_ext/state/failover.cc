@@ -120,8 +120,11 @@ Term access_row(Relation table, const ItemPointerData& place, const Site& site, 
   }
   term.accepted = access == TermAccess::accept ? 1 : term.accepted;
   if (access != TermAccess::read && std::memcmp(&term, &stored, sizeof term) != 0) {
+    // A delta would be replayed onto a page with other hint bits, which wal_consistency_checking
+    // masks only in the heap's own records.
     GenericXLogState* change = GenericXLogStart(table);
-    std::memcpy(term_in(GenericXLogRegisterBuffer(change, buffer, 0), offset), &term, sizeof term);
+    Page page = GenericXLogRegisterBuffer(change, buffer, GENERIC_XLOG_FULL_IMAGE);
+    std::memcpy(term_in(page, offset), &term, sizeof term);
     GenericXLogFinish(change);
   }
   UnlockReleaseBuffer(buffer);
