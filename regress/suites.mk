@@ -109,7 +109,6 @@ MAJORS ?= 16 17 18
 MAJOR_TESTS := conformance/test_conformance.py portable/test_interface.py \
   $(addprefix pg/,test_installcheck.py txn/test_wire.py \
   txn/test_hanging_claim.py base/test_server.py protect/test_majors.py view/test_log_views.py \
-  engine/test_leaf_insert.py \
   admin/test_upgrade.py::test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption) \
   portable/test_scale.py portable/test_bypass.py portable/test_paused.py \
   portable/test_tables.py portable/test_move.py::test_everything_is_kept_and_the_owners_go_on \

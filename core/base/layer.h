@@ -121,10 +121,6 @@ enum class Layer {
   cache_page,          // PostgreSQL: a row is not looked for on a page that is there no more
   cache_name,          // PostgreSQL: nor is another key's row at its place taken for it
   cache_version,       // PostgreSQL: nor a version that was replaced
-  cache_image,         // PostgreSQL: the record read last counts while its page shows the same row
-  cache_settled,       // PostgreSQL: and not if somebody was changing it then
-  cache_file,          // PostgreSQL: nor once its table has changed
-  cache_leaf,          // PostgreSQL: an index entry goes behind the last only if it fits there
   cache_tables,        // PostgreSQL: Fence's tables and indexes are looked up anew when they change
   cache_partitions,    // PostgreSQL: so are the partitions of the entries
   cache_rules,         // PostgreSQL: and the rules of namespaces

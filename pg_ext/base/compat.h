@@ -5,7 +5,6 @@
 #include "pg_ext/base/server.h"
 
 extern "C" {
-#include "access/nbtree.h"
 #include "catalog/pg_class.h"
 #if PG_VERSION_NUM >= 180000
 #include "commands/explain_format.h"
@@ -29,14 +28,6 @@ extern "C" {
 }
 
 namespace fence::compat {
-
-#if PG_VERSION_NUM >= 160000
-using TableFile = RelFileLocator;
-inline TableFile file_of(Relation table) { return table->rd_locator; }
-#else
-using TableFile = RelFileNode;
-inline TableFile file_of(Relation table) { return table->rd_node; }
-#endif
 
 // From 18 on a NOT NULL constraint can be NOT VALID, and older rows may then hold NULL.
 inline bool is_never_null(Relation table, AttrNumber attribute) {
@@ -163,18 +154,6 @@ inline Path* foreign_scan_path(PlannerInfo* root, Path* inner) {
 #endif
                                   list_make1(inner))
               ->path;
-}
-
-// Locks the first leaf on which the key can be, for writing.
-inline BTStack lock_leaf([[maybe_unused]] Relation table, Relation btree, BTScanInsert key,
-                         Buffer* leaf) {
-#if PG_VERSION_NUM >= 170000
-  return _bt_search(btree, table, key, leaf, BT_WRITE);
-#elif PG_VERSION_NUM >= 160000
-  return _bt_search(btree, table, key, leaf, BT_WRITE, nullptr);
-#else
-  return _bt_search(btree, key, leaf, BT_WRITE, nullptr);
-#endif
 }
 
 // An index may keep pages from one insert to the next.

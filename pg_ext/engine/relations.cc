@@ -3,7 +3,6 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/open_indexes.h"
 
 extern "C" {
 #include "access/sysattr.h"
@@ -313,7 +312,6 @@ void IndexScan::begin(Snapshot snapshot) {
         IsolationIsSerializable() && layer(Layer::no_predicate_locks) ? SnapshotAny : reading_;
   }
   row_ = table_slot_create(table_, nullptr);
-  compare_quickly(index_);
   scan_ = compat::begin_index_scan(table_, index_, snapshot, count_);
   rescan();
 }
@@ -324,9 +322,7 @@ void IndexScan::use_keys(ScanKey keys, int count) {
 }
 
 void IndexScan::rescan() {
-  ScanKey keys = given_keys_ != nullptr ? given_keys_ : keys_;
-  match_quickly(keys, count_);
-  index_rescan(scan_, keys, count_, nullptr, 0);
+  index_rescan(scan_, given_keys_ != nullptr ? given_keys_ : keys_, count_, nullptr, 0);
 }
 
 void IndexScan::forget_keys() {

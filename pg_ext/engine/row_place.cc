@@ -67,6 +67,14 @@ void make_room(Relation table, BlockNumber page) {
   ReleaseBuffer(buffer);
 }
 
+// To ask for the size is a system call. The server keeps the last answer until the file is cut
+// short or exchanged, which the lock of the relation has brought word of.
+bool has_page(Relation relation, BlockNumber page) {
+  const BlockNumber at_least = RelationGetSmgr(relation)->smgr_cached_nblocks[MAIN_FORKNUM];
+  return (at_least != InvalidBlockNumber && page < at_least) ||
+         page < RelationGetNumberOfBlocks(relation) || !layer(Layer::cache_page);
+}
+
 }  // namespace
 
 ItemPointerData recall_place(const RecordName& name) {
@@ -102,18 +110,12 @@ void remember_neighbours(Relation table, const ItemPointerData& place) {
     const uint64_t hash = DatumGetUInt64(heap_getattr(&row, 3, RelationGetDescr(table), &is_null));
     KnownPlace* one = find_place(hash);
     if (one != nullptr && !ItemPointerIsValid(&one->place)) {
-      keep(one, hash, place_at(block, offset));
+      ItemPointerData neighbour = place;
+      neighbour.ip_posid = offset;
+      keep(one, hash, neighbour);
     }
   }
   UnlockReleaseBuffer(buffer);
-}
-
-// To ask for the size is a system call. The server keeps the last answer until the file is cut
-// short or exchanged, which the lock of the relation has brought word of.
-bool has_page(Relation relation, BlockNumber page) {
-  const BlockNumber at_least = RelationGetSmgr(relation)->smgr_cached_nblocks[MAIN_FORKNUM];
-  return (at_least != InvalidBlockNumber && page < at_least) ||
-         page < RelationGetNumberOfBlocks(relation) || !layer(Layer::cache_page);
 }
 
 bool fetch_from_place(Relation table, ItemPointerData place, TupleTableSlot* row) {
@@ -141,64 +143,6 @@ ItemPointerData store_at_place(Relation table, ItemPointerData replaced, Datum* 
   }
   store_row(table, replaced, values, nulls);  // which waits, or says why it cannot be replaced
   return new_place;
-}
-
-void RowImage::take(Relation table, TupleTableSlot* row, const RecordName& name) {
-  const auto* slot = reinterpret_cast<BufferHeapTupleTableSlot*>(row);
-  const char* begin = reinterpret_cast<char*>(slot->base.tuple->t_data);
-  const size_t size = slot->base.tuple->t_len;
-  const auto is_inside = [&](std::string_view text) {
-    return text.empty() || (text.data() > begin && text.data() < begin + size);
-  };
-  size_ = 0;
-  if (size > sizeof bytes_ || !is_inside(name.ns) || !is_inside(name.key)) {
-    return;
-  }
-  // The header may be written to meanwhile, so it is the copy that is judged.
-  std::memcpy(bytes_, begin, size);
-  uint16 flags = 0;
-  std::memcpy(&flags, bytes_ + offsetof(HeapTupleHeaderData, t_infomask), sizeof flags);
-  constexpr uint16 settled = HEAP_XMIN_COMMITTED | HEAP_XMAX_INVALID;
-  if ((flags & settled) != settled && layer(Layer::cache_settled)) {
-    return;
-  }
-  generation_ = settings_generation();
-  const auto in_copy = [&](std::string_view text) {
-    return text.empty() ? std::string_view()
-                        : std::string_view(bytes_ + (text.data() - begin), text.size());
-  };
-  name_ = {in_copy(name.ns), in_copy(name.key)};
-  table_ = RelationGetRelid(table);
-  file_ = compat::file_of(table);
-  buffer_ = slot->buffer;
-  place_ = row->tts_tid;
-  size_ = size;
-}
-
-bool RowImage::stands_in_buffer() const {
-  if (!ReadRecentBuffer(file_, MAIN_FORKNUM, ItemPointerGetBlockNumber(&place_), buffer_)) {
-    return false;
-  }
-  LockBuffer(buffer_, BUFFER_LOCK_SHARE);
-  Page page = BufferGetPage(buffer_);
-  const OffsetNumber offset = ItemPointerGetOffsetNumber(&place_);
-  ItemId item = PageGetItemId(page, offset);
-  const bool same = offset <= PageGetMaxOffsetNumber(page) && ItemIdIsNormal(item) &&
-                    ItemIdGetLength(item) == size_ &&
-                    std::memcmp(PageGetItem(page, item), bytes_, size_) == 0;
-  UnlockReleaseBuffer(buffer_);
-  return same;
-}
-
-bool RowImage::is_present(const RecordName& name) const {
-  if (size_ == 0 || name.key != name_.key || name.ns != name_.ns) {
-    return false;
-  }
-  // The first read must take this lock, or the check at commit could wait for it while holding the
-  // key.
-  LockRelationOid(table_, AccessShareLock);  // brings the news of it
-  return is_current(Layer::cache_file, generation_) &&
-         (stands_in_buffer() || !layer(Layer::cache_image));
 }
 
 }  // namespace fence

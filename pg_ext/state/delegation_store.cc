@@ -1,8 +1,5 @@
 #include "pg_ext/state/delegation_store.h"
 
-#include <algorithm>
-
-#include "core/base/name.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/row_place.h"
 #include "pg_ext/engine/row_writes.h"
@@ -41,24 +38,12 @@ RecordName name_of_row(TupleTableSlot* row) {
           static_cast<uint64_t>(number_at(row, column_hash)), Kind::delegation};
 }
 
-// A grant reads its row again after each lock.
-struct {
-  RowImage image;
-  StoredDelegation stored;
-  char request[longest_name];
-} last_read;
-
 bool find_from_place(const RecordName& name, StoredDelegation* stored) {
   Relation table = open_table(relations().delegation, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   const bool found = fetch_from_place(table, name, recall_place(name), row);
   if (found) {
     *stored = delegation_of(row);
-  }
-  if (found && stored->request.size() <= sizeof last_read.request) {
-    last_read.image.take(table, row, name_of_row(row));
-    last_read.stored = *stored;
-    std::copy(stored->request.begin(), stored->request.end(), last_read.request);
   }
   ExecDropSingleTupleTableSlot(row);
   table_close(table, NoLock);
@@ -93,11 +78,6 @@ StoredDelegation delegation_of(TupleTableSlot* row) {
 
 StoredDelegation read_delegation(const RecordName& name) {
   StoredDelegation stored;
-  if (last_read.image.is_present(name)) {
-    stored = last_read.stored;
-    stored.request = {pnstrdup(last_read.request, stored.request.size()), stored.request.size()};
-    return stored;
-  }
   const bool found =
       find_from_place(name, &stored) ||
       find_current_row(

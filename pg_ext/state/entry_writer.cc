@@ -180,7 +180,7 @@ bool EntryWriter::insert(const NewEntry& entry) {
     mine_ = tuple->t_self;
     heap_freetuple(tuple);
   }
-  return indexes_.add(name_, &mine_, row.values);
+  return indexes_.add(&mine_, row.values);
 }
 
 void EntryWriter::take_back() {

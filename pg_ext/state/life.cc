@@ -112,12 +112,7 @@ bool is_of_this_server(TupleTableSlot* row) {
 
 // The table has one row, and a grant asks for it after each lock.
 StoredLife read_life() {
-  static RowImage image;
-  static StoredLife last;
   static ItemPointerData place;
-  if (image.is_present({})) {
-    return last;
-  }
   StoredLife stored;
   const auto take = [&](TupleTableSlot* row) {
     slot_getallattrs(row);
@@ -130,10 +125,6 @@ StoredLife read_life() {
   TupleTableSlot* row = table_slot_create(table, nullptr);
   if (fetch_from_place(table, place, row)) {
     take(row);
-    if (stored.goes_on) {
-      image.take(table, row, {});
-      last = stored;
-    }
   } else {
     find_current_row(
         relations().life, [](IndexScan*) {}, take);

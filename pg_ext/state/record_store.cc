@@ -89,12 +89,6 @@ namespace {
 // count again on the next.
 int64_t mark_of(const OwnTable& own) { return static_cast<int64_t>(own.placement); }
 
-// Most calls are about the key of the call before, and each write reads its record twice.
-struct {
-  StoredRecord record;
-  RowImage image;
-} last_read;
-
 StoredRecord find_by_index(const OwnTable& own, const RecordName& name) {
   StoredRecord record;
   find_current_row(
@@ -117,24 +111,15 @@ StoredRecord find_current(const RecordName& name) {
 }  // namespace
 
 StoredRecord RecordReader::read(const RecordName& name, const ItemPointerData& row) {
-  return last_read.image.is_present(name)
-             ? last_read.record
-             : fetch(name, ItemPointerIsValid(&row) ? row : recall_place(name));
-}
-
-StoredRecord RecordReader::fetch(const RecordName& name, const ItemPointerData& place) {
+  const ItemPointerData place = row.ip_posid != InvalidOffsetNumber ? row : recall_place(name);
   const OwnTable& own = table_of(relations().record, name);
   if (table_ == nullptr || RelationGetRelid(table_) != own.table) {
     end();
     table_ = open_table(own, AccessShareLock);
     row_ = table_slot_create(table_, nullptr);
   }
-  const bool at_place = fetch_from_place(table_, name, place, row_);
-  StoredRecord record = at_place ? record_of(row_) : find_by_index(own, name);
-  if (at_place && own.placement == 0) {
-    last_read.image.take(table_, row_, name_of(row_));
-    last_read.record = record;
-  }
+  StoredRecord record =
+      fetch_from_place(table_, name, place, row_) ? record_of(row_) : find_by_index(own, name);
   if (record.exists) {
     record.lineage ^= mark_of(own);
     remember_place(name, record.row);

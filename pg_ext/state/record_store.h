@@ -96,8 +96,6 @@ class RecordReader {
   void end();
 
  private:
-  StoredRecord fetch(const RecordName& name, const ItemPointerData& place);
-
   Relation table_ = nullptr;
   TupleTableSlot* row_ = nullptr;
 };

@@ -43,7 +43,7 @@ GROUPS = {
         "pg/view/test_lock_views.py*", "docs/test_demo_pg.py*",
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "*/test_quorum*.py*",
-        "pg/txn/test_large_claims.py*", "*::test_index_stays_sound_*",
+        "pg/txn/test_large_claims.py*",
         # The newest release stays quick.
         "*not_upgraded_0_1_0*", "pg/admin/test_upgrade.py::*[[]0.1.0*",
         "conformance/test_arguments.py*", "*::test_an_excluded_file_*",
