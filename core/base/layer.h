@@ -115,6 +115,7 @@ enum class Layer {
   takeover_snapshot,   // PostgreSQL: no takeover with a snapshot older than its lock
   reopen_asserts,      // PostgreSQL: a re-open inside a transaction takes no exclusive lock
   acquire_evicts,      // PostgreSQL: an acquire ends the frozen transactions of earlier owners
+  watches_earlier,     // PostgreSQL: and those that freeze after it has returned
   quorum,              // PostgreSQL: under that policy a change of ownership waits for standbys
   cancelled_wait,      // PostgreSQL: and ends the session if they have not confirmed it
   held_reply,          // PostgreSQL: and sends no result before they have

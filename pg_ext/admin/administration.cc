@@ -119,7 +119,7 @@ FENCE_FUNCTION(fence_pg_purge) {
   begin_own_transaction();
   note_ownership_change();
   if (!space.empty()) {
-    lock_shared_key_for_claim(space_hash(space));
+    lock_shared_key_for_claim(space_name(space));
   }
   lock_domain_for_claim();  // no lock of a key is waited for
   int64_t floor = -1;
@@ -154,7 +154,7 @@ FENCE_FUNCTION(fence_pg_reset) {
   check_home(name.ns);
   begin_own_transaction();
   note_ownership_change();
-  lock_for_claim(name.hash);
+  lock_for_claim(name);
   StoredRecord record = read_record(name, Reading::locked);
   const int64_t before = record.epoch;
   const Reason* reason = judge_reset(record.ownership(), epoch);
@@ -229,7 +229,7 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
   begin_own_transaction();
   note_ownership_change();
   if (wanted.rule.in_space) {
-    lock_shared_key_for_claim(space_hash(wanted.space));
+    lock_shared_key_for_claim(space_name(wanted.space));
     lock_domain_for_claim();
   }
   if (shard_space_of(name.ns) != wanted.space) {

@@ -67,6 +67,7 @@ inline PGPROC* process_of(const VirtualTransactionId& id) {
 struct SessionState {
   TimestampTz began = 0;
   bool is_idle = false;
+  int changes = 0;  // rises with each statement, however short, and with the progress of a COPY
 };
 
 inline VirtualTransactionId own_transaction() {
@@ -91,9 +92,9 @@ inline SessionState find_state(const VirtualTransactionId& id) {
       MyBEEntry + (session_number(id) - session_number(own_transaction()));
   const BackendState tracked = status->st_state;
   pg_read_barrier();
-  return {status->st_state_start_timestamp, tracked == STATE_IDLE ||
-                                                tracked == STATE_IDLEINTRANSACTION ||
-                                                tracked == STATE_IDLEINTRANSACTION_ABORTED};
+  const bool is_idle = tracked == STATE_IDLE || tracked == STATE_IDLEINTRANSACTION ||
+                       tracked == STATE_IDLEINTRANSACTION_ABORTED;
+  return {status->st_state_start_timestamp, is_idle, status->st_changecount};
 }
 
 // That array, of MaxBackends slots.

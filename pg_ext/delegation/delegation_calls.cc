@@ -116,7 +116,7 @@ FENCE_FUNCTION(fence_pg_accept) {
   note_ownership_change();
   end_earlier_writers(name, tenure_of(by.holder, read_floor(name).acquired),
                       monotonic_ms() + settings.evict_after + settings.commit_wait);
-  lock_for_claim(name.hash);
+  lock_for_claim(name);
   settle_namespace_rule(name.ns);
   StoredFloor stored = read_floor(name);
   const int64_t epoch = moment_of(name.ns, Life()).reign.epoch;

@@ -5,6 +5,7 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/watchdog.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/namespace_store.h"
@@ -126,7 +127,7 @@ class Waiter {
   void stand_in_queue(const Turn& turn) {
     const LOCKTAG queue = queue_tag(request_.name.hash);
     if (!try_hold_lock(queue, ExclusiveLock) && layer(Layer::fair_queue)) {
-      end_idle_blockers(queue, deadline_);
+      end_idle_blockers(request_.name, queue, deadline_);
       const bool is_free = is_to_take(turn);
       if (request_.wait_ms == 0 && !is_free) {
         raise_error(contended(turn));
@@ -157,7 +158,7 @@ class Waiter {
                           Min(deadline_, give_up_on_writers(*turn)) + first_look_ms);
     }
     const LOCKTAG key = key_tag(request_.name.hash);
-    end_idle_blockers(key, deadline_);
+    end_idle_blockers(request_.name, key, deadline_);
     hold_lock_or_refuse(key, ExclusiveLock, Max(left(), commit_patience_ms), contended(*turn));
     *turn = look();
     if (turn->verdict.action == GrantVerdict::Action::take) {
@@ -254,7 +255,7 @@ void lock_holder(const WriterHash& holder) {
 // Share is enough. With Exclusive, a renewal would wait behind its holder's own commit, perhaps for
 // a standby, and lose the key.
 void lock_for_renewal(const RecordName& name) {
-  hold_lock_past_idle(key_tag(name.hash), ShareLock);
+  hold_lock_past_idle(key_tag(name.hash), ShareLock, name);
 }
 
 bool try_lock_for_renewal(const RecordName& name) {
@@ -267,13 +268,10 @@ namespace {
 enum class AtWork : unsigned char { leave, wait_for };
 
 // Is there one whose end is worth waiting for? Ends him when it is time.
-bool end_next(const Holders& all, const Holders& spared, AtWork at_work, IdleWatch* watch) {
+bool end_next(const RecordName& name, const Holders& all, AtWork at_work, IdleWatch* watch) {
   for (int i = 0; i < all.count; ++i) {
-    if (contains(spared, all.ids[i])) {
-      continue;
-    }
     const bool due = watch->is_due(all.ids[i]);
-    if (due && !end_idle_holder(all.ids[i])) {
+    if (due && !watch->end_holder(name)) {
       continue;
     }
     if (due || watch->since() != 0 || at_work == AtWork::wait_for) {
@@ -288,16 +286,21 @@ void end_writers(const RecordName& name, const Claimant& tenure, const Holding* 
                  int64_t deadline) {
   IdleWatch watch;
   for (;;) {
-    const Holders all = find_holders(key_tag(name.hash), AccessExclusiveLock);
+    Holders all = find_holders(key_tag(name.hash), AccessExclusiveLock);
     const Holders own = find_holders(claimant_tag(name.hash, tenure), AccessExclusiveLock);
+    remove_holders(&all, own);
     // Judged behind the list, so that nobody in it is a successor.
     const bool lost =
         by != nullptr && all.count > 0 && judge_stored_lock(name, *by).refusal.refused();
     const bool left =
-        !lost && end_next(all, own, by == nullptr ? AtWork::leave : AtWork::wait_for, &watch);
+        !lost && end_next(name, all, by == nullptr ? AtWork::leave : AtWork::wait_for, &watch);
+    const bool gives_up = left && monotonic_ms() >= deadline;
+    if (gives_up && by != nullptr) {
+      watch_earlier_owners(name, all);
+    }
     pfree(own.ids);
     pfree(all.ids);
-    if (!left || monotonic_ms() >= deadline) {
+    if (!left || gives_up) {
       return;
     }
     nap();
@@ -315,11 +318,11 @@ void outlast_earlier_writers(const RecordName& name, const Claimant& tenure, con
   end_writers(name, tenure, &by, deadline);
 }
 
-void end_idle_blockers(const LOCKTAG& tag, int64_t deadline) {
+void end_idle_blockers(const RecordName& name, const LOCKTAG& tag, int64_t deadline) {
   static IdleWatch watch;
   for (;;) {
     const Holders all = find_holders(tag, ExclusiveLock);
-    const bool left = end_next(all, {nullptr, 0}, AtWork::leave, &watch);
+    const bool left = end_next(name, all, AtWork::leave, &watch);
     pfree(all.ids);
     if (!left || monotonic_ms() >= deadline) {
       return;

@@ -65,14 +65,14 @@ bool try_lock_for_renewal(const RecordName& name);
 void end_earlier_writers(const RecordName& name, const Claimant& tenure, int64_t deadline);
 
 // The same for who has the key, and also waits for those at work. It ends when he has lost the key:
-// his successor then waits for him.
+// his successor then waits for him. Those left at the deadline go to the watchdog.
 void outlast_earlier_writers(const RecordName& name, const Claimant& tenure, const Holding& by,
                              int64_t deadline);
 
 // The same of who holds a lock that Exclusive has to wait for: a call about record locks whose
 // client has not read the answer to the end. He is watched from one call to another, so that who
 // does not wait can end him, too.
-void end_idle_blockers(const LOCKTAG& tag, int64_t deadline);
+void end_idle_blockers(const RecordName& name, const LOCKTAG& tag, int64_t deadline);
 
 // How many delegations there may be, and what becomes of those that are over.
 

@@ -37,14 +37,14 @@ int64_t claim_deadline();
 
 // Takes Exclusive on claim_queue_tag. Returns false if `recheck` does, or for an acquire at the
 // deadline; the others get 55P03 then.
-bool enter_claim_queue(uint64_t hash, Waiting waiting, int64_t deadline,
+bool enter_claim_queue(const RecordName& name, Waiting waiting, int64_t deadline,
                        const Recheck& recheck = {});
 
 // Whether another session has an open claim of the key, or is about to.
 bool has_open_claim(uint64_t hash);
 
 // Returns when no other session has an open claim of the key. Gives up as enter_claim_queue().
-bool wait_for_open_claims(uint64_t hash, int64_t deadline, const Recheck& recheck = {},
+bool wait_for_open_claims(const RecordName& name, int64_t deadline, const Recheck& recheck = {},
                           Waiting waiting = Waiting::writer);
 
 // A claim of more keys than the lock table holds keeps only their uncommitted records. It shows
@@ -56,7 +56,8 @@ inline uint64_t row_claim_hash(TransactionId writer) { return ~uint64_t{writer};
 bool wait_for_lone_claim(uint64_t hash);
 
 // Takes the key's lock for a commit. 55P03 at the deadline.
-void hold_key_for_commit(uint64_t hash, LOCKMODE mode, int64_t deadline, const Recheck& recheck);
+void hold_key_for_commit(const RecordName& name, LOCKMODE mode, int64_t deadline,
+                         const Recheck& recheck);
 
 }  // namespace fence
 

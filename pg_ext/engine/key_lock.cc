@@ -195,9 +195,9 @@ void raise_claim_busy(int64_t waited_ms) {
 // not read the answer, say): a commit does not wait for a client. So claims queue up
 // on a lock of their own, where each looks at who is before it, and the one that is
 // through stands in the server's fair queue, behind at most the commits under way.
-void lock_key_for_claim(uint64_t hash) {
-  enter_claim_queue(hash, Waiting::claim, claim_deadline());
-  hold_lock(key_tag(hash), ExclusiveLock);
+void lock_key_for_claim(const RecordName& name) {
+  enter_claim_queue(name, Waiting::claim, claim_deadline());
+  hold_lock(key_tag(name.hash), ExclusiveLock);
 }
 
 void lock_domain_for_claim() {
@@ -206,8 +206,8 @@ void lock_domain_for_claim() {
   }
 }
 
-void lock_for_claim(uint64_t hash) {
-  lock_key_for_claim(hash);
+void lock_for_claim(const RecordName& name) {
+  lock_key_for_claim(name);
   lock_domain_for_claim();
 }
 
@@ -216,14 +216,14 @@ bool try_lock_key_for_claim(uint64_t hash) {
          try_hold_lock(key_tag(hash), ExclusiveLock);
 }
 
-bool lock_key_unless_at_work(uint64_t hash) {
+bool lock_key_unless_at_work(const RecordName& name) {
   const int64_t begin = monotonic_ms();
   IdleWatch watch;
-  while (!try_lock_key_for_claim(hash)) {
-    const Holders holders = find_holders(key_tag(hash), ExclusiveLock);
+  while (!try_lock_key_for_claim(name.hash)) {
+    const Holders holders = find_holders(key_tag(name.hash), ExclusiveLock);
     const bool due = holders.count > 0 && watch.is_due(holders.ids[0]);
-    const bool stays = due ? !end_idle_holder(holders.ids[0])
-                           : watch.since() == 0 && monotonic_ms() - begin > patience_ms;
+    const bool stays =
+        due ? !watch.end_holder(name) : watch.since() == 0 && monotonic_ms() - begin > patience_ms;
     pfree(holders.ids);
     if (stays || monotonic_ms() - begin > settings.evict_after + settings.commit_wait) {
       return false;
@@ -233,11 +233,11 @@ bool lock_key_unless_at_work(uint64_t hash) {
   return true;
 }
 
-void end_lasting_holder(uint64_t hash) {
+void end_lasting_holder(const RecordName& name) {
   static IdleWatch watch;
-  const Holders holders = find_holders(key_tag(hash), ExclusiveLock);
+  const Holders holders = find_holders(key_tag(name.hash), ExclusiveLock);
   if (holders.count > 0 && watch.is_due(holders.ids[0])) {
-    end_idle_holder(holders.ids[0]);
+    watch.end_holder(name);
   }
   pfree(holders.ids);
 }
@@ -248,11 +248,11 @@ void end_lasting_holder(uint64_t hash) {
 // writes with an epoch as well, these hold unfenced_tag of their key, however many they are
 // (fence_assert stores nothing); and where the mode has changed since, one of the two is refused
 // at its commit for that.
-void lock_for_unfenced(uint64_t hash) {
-  hold_lock_for(unfenced_tag(hash), ExclusiveLock, settings.commit_wait);
-  wait_for_open_claims(hash, monotonic_ms() + settings.commit_wait);
-  hold_lock_for(claim_queue_tag(hash), ExclusiveLock, settings.commit_wait);
-  hold_lock_for(key_tag(hash), ExclusiveLock, settings.commit_wait);
+void lock_for_unfenced(const RecordName& name) {
+  hold_lock_for(unfenced_tag(name.hash), ExclusiveLock, settings.commit_wait);
+  wait_for_open_claims(name, monotonic_ms() + settings.commit_wait);
+  hold_lock_for(claim_queue_tag(name.hash), ExclusiveLock, settings.commit_wait);
+  hold_lock_for(key_tag(name.hash), ExclusiveLock, settings.commit_wait);
 }
 
 namespace {
@@ -282,7 +282,8 @@ bool have_common(const Holders& left, const Holders& right) {
 // hold up all others that come later; so it is asked again and again as long as there is a holder
 // that stays. Where they come and go the queue is short, and without it they could shut this one
 // out for ever. False: the deadline has passed.
-bool hold_beside_lasting(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline) {
+bool hold_beside_lasting(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name,
+                         int64_t deadline) {
   int64_t begin = monotonic_ms();
   if (LockTimeout > 0 && begin + LockTimeout < deadline) {
     deadline = begin + LockTimeout;
@@ -296,7 +297,7 @@ bool hold_beside_lasting(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline) {
     nap();
     const Holders now = find_holders(tag, mode);
     if (now.count > 0 && watch.is_due(now.ids[0])) {
-      end_idle_holder(now.ids[0]);  // as the next claim of its key would
+      watch.end_holder(name);  // as the next claim of its key would
     }
     const bool patient = monotonic_ms() - begin < patience_ms;
     if (!patient && !have_common(first, now)) {
@@ -316,24 +317,25 @@ bool hold_beside_lasting(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline) {
 
 // A claim holds it to its end, and a delete.
 void hold_domain_until(int64_t deadline) {
-  if (!hold_beside_lasting(domain_tag(), ShareLock, deadline)) {
+  if (!hold_beside_lasting(domain_tag(), ShareLock, {}, deadline)) {
     raise_domain_busy();
   }
 }
 
-void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode) {
-  hold_lock_past_idle(tag, mode, monotonic_ms() + settings.evict_after + settings.commit_wait);
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name) {
+  hold_lock_past_idle(tag, mode, name, claim_deadline());
 }
 
-void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline) {
-  if (!try_hold_lock(tag, mode) && !hold_beside_lasting(tag, mode, deadline)) {
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name,
+                         int64_t deadline) {
+  if (!try_hold_lock(tag, mode) && !hold_beside_lasting(tag, mode, name, deadline)) {
     raise_claim_busy(settings.evict_after + settings.commit_wait);
   }
 }
 
-void lock_shared_key_for_claim(uint64_t hash) {
-  enter_claim_queue(hash, Waiting::claim, claim_deadline());
-  hold_lock_past_idle(key_tag(hash), ExclusiveLock);
+void lock_shared_key_for_claim(const RecordName& name) {
+  enter_claim_queue(name, Waiting::claim, claim_deadline());
+  hold_lock_past_idle(key_tag(name.hash), ExclusiveLock, name);
 }
 
 void wake_first(const RecordName& name) {

@@ -75,8 +75,6 @@ LOCKTAG holder_tag(const WriterHash& holder);
 LOCKTAG queue_tag(uint64_t hash);
 // Of a record lock or a key. AccessShare: somebody waits for it.
 LOCKTAG waiter_tag(uint64_t hash);
-// The hash that a tag was made of.
-uint64_t hash_of(const LOCKTAG& tag);
 // The hash that stands in the claimant's tag.
 uint64_t claimant_hash(uint64_t hash, const Claimant& claimant);
 
@@ -96,9 +94,11 @@ void hold_lock_or_refuse(const LOCKTAG& tag, LOCKMODE mode, int64_t timeout_ms,
 void hold_domain_until(int64_t deadline);
 // For who must not be held up by a frozen client: ends a holder that has waited for its client for
 // fence.evict_after, and waits for one at work as long as a claim does; then 55P03.
-void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode);
+// name: for the log, if the lock is that of one key.
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name = {});
 // deadline: see clock.h.
-void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, int64_t deadline);
+void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name,
+                         int64_t deadline);
 void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms);
 // To the end of the transaction or of the savepoint that it is taken under.
 void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);
@@ -111,25 +111,25 @@ void let_go(const LOCKTAG& tag, LOCKMODE mode);
 // A claim's way in: Exclusive on the key, after everybody who commits under it now, and then
 // RowExclusive of the domain. Claims of one key come one after another; one that waits ends
 // a session that holds it up and has itself waited for its client for fence.evict_after.
-void lock_for_claim(uint64_t hash);
+void lock_for_claim(const RecordName& name);
 // The halves, for who takes the locks of several keys: the domain comes after all that is waited
 // for, since commits of many keys stand behind it.
-void lock_key_for_claim(uint64_t hash);
+void lock_key_for_claim(const RecordName& name);
 void lock_domain_for_claim();
 // The first half at once or not at all, and nobody is ended.
 bool try_lock_key_for_claim(uint64_t hash);
 // The first half, unless somebody at work holds it, who is waited for only shortly: then false.
 // Who waits for its client is ended after fence.evict_after.
-bool lock_key_unless_at_work(uint64_t hash);
+bool lock_key_unless_at_work(const RecordName& name);
 // For who does not wait at all: ends the holder of such a lock if this session has seen it wait
 // for its client for fence.evict_after, from one call to another.
-void end_lasting_holder(uint64_t hash);
+void end_lasting_holder(const RecordName& name);
 // The first half where many hold Share, of whom some may be idle (claims of keys of a shard
 // space): ends these, too, one after the other.
-void lock_shared_key_for_claim(uint64_t hash);
+void lock_shared_key_for_claim(const RecordName& name);
 // For who writes without an epoch: as the first half, but ends nobody; waits at most
 // fence.commit_wait for each of the locks, then 55P03. The next claim ends it when it is idle.
-void lock_for_unfenced(uint64_t hash);
+void lock_for_unfenced(const RecordName& name);
 
 // Who holds a lock that conflicts with mode, without this transaction.
 struct Holders {
@@ -139,16 +139,38 @@ struct Holders {
 Holders find_holders(const LOCKTAG& tag, LOCKMODE mode);
 bool contains(const Holders& holders, const VirtualTransactionId& id);
 
+template <typename Stays>
+void keep_holders(Holders* holders, Stays stays) {
+  int kept = 0;
+  for (int i = 0; i < holders->count; ++i) {
+    if (stays(holders->ids[i])) {
+      holders->ids[kept++] = holders->ids[i];
+    }
+  }
+  holders->count = kept;
+}
+inline void remove_holders(Holders* holders, const Holders& others) {
+  keep_holders(holders, [&](const VirtualTransactionId& id) { return !contains(others, id); });
+}
+
 // Whether another session of this database began before the library's file was installed, and so
 // may have loaded an earlier release.
 bool has_older_session();
 
 bool is_gone(const VirtualTransactionId& id);
-bool is_superusers(const VirtualTransactionId& id);
+// The process of another session's transaction, or nullptr if that has ended.
+PGPROC* find_process(const VirtualTransactionId& id);
+// Only a superuser terminates a superuser's session.
+bool may_terminate(const VirtualTransactionId& id);
 
-// Ends the session of a holder if it waits for its client right now. Never one that
-// commits, never a superuser's unless the caller is one.
-bool end_idle_holder(const VirtualTransactionId& id);
+struct Eviction {
+  int pid = 0;
+  int64_t waited_ms = 0;
+  bool blocked = false;  // it waited for a lock, and not for its client
+};
+// key: from describe_for_log().
+void log_eviction(const Eviction& eviction, const char* key);
+char* describe_for_log(const RecordName& name, MemoryContext memory);
 
 // For how long one holder has waited for its client, looked at every few milliseconds.
 class IdleWatch {
@@ -159,10 +181,14 @@ class IdleWatch {
   bool is_due(const VirtualTransactionId& id, const PGPROC* process);
   // Since when (see clock.h), or 0: it was at work when last looked at.
   int64_t since() const { return since_; }
+  int64_t idle_ms() const;
+  // After is_due(): terminates the holder's session if it still waits for its client and
+  // may_terminate(), and logs that it stood in the way of `name`.
+  bool end_holder(const RecordName& name) const;
 
  private:
   VirtualTransactionId id_{};
-  TimestampTz state_began_ = 0;  // changes with each statement, however short
+  int changes_ = 0;  // see compat::SessionState
   int64_t since_ = 0;
 };
 

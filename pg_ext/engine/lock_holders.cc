@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <sys/stat.h>
 
+#include "core/base/escape.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
@@ -23,15 +24,14 @@ bool in_client_wait(const PGPROC* process) {
   return event == WAIT_EVENT_CLIENT_READ || event == WAIT_EVENT_CLIENT_WRITE;
 }
 
-// The process of a transaction that is still open, or nullptr.
+}  // namespace
+
 PGPROC* find_process(const VirtualTransactionId& id) {
   PGPROC* process = compat::process_of(id);
   const bool open = process != nullptr && process->pid != 0 && process != MyProc &&
                     compat::transaction_of(process) == id.localTransactionId;
   return open ? process : nullptr;
 }
-
-}  // namespace
 
 Holders find_holders(const LOCKTAG& tag, LOCKMODE mode) {
   Holders holders;
@@ -68,9 +68,38 @@ bool has_older_session() {
 
 bool is_gone(const VirtualTransactionId& id) { return VirtualXactLock(id, false); }
 
-bool is_superusers(const VirtualTransactionId& id) {
+bool may_terminate(const VirtualTransactionId& id) {
   const PGPROC* process = find_process(id);
-  return process != nullptr && superuser_arg(process->roleId);
+  return process == nullptr || !superuser_arg(process->roleId) || superuser();
+}
+
+char* describe_for_log(const RecordName& name, MemoryContext memory) {
+  const size_t size = 6 * (name.ns.size() + name.key.size()) + 64;  // an escape has 6 bytes
+  char* text = static_cast<char*>(MemoryContextAlloc(memory, size));
+  TextSink sink(text, size);
+  if (name.ns.empty()) {
+    sink.put("a lock that covers many keys");
+    return text;
+  }
+  if (name.kind == Kind::key || name.kind == Kind::delegation) {
+    sink.put("key ");
+    put_quoted(name.key, &sink);
+    sink.put(name.kind == Kind::key ? " in namespace " : " in scope ");
+  } else {
+    sink.put("shard space ");
+  }
+  put_quoted(name.ns, &sink);
+  return text;
+}
+
+// Not sent to the client: this may be a commit, which must not wait for it.
+void log_eviction(const Eviction& eviction, const char* key) {
+  ereport(LOG_SERVER_ONLY,
+          (errmsg("fence terminated process %d, which was %s for " INT64_FORMAT
+                  " ms, so that process %d can use %s",
+                  eviction.pid, eviction.blocked ? "blocked on a lock" : "idle in a transaction",
+                  eviction.waited_ms, MyProcPid, key),
+           errhidestmt(true), errhidecontext(true)));  // they show the writer
 }
 
 bool IdleWatch::is_due(const VirtualTransactionId& id) { return is_due(id, find_process(id)); }
@@ -81,32 +110,31 @@ bool IdleWatch::is_due(const VirtualTransactionId& id, const PGPROC* process) {
     return false;
   }
   const compat::SessionState state = compat::find_state(id);
-  if (since_ == 0 || !VirtualTransactionIdEquals(id, id_) || state.began != state_began_) {
+  if (since_ == 0 || !VirtualTransactionIdEquals(id, id_) || state.changes != changes_) {
     id_ = id;
-    state_began_ = state.began;
+    changes_ = state.changes;
     // In a pipeline it is "active" all the while: then it waits since now at least.
     const long waited =
         state.is_idle ? TimestampDifferenceMilliseconds(state.began, GetCurrentTimestamp()) : 0;
     since_ = monotonic_ms() - waited;
   }
-  return monotonic_ms() - since_ > settings.evict_after;
+  return idle_ms() > settings.evict_after;
 }
 
-bool end_idle_holder(const VirtualTransactionId& id) {
-  const PGPROC* process = find_process(id);
-  if (process == nullptr || !in_client_wait(process) ||
-      (superuser_arg(process->roleId) && !superuser())) {
+int64_t IdleWatch::idle_ms() const { return monotonic_ms() - since_; }
+
+bool IdleWatch::end_holder(const RecordName& name) const {
+  const PGPROC* process = find_process(id_);
+  if (process == nullptr || !may_terminate(id_)) {
     return false;
   }
   const int pid = process->pid;
   // The last look: what commits does not wait for its client.
-  if (find_process(id) != process || !in_client_wait(process)) {
+  if (find_process(id_) != process || !in_client_wait(process) || kill(pid, SIGTERM) != 0) {
     return false;
   }
-  ereport(LOG, (errmsg("fence terminated process %d because it was idle in a transaction and "
-                       "blocked the owner of a key",
-                       pid)));
-  return kill(pid, SIGTERM) == 0;
+  log_eviction({pid, idle_ms(), false}, describe_for_log(name, CurrentMemoryContext));
+  return true;
 }
 
 }  // namespace fence

@@ -15,10 +15,6 @@ LOCKTAG make_tag(uint64_t hash, uint16 kind) {
 
 }  // namespace
 
-uint64_t hash_of(const LOCKTAG& tag) {
-  return uint64_t{tag.locktag_field2} << 32 | tag.locktag_field3;
-}
-
 LOCKTAG key_tag(uint64_t hash) { return make_tag(hash, tag_key); }
 
 LOCKTAG claimant_tag(uint64_t hash, const Claimant& claimant) {

@@ -8,6 +8,7 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/engine/watchdog.h"
 #include "pg_ext/oplog/claim.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_store.h"
@@ -97,6 +98,8 @@ class Acquisition {
                   {extend_lease(owned, {}, lease_ms, begin_lease_clock()), read_lease(name_).row});
     }
     scope_.own(name_, owner, rule.mode);
+    // Under the key's Exclusive lock, whoever else holds it has asserted an earlier epoch.
+    watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock));
     FENCE_FAILPOINT("claim.stored");
     note_ownership_change();
     if (layer(Layer::durable_claim)) {

@@ -80,24 +80,12 @@ Holders find_superseded(const Asserted& asserted, const Claimant& owner) {
   Holders all = joined(find_asserting(asserted), find_holders(many_tag(), AccessExclusiveLock));
   const Holders own =
       find_for_both(asserted, [&](uint64_t hash) { return claimant_tag(hash, owner); });
-  int kept = 0;
-  for (int i = 0; i < all.count; ++i) {
-    if (!contains(own, all.ids[i])) {
-      all.ids[kept++] = all.ids[i];
-    }
-  }
-  all.count = kept;
+  remove_holders(&all, own);
   return all;
 }
 
 void drop_gone(Holders* holders) {
-  int kept = 0;
-  for (int i = 0; i < holders->count; ++i) {
-    if (!is_gone(holders->ids[i])) {
-      holders->ids[kept++] = holders->ids[i];
-    }
-  }
-  holders->count = kept;
+  keep_holders(holders, [](const VirtualTransactionId& id) { return !is_gone(id); });
 }
 
 bool has_passed(int64_t since, int64_t ms) { return monotonic_ms() - since >= ms; }
@@ -124,7 +112,8 @@ FENCE_FUNCTION(fence_pg_drain) {
 
 // One look at each: ends those whose time is up and forgets them and those that are gone.
 // True while one is left whose time could run out before the deadline does.
-bool evict_due(Holders* holders, IdleWatch* watches, int64_t deadline, int64_t* ended) {
+bool evict_due(const RecordName& name, Holders* holders, IdleWatch* watches, int64_t deadline,
+               int64_t* ended) {
   bool pending = false;
   int kept = 0;
   for (int i = 0; i < holders->count; ++i) {
@@ -132,7 +121,7 @@ bool evict_due(Holders* holders, IdleWatch* watches, int64_t deadline, int64_t* 
     if (is_gone(holders->ids[i])) {
       continue;
     }
-    if (due && end_idle_holder(holders->ids[i])) {
+    if (due && watches[i].end_holder(name)) {
       ++*ended;
       continue;
     }
@@ -148,7 +137,7 @@ bool evict_due(Holders* holders, IdleWatch* watches, int64_t deadline, int64_t* 
 int count_of_superusers(const Holders& holders) {
   int count = 0;
   for (int i = 0; i < holders.count; ++i) {
-    count += is_superusers(holders.ids[i]) ? 1 : 0;
+    count += may_terminate(holders.ids[i]) ? 0 : 1;
   }
   return count;
 }
@@ -168,7 +157,7 @@ FENCE_FUNCTION(fence_pg_evict) {
   auto* watches =
       static_cast<IdleWatch*>(palloc0(sizeof(IdleWatch) * static_cast<size_t>(holders.count + 1)));
   int64_t ended = 0;
-  while (evict_due(&holders, watches, deadline, &ended) ||
+  while (evict_due(call.name, &holders, watches, deadline, &ended) ||
          (holders.count > 0 && monotonic_ms() < deadline)) {
     nap();
   }
@@ -180,7 +169,7 @@ FENCE_FUNCTION(fence_pg_evict) {
     drop_gone(&signalled);
   }
   const int left = count_of_superusers(holders);
-  if (left > 0 && !superuser()) {
+  if (left > 0) {
     ereport(NOTICE,
             (errmsg_plural("did not terminate %d session because it belongs to a superuser",
                            "did not terminate %d sessions because they belong to superusers", left,

@@ -169,7 +169,7 @@ FENCE_FUNCTION(fence_pg_publish) {
   check_modes(call);
   begin_own_transaction();
   note_ownership_change();
-  lock_key_for_claim(call.staged.hash);
+  lock_key_for_claim(call.staged);
   OwnedWrite write(nullptr, call.target);  // without an epoch it waits for the target's lock
   // Held while the commit waits for the target. If a claim and a commit of many keys queue up
   // between them, the deadlock detector reorders the queue after deadlock_timeout.

@@ -101,10 +101,10 @@ void begin_space_call(std::string_view space) {
 }
 
 void lock_lease(std::string_view space, const WriterHash& executor) {
-  lock_key_for_claim(executor_hash(space, executor));
+  lock_key_for_claim(executor_name(space, executor));
 }
 
-void lock_space(std::string_view space) { lock_shared_key_for_claim(space_hash(space)); }
+void lock_space(std::string_view space) { lock_shared_key_for_claim(space_name(space)); }
 
 bool try_lock_space(std::string_view space) { return try_lock_key_for_claim(space_hash(space)); }
 
@@ -126,7 +126,7 @@ void wait_for_leases(std::string_view space, std::string_view address, const Wri
     if (replaced) {
       lock_lease(space, one.id);
     } else if (has_lapsed(one, now_ms)) {
-      lock_key_unless_at_work(executor_hash(space, one.id));
+      lock_key_unless_at_work(executor_name(space, one.id));
     }
   }
 }
@@ -136,10 +136,10 @@ namespace {
 // Read again behind the lock: it may just have been renewed. Without it, it may be right now.
 void look_at_lapsed(LoadedSpace* loaded, int executor) {
   Executor* one = &loaded->space.executors[executor];
-  const uint64_t hash = executor_hash(loaded->name, one->id);
-  if (!try_lock_key_for_claim(hash)) {
+  const RecordName name = executor_name(loaded->name, one->id);
+  if (!try_lock_key_for_claim(name.hash)) {
     one->busy = true;
-    end_lasting_holder(hash);
+    end_lasting_holder(name);
     return;
   }
   const StoredExecutor stored = read_executor(loaded->name, one->id);

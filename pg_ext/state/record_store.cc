@@ -174,11 +174,11 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   return record;
 }
 
-uint64_t find_row_claim(const RecordName& name) {
+Maybe<RecordName> find_row_claim(const RecordName& name) {
   const Holders open = find_holders(any_open_claim_tag(), ExclusiveLock);
   pfree(open.ids);
   if (open.count == 0 || !layer(Layer::row_claim)) {
-    return 0;
+    return {};
   }
   SnapshotData dirty;
   InitDirtySnapshot(dirty);
@@ -186,13 +186,13 @@ uint64_t find_row_claim(const RecordName& name) {
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(&dirty);
-  uint64_t found = 0;
+  Maybe<RecordName> found;
   bool settled = false;
-  while (found == 0 && !settled && scan.next(BackwardScanDirection)) {
+  while (!found.known && !settled && scan.next(BackwardScanDirection)) {
     const TransactionId writer = TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax;
     settled = !TransactionIdIsValid(writer);
     if (!settled && has_open_claim(row_claim_hash(writer))) {
-      found = row_claim_hash(writer);
+      found = RecordName{name.ns, name.key, row_claim_hash(writer)};
     }
   }
   scan.end();
@@ -202,8 +202,8 @@ uint64_t find_row_claim(const RecordName& name) {
 bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadline,
                         const Recheck& recheck) {
   // Again after a wait: the claim may have been rolled back to an earlier one of its transaction.
-  while (const uint64_t claim = find_row_claim(name)) {
-    if (!wait_for_open_claims(claim, deadline, recheck, waiting)) {
+  for (auto claim = find_row_claim(name); claim.known; claim = find_row_claim(name)) {
+    if (!wait_for_open_claims(claim.value, deadline, recheck, waiting)) {
       return false;
     }
   }

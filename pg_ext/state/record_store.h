@@ -77,9 +77,9 @@ void flush_with_this_transaction();
 // do not come to depend on it.
 StoredRecord read_record(const RecordName& name, Reading reading);
 
-// For a caller that holds the key's lock: the row_claim_hash() of another transaction that holds
-// the key by its row, or 0. Read the record afterwards.
-uint64_t find_row_claim(const RecordName& name);
+// For a caller that holds the key's lock: if another transaction holds the key by its row, the
+// name with that transaction's row_claim_hash(). Read the record afterwards.
+Maybe<RecordName> find_row_claim(const RecordName& name);
 // Until there is none; Reading::locked does this too. Gives up as enter_claim_queue().
 bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadline,
                         const Recheck& recheck = {});

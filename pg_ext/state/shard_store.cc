@@ -67,11 +67,11 @@ uint64_t bound_space_hash(std::string_view ns) {
   return namespace_rule(ns).in_space ? space_hash(shard_space_of(ns)) : 0;
 }
 
-uint64_t executor_hash(std::string_view space, const WriterHash& executor) noexcept {
+RecordName executor_name(std::string_view space, const WriterHash& executor) noexcept {
   SipHash128 hash(executor_hash_key);
   hash.add_text(space);
   hash.add(executor.bytes, sizeof executor.bytes);
-  return first_word(hash.finish());
+  return {space, {}, first_word(hash.finish()), Kind::shard};
 }
 
 bool SpaceRow::counts() const { return claim_counts(lineage, timeline); }

@@ -19,8 +19,11 @@ uint64_t space_hash(std::string_view space) noexcept;
 
 // That of the space which the namespace is bound to; 0 if none.
 uint64_t bound_space_hash(std::string_view ns);
-// The same of one executor of a space, for its lease.
-uint64_t executor_hash(std::string_view space, const WriterHash& executor) noexcept;
+// The names by which a space, and the lease of one of its executors, are locked.
+inline RecordName space_name(std::string_view space) {
+  return {space, {}, space_hash(space), Kind::shard};
+}
+RecordName executor_name(std::string_view space, const WriterHash& executor) noexcept;
 
 struct SpaceRow {
   int shards = 0;

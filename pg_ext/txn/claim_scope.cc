@@ -107,7 +107,7 @@ bool ClaimScope::lock_key(const RecordName& name, Waiting waiting, int64_t deadl
     check_earlier_assertion(name);
     return recheck();
   };
-  if (!enter_claim_queue(name.hash, waiting, deadline, still_needed)) {
+  if (!enter_claim_queue(name, waiting, deadline, still_needed)) {
     return false;
   }
   hand_to_savepoint(claim_queue_tag(name.hash), ExclusiveLock);

@@ -39,16 +39,17 @@ void CommitLocks::let_go_all() const {
 
 void CommitLocks::wait_for(int i, int64_t deadline, const Recheck& recheck) const {
   const LOCKTAG& tag = all_[i].tag;
+  const RecordName name = all_[i].name != nullptr ? *all_[i].name : RecordName();
   if (tag.locktag_field4 == tag_domain && all_[i].mode == ShareLock) {
     hold_domain_until(deadline);
     return;
   }
   if (all_[i].past_idle) {
-    hold_lock_past_idle(tag, all_[i].mode, deadline);
+    hold_lock_past_idle(tag, all_[i].mode, name, deadline);
     return;
   }
   if (tag.locktag_field4 == tag_key) {
-    hold_key_for_commit(hash_of(tag), all_[i].mode, deadline, recheck);
+    hold_key_for_commit(name, all_[i].mode, deadline, recheck);
     return;
   }
   const int64_t left = deadline - monotonic_ms();
@@ -180,13 +181,13 @@ void add_released(const Assertions& released, CommitLocks* locks) {
     const Assertion& one = released[i];
     if (one.name.kind == Kind::key) {
       if (!is_claimed_here(one.name) && is_still_owned(one)) {
-        locks->add(key_tag(one.name.hash), ExclusiveLock);
+        locks->add(key_tag(one.name.hash), ExclusiveLock, &one.name);
         any_key = true;
       }
       continue;
     }
     if (!many) {
-      locks->add_past_idle(key_tag(one.name.hash), ExclusiveLock);
+      locks->add_past_idle(key_tag(one.name.hash), ExclusiveLock, &one.name);
     } else if (last_lock == nullptr || !(one.claimant.writer == last_lock->claimant.writer)) {
       locks->add_past_idle(holder_tag(one.claimant.writer), ExclusiveLock);
     }
@@ -246,9 +247,9 @@ CommitLocks lock_all(const Assertions& asserted, const Assertions& released, boo
     const bool trims = shuts_out_appends(one.trims);
     any_trims = any_trims || trims;
     if (one.name.kind == Kind::delegation && !many) {
-      locks.add_past_idle(key_tag(one.name.hash), ShareLock);
+      locks.add_past_idle(key_tag(one.name.hash), ShareLock, &one.name);
     } else if (!many || trims) {
-      locks.add(key_tag(one.name.hash), commit_lock(trims));
+      locks.add(key_tag(one.name.hash), commit_lock(trims), &one.name);
     }
     if (one.renew_ms > 0) {
       locks.add(lease_tag(one.name.hash), ExclusiveLock);
@@ -267,7 +268,7 @@ CommitLocks lock_all(const Assertions& asserted, const Assertions& released, boo
   locks.hold_all(deadline, recheck);
   while (const Assertion* claimed = many ? find_claimed_elsewhere(asserted) : nullptr) {
     locks.let_go_all();
-    wait_for_open_claims(claimed->name.hash, deadline, recheck);
+    wait_for_open_claims(claimed->name, deadline, recheck);
     locks.hold_all(deadline, recheck);
   }
   return locks;
@@ -307,8 +308,8 @@ void settle_claimed(const Assertion& claimed) {
 }
 
 // modes_known: nothing about them has changed since they were looked at. Returns what
-// find_row_claim() says of the first key that is held so, or 0: all are the transaction's.
-uint64_t check_assertions(const Assertions& asserted, bool modes_known) {
+// find_row_claim() says of the first key that is held so; nothing if all are the transaction's.
+Maybe<RecordName> check_assertions(const Assertions& asserted, bool modes_known) {
   CommitCheck check;
   for (int i = 0; i < asserted.count(); ++i) {
     CHECK_FOR_INTERRUPTS();
@@ -319,7 +320,7 @@ uint64_t check_assertions(const Assertions& asserted, bool modes_known) {
       }
       if (check.judge(one.name, one.claimant, check_of(one)).changing) {
         check.end();
-        if (const uint64_t claim = find_row_claim(one.name)) {
+        if (const Maybe<RecordName> claim = find_row_claim(one.name); claim.known) {
           return claim;
         }
         check.judge(one.name, one.claimant, check_of(one));  // it may just have committed
@@ -329,7 +330,7 @@ uint64_t check_assertions(const Assertions& asserted, bool modes_known) {
     }
   }
   check.end();
-  return 0;
+  return {};
 }
 
 void fold_trims(const Assertions& asserted) {
@@ -360,12 +361,13 @@ bool lock_and_check(const Assertions& asserted, const Assertions& released) {
   for (;;) {
     const CommitLocks locks = lock_all(asserted, released, many, deadline);
     settle_rules();
-    const uint64_t claim = check_assertions(asserted, many && before == settings_generation());
-    if (claim == 0) {
+    const Maybe<RecordName> claim =
+        check_assertions(asserted, many && before == settings_generation());
+    if (!claim.known) {
       break;
     }
     locks.let_go_all();  // the claim may need them for its next keys
-    wait_for_open_claims(claim, deadline);
+    wait_for_open_claims(claim.value, deadline);
   }
   fold_trims(asserted);
   return many;

@@ -18,10 +18,15 @@ namespace fence {
 class CommitLocks {
  public:
   explicit CommitLocks(int capacity);
-  void add(const LOCKTAG& tag, LOCKMODE mode) { all_[count_++] = {tag, mode, false}; }
+  // name: of the key, if the lock is that of one. It must last as long as this object.
+  void add(const LOCKTAG& tag, LOCKMODE mode, const RecordName* name = nullptr) {
+    all_[count_++] = {tag, mode, false, name};
+  }
   // The same where a holder may be a call whose client does not read its answer: it is ended as by
   // a claim.
-  void add_past_idle(const LOCKTAG& tag, LOCKMODE mode) { all_[count_++] = {tag, mode, true}; }
+  void add_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName* name = nullptr) {
+    all_[count_++] = {tag, mode, true, name};
+  }
   // None is held while another is waited for, so that two commits and two claims of the same
   // keys cannot wait for each other in a circle. deadline: see clock.h; then 55P03.
   void hold_all(int64_t deadline, const Recheck& recheck);
@@ -32,6 +37,7 @@ class CommitLocks {
     LOCKTAG tag;
     LOCKMODE mode;
     bool past_idle;
+    const RecordName* name;
   };
 
   bool try_hold(int i) const;

@@ -2,7 +2,9 @@
 
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/key_lock.h"
+#include "pg_ext/engine/watchdog.h"
 #include "pg_ext/state/key_content.h"
+#include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
@@ -18,6 +20,38 @@ NamespaceRule judge_rule(const OwnerCall& call, const NamespaceRule& rule, ModeR
     raise_error(about(call.name, *reason));
   }
   return rule;
+}
+
+// Transactions that have asserted the key for another owner.
+Holders find_other_owners(const OwnerCall& call) {
+  const uint64_t hash = call.name.hash;
+  Holders others = find_holders(key_tag(hash), AccessExclusiveLock);
+  if (others.count > 0) {
+    remove_holders(&others, find_holders(claimant_tag(hash, call.claimant), AccessExclusiveLock));
+  }
+  if (others.count > 0) {
+    // Not commits or claims, nor one that has unlocked the key since the first list.
+    remove_holders(&others, find_holders(key_tag(hash), RowExclusiveLock));
+    const Holders still = find_holders(key_tag(hash), AccessExclusiveLock);
+    keep_holders(&others, [&](const VirtualTransactionId& id) { return contains(still, id); });
+  }
+  return others;
+}
+
+// The session that acquired the key watches them too, but it may have disconnected. An owner at a
+// chosen epoch decides by itself, with fence_drain and fence_evict.
+void watch_predecessors(const OwnerCall& call) {
+  const RecordName& name = call.name;
+  const Holders others = find_other_owners(call);
+  if (others.count == 0 || relations().format() == 1) {
+    return;
+  }
+  // Read after the list was made, so that nobody in it is a successor.
+  const StoredRecord record = read_record(name, Reading::glance);
+  if (!record.changing && judge_owner(record.ownership(), call.claimant) == nullptr &&
+      read_lease(name).lease.owner.writer == call.claimant.writer) {
+    watch_earlier_owners(name, others);
+  }
 }
 
 }  // namespace
@@ -51,6 +85,7 @@ StoredRecord assert_and_check(const OwnerCall& call, Mode mode) {
   check.mode = mode;
   check.row = record.row;
   check_at_commit_too(call.name, check);
+  watch_predecessors(call);
   return record;
 }
 

@@ -6,6 +6,7 @@
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/relations.h"
+#include "pg_ext/engine/watchdog.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/assertions.h"
@@ -64,6 +65,11 @@ void on_transaction_end(XactEvent event, void*) {
         finish_quorum(event == XACT_EVENT_COMMIT);
         leave_first_place();
       }
+      if (event == XACT_EVENT_COMMIT) {
+        watchdog_commit();
+      } else {
+        watchdog_rollback();
+      }
       state = TransactionState();
       seen_a_transaction_end = true;
       break;
@@ -71,8 +77,9 @@ void on_transaction_end(XactEvent event, void*) {
 }
 
 // A rollback removes the savepoint's writes, so the commit need not check their assertions.
-void on_savepoint_end(SubXactEvent event, SubTransactionId, SubTransactionId, void*) {
+void on_savepoint_end(SubXactEvent event, SubTransactionId savepoint, SubTransactionId, void*) {
   if (event == SUBXACT_EVENT_ABORT_SUB) {
+    watchdog_rollback(savepoint);
     state.assertions.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion& gone) {
       state.locked_keys -= gone.counted ? 1 : 0;
       if (gone.place == state.doomed_claim && layer(Layer::claim_dooms)) {
@@ -153,14 +160,14 @@ void check_owner_now(const RecordName& name, const Claimant& claimant, const Fin
   };
   if (shuts_out_appends(check.trims)) {
     CommitLocks locks(2);
-    locks.add(key_tag(name.hash), ExclusiveLock);
+    locks.add(key_tag(name.hash), ExclusiveLock, &name);
     locks.add(trims_tag(), RowExclusiveLock);
     locks.hold_all(monotonic_ms() + settings.commit_wait, recheck);
   } else if (state.covers_all_keys) {
-    wait_for_open_claims(name.hash, monotonic_ms() + settings.commit_wait, recheck);
+    wait_for_open_claims(name, monotonic_ms() + settings.commit_wait, recheck);
   } else if (!try_hold_lock(key_tag(name.hash), ShareLock)) {
     last->end();  // the claim wants to prune the page
-    hold_key_for_commit(name.hash, ShareLock, monotonic_ms() + settings.commit_wait, recheck);
+    hold_key_for_commit(name, ShareLock, monotonic_ms() + settings.commit_wait, recheck);
   }
   settle_rules();
   check_mode_now(name, check.mode);
@@ -364,7 +371,7 @@ void write_without_epoch(const RecordName& name, Mode mode) {
     return;
   }
   watch_transaction();
-  lock_for_unfenced(name.hash);
+  lock_for_unfenced(name);
   // Not of a savepoint: the locks are not, either.
   state.unfenced.add(name, nobody, 1)->mode = mode;
   if (is_past_commit_check()) {

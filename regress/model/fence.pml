@@ -289,7 +289,7 @@ proctype Session(byte me) {
   :: d_step { my.step == idle && my.in_block -> my.step = paused }
 
   // A waiter terminates a claimant that is idle. Any pause may exceed fence.evict_after.
-  // Code: pg_ext/engine/claim_wait.cc wait_for_opener on_tick
+  // Code: pg_ext/engine/watchdog.cc check_claimant
   :: d_step {
     is_waiting(me) && exclusive != NOBODY && layer(ends_idle) &&
     (backend[exclusive].step == idle || backend[exclusive].step == paused) ->
