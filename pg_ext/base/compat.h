@@ -13,6 +13,7 @@ extern "C" {
 #endif
 #include "commands/trigger.h"
 #include "libpq/libpq.h"
+#include "nodes/nodeFuncs.h"
 #include "nodes/pathnodes.h"
 #include "optimizer/pathnode.h"
 #include "storage/procarray.h"
@@ -43,6 +44,16 @@ inline bool sets_expression([[maybe_unused]] const AlterTableCmd* change) {
   return change->subtype == AT_SetExpression;
 #else
   return false;
+#endif
+}
+
+inline bool walk_expression(Node* node, bool (*walker)(Node*, void*), void* context) {
+#if PG_VERSION_NUM >= 160000
+  return expression_tree_walker_impl(node, walker, context);
+#else
+  // Declared without parameters, which in C means any. void (*)() converts without a warning.
+  return expression_tree_walker(
+      node, reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(walker)), context);
 #endif
 }
 

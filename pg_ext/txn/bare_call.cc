@@ -25,7 +25,7 @@ bool is_simple_query() { return ActivePortal != nullptr && !ActivePortal->visibl
 // is waited for.
 bool has_sync_at_hand() {
   if (whereToSendOutput != DestRemote) {
-    return true;
+    return false;
   }
   if (!compat::has_input()) {
     return false;
@@ -36,9 +36,10 @@ bool has_sync_at_hand() {
   return next == 'S';
 }
 
-// The unnamed portal is the client's own: what a function opens gets a name.
+// The unnamed portal is the client's own: what a function opens gets a name. A background worker,
+// such as pg_cron's, may run several statements in one transaction without marking it as a block.
 bool is_client_statement() {
-  return ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
+  return !IsBackgroundWorker && ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
          ActivePortal->strategy == PORTAL_ONE_SELECT;
 }
 

@@ -5,6 +5,7 @@
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/statement_snapshot.h"
 #include "pg_ext/txn/transaction.h"
 #include "pg_ext/txn/transaction_state.h"
 
@@ -20,7 +21,7 @@ const Reason snapshot_too_old = {
     Code::configuration,
     "cannot take over %k in a REPEATABLE READ or SERIALIZABLE transaction, whose snapshot could "
     "miss the previous owner's last writes",
-    "roll back, take the key in autocommit mode, then start a new transaction and call "
+    "take the key in an autocommit statement of its own, then start a transaction and call "
     "fence_assert; or use READ COMMITTED"};
 
 const Reason too_many_keys = {Code::capacity,
@@ -66,7 +67,8 @@ void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode,
 
 // A lone claim of several keys takes only two locks a key.
 ClaimScope::ClaimScope(FunctionCallInfo call, int keys)
-    : alone_(is_alone()),
+    : call_(call),
+      alone_(is_alone()),
       by_rows_(keys > 1 && !has_room_for(keys) && may_hold_by_rows()),
       open_(!alone_ || by_rows_),
       goes_on_(open_ || (keys == 1 && !is_bare_call(call))) {}
@@ -89,9 +91,12 @@ void ClaimScope::show_rows() const {
 }
 
 void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& record) const {
-  const bool in_block = !in_autocommit() || in_pipeline();
-  if (open_ && in_block && IsolationUsesXactSnapshot() && record.exists && !is_claimed_here(name) &&
-      layer(Layer::takeover_snapshot)) {
+  if (!IsolationUsesXactSnapshot() || !record.exists || is_claimed_here(name) ||
+      !layer(Layer::takeover_snapshot)) {
+    return;
+  }
+  const bool commits_at_once = alone_ || (has_claimed() && in_autocommit());
+  if (!commits_at_once || may_read_after(call_)) {
     raise_error(about(name, snapshot_too_old));
   }
 }

@@ -25,7 +25,7 @@ class ClaimScope {
   void show_rows() const;
 
   // ZF012 if the transaction's snapshot would hide what the key's previous owner commits before the
-  // lock is granted.
+  // lock is granted, unless the call is the whole statement and the transaction ends with it.
   void check_takeover(const RecordName& name, const StoredRecord& record) const;
 
   // Takes Exclusive on the key, after every commit in progress. False, with nothing locked, as for
@@ -46,6 +46,7 @@ class ClaimScope {
  private:
   void show_open(uint64_t hash) const;
 
+  FunctionCallInfo call_;
   bool alone_;
   bool by_rows_;
   bool open_;
