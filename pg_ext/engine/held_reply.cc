@@ -12,9 +12,12 @@ namespace fence {
 
 namespace {
 
-// Beyond this, rows are sent as they come. The completion of their statement still waits.
-constexpr size_t most_held_bytes = size_t{64} << 20;
-constexpr int kept_buffer_bytes = 8192;
+// The result of the statement that changed ownership. Beyond this, rows are sent as they come. The
+// completion of their statement still waits.
+constexpr size_t most_result_bytes = size_t{64} << 20;
+// Once that statement is complete no more is held than the server would buffer, so a client that
+// stops reading a later result is evicted as under policy local.
+constexpr size_t most_later_bytes = 8192;
 
 struct Header {
   size_t size;
@@ -24,7 +27,10 @@ struct Header {
 const PQcommMethods* direct = nullptr;  // nullptr: nothing is held
 PQcommMethods holding;
 StringInfoData held;  // each message behind its Header
+size_t most_held_bytes = 0;
+int rows_begin = 0;  // in `held`: only rows follow
 bool after_notice = false;
+bool transaction_ended = false;
 bool silenced = false;
 
 void send_held() {
@@ -36,6 +42,28 @@ void send_held() {
     direct->putmessage(header.type, body, header.size);
   }
   resetStringInfo(&held);
+  rows_begin = 0;
+}
+
+void stop_holding() {
+  if (silenced) {
+    return;
+  }
+  send_held();
+  PqCommMethods = direct;
+  direct = nullptr;
+  if (static_cast<size_t>(held.maxlen) > most_later_bytes) {
+    pfree(held.data);
+    held.data = nullptr;
+  }
+}
+
+void hold_message(char type, const char* body, size_t size) {
+  const Header header = {size, type};
+  enlargeStringInfo(&held, static_cast<int>(sizeof header + size));  // no header without its body
+  appendBinaryStringInfo(&held, reinterpret_cast<const char*>(&header), sizeof header);
+  appendBinaryStringInfo(&held, body, static_cast<int>(size));
+  rows_begin = type == 'D' || type == 'd' ? rows_begin : held.len;
 }
 
 int put_message(char type, const char* body, size_t size) {
@@ -46,14 +74,21 @@ int put_message(char type, const char* body, size_t size) {
   if (after_notice) {
     return direct->putmessage(type, body, size);
   }
-  if (type == 'E' || static_cast<size_t>(held.len) + size > most_held_bytes) {
+  if (type == 'E') {
+    // The server reports an error with interrupts held off and before it releases any lock, so
+    // nobody could end a long send. The rows of a failed statement are of no use.
+    held.len = rows_begin;
+  }
+  if (type == 'E' || transaction_ended) {
+    stop_holding();
+    return PqCommMethods->putmessage(type, body, size);
+  }
+  most_held_bytes = type == 'C' || type == 's' ? most_later_bytes : most_held_bytes;
+  if (static_cast<size_t>(held.len) + size > most_held_bytes) {
     send_held();
     return direct->putmessage(type, body, size);
   }
-  const Header header = {size, type};
-  enlargeStringInfo(&held, static_cast<int>(sizeof header + size));  // no header without its body
-  appendBinaryStringInfo(&held, reinterpret_cast<const char*>(&header), sizeof header);
-  appendBinaryStringInfo(&held, body, static_cast<int>(size));
+  hold_message(type, body, size);
   return 0;
 }
 
@@ -61,7 +96,7 @@ int put_message(char type, const char* body, size_t size) {
 int flush() {
   const auto flush_direct = direct->flush;
   if (!after_notice) {
-    release_reply();
+    stop_holding();
   }
   after_notice = false;
   return flush_direct();
@@ -70,6 +105,7 @@ int flush() {
 }  // namespace
 
 void hold_reply() {
+  transaction_ended = false;
   if (direct != nullptr || whereToSendOutput != DestRemote) {
     return;
   }
@@ -78,6 +114,7 @@ void hold_reply() {
     initStringInfo(&held);
     MemoryContextSwitchTo(outer);
   }
+  most_held_bytes = most_result_bytes;
   direct = PqCommMethods;
   holding = *direct;
   holding.putmessage = put_message;
@@ -85,18 +122,7 @@ void hold_reply() {
   PqCommMethods = &holding;
 }
 
-void release_reply() {
-  if (direct == nullptr || silenced) {
-    return;
-  }
-  send_held();
-  PqCommMethods = direct;
-  direct = nullptr;
-  if (held.maxlen > kept_buffer_bytes) {
-    pfree(held.data);
-    held.data = nullptr;
-  }
-}
+void release_reply() { transaction_ended = true; }
 
 void end_session_in_doubt(const char* message, const char* hint) {
   ereport(LOG_SERVER_ONLY, (errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN), errmsg("%s", message),
@@ -105,8 +131,13 @@ void end_session_in_doubt(const char* message, const char* hint) {
     char fields[1024];
     const int size = snprintf(fields, sizeof fields, "SFATAL%cVFATAL%cC08007%cM%s%cH%s%c", 0, 0, 0,
                               message, 0, hint, 0);
-    direct->putmessage('E', fields, static_cast<size_t>(size) + 1);
-    direct->flush();
+    // Without blocking, since the commit has its locks and cannot be interrupted. The server sends
+    // nothing more after a terminated wait, so this cannot be left until later.
+    const PQcommMethods* ours = PqCommMethods;
+    PqCommMethods = direct;  // putmessage_noblock() calls through it
+    pq_putmessage_noblock('E', fields, static_cast<size_t>(size) + 1);
+    pq_flush_if_writable();
+    PqCommMethods = ours;
     silenced = true;
   }
   ProcDiePending = true;

@@ -8,6 +8,8 @@ namespace fence {
 // Holds every message but notices. They are released early if the server must answer before the
 // commit: with an error, in a transaction block, or for a client that sends Flush.
 void hold_reply();
+// At the end of the transaction. They go out with the next message, when its locks are released and
+// the session can be interrupted again.
 void release_reply();
 
 // Discards what is held, and ends the session with FATAL 08007 as its last message. For a

@@ -39,11 +39,20 @@ void require_standbys() {
 
 // The server advances this position before it wakes a waiter. It also ends a wait for a cancel, a
 // termination and an emptied synchronous_standby_names, and then lets the commit succeed.
-bool standbys_have_commit() {
+bool standbys_reached_commit(int mode) {
   LWLockAcquire(SyncRepLock, LW_SHARED);
-  const bool flushed = WalSndCtl->lsn[SYNC_REP_WAIT_FLUSH] >= XactLastCommitEnd;
+  const bool reached = WalSndCtl->lsn[mode] >= XactLastCommitEnd;
   LWLockRelease(SyncRepLock);
-  return flushed;
+  return reached;
+}
+
+// Under remote_apply the server has waited only for that, and a logical standby applies a commit
+// before it flushes it. With `false` the server waits for the flush, whatever the setting.
+bool standbys_have_commit() {
+  if (standbys_reached_commit(SYNC_REP_WAIT_APPLY)) {
+    SyncRepWaitForLSN(XactLastCommitEnd, false);
+  }
+  return standbys_reached_commit(SYNC_REP_WAIT_FLUSH);
 }
 
 }  // namespace
