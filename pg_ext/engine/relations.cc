@@ -104,6 +104,21 @@ TransactionId find_last_alteration(Relation table) {
   return writer;
 }
 
+// The number of the table's file as the snapshot sees it. A GRANT or ALTER TABLE keeps it.
+Oid find_file_in_snapshot(Relation table, Snapshot snapshot) {
+  ScanKeyData key;
+  ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ,
+              ObjectIdGetDatum(RelationGetRelid(table)));
+  Relation classes = table_open(RelationRelationId, AccessShareLock);
+  SysScanDesc scan = systable_beginscan(classes, ClassOidIndexId, true, snapshot, 1, &key);
+  HeapTuple row = systable_getnext(scan);
+  const Oid file =
+      row == nullptr ? InvalidOid : reinterpret_cast<Form_pg_class>(GETSTRUCT(row))->relfilenode;
+  systable_endscan(scan);
+  table_close(classes, AccessShareLock);
+  return file;
+}
+
 }  // namespace
 
 void check_column_types(Relation table, const Oid* types, int count) {
@@ -347,10 +362,11 @@ bool IndexScan::next(ScanDirection direction) {
 
 // pg_repack swaps in a copy whose rows it has written itself, so a snapshot from before the swap
 // misses committed rows. An ordinary statement takes its snapshot after its table locks. A function
-// gets the snapshot first, and must take another if the table was altered in between.
+// gets the snapshot first, and must take another if the table got a new file in between.
 bool IndexScan::misses_swap(Snapshot snapshot) const {
   return XidInMVCCSnapshot(altered_by_, snapshot) &&
-         !TransactionIdIsCurrentTransactionId(altered_by_) && layer(Layer::swapped_table);
+         !TransactionIdIsCurrentTransactionId(altered_by_) && layer(Layer::swapped_table) &&
+         find_file_in_snapshot(table_, snapshot) != table_->rd_rel->relfilenode;
 }
 
 bool IndexScan::is_seen_by(Snapshot snapshot) const {

@@ -132,6 +132,7 @@ ViewTable views::statuses() {
   ViewTable view = describe("statuses", &Relations::record, status_types, 2, fill_owner);
   view.expensive = 1U << status_first_idx | 1U << status_last_idx | 1U << status_length;
   view.fill_expensive = fill_extent;
+  view.also_reads = {&Relations::entry, &Relations::trim_mark};
   view.on_other_nodes = "oplog_status";
   return view;
 }
@@ -139,6 +140,7 @@ ViewTable views::statuses() {
 ViewTable views::entries() {
   ViewTable view = describe("log_entries", &Relations::entry, entry_types, 3, fill_entry);
   view.memo_size = sizeof(LastKey);
+  view.also_reads = {&Relations::record, &Relations::trim_mark};
   view.find_start = find_trim_point;
   view.on_other_nodes = "oplog_entries";
   return view;
@@ -147,6 +149,7 @@ ViewTable views::entries() {
 ViewTable views::values() {
   ViewTable view = describe("named_values", &Relations::value, value_types, 3, fill_value);
   view.memo_size = sizeof(LastKey);
+  view.also_reads = {&Relations::record, &Relations::trim_mark};
   view.on_other_nodes = "fenced_values";
   return view;
 }

@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "executor/nodeIndexscan.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 }
 
@@ -91,6 +92,13 @@ ViewScan::ViewScan(const ViewTable& view, ForeignScanState* node, List* searches
       parameters_(CreateExprContext(node->ss.ps.state)),
       search_count_(list_length(searches)) {
   searches_ = static_cast<Search*>(palloc0(sizeof(Search) * search_count_));
+  // Locked now, as behind an ordinary view. A table that is rewritten under an open cursor would
+  // have to be read with a later snapshot.
+  for (const auto other : view.also_reads) {
+    if (other != nullptr) {
+      LockRelationOid((relations().*other).table, AccessShareLock);
+    }
+  }
   const OwnTable& sample = part_of(relations().*view.source, 0);
   Relation table = open_table_or_shell(sample);
   Relation index = index_open(sample.key, AccessShareLock);

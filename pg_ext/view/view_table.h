@@ -7,6 +7,7 @@
 #ifndef FENCE_PG_EXT_VIEW_TABLE_H
 #define FENCE_PG_EXT_VIEW_TABLE_H
 
+#include <array>
 #include <string_view>
 
 #include "core/base/writer.h"
@@ -72,6 +73,8 @@ struct ViewTable {
   bool unlogged = false;
   // If Citus can distribute the source: a view in schema fence with the same column names.
   const char* on_other_nodes = nullptr;
+  // The other tables that it reads with the query's snapshot.
+  std::array<OwnTable Relations::*, 2> also_reads = {};
 
   // A standby has no files of an unlogged table.
   bool is_absent() const { return unlogged && RecoveryInProgress(); }
