@@ -141,7 +141,7 @@ ItemPointerData store_at_place(Relation table, ItemPointerData replaced, Datum* 
       return new_place;
     }
   }
-  store_row(table, replaced, values, nulls);  // which waits, or says why it cannot be replaced
+  store_row(table, replaced, values, nulls);  // which says why it cannot be replaced
   return new_place;
 }
 

@@ -11,6 +11,20 @@ namespace fence {
 
 namespace {
 
+// Renewals, releases and trims are stored during COMMIT, which has no snapshot. The server requires
+// one for every write, since it may have to read or remove a TOASTed value.
+template <typename Write>
+void with_snapshot(Write write) {
+  const bool pushes = !ActiveSnapshotSet();
+  if (pushes) {
+    PushActiveSnapshot(GetTransactionSnapshot());
+  }
+  write();
+  if (pushes) {
+    PopActiveSnapshot();
+  }
+}
+
 // Of a new version of a row that did not find room on the page of the old one. Its key stood there
 // before, so nobody looks whether that is there already: it would be a look at all its versions, of
 // which an old snapshot keeps thousands.
@@ -34,9 +48,9 @@ void store_indexed(Relation table, ResultRelInfo* indexes, ItemPointerData repla
   HeapTuple tuple = heap_form_tuple(RelationGetDescr(table), values, nulls);
   if (ItemPointerIsValid(&replaced)) {
     CheckCmdReplicaIdentity(table, CMD_UPDATE);
-    CatalogTupleUpdateWithInfo(table, &replaced, tuple, indexes);
+    with_snapshot([&] { CatalogTupleUpdateWithInfo(table, &replaced, tuple, indexes); });
   } else {
-    CatalogTupleInsertWithInfo(table, tuple, indexes);
+    with_snapshot([&] { CatalogTupleInsertWithInfo(table, tuple, indexes); });
   }
   fire_row_triggers(table, replaced, tuple->t_self);
   heap_freetuple(tuple);
@@ -100,7 +114,7 @@ void RowWriter::store(const ItemPointerData& replaced, Datum* values, bool* null
 void RowWriter::remove(const ItemPointerData& row) {
   ItemPointerData place = row;
   CheckCmdReplicaIdentity(table_, CMD_DELETE);
-  CatalogTupleDelete(table_, &place);
+  with_snapshot([&] { CatalogTupleDelete(table_, &place); });
   fire_row_triggers(table_, row, {});
 }
 
@@ -123,12 +137,14 @@ bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool
   ItemPointerData tid = row;
   LockTupleMode lock = LockTupleNoKeyExclusive;
   compat::IndexUpdate indexes{};
-  const TM_Result result =
-      table_tuple_update(table, &tid, slot, GetCurrentCommandId(true), SnapshotSelf,
-                         InvalidSnapshot, false, &failure, &lock, &indexes);
-  if (result == TM_Ok && indexes != compat::no_index_update) {
-    add_index_entries(table, slot, indexes);
-  }
+  TM_Result result = TM_Ok;
+  with_snapshot([&] {
+    result = table_tuple_update(table, &tid, slot, GetCurrentCommandId(true), SnapshotSelf,
+                                InvalidSnapshot, true, &failure, &lock, &indexes);
+    if (result == TM_Ok && indexes != compat::no_index_update) {
+      add_index_entries(table, slot, indexes);
+    }
+  });
   CommandCounterIncrement();
   if (result == TM_Ok) {
     fire_row_triggers(table, row, slot->tts_tid);
@@ -140,12 +156,27 @@ bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool
   return result == TM_Ok;
 }
 
+// The server has no update that gives up on a busy row, but it has such a row lock.
+bool try_replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls) {
+  TupleTableSlot* slot = table_slot_create(table, nullptr);
+  TM_FailureData failure;
+  ItemPointerData tid = row;
+  const TM_Result locked =
+      table_tuple_lock(table, &tid, SnapshotSelf, slot, GetCurrentCommandId(true),
+                       LockTupleNoKeyExclusive, LockWaitSkip, 0, &failure);
+  ExecDropSingleTupleTableSlot(slot);
+  return locked == TM_Ok && replace_row(table, row, values, nulls);
+}
+
 bool remove_row(Relation table, const ItemPointerData& row) {
   CheckCmdReplicaIdentity(table, CMD_DELETE);
   TM_FailureData failure;
   ItemPointerData tid = row;
-  const TM_Result result = table_tuple_delete(table, &tid, GetCurrentCommandId(true), SnapshotSelf,
-                                              InvalidSnapshot, false, &failure, false);
+  TM_Result result = TM_Ok;
+  with_snapshot([&] {
+    result = table_tuple_delete(table, &tid, GetCurrentCommandId(true), SnapshotSelf,
+                                InvalidSnapshot, false, &failure, false);
+  });
   if (result == TM_Ok) {
     fire_row_triggers(table, row, {});
   }

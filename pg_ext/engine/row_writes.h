@@ -34,10 +34,12 @@ class RowWriter {
   ResultRelInfo* indexes_;
 };
 
-// Puts another row of the same key in the place of one that a scan of this transaction sees,
-// unless another transaction that is still open has touched that: then false, at once.
+// Puts another row of the same key in the place of one that a scan of this transaction sees. Waits
+// for a transaction that has touched it; false if that has replaced or removed it.
 bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls,
                  ItemPointer new_place = nullptr);
+// The same, but false at once if another transaction that is still open has touched it.
+bool try_replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls);
 
 // Removes a row that a scan of this transaction sees, unless another transaction that is
 // still open has touched it: then false, at once. True where it is gone already.

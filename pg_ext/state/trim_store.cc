@@ -78,7 +78,7 @@ bool write_trimmed(const RecordName& name, int64_t epoch, int64_t trimmed) {
   bool nulls[column_count] = {};
   bool stored = !hidden;
   if (stored && ItemPointerIsValid(&own)) {
-    stored = replace_row(table, own, values, nulls);
+    stored = try_replace_row(table, own, values, nulls);
   } else if (stored) {
     insert_row(table, values, nulls);
   }

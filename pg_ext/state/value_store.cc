@@ -44,7 +44,7 @@ ValueChange store_value(const RecordName& name, int64_t epoch, std::string_view 
   }
   bool stored = true;
   if (row != nullptr) {
-    stored = replace_row(table, *row, values, nulls);
+    stored = try_replace_row(table, *row, values, nulls);
   } else {
     insert_row(table, values, nulls);
   }
