@@ -133,7 +133,6 @@ enum class Layer {
   cache_home,          // PostgreSQL: and the membership
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
   cache_policy,        // PostgreSQL: and the policy
-  cache_clock,         // PostgreSQL: and which run of the clock leases are counted in
   cache_room,          // delegations are counted anew when the room of then may be used up
 };
 

@@ -1,13 +1,12 @@
 // The term of this server, in fence_internal.term. A term mints above the commits that it may have
 // missed, and waits their leases out.
-#include <linux/magic.h>
 #include <sys/stat.h>
-#include <sys/vfs.h>
 
 #include <cstring>
 
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
+#include "pg_ext/base/control_file.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/engine/arguments.h"
 #include "pg_ext/engine/relations.h"
@@ -29,33 +28,6 @@ namespace {
 
 // The row is its key and then a Term, all bigint and never NULL (sql/pg/state/25-term.sql).
 static_assert(sizeof(int64_t) + sizeof(Term) == term_columns * sizeof(int64_t), "as the table");
-
-// These keep a file's birth time with the file. Overlay, network and FUSE file systems may report
-// another after a remount, which must not look like a copy.
-bool keeps_birth_times(uint32_t file_system) {
-  constexpr uint32_t zfs = 0x2fc12fc1;
-  return file_system == EXT4_SUPER_MAGIC || file_system == XFS_SUPER_MAGIC ||
-         file_system == BTRFS_SUPER_MAGIC || file_system == F2FS_SUPER_MAGIC ||
-         file_system == TMPFS_MAGIC || file_system == zfs;
-}
-
-// The server only ever rewrites its control file in place, and no copy can set a birth time. The
-// inode number would add nothing, and shrinking a file system changes it.
-int64_t find_server() {
-  struct statfs volume;
-  struct statx file;
-  if (statfs(XLOG_CONTROL_FILE, &volume) != 0 ||
-      statx(AT_FDCWD, XLOG_CONTROL_FILE, 0, STATX_BTIME, &file) != 0) {
-    if (errno == EPERM || errno == ENOSYS) {
-      return unknown_server;  // a sandbox without statx
-    }
-    ereport(ERROR, (errcode_for_file_access(),
-                    errmsg("could not stat file \"%s\": %m", XLOG_CONTROL_FILE)));
-  }
-  const bool known = keeps_birth_times(static_cast<uint32_t>(volume.f_type)) &&
-                     (file.stx_mask & STATX_BTIME) != 0 && layer(Layer::copy_check);
-  return known ? file.stx_btime.tv_sec * 1'000'000'000 + file.stx_btime.tv_nsec : unknown_server;
-}
 
 const char* history_file(const Site& site) {
   return psprintf(XLOGDIR "/%08X.history", static_cast<uint32_t>(site.timeline));
@@ -139,8 +111,7 @@ Term access_term(int64_t generation, TermAccess access) {
   if (relations().format() == 1) {
     return term;
   }
-  static const int64_t server = find_server();
-  term.site.server = server;
+  term.site.server = this_server();
   Relation table = open_table(relations().term, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
@@ -156,7 +127,7 @@ Term access_term(int64_t generation, TermAccess access) {
 // For the scripts that create the table.
 FENCE_FUNCTION(fence_pg_server) {
   static_cast<void>(fcinfo);
-  PG_RETURN_INT64(find_server());
+  PG_RETURN_INT64(this_server());
 }
 
 const Term& begin_term() {

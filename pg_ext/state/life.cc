@@ -1,7 +1,6 @@
-#include <sys/stat.h>
-
 #include "core/base/siphash.h"
 #include "pg_ext/base/clock.h"
+#include "pg_ext/base/control_file.h"
 #include "pg_ext/engine/failure.h"
 #include "pg_ext/engine/key_lock.h"
 #include "pg_ext/engine/owner_rights.h"
@@ -14,7 +13,6 @@
 extern "C" {
 #include "access/transam.h"
 #include "access/xlog.h"
-#include "access/xlog_internal.h"
 }
 
 namespace fence {
@@ -44,26 +42,6 @@ const Reason logged_note = {
 // The epoch of the membership with which an install begins: no other home had its keys before.
 constexpr int64_t first_epoch = 1;
 
-struct ControlFile {
-  char text[64];
-};
-
-// Tells a server from its copies, which may run on the same machine with the same number.
-const ControlFile& control_file() {
-  static ControlFile known;
-  if (known.text[0] == '\0') {
-    struct statx found;
-    if (statx(AT_FDCWD, XLOG_CONTROL_FILE, 0, STATX_INO | STATX_BTIME, &found) != 0) {
-      ereport(ERROR, (errcode_for_file_access(),
-                      errmsg("could not stat file \"%s\": %m", XLOG_CONTROL_FILE)));
-    }
-    snprintf(known.text, sizeof known.text, "%llu %lld.%09u",
-             static_cast<unsigned long long>(found.stx_ino),
-             static_cast<long long>(found.stx_btime.tv_sec), found.stx_btime.tv_nsec);
-  }
-  return known;
-}
-
 struct StoredLife {
   bool goes_on = false;  // it is of this very server, as it runs now
   Life life;
@@ -75,11 +53,11 @@ struct StoredLife {
 constexpr int time_bits = 40;  // 34 years
 constexpr int64_t time_mask = (int64_t{1} << time_bits) - 1;
 
-int64_t note_of(int64_t began_ms) {
+int64_t note_of(int64_t began_ms, std::string_view mark = server_mark()) {
   SipHash128 server(current_boot().bytes);
   server.add_u64(GetSystemIdentifier());
   server.add_u64(uint64_t{MyDatabaseId} << 32 | GetWALInsertionTimeLine());
-  server.add(control_file().text, strlen(control_file().text));
+  server.add(mark.data(), mark.size());
   const auto sum = static_cast<int64_t>(first_word(server.finish()) >> 1);
   return (sum & ~time_mask) | (began_ms & time_mask);
 }
@@ -89,12 +67,18 @@ bool can_be_trusted() {
   return get_rel_persistence(relations().life_began) == RELPERSISTENCE_UNLOGGED;
 }
 
+// The note of this run of this server, or 0. It is read each time: a session that went by an
+// earlier note would take a running lease for an expired one.
+int64_t find_note() {
+  const int64_t note = can_be_trusted() ? last_value_of(relations().life_began) : 0;
+  return note == note_of(note) || note == note_of(note, earlier_server_mark()) ? note : 0;
+}
+
 // The row may have outlived a crash, if somebody has made its table a logged one. Asked once in
 // each session, since a crash ends them all.
 bool is_noted(const Life& life) {
   static int64_t known = 0;
-  if (known != life.incarnation && can_be_trusted() &&
-      last_value_of(relations().life_began) == note_of(life.began_ms)) {
+  if (known != life.incarnation && (find_note() & time_mask) == life.began_ms) {
     known = life.incarnation;
   }
   return known == life.incarnation;
@@ -102,12 +86,13 @@ bool is_noted(const Life& life) {
 
 bool is_of_this_server(TupleTableSlot* row) {
   BootId boot;
+  const std::string_view mark = bytes_at(row, column_control);
   return read_16_bytes(row, column_boot, boot.bytes) && boot == current_boot() &&
          static_cast<uint64_t>(number_at(row, column_system_identifier)) == GetSystemIdentifier() &&
          DatumGetObjectId(row->tts_values[column_database]) == MyDatabaseId &&
          static_cast<TimeLineID>(DatumGetInt32(row->tts_values[column_timeline])) ==
              GetWALInsertionTimeLine() &&
-         bytes_at(row, column_control) == control_file().text;
+         (mark == server_mark() || mark == earlier_server_mark());
 }
 
 // The table has one row, and a grant asks for it after each lock.
@@ -144,7 +129,7 @@ void write_life(const StoredLife& stored) {
                                 ObjectIdGetDatum(MyDatabaseId),
                                 Int32GetDatum(static_cast<int32>(GetWALInsertionTimeLine())),
                                 bytes_datum(current_boot().bytes),
-                                text_datum(control_file().text)};
+                                text_datum(server_mark())};
   bool nulls[column_count] = {};
   store_at_place(table, stored.row, values, nulls);
   table_close(table, NoLock);
@@ -193,10 +178,8 @@ int64_t begin_of(const StoredLife& stored) {
   if (!can_be_trusted()) {
     raise_error(logged_note);
   }
-  const int64_t note = last_value_of(relations().life_began);
-  const int64_t noted_ms = note & time_mask;
-  if (note != 0 && note == note_of(noted_ms)) {
-    return noted_ms;
+  if (const int64_t note = find_note()) {
+    return note & time_mask;
   }
   const int64_t now = boottime_ms();
   set_last_value(relations().life_began, note_of(now));
@@ -246,16 +229,8 @@ int64_t note_life_began() {
   return began_ms;
 }
 
-// The note changes with a crash, which ends this session too, or by DDL on the sequence.
 LeaseClock find_lease_clock() {
-  static int64_t note = 0;
-  static uint64_t generation = 0;
-  const Oid sequence = relations().life_began;
-  if (note == 0 || !is_current(Layer::cache_clock, generation)) {
-    generation = settings_generation();
-    note = RecoveryInProgress() || !can_be_trusted() ? 0 : last_value_of(sequence);
-    note = note != 0 && note == note_of(note & time_mask) ? note : 0;
-  }
+  const int64_t note = RecoveryInProgress() ? 0 : find_note();
   const int64_t now_ms = boottime_ms();
   return {note, note == 0 ? now_ms : note & time_mask, now_ms};
 }
@@ -266,7 +241,8 @@ LeaseClock begin_lease_clock() {
     return found;
   }
   const int64_t began_ms = note_life_began();
-  return {note_of(began_ms), began_ms, boottime_ms()};
+  const LeaseClock noted = find_lease_clock();
+  return noted.run != 0 ? noted : LeaseClock{note_of(began_ms), began_ms, boottime_ms()};
 }
 
 bool try_lock_life() { return try_hold_lock(life_tag(), ExclusiveLock); }
