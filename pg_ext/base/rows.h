@@ -13,11 +13,9 @@ namespace fence {
 
 class Rows {
  public:
-  // A function of one column returns values and not rows: then the caller says what it is.
-  enum class Of : unsigned char { rows, values };
-
-  explicit Rows(FunctionCallInfo call, Of of = Of::rows) {
-    InitMaterializedSRF(call, of == Of::values ? MAT_SRF_USE_EXPECTED_DESC : 0);
+  // Without the flag, each call would leave its result type in the query's memory.
+  explicit Rows(FunctionCallInfo call) {
+    InitMaterializedSRF(call, MAT_SRF_USE_EXPECTED_DESC);
     result_ = reinterpret_cast<ReturnSetInfo*>(call->resultinfo);
   }
   TupleDesc columns() const { return result_->setDesc; }
@@ -41,10 +39,10 @@ class RowMemory {
   template <typename Step>
   auto run(Step step) {
     CHECK_FOR_INTERRUPTS();
+    MemoryContextReset(context_);
     MemoryContext outer = MemoryContextSwitchTo(context_);
     const auto answer = step();
     MemoryContextSwitchTo(outer);
-    MemoryContextReset(context_);
     return answer;
   }
   void end() { MemoryContextDelete(context_); }
@@ -53,16 +51,18 @@ class RowMemory {
   MemoryContext context_;
 };
 
-// Calls step(i) for each i below count, as such a loop, until it answers false.
+// Calls step(i) for each i below count, as such a loop, until it answers false. What that step has
+// allocated stays, because its refusal may point into it.
 template <typename Step>
 bool all_steps(int count, Step step) {
   RowMemory memory;
-  bool going = true;
-  for (int i = 0; going && i < count; ++i) {
-    going = memory.run([&] { return step(i); });
+  for (int i = 0; i < count; ++i) {
+    if (!memory.run([&] { return step(i); })) {
+      return false;
+    }
   }
   memory.end();
-  return going;
+  return true;
 }
 
 }  // namespace fence

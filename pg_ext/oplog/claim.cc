@@ -309,7 +309,7 @@ ClaimList read_claims(const Arguments& arguments, const OwnerCall& common) {
   ClaimList list;
   list.calls = JsonList(arguments, 1, lists::claims).read<OwnerCall>(take, &list.count);
   list.last = static_cast<LastIdx*>(palloc0(sizeof(LastIdx) * static_cast<size_t>(list.count + 1)));
-  Assertions seen;
+  Assertions seen(CurrentMemoryContext);
   for (int i = 0; i < list.count; ++i) {
     CHECK_FOR_INTERRUPTS();
     OwnerCall* call = &list.calls[i];

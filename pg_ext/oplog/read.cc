@@ -157,7 +157,7 @@ FENCE_FUNCTION(fence_pg_keys) {
   const std::string_view after = arguments.name_prefix(2, reasons::bad_after);
   int64_t left = arguments.number_or(3, reasons::bad_range, default_max);
   check_may_read(ns);
-  Rows rows(fcinfo, Rows::Of::values);
+  Rows rows(fcinfo);
   if (relations().record.spread == Spread::nodes) {
     const List* keys = gather_keys(ns, prefix, after, left, rows.columns());
     for (int i = 0; i < Min(list_length(keys), left); ++i) {

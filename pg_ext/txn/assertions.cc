@@ -14,9 +14,9 @@ struct Bucket {
   Assertion* first;
 };
 
-Assertion* copy(const RecordName& name, const Claimant& claimant, int level) {
+Assertion* copy(const RecordName& name, const Claimant& claimant, int level, MemoryContext memory) {
   const size_t size = sizeof(Assertion) + name.ns.size() + name.key.size();
-  auto* made = static_cast<Assertion*>(MemoryContextAlloc(TopTransactionContext, size));
+  auto* made = static_cast<Assertion*>(MemoryContextAlloc(memory, size));
   char* bytes = reinterpret_cast<char*>(made + 1);
   std::memcpy(bytes, name.ns.data(), name.ns.size());
   std::memcpy(bytes + name.ns.size(), name.key.data(), name.key.size());
@@ -53,12 +53,12 @@ void mark_replaced(const Assertion& later, bool replaced) {
   }
 }
 
-HTAB* make_table() {
+HTAB* make_table(MemoryContext memory) {
   HASHCTL layout;
   std::memset(&layout, 0, sizeof layout);
   layout.keysize = sizeof(uint64_t);
   layout.entrysize = sizeof(Bucket);
-  layout.hcxt = TopTransactionContext;
+  layout.hcxt = memory;
   return hash_create("fence assertions", 64, &layout, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 }
 
@@ -115,18 +115,19 @@ Assertion* Assertions::find_next(const RecordName& name, uint64_t (*hash)(const 
 }
 
 Assertion* Assertions::add(const RecordName& name, const Claimant& claimant, int level) {
+  MemoryContext memory = memory_ != nullptr ? memory_ : TopTransactionContext;
   if (by_hash_ == nullptr) {
-    by_hash_ = make_table();
+    by_hash_ = make_table(memory);
   }
   if (count_ == capacity_) {
     const int wanted = capacity_ == 0 ? 16 : capacity_ * 2;
     const Size size = static_cast<Size>(wanted) * sizeof *all_;
-    void* grown = all_ == nullptr ? MemoryContextAllocHuge(TopTransactionContext, size)
-                                  : repalloc_huge(all_, size);
+    void* grown =
+        all_ == nullptr ? MemoryContextAllocHuge(memory, size) : repalloc_huge(all_, size);
     all_ = static_cast<Assertion**>(grown);
     capacity_ = wanted;
   }
-  Assertion* made = copy(name, claimant, level);
+  Assertion* made = copy(name, claimant, level, memory);
   bool found = false;
   auto* bucket = static_cast<Bucket*>(hash_search(by_hash_, &name.hash, HASH_ENTER, &found));
   made->next_of_hash = found ? bucket->first : nullptr;

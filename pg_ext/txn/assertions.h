@@ -33,9 +33,12 @@ struct Assertion {
   bool is_claimed() const { return claim >= 0; }
 };
 
-// Lives in the transaction's memory: at its end nothing has to be freed.
+// Lives in the transaction's memory unless it is given another: nothing has to be freed.
 class Assertions {
  public:
+  Assertions() = default;
+  explicit Assertions(MemoryContext memory) : memory_(memory) {}
+
   bool empty() const { return count_ == 0; }
   int count() const { return count_; }
   Assertion& operator[](int i) const { return *all_[i]; }
@@ -67,6 +70,7 @@ class Assertions {
   Assertion* find_next(const RecordName& name, uint64_t (*hash)(const RecordName& name));
   void drop_last();
 
+  MemoryContext memory_ = nullptr;
   HTAB* by_hash_ = nullptr;
   Assertion** all_ = nullptr;
   int count_ = 0;

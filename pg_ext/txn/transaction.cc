@@ -130,6 +130,8 @@ void check_at_commit() {
     return;  // there is nothing, or what was asserted since was checked at once
   }
   raise_if_doomed();
+  // At a procedure's COMMIT the current context lasts as long as the procedure.
+  MemoryContext outer = MemoryContextSwitchTo(TopTransactionContext);
   if (layer(Layer::commit_check)) {
     state.covers_all_keys = lock_and_check(state.assertions, state.released);
     if (!state.unfenced.empty()) {
@@ -147,6 +149,7 @@ void check_at_commit() {
   }
   give_back(state.released, state.assertions);
   prepare_quorum();
+  MemoryContextSwitchTo(outer);
   state.committing = true;
 }
 
