@@ -9,7 +9,7 @@ import pytest
 from pgserver import DATABASE, TOP, Server
 from sql_edition import SqlServer
 
-pytest_plugins = ["groups", "gtest_cases", "places"]
+pytest_plugins = ["groups", "gtest_cases", "places", "server_logs"]
 
 # Worker processes that tests start import the same helpers.
 os.environ["PYTHONPATH"] = f"{Path(__file__).parent / 'support'}:{TOP / 'scripts'}"

@@ -22,7 +22,7 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
-from typing import Optional
+from typing import BinaryIO, Optional
 
 from pgtree import copy_tree
 
@@ -32,6 +32,7 @@ DATABASE = "fence"
 USER = "postgres"
 PORT = "5432"
 LOOPBACK = "127.0.0.1"
+LOG_FOLDER_VARIABLE = "FENCE_SERVER_LOGS"
 
 # What an application could depend on stays as the server has it; these are for tests.
 SETTINGS = {
@@ -39,7 +40,7 @@ SETTINGS = {
     "max_connections": 100,
     "max_prepared_transactions": 10,
     "fsync": "off",
-    "log_line_prefix": "%m [%p] %q%u@%d ",
+    "log_line_prefix": "%m [%p] %e %q%u@%d ",
 }
 
 
@@ -92,6 +93,14 @@ def free_port() -> int:
     with socket.socket() as probe:
         probe.bind((LOOPBACK, 0))
         return int(probe.getsockname()[1])
+
+
+def open_log(path: Path) -> BinaryIO:
+    """For a server's output. The tests name a folder in which all logs outlast their servers."""
+    folder = os.environ.get(LOG_FOLDER_VARIABLE)
+    if folder and not path.exists():
+        path.symlink_to(Path(folder, secrets.token_hex(8)))
+    return path.open("ab")
 
 
 def is_running(pid):
@@ -322,7 +331,7 @@ class Server:
         """Returns when it accepts connections. A child of this process and not of a
         pg_ctl: somebody must take note of its end, or the next start finds its pid in use.
         under: a command that runs it in its own process, as valgrind does."""
-        with open(self.log_file, "ab") as log:
+        with open_log(self.log_file) as log:
             self.process = subprocess.Popen(
                 [*under, self.bindir / "postgres", "-D", self.data], stdin=subprocess.DEVNULL,
                 stdout=log, stderr=log, cwd=self.folder, env={**self.environment(), **self.own_variables},

@@ -2,7 +2,7 @@
 import subprocess
 
 import psycopg
-from pgserver import quoted
+from pgserver import open_log, quoted
 from scene import wait_until
 
 
@@ -33,7 +33,7 @@ class Replica:
             subprocess.run(["chown", "--reference", self.folder, signal], check=True)
 
     def start(self):
-        with open(f"{self.folder}.log", "ab") as log:
+        with open_log(self.folder.with_suffix(".log")) as log:
             self.process = subprocess.Popen(
                 [self.server.bindir / "postgres", "-D", self.folder, "-c", f"port={self.port}",
                  "-c", "archive_mode=off"],

@@ -4,7 +4,7 @@ import subprocess
 
 import psycopg
 import pytest
-from pgserver import Server
+from pgserver import Server, open_log
 from scene import Background, Scene, owner, wait_until
 
 PORT = "5433"
@@ -29,7 +29,7 @@ def scene():
         scene.append(2, 7)
         folder = server.folder / "standby"
         server.run("pg_basebackup", "-D", folder, "-R", "-c", "fast", "--no-sync")
-        with open(server.folder / "standby.log", "wb") as log:
+        with open_log(server.folder / "standby.log") as log:
             process = subprocess.Popen(
                 [server.bindir / "postgres", "-D", folder, "-c", f"port={PORT}"],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=server.folder,

@@ -12,7 +12,7 @@ import sys
 import keeper
 import psutil
 import psycopg
-from pgserver import LOOPBACK, USER, Server
+from pgserver import LOOPBACK, USER, Server, open_log
 from pooler import Pooler
 from program import wait_until
 
@@ -26,7 +26,7 @@ SHARED_SETTINGS = {
     "postgresql": {"use_pg_rewind": True, "use_slots": False, "parameters": {
         "wal_retrieve_retry_interval": "100ms", "wal_keep_size": "64MB", "fsync": "off",
         "shared_buffers": "32MB", "dynamic_shared_memory_type": "mmap",
-        "log_line_prefix": "%n [%p] "}}}
+        "log_line_prefix": "%n [%p] %e "}}}
 
 
 def request(port, method, path, body=None):
@@ -59,7 +59,7 @@ class Service:
         # No variable of the caller may lead to another server. The tree's guard removes the
         # folder only after every keeper has closed its pipe.
         environment = {name: os.environ[name] for name in ("PATH", "PYTHONPATH")}
-        with self.log.open("ab") as log:
+        with open_log(self.log) as log:
             self.keeper = subprocess.Popen(
                 [sys.executable, "-B", keeper.__file__, *self.command], cwd=self.folder,
                 env={**environment, "HOME": self.folder}, stdin=subprocess.PIPE, stdout=log,
@@ -103,7 +103,7 @@ class Node(Service):
         return []
 
     def accepts_writes_since(self):
-        ready = r"(?m)^(\S+) \S+ LOG:  database system is ready to accept connections"
+        ready = r"(?m)^(\S+) \S+ \S+ LOG:  database system is ready to accept connections"
         return max(map(float, re.findall(ready, self.log.read_text())), default=0)
 
 

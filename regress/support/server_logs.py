@@ -1,0 +1,62 @@
+"""Fails a test during which any PostgreSQL server logs a WARNING, a failed assertion, a PANIC, an
+internal error or a crash. A test that provokes one names it:
+
+    @pytest.mark.expects_in_log("canceling wait for synchronous replication")
+"""
+import os
+import re
+import shutil
+import tempfile
+from pathlib import Path
+from typing import Any, Generator, Iterator
+
+import pytest
+from pgserver import LOG_FOLDER_VARIABLE
+
+# Signal 9 is left out: only a test sends it.
+ALARMING = re.compile(r"^TRAP: |\] XX000 |^[^\t].*?(?:\b(?:WARNING|PANIC):  "
+                      r"|LOG:  .* was terminated by signal (?!9\b))")
+
+
+class Logs:
+    """The logs of all servers that this process and its children start."""
+
+    def __init__(self) -> None:
+        self.folder = Path(tempfile.mkdtemp(prefix="fence-logs-"))
+        self.folder.chmod(0o1777)  # some tests start a server as another user
+        self.read_up_to: dict[Path, int] = {}
+
+    def new_lines(self) -> Iterator[str]:
+        for path in self.folder.iterdir():
+            begin = self.read_up_to.get(path, 0)
+            if path.stat().st_size > begin:
+                with path.open("rb") as log:
+                    log.seek(begin)
+                    whole_lines = log.read().rpartition(b"\n")
+                self.read_up_to[path] = begin + len(whole_lines[0]) + len(whole_lines[1])
+                yield from whole_lines[0].decode(errors="replace").split("\n")
+
+
+LOGS = pytest.StashKey[Logs]()
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "expects_in_log(*patterns): see support/server_logs.py")
+    logs = config.stash[LOGS] = Logs()
+    os.environ[LOG_FOLDER_VARIABLE] = str(logs.folder)
+    config.add_cleanup(lambda: shutil.rmtree(logs.folder))
+
+
+@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    report = (yield).get_result()
+    expected = [pattern for mark in item.iter_markers("expects_in_log") for pattern in mark.args]
+    found = [line[:300] for line in item.config.stash[LOGS].new_lines()
+             if ALARMING.search(line) and not any(re.search(one, line) for one in expected)]
+    if not found:
+        return
+    text = "\n".join([f"unexpected lines in a server's log ({len(found)}):", *found[:10]])
+    if report.failed:
+        report.sections.append(("server log", text))
+    else:
+        report.outcome, report.longrepr = "failed", text
