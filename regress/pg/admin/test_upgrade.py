@@ -128,6 +128,14 @@ def test_the_fixture_has_a_row_in_every_table(shared):
     assert tables and set(empty) <= {"policy"}
 
 
+def test_the_library_alone_makes_a_loop_of_appends_safe(old):
+    old.sql(f"SELECT fence.oplog_metadata_upsert('orders', 'loop', 1, '{A}')")
+    old.sql(f"""DO $$ DECLARE i int; BEGIN FOR i IN SELECT generate_series(1, 200) LOOP
+                  PERFORM fence.fenced_append('orders', 'loop', 1, '{A}', i, 'p');
+                END LOOP; END $$""")
+    assert old.sql("SELECT length FROM fence.oplog_status WHERE key = 'loop'") == "200"
+
+
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
 def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
     with connect(old) as db:

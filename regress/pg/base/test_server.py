@@ -4,7 +4,7 @@ from pathlib import Path
 
 import psycopg
 import variant
-from commands import succeed
+from commands import run, succeed
 from pgserver import Server, find_pg_config
 from pgtree import is_public
 
@@ -59,6 +59,17 @@ def test_objects_are_not_reused_for_another_server(tmp_path):
     other.chmod(0o755)
     assert compiled() == 0
     assert compiled(f"PG_CONFIG={other}") == len(list(variant.TOP.glob("pg_ext/**/*.cc")))
+
+
+def test_an_untested_major_is_refused_unless_it_is_asked_for(tmp_path):
+    (tmp_path / "postgres.h").write_text('#include_next "postgres.h"\n#undef PG_VERSION_NUM\n'
+                                         "#define PG_VERSION_NUM 990000\n")
+    headers = succeed(find_pg_config(), "--includedir-server").strip()
+    command = ["g++", "-E", "-o", "/dev/null", "-I", tmp_path, "-I", headers,
+               "-idirafter", "pg_ext/base", "-x", "c++", "pg_ext/base/server.h"]
+    status, printed = run(*command)
+    assert status != 0 and "-DFENCE_UNTESTED_MAJOR" in printed
+    succeed(*command, "-DFENCE_UNTESTED_MAJOR")
 
 
 def test_clients_reach_nothing_else(server):

@@ -95,6 +95,19 @@ def test_holder_who_freezes_after_he_lost_the_key(lock, scene):
     assert outcome(late.execute, "COMMIT") != "COMMIT"
 
 
+def test_so_is_one_whose_statement_outlasts_that_wait(lock, scene):
+    scene.observer.execute("SET fence.commit_wait = '100ms'")
+    token, gate, late = lock.grant(1).token, scene.connect(), scene.connect()
+    gate.execute("SELECT pg_advisory_lock(7)")
+    lock.stage(1, token, "late", late)
+    Background(late.execute, "SELECT pg_advisory_lock_shared(7)")
+    wait_until(lambda: gate.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount == 1)
+    own = Background(lock.write, 2, lock.grant(2, wait_ms=10_000).token, "own")
+    wait_until(lambda: gate.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount == 2)
+    gate.execute("SELECT pg_advisory_unlock(7)")
+    assert own.get(10) is None
+
+
 def test_transaction_of_his_own_earlier_tenure_is_ended(lock, scene):
     """Its connection was cut, and the server has not noticed. One of the present tenure stays."""
     token, cut_off, sibling = lock.grant(1).token, scene.connect(), scene.connect()

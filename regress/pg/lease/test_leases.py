@@ -1,8 +1,11 @@
 """Leases on keys, as far as they involve several sessions or the server. One session's view of
 them is in conformance/."""
+from pathlib import Path
+
 import psycopg
 import pytest
 from copies import by_psql
+from locks import Lock
 from pgserver import Server
 from protected import make_table
 from replica import Replica
@@ -171,6 +174,26 @@ def test_sessions_agree_on_the_clock_of_a_new_installation(home):
     home.key += "-2"
     acquire(home, earlier)
     assert home.ask("SELECT count(DISTINCT run) FROM fence_internal.lease") == 1
+
+
+def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
+    with Server() as server:
+        library = server.folder / "odd_statx.so"
+        server.output(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).parent / "odd_statx.c"])
+        server.own_variables = {"LD_PRELOAD": str(library)}
+        server.restart()
+        for change in "renumber", "refuse":
+            scene = Scene(server)
+            acquire(scene, lease_ms=1000)
+            token = Lock(scene.observer, scene.key).grant(1).token
+            wait_until(lambda: lease(scene, "epoch") is None)
+            (server.data / change).touch()
+            later = scene.connect()
+            if change == "renumber":
+                assert Lock(later, scene.key).renew(1, token).token > token
+            acquire(scene, later, wait_ms=5000, lease_ms=1000)
+            assert lease(scene, "epoch") == 2, "the earlier session sees the lease run"
+            scene.close()
 
 
 def test_a_promoted_standby_waits_the_lease_out(own_server):

@@ -77,6 +77,16 @@ def test_a_claim_whose_client_stopped_does_not_stop_the_shard_from_moving(scene,
     hung.close()
 
 
+def test_a_refused_claim_names_the_address_of_the_shards_owner(scene, space):
+    space.bind()
+    address = "host-" + "x" * 200
+    _, epoch = space.register(address)
+    tried = scene.ask(space.claim_sql("k", epoch, owner(77)).replace(".oplog", ".try_oplog"))
+    with pytest.raises(psycopg.Error) as refused:
+        scene.ask(space.claim_sql("k", epoch, owner(77)))
+    assert (tried["owned"], json.loads(refused.value.diag.message_detail)["address"]) == (False, address)
+
+
 def test_a_move_waits_for_no_open_transaction_that_has_asserted_the_shard(scene, space):
     space.bind()
     make_table(space, "moves")

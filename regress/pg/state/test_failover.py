@@ -364,3 +364,14 @@ def test_the_original_keeps_its_claims_and_small_epochs(past, primary):
             assert Log(db, "claimed").check(2) is True
             assert acquire(db, f"new {server}")["epoch"] == "1"
     assert primary.sql("SELECT server <> 0 FROM fence_internal.term") == "t"
+
+
+def test_a_new_term_is_replayed_under_wal_consistency_checking():
+    with Server(conf={"wal_consistency_checking": "all", "full_page_writes": "off"}) as server:
+        server.sql("CHECKPOINT")
+        server.sql(past_guards("term", "UPDATE fence_internal.term SET server = 1"))  # as in a copy
+        with session(server, 0) as db:
+            epoch = acquire(db, "k")["epoch"]
+        server.restart("immediate")
+        assert server.sql("SELECT copies, (SELECT epoch FROM fence.oplog_metadata)"
+                          " FROM fence_internal.term") == f"1|{epoch}"

@@ -58,6 +58,22 @@ def test_a_read_that_waited_for_the_swap_sees_every_entry(own):
     scene.close()
 
 
+@pytest.mark.parametrize("source, change", [
+    ("oplog_entries", "GRANT SELECT ON fence_internal.entry TO pg_monitor"),
+    ("oplog_status", "GRANT SELECT ON fence_internal.entry, fence_internal.record TO pg_monitor"),
+    ("oplog_status", "VACUUM (FULL, SKIP_LOCKED) fence_internal.entry")])
+@pytest.mark.expects_in_log("skipping vacuum")
+def test_a_cursor_keeps_its_snapshot_whatever_happens_to_the_tables(scene, source, change):
+    scene.claim(1)
+    scene.append(1, 1)
+    query, reader = f"SELECT * FROM fence.{source} WHERE key = '{scene.key}'", scene.connect()
+    before = reader.execute(query).fetchall()
+    reader.execute(f"BEGIN; DECLARE c CURSOR FOR {query}")
+    scene.append(1, 2)
+    scene.observer.execute(change)
+    assert reader.execute("FETCH ALL c").fetchall() == before
+
+
 def test_the_doctor_names_what_a_failed_reindex_left(own):
     scene = Scene(own)
     scene.claim(1)

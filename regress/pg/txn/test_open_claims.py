@@ -1,5 +1,8 @@
 """Claims inside a transaction: who is ended, who loses a deadlock, and the limits. The rules that
 do not depend on time are in specs/open_claim.spec."""
+import re
+import time
+
 import psycopg
 import pytest
 from copies import outcome
@@ -52,6 +55,47 @@ def test_a_claimant_that_keeps_working_is_not_ended(scene):
     assert append.get() == "55P03"
     new.execute("COMMIT")
     assert outcome(old, scene.append_sql(1, 1)) == "ZF001"
+
+
+def test_an_eviction_is_logged_with_the_key_and_without_the_writer(scene, server):
+    scene.key += "\n\x1b"
+    scene.claim(1)
+    frozen, rival = session(scene, "BEGIN", scene.claim_sql(2)), session(scene)
+    before = len(server.log())
+    rival.execute(scene.claim_sql(3))
+    log = server.log()[before:]
+    assert re.search(rf"terminated process {frozen.info.backend_pid}, which was idle in a"
+                     rf" transaction for \d+ ms, so that process {rival.info.backend_pid} can use"
+                     rf' key "{scene.key[:-2]}\\(n|u000a)\\u001b" in namespace "n"', log), log
+    assert owner(3) not in log
+
+
+def test_a_claimant_whose_copy_receives_rows_is_not_idle(scene):
+    scene.claim(1)
+    new = session(scene, "CREATE TEMP TABLE copied(i int)", "BEGIN", scene.claim_sql(2))
+    old = session(scene, "SET fence.commit_wait = '1500ms'", evict_after="700ms")
+    with new.cursor().copy("COPY copied FROM STDIN") as copy:
+        append = start(old, scene.append_sql(1, 1))
+        while not append.done():
+            copy.write("1\n")
+            new.pgconn.flush()
+            time.sleep(0.05)  # the pace of the rows
+    assert append.get() == "55P03"
+    new.execute("COMMIT")
+
+
+@pytest.mark.parametrize("work", ["pg_sleep(30)", "pg_advisory_lock(24)"])
+def test_a_wait_for_a_busy_claimant_is_logged_once(scene, server, work):
+    scene.claim(1)
+    session(scene, "SELECT pg_advisory_lock(24)")
+    new = session(scene, "BEGIN", scene.claim_sql(2))
+    busy = start(new, f"SELECT {work}")
+    old = session(scene, "SET log_lock_waits = on", "SET deadlock_timeout = '100ms'",
+                  "SET fence.commit_wait = '600ms'", evict_after="1h")
+    assert outcome(old, scene.append_sql(1, 1)) == "55P03"
+    assert server.log().count(f"process {old.info.backend_pid} still waiting") == 1
+    new.cancel()
+    assert busy.get() == "57014"
 
 
 def test_a_stale_writer_is_refused_before_it_waits(scene):

@@ -4,12 +4,16 @@ import select
 
 import pytest
 from locks import Lock, outcome
+from pgserver import Server
 from scene import Background, Scene, owner, wait_until
 from synchronous import Pair
 from wire import FLUSH, SYNC, Wire, extended, query
 
+pytestmark = pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
+
 A, B = owner(1), owner(2)
 TOKEN = "0000000000000002-0000000000000001-0000000000000008"
+QUICK_SUBSCRIBER = {"wal_retrieve_retry_interval": "10ms"}
 IN_DOUBT = ["error 08007", "end"]
 MINE = f"'all', 'k', 1, '{A}'"
 # Each is called twice, so most of them find their work done the second time.
@@ -180,6 +184,50 @@ def test_held_replies_arrive_whole_and_in_order(pair, scene):
     rows = scene.observer.execute(
         f"SELECT i, repeat('x', 1 << 20), ({scene.claim_sql(1)}) FROM generate_series(1, 70) AS i")
     assert [(i, len(text)) for i, text, _ in rows] == [(i, 1 << 20) for i in range(1, 71)]
+
+
+ROWS = "repeat('x', 1000) FROM generate_series(1, 4000) AS i"
+
+
+def stop_reading(pair, scene, sql):
+    """A client whose session is stuck sending the answer."""
+    wire = Wire(pair.primary)
+    wire.send(query(sql))
+    wait_until(lambda: scene.ask("SELECT wait_event = 'ClientWrite' OR state = 'idle'"
+                                 " FROM pg_stat_activity WHERE pid = %s", wire.pid))
+    return wire
+
+
+def test_a_client_that_stops_reading_a_later_result_is_evicted(pair, scene):
+    wire = stop_reading(pair, scene, f"{scene.claim_sql(1)}; SELECT {ROWS}")
+    successor = scene.connect(options="-c fence.evict_after=200 -c lock_timeout=5s")
+    assert scene.claim(2, by=successor) is None
+    wait_until(lambda: not scene.is_alive(wire.pid))
+    wire.close()
+
+
+@pytest.mark.parametrize("last", ["i", "1 / (4000 - i)"], ids=["commit", "error"])
+def test_one_that_stops_reading_a_held_result_keeps_no_lock_and_can_be_ended(pair, scene, last):
+    wire = stop_reading(pair, scene, f"SELECT ({scene.claim_sql(1)}), {last}, {ROWS}")
+    assert scene.key_locks(wire.pid) == []
+    assert scene.ask("SELECT pg_terminate_backend(%s, 5000)", wire.pid)
+    wire.close()
+
+
+def test_remote_apply_also_waits_for_the_flush_of_a_logical_standby():
+    with Server(conf={"wal_level": "logical"}) as primary, Server(conf=QUICK_SUBSCRIBER) as standby:
+        primary.sql("CREATE PUBLICATION everything FOR ALL TABLES")
+        standby.sql(f"CREATE SUBSCRIPTION s CONNECTION '{primary.dsn()}' PUBLICATION everything")
+        wait_until(lambda: standby.sql("SELECT bool_and(srsubstate = 'r')"
+                                       " FROM pg_subscription_rel") == "t", 60)
+        primary.conf(synchronous_standby_names="s")
+        primary.sql("CHECKPOINT")
+        scene = Scene(primary)
+        scene.ask("SELECT fence.fence_policy_set('quorum')")
+        scene.observer.execute("SET synchronous_commit = remote_apply")
+        for epoch in range(1, 4):
+            assert scene.claim(epoch) is None
+        scene.close()
 
 
 def test_the_policy_at_the_commit_counts(pair, scene):
