@@ -124,6 +124,17 @@ check-majors:
 	    $(MAJOR_TESTS:%=regress/%) || status=1; \
 	done; exit $$status
 
+# Built like a major. The tests of a file may go to different workers, or the matrix would have one.
+ASSERT_TESTS := conformance/test_conformance.py $(addprefix pg/,test_installcheck.py matrix \
+  lease/test_takeovers.py txn/test_open_claims.py shard/test_shard_claims.py tools/test_observers.py)
+check-asserts:  ## run the PostgreSQL tests on a server with assertions
+	@scripts/deps asserts
+	@$(QUIETLY) $(CORE_OBJ)
+	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); \
+	$(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g1' pg sql-edition && \
+	$(call pytest,asserts) -m 'quick or slow' -k 'not ([sqlite- or not_upgraded or any_superuser)' \
+	  $(ASSERT_TESTS:%=regress/%)
+
 # Without spin, the searches are skipped and the other tests still run.
 check-model:
 	@scripts/deps model || :
@@ -218,7 +229,7 @@ check-fuzz:
 
 check-all:  ## run every check, plus longer stress, fuzz and mutation tests
 	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check \
-	  $(addprefix check-,sanitize tidy model slow majors long threads fuzz platforms ha mutations packages)
+	  $(addprefix check-,sanitize asserts tidy model slow majors long threads fuzz platforms ha mutations packages)
 
 # ---- by hand ---------------------------------------------------------------
 
@@ -232,4 +243,4 @@ check-fresh:
 	@regress/support/check-fresh
 
 .PHONY: tests threads fuzzers conformance-host built check lint node-modules soak $(addprefix check-,$(SUITES) slow examples \
-  citus ha model majors long mutations tidy sanitize threads valgrind fuzz platforms all fresh)
+  citus ha asserts model majors long mutations tidy sanitize threads valgrind fuzz platforms all fresh)
