@@ -6,9 +6,13 @@ import json
 import os
 
 from load import cpu_ns
-from rounds import interleave
+from pgserver import Server
+from report import Report
+from rounds import compare, interleave
+from scale import Scale
 from stage import Stage
-from work import NAMESPACE, WRITER
+from variants import CHECK, OWNER
+from work import NAMESPACE, WRITER, Work
 
 # The end of its figures' names, and how many rows share a key; 0: all.
 SHAPES = {"100 rows per key": ("", 100), "constant key": (".constant_key", 0), "1 row per key": (".key_a_row", 1)}
@@ -59,7 +63,24 @@ def measure(stage, rounds, rows, share):
     return interleave(TABLES, rounds, one_round)
 
 
+def one_row(server: Server, scale: Scale, report: Report) -> None:
+    update = "UPDATE %s SET balance = balance + 1 WHERE id = {key}"
+    works = {"for_update": Work(["BEGIN", CHECK, update % "plain", "COMMIT"]),
+             "fence": Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})", update % "fenced", "COMMIT"])}
+    with Stage(server, ["fence"], entries=1) as stage:
+        for table in "plain", "fenced":
+            stage.sql(f"CREATE TABLE {table}(id text PRIMARY KEY, balance bigint);"
+                      f" INSERT INTO {table} SELECT key, 0 FROM owner")
+        stage.sql("SELECT fence.fence_protect('fenced', %s, '[\"id\"]')", NAMESPACE)
+        by_hand, fence = compare(stage, stage.loads(works), scale.split(4)).values()
+    report.table("One protected row in a transaction", ("FOR UPDATE and UPDATE, CPU µs", "assert and UPDATE", "ratio"),
+                 [(by_hand.cpu_us.median, fence.cpu_us.median,
+                   report.note("protect.one_row.cpu_over_for_update", fence.cpu_us / by_hand.cpu_us))],
+                 "One client, synchronous_commit off.")
+
+
 def run(server, scale, report):
+    one_row(server, scale, report)
     rows, around = [], []
     for shape, (end, share) in SHAPES.items():
         if end and not scale.thorough:
