@@ -5,6 +5,7 @@ from typing import Any, Iterator
 
 import psycopg
 import pytest
+from release import A
 from sql_edition import APP, INSTALLER, SqlServer
 
 LACKED = re.compile(r"""delegation\w* | executor\w* | home_\w+ | membership_\w+ | shard_\w+
@@ -63,3 +64,35 @@ def test_each_answers_as_the_extension_does_or_names_it(editions: tuple[Connecti
                 else found == outcome(extension, sql)):
             wrong[sql] = found
     assert wrong == {}
+
+
+@pytest.mark.parametrize("which", [0, 1], ids=["extension", "sql"])
+def test_pure_functions_run_in_parallel_workers(editions: tuple[Connection, ...],
+                                                which: int) -> None:
+    db = editions[which]
+    assert db.execute("SELECT DISTINCT proparallel FROM pg_proc WHERE provolatile = 'i'"
+                      " AND pronamespace = 'fence'::regnamespace").fetchall() == [("s",)]
+    query = f"""SELECT n FROM pair WHERE fence.fence_key(n, writer) = '7/{A}'
+                AND fence.fence_fingerprint(writer::uuid) = fence.fence_fingerprint('{A}')"""
+    with db.transaction(force_rollback=True):
+        db.execute(f"""CREATE TABLE pair AS SELECT generate_series(1, 100) AS n, '{A}' AS writer;
+                       SET parallel_setup_cost = 0; SET min_parallel_table_scan_size = 0""")
+        assert "Gather" in str(db.execute(f"EXPLAIN {query}").fetchall())
+        for leader in ("on", "off"):
+            db.execute(f"SET parallel_leader_participation = {leader}")
+            assert db.execute(query).fetchall() == [(7,)]
+            for wrong in ("fence_key(n, nullif(writer, writer))", "fence_fingerprint(n::text)"):
+                # This statement has written before its parallel part begins.
+                with db.transaction(force_rollback=True):
+                    assert outcome(db, "CREATE TABLE kept AS SELECT n FROM pair"
+                                       f" WHERE fence.{wrong} = ''").startswith("ZF010")
+
+
+@pytest.mark.parametrize("writer", [A.upper(), f"{{{A}}}", A.replace("-", ""), "abcd-" * 7 + "abcd",
+                                    "abcd-" * 8, f"{{{A}", f"{A}\n", f" {A}", "a-" + A[1:], ""])
+def test_a_fingerprint_is_the_same_for_each_spelling(editions: tuple[Connection, ...],
+                                                     writer: str) -> None:
+    call = f"SELECT fence.fence_fingerprint('{writer}')"
+    extension, edition = ((found := outcome(db, call)) == "works" and db.execute(call).fetchone()
+                          or found for db in editions)
+    assert edition == extension

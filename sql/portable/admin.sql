@@ -1,6 +1,6 @@
 -- For the installer, and for the roles to which it grants EXECUTE.
 
-CREATE FUNCTION fence.fence_version() RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT '@VERSION'$$;
+CREATE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql AS $$SELECT '@VERSION'$$;
 COMMENT ON FUNCTION fence.fence_version() IS 'Returns the version of the installed script.';
 
 CREATE FUNCTION fence.fence_capabilities() RETURNS jsonb STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$

@@ -7,7 +7,7 @@ BEGIN
     FROM unnest(columns) WITH ORDINALITY AS c(part, place));
 END $$;
 
-CREATE FUNCTION fence.fence_key(VARIADIC columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence.fence_key(VARIADIC columns text[]) RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.require(columns IS NOT NULL AND coalesce(array_ndims(columns), 1) = 1, @bad_key_array),
     fence_internal.require(cardinality(columns) > 0, @no_key_column);
@@ -27,7 +27,8 @@ BEGIN
     WITH type(name) AS (VALUES ('text'), ('bigint'), ('uuid'), ('boolean'), (NULL))
     SELECT DISTINCT array_remove(ARRAY[a.name, b.name, c.name], NULL) FROM type AS a, type AS b, type AS c WHERE a.name IS NOT NULL
   LOOP
-    EXECUTE format('CREATE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
+    EXECUTE format('CREATE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql'
+      ' RETURN fence.fence_key(VARIADIC ARRAY[%s])',
       array_to_string(types, ', '), (SELECT string_agg(format('$%s::text', place), ', ') FROM generate_subscripts(types, 1) AS place));
   END LOOP;
 END $$;

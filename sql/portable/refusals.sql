@@ -1,8 +1,10 @@
 -- Errors and arguments. The build replaces an at sign and a name with the Reason of that name in the
 -- C++ sources, as {SQLSTATE, message, hint}. Their placeholders become the arguments of format below.
+--
+-- What fence_key and fence_fingerprint call is STABLE, because a VOLATILE function can fail in a parallel query.
 
 -- A user's text in a message, without what could forge a line of the log. The detail has all of it.
-CREATE FUNCTION fence_internal.plain(name text, most_bytes integer) RETURNS text LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.plain(name text, most_bytes integer) RETURNS text STABLE LANGUAGE plpgsql AS $$
 DECLARE
   shown text COLLATE "C" := left(name, most_bytes);
 BEGIN
@@ -15,7 +17,7 @@ END $$;
 
 -- facts has members of the detail, and the number n and the words f that a message may need.
 CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, facts jsonb DEFAULT '{}')
-RETURNS void LANGUAGE plpgsql AS $$
+RETURNS void STABLE LANGUAGE plpgsql AS $$
 DECLARE
   words text[] := ARRAY[
     coalesce('key "' || fence_internal.plain(ns, 64) || '/' || fence_internal.plain(key, 64) || '"', 'the key'),
@@ -34,20 +36,20 @@ END $$;
 
 -- NULL is not ok.
 CREATE FUNCTION fence_internal.require(ok boolean, reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, n bigint DEFAULT NULL)
-RETURNS void LANGUAGE plpgsql AS $$
+RETURNS void STABLE LANGUAGE plpgsql AS $$
 BEGIN
   IF ok IS NOT TRUE THEN
     PERFORM fence_internal.refuse(reason, ns, key, jsonb_build_object('n', n));
   END IF;
 END $$;
 
-CREATE FUNCTION fence_internal.name_fault(name text, longest integer) RETURNS text LANGUAGE sql
+CREATE FUNCTION fence_internal.name_fault(name text, longest integer) RETURNS text STABLE LANGUAGE sql
 RETURN CASE WHEN name IS NULL THEN 'is NULL' WHEN octet_length(name) = 0 THEN 'is empty'
   WHEN octet_length(name) > longest THEN format('is longer than %s bytes', longest) END;
 
 -- Returns the name if it has 1 to longest bytes.
 CREATE FUNCTION fence_internal.checked(name text, longest integer, reason text[], ns text DEFAULT NULL, key text DEFAULT NULL)
-RETURNS text LANGUAGE plpgsql AS $$
+RETURNS text STABLE LANGUAGE plpgsql AS $$
 BEGIN
   IF (octet_length(name) BETWEEN 1 AND longest) IS NOT TRUE THEN
     PERFORM fence_internal.refuse(reason, ns, key, jsonb_build_object('f', fence_internal.name_fault(name, longest)));
@@ -86,9 +88,11 @@ END $$;
 
 CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LANGUAGE sql RETURN encode(substr(hash, 1, 4), 'hex');
 
-CREATE FUNCTION fence.fence_fingerprint(writer text) RETURNS text IMMUTABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- It matches what the type uuid accepts, because a parallel query cannot catch an error as writer_hash does.
+CREATE FUNCTION fence.fence_fingerprint(writer text) RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN fence_internal.fingerprint((fence_internal.identify(NULL, NULL, 0, writer)).writer);
+  PERFORM fence_internal.require(writer COLLATE "C" ~* '^(([0-9a-f]{4}-?){7}[0-9a-f]{4}|[{]([0-9a-f]{4}-?){7}[0-9a-f]{4}[}])$', @bad_writer);
+  RETURN fence_internal.fingerprint(sha256(uuid_send(writer::uuid)));
 END $$;
 
 -- A NULL epoch passes, because fence_internal.admit refuses it after the other arguments are checked.

@@ -29,7 +29,7 @@ BEGIN
       'delegation_recall', 'delegation_assert', 'delegation_accept', 'delegation_pending')
   LOOP
     EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s fence.%1$I(%6$s); END',
-      one.proname, one.arguments, one.result, CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE' WHEN 's' THEN 'STABLE' END,
+      one.proname, one.arguments, one.result, CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE PARALLEL SAFE' WHEN 's' THEN 'STABLE' END,
       CASE WHEN one.proretset THEN '* FROM' END, one.call);
     EXECUTE format('COMMENT ON FUNCTION fence.%I(%s) IS %L', one.proname,
       regexp_replace(one.arguments, ' DEFAULT [^,]*', '', 'g'), format('As %s', one.base));

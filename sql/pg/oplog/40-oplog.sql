@@ -42,11 +42,11 @@ COMMENT ON FUNCTION fence.fence_check(text, text, bigint, text) IS
 'Returns true if the epoch and writer own the key in the latest committed state, and otherwise raises the ownership errors of fenced_append. It does not assert the key or mark the transaction rollback-only. Call it before an action outside the database.';
 
 CREATE FUNCTION fence.fence_fingerprint(writer text)
-RETURNS text IMMUTABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_fingerprint';
+RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_fingerprint';
 COMMENT ON FUNCTION fence.fence_fingerprint(text) IS 'Returns the 8 hex digits that identify a writer in views and errors.';
 
 CREATE FUNCTION fence.fence_version()
-RETURNS text IMMUTABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_version';
+RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_version';
 COMMENT ON FUNCTION fence.fence_version() IS 'Returns the version of the loaded library.';
 
 CREATE FUNCTION fence.fence_capabilities()
