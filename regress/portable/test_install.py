@@ -78,7 +78,7 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
 def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(empty, version, user):
     assert empty.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
     empty.execute(INSTALLER, GRANTS)
-    empty.fill()
+    empty.fill().execute(INSTALLER, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO {APP}")
     assert_unchanged(empty, ["42501", f"connect as role {INSTALLER}"], APP)
     with empty.connect(APP) as paused:
         paused.execute("BEGIN;" + append("leased", 8, A, 1))

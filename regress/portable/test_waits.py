@@ -1,8 +1,14 @@
 """Who waits for whom, who is evicted, and who loses a deadlock."""
+import json
+import re
+import time
+
+import psycopg
 import pytest
 from app_scene import LEVELS, app_scene, restricted_server  # noqa: F401
 from protected import rows, write
 from scene import Background, evict, owner, wait_until
+from sql_edition import APP, SqlServer
 
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"
@@ -236,3 +242,126 @@ def test_a_role_that_takes_the_keys_lock_itself_gains_no_write(scene):
         key = f"{high}, {low}" if form == 2 else f"{high << 32 | low & 0xffffffff}"
         old.execute(f"SELECT pg_advisory_lock({key})")
     assert scene.run(old, "COMMIT") == "ZF001"
+
+
+@pytest.mark.parametrize("level", LEVELS[1:])
+@pytest.mark.parametrize("call", [CLAIM, "SELECT fence.fence_acquire('n', {key}, 0, 5000)"],
+                         ids=["claim", "acquire"])
+def test_a_function_in_autocommit_cannot_take_over_with_its_old_snapshot(scene, level, call):
+    scene.claim(1)
+    new = session(scene, f"SET default_transaction_isolation = '{level}'",
+                  "CREATE FUNCTION pg_temp.withdraw() RETURNS bigint LANGUAGE sql"
+                  f" AS $${call}; SELECT count(*) FROM job$$", epoch=2)
+    assert scene.run(new, "SELECT pg_temp.withdraw()") == "ZF012"
+
+
+def start_query(scene, connection, query):
+    call = Background(connection.execute, query)
+    wait_until(lambda: scene.ask("SELECT wait_event = 'PgSleep' FROM pg_stat_activity"
+                                 " WHERE pid = %s", connection.info.backend_pid))
+    return call
+
+
+def test_an_owner_that_freezes_after_a_long_query_does_not_keep_its_rows(scene):
+    scene.configure(evict_after=200)
+    scene.claim(1)
+    write(scene, 1, "first")
+    query = start_query(scene, session(scene, "BEGIN", ASSERT, UPDATE), "SELECT pg_sleep(2)")
+    new = session(scene, "SET lock_timeout = '5s'", "BEGIN")
+    takeover = Background(scene.run, new, "SELECT fence.fence_acquire('n', {key}, 0, 30000)",
+                          UPDATE, "COMMIT")
+    query.get()
+    ended = time.monotonic()
+    assert takeover.get() is None
+    assert time.monotonic() - ended < 0.2 + 0.5
+
+
+@pytest.mark.parametrize("used, wait_ms, commit_wait", [
+    (APPEND, 60_000, 60_000), (UPDATE, 100, 60_000), (UPDATE, 60_000, 100)],
+    ids=["no_rows", "wait_ms", "commit_wait"])
+def test_the_wait_for_a_busy_owner_is_bounded_and_spares_it(scene, used, wait_ms, commit_wait):
+    scene.configure(evict_after=100, commit_wait=commit_wait)
+    scene.claim(1)
+    old = session(scene, "BEGIN", ASSERT, used)
+    query = start_query(scene, old, "SELECT pg_sleep(60)")
+    assert scene.run(scene.connect(), "SET statement_timeout = '10s'",
+                     f"SELECT fence.fence_acquire('n', {{key}}, 0, {wait_ms})") is None
+    old.cancel()
+    assert query.get() == "57014"
+
+
+def test_an_acquire_does_not_wait_for_the_commit_that_waits_for_it(scene):
+    scene.configure(commit_wait=60_000)
+    scene.claim(1)
+    old, new = session(scene, "BEGIN", ASSERT, UPDATE), scene.connect()
+    acquire = scene.fill("SELECT fence.fence_acquire('n', {key}, 0, 60000)")
+    takeover = start_query(scene, new, acquire)
+    assert Background(scene.run, old, "COMMIT").get(10) == "ZF001"
+    assert takeover.get().fetchone()[0]["epoch"] == "2"
+
+
+def test_a_waiter_logs_at_most_one_line_for_each_deadlock_timeout(scene, sql_server):
+    scene.configure(commit_wait=2500)
+    scene.claim(1)
+    sql_server.sql("GRANT SET ON PARAMETER log_lock_waits TO app")
+    waiters = [session(scene, "SET log_lock_waits = on") for _ in range(2)]
+    sql_server.sql("REVOKE SET ON PARAMETER log_lock_waits FROM app")
+    session(scene, "BEGIN", CLAIM, epoch=2)
+    calls = [Background(scene.run, one, call)
+             for one, call in zip(waiters, (APPEND, scene.claim_sql(3)))]
+    assert [call.get() for call in calls] == ["55P03"] * 2
+    for one in waiters:
+        assert sql_server.log().count(f"process {one.info.backend_pid} still waiting") <= 2
+
+
+@pytest.mark.parametrize("held, call", [(CLAIM, APPEND),
+                                        (ASSERT, "SELECT fence.fence_evict({owner})")],
+                         ids=["claimant", "holder"])
+def test_an_eviction_is_logged_without_the_writer(scene, sql_server, held, call):
+    scene.configure(evict_after=100)
+    scene.key += '"\nFATAL:'
+    scene.claim(1)
+    old = session(scene, "BEGIN", held, epoch=2 if held == CLAIM else 1).info.backend_pid
+    new, notices, begin = scene.connect(), [], len(sql_server.log())
+    new.add_notice_handler(notices.append)
+    assert scene.run(new, call) is None
+    wait_until(lambda: not scene.is_alive(old))
+    logged = sql_server.log()[begin:]
+    idle_ms, key = re.search(rf"fence terminated process {old}, which was idle in a transaction for"
+                             rf" (\d+) ms, so that process {new.info.backend_pid} can use key (.*)",
+                             logged).groups()
+    assert int(idle_ms) >= 100 and json.loads(key) == f"n/{scene.key}"
+    assert owner(1) not in logged and notices == []
+
+
+@pytest.mark.parametrize("before", ["", "/* a comment */", "SELECT;"])
+def test_a_copy_that_receives_rows_is_not_idle(scene, before):
+    scene.configure(evict_after=200, commit_wait=800)
+    scene.claim(1)
+    new = session(scene, "BEGIN", CLAIM, "CREATE TEMP TABLE sink(n int)", epoch=2).pgconn
+    new.send_query(f"{before} COPY sink FROM STDIN".encode())
+    while new.get_result().status != psycopg.pq.ExecStatus.COPY_IN:
+        pass
+    append = Background(scene.run, scene.connect(), APPEND)
+    while not append.done():
+        new.put_copy_data(b"1\n")
+        new.flush()
+        time.sleep(0.05)
+    assert append.get() == "55P03"
+    assert scene.is_alive(new.backend_pid)
+
+
+def test_calls_in_a_loop_under_logical_wal_give_no_warning_and_leave_no_lock():
+    with SqlServer(conf={"wal_level": "logical"}) as server, \
+            psycopg.connect(server.dsn(user=APP), autocommit=True) as db:
+        db.execute("""DO $$ DECLARE n int; lease jsonb; e bigint; w text; BEGIN
+          FOR n IN SELECT generate_series(1, 150) LOOP
+            lease := fence.fence_acquire('n', 'k' || n);
+            e := lease->>'epoch'; w := lease->>'writer';
+            PERFORM fence.fenced_append('n', 'k' || n, e, w, 1, 'p') FROM generate_series(1, 2);
+            PERFORM fence.fenced_put('n', 'k' || n, e, w, 'v', 'x'),
+              fence.fence_renew('n', 'k' || n, e, w), fence.fence_release('n', 'k' || n, e, w);
+          END LOOP; END $$""")
+        assert db.execute("SELECT count(*) FROM fence.oplog_entries").fetchone() == (150,)
+        assert db.execute("SELECT FROM pg_locks WHERE locktype = 'advisory'").fetchall() == []
+        assert "WARNING" not in server.log()

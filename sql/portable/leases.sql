@@ -106,7 +106,7 @@ BEGIN
 
   r := fence_internal.read_record(me);
   IF r.epoch IS NOT NULL THEN
-    PERFORM fence_internal.evict_holders(me);
+    PERFORM fence_internal.evict_holders(me, least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
   END IF;
   me.epoch := greatest(r.epoch, (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns),
     pg_sequence_last_value('fence_internal.term_began'), 0);

@@ -32,32 +32,45 @@ FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
 WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
 
 -- Terminates those sessions that have waited for their client for evict_after, as far as the installer
--- may see and signal them. due_ms is the time until the next one is due, or NULL.
-CREATE FUNCTION fence_internal.evict(pids integer[], OUT evicted integer[], OUT due_ms bigint) LANGUAGE plpgsql AS $$
+-- may see and signal them. due_ms is the time until the next one is due, or NULL. spared are those that
+-- it could evict later. A COPY never counts as idle, because nothing tells when its last row came.
+--
+-- The log gets a WARNING, which the client does not. With LOG it would also get the statement, and so the writer.
+CREATE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint) SET client_min_messages = error LANGUAGE plpgsql AS $$
 DECLARE
+  after_ms bigint := fence_internal.setting_ms('evict_after');
   one record;
 BEGIN
   PERFORM pg_stat_clear_snapshot();
   FOR one IN
-    SELECT a.pid, fence_internal.setting_ms('evict_after') - fence_internal.ms_since(a.state_change) AS left_ms
+    SELECT a.pid, CASE WHEN a.wait_event = 'ClientRead' AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+      THEN fence_internal.ms_since(a.state_change) END AS idle_ms
     FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
-    WHERE a.pid = ANY (pids) AND a.wait_event = 'ClientRead' AND NOT (a.state = 'active' AND a.query ~* E'^\\s*copy')
+    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL
       AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
       AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
   LOOP
-    IF one.left_ms > 0 THEN
-      due_ms := least(due_ms, one.left_ms);
+    IF one.idle_ms IS NULL OR one.idle_ms < after_ms THEN
+      spared := spared || one.pid;
+      due_ms := least(due_ms, after_ms - one.idle_ms);
     ELSIF pg_terminate_backend(one.pid) THEN
       evicted := evicted || one.pid;
+      RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms, so that process % can use key %',
+        one.pid, one.idle_ms, pg_backend_pid(), fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
     END IF;
   END LOOP;
 END $$;
 
 -- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
 -- released their locks. Returns their number.
-CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant) RETURNS bigint LANGUAGE plpgsql AS $$
+--
+-- For busy_ms it also waits for busy holders that may have locked the application's rows. They can still
+-- pause, and no function runs while the successor's UPDATE waits for such a row.
+CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint DEFAULT 0) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   began timestamptz := clock_timestamp();
+  last_busy timestamptz := began;
   pids integer[];
   ended integer[] := '{}';
   round record;
@@ -66,10 +79,17 @@ BEGIN
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
       WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid());
     EXIT WHEN pids = '{}';
-    round := fence_internal.evict(ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
+    round := fence_internal.evict(me, ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
     ended := ended || round.evicted;
-    EXIT WHEN round.due_ms IS NULL AND NOT pids && ended OR fence_internal.ms_since(began) > fence_internal.setting_ms('evict_after') + 300;
-    PERFORM pg_sleep(0.01);
+    IF fence_internal.ms_since(began) < busy_ms AND EXISTS (SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
+      WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
+        AND c.relnamespace <> 'fence_internal'::regnamespace AND pg_backend_pid() <> ALL (pg_blocking_pids(l.pid))) THEN
+      last_busy := clock_timestamp();
+    ELSIF round.due_ms IS NULL AND NOT pids && ended
+      OR fence_internal.ms_since(last_busy) > fence_internal.setting_ms('evict_after') + 300 THEN
+      EXIT;
+    END IF;
+    PERFORM pg_sleep(least(10 + fence_internal.ms_since(began) / 50, 50) / 1000.0);
   END LOOP;
   RETURN cardinality(ended);
 END $$;
@@ -106,7 +126,7 @@ BEGIN
       RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key',
         HINT = 'retry the transaction';
     END IF;
-    slice_ms := least(slice_ms, (fence_internal.evict(pids)).due_ms);
+    slice_ms := least(slice_ms, (fence_internal.evict(me, pids)).due_ms);
   END IF;
   BEGIN
     PERFORM set_config('lock_timeout',
