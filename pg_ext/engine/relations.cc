@@ -370,7 +370,7 @@ bool IndexScan::misses_swap(Snapshot snapshot) const {
 }
 
 bool IndexScan::is_seen_by(Snapshot snapshot) const {
-  if (after_lock_ == nullptr && misses_swap(snapshot)) {
+  if (after_lock_ == nullptr && !IsInParallelMode() && misses_swap(snapshot)) {
     after_lock_ = RegisterSnapshot(GetLatestSnapshot());
   }
   return table_tuple_satisfies_snapshot(table_, row_,

@@ -131,7 +131,7 @@ void remove_delegation(const StoredDelegation& stored) {
 DelegationScan::DelegationScan(BlockNumber page)
     : table_(open_table(relations().delegation, AccessShareLock)),
       row_(table_slot_create(table_, nullptr)),
-      snapshot_(RegisterSnapshot(GetLatestSnapshot())),
+      snapshot_(FreshSnapshot().get()),
       scan_(table_beginscan_strat(table_, SnapshotAny, 0, nullptr, true, false)) {
   if (page != InvalidBlockNumber) {
     heap_setscanlimits(scan_, page, 1);
@@ -140,7 +140,7 @@ DelegationScan::DelegationScan(BlockNumber page)
 
 // Unlike SnapshotAny, this one marks the index entries of dead rows, which later scans then skip.
 DelegationScan::DelegationScan(const IndexScan& keyed)
-    : table_(keyed.table()), snapshot_(RegisterSnapshot(GetLatestSnapshot())), by_index_(keyed) {
+    : table_(keyed.table()), snapshot_(FreshSnapshot().get()), by_index_(keyed) {
   auto* not_dead = static_cast<Snapshot>(palloc0(sizeof(SnapshotData)));
   InitNonVacuumableSnapshot(*not_dead, GlobalVisTestFor(table_));
   by_index_->begin(not_dead);

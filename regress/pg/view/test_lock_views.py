@@ -155,3 +155,29 @@ def test_another_namespace_for_a_role_writes_no_catalog(admin):
         admin.execute("SELECT fence_grant_writer('tenant', 'one more')")
         admin.execute("SET LOCAL ROLE tenant")
         assert admin.execute("SELECT shard_of('small', 'k') < 2").fetchone() == (True,)
+
+
+@pytest.mark.parametrize("mark", ["SAFE", "RESTRICTED"])
+@pytest.mark.parametrize("version", ["", "VERSION '0.2.0'"], ids=["new", "not_upgraded"])
+def test_every_view_and_read_works_in_a_function_of_a_parallel_plan(server, version, mark):
+    server.sql("DROP DATABASE IF EXISTS parallel")
+    server.sql("CREATE DATABASE parallel")
+    with psycopg.connect(server.dsn(dbname="parallel"), autocommit=True,
+                         options="-c search_path=public,fence") as db:
+        db.execute(f"CREATE EXTENSION fence {version}")
+        db.execute("SELECT fence_acquire('n', 'k')")
+        db.execute("SELECT delegation_grant('n', 'k', %s, 60000, 0)", [owner(1)])
+        db.execute("SELECT delegation_recall('n', 'k')")
+        db.execute(f"""CREATE FUNCTION count_of(source text, OUT n bigint) STABLE PARALLEL {mark}
+          LANGUAGE plpgsql AS $$BEGIN EXECUTE 'SELECT count(*) FROM ' || source INTO n; END$$""")
+        sources = [name for name, in db.execute(
+            "SELECT relname FROM pg_class WHERE relnamespace = 'fence'::regnamespace")]
+        sources += [f"delegation_pending('{owner(1)}')", "fence_doctor()", "fence_verify()",
+                    "oplog_read('n', 'k')", "oplog_keys('n')", "fence_capabilities()"]
+        counts = "SELECT source, count_of(source) FROM unnest(%s::text[]) AS source"
+        serial = db.execute(counts, [sources]).fetchall()
+        db.execute("SELECT set_config(name, 'on', false) FROM pg_settings"
+                   " WHERE name IN ('force_parallel_mode', 'debug_parallel_query')")
+        assert db.execute(counts, [sources]).fetchall() == serial
+        assert dict(serial)[f"delegation_pending('{owner(1)}')"] == 1
+    server.sql("DROP DATABASE parallel")
