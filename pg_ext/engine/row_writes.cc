@@ -71,6 +71,25 @@ void queue_triggers(EState* state, ResultRelInfo* target, ItemPointer before, It
   }
 }
 
+bool try_lock_row(Relation table, ItemPointerData row, LockTupleMode mode) {
+  TupleTableSlot* slot = table_slot_create(table, nullptr);
+  TM_FailureData failure;
+  const TM_Result result = table_tuple_lock(
+      table, &row, SnapshotSelf, slot, GetCurrentCommandId(true), mode, LockWaitSkip, 0, &failure);
+  ExecDropSingleTupleTableSlot(slot);
+  return result == TM_Ok;
+}
+
+TM_Result delete_row(Relation table, ItemPointerData row, bool wait) {
+  TM_FailureData failure;
+  TM_Result result = TM_Ok;
+  with_snapshot([&] {
+    result = table_tuple_delete(table, &row, GetCurrentCommandId(true), SnapshotSelf,
+                                InvalidSnapshot, wait, &failure, false);
+  });
+  return result;
+}
+
 }  // namespace
 
 void fire_row_triggers(Relation table, ItemPointerData before, ItemPointerData after) {
@@ -158,25 +177,17 @@ bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool
 
 // The server has no update that gives up on a busy row, but it has such a row lock.
 bool try_replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls) {
-  TupleTableSlot* slot = table_slot_create(table, nullptr);
-  TM_FailureData failure;
-  ItemPointerData tid = row;
-  const TM_Result locked =
-      table_tuple_lock(table, &tid, SnapshotSelf, slot, GetCurrentCommandId(true),
-                       LockTupleNoKeyExclusive, LockWaitSkip, 0, &failure);
-  ExecDropSingleTupleTableSlot(slot);
-  return locked == TM_Ok && replace_row(table, row, values, nulls);
+  return try_lock_row(table, row, LockTupleNoKeyExclusive) &&
+         replace_row(table, row, values, nulls);
 }
 
 bool remove_row(Relation table, const ItemPointerData& row) {
   CheckCmdReplicaIdentity(table, CMD_DELETE);
-  TM_FailureData failure;
-  ItemPointerData tid = row;
-  TM_Result result = TM_Ok;
-  with_snapshot([&] {
-    result = table_tuple_delete(table, &tid, GetCurrentCommandId(true), SnapshotSelf,
-                                InvalidSnapshot, false, &failure, false);
-  });
+  TM_Result result = delete_row(table, row, false);
+  // Without waiting, the server also gives up on a lock of this very transaction.
+  if (result == TM_BeingModified && try_lock_row(table, row, LockTupleExclusive)) {
+    result = delete_row(table, row, true);
+  }
   if (result == TM_Ok) {
     fire_row_triggers(table, row, {});
   }

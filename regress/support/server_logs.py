@@ -17,6 +17,9 @@ from pgserver import LOG_FOLDER_VARIABLE
 ALARMING = re.compile(r"^TRAP: |\] XX000 |^[^\t].*?(?:\b(?:WARNING|PANIC):  "
                       r"|LOG:  .* was terminated by signal (?!9\b))")
 
+# What PostgreSQL itself may say when it is stopped at once, or replays a DROP DATABASE after that.
+AFTER_A_CRASH = ("archive command was", 'could not open directory "base/', "some useless files may be left")
+
 
 class Logs:
     """The logs of all servers that this process and its children start."""
@@ -50,7 +53,8 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
-    expected = [pattern for mark in item.iter_markers("expects_in_log") for pattern in mark.args]
+    marks = item.iter_markers("expects_in_log")
+    expected = [*AFTER_A_CRASH, *(pattern for mark in marks for pattern in mark.args)]
     found = [line[:300] for line in item.config.stash[LOGS].new_lines()
              if ALARMING.search(line) and not any(re.search(one, line) for one in expected)]
     if not found:

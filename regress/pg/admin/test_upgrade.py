@@ -156,6 +156,7 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
         assert [int(shard["epoch"]) > 1 for shard in lease["shards"]] == [True] * 4
 
 
+@pytest.mark.expects_in_log("lacks the fixes")
 def test_the_doctor_says_that_the_update_is_outstanding(old, version):
     def said():
         command = subprocess.run([variant.built("client/fence"), "doctor", "--url", old.url()],

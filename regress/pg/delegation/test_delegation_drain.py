@@ -136,6 +136,7 @@ def test_release_counts_though_another_session_renews(scene, lock, level):
 
 
 @pytest.mark.parametrize("end", ["ROLLBACK", "ROLLBACK TO s; COMMIT", "SELECT 1 / 0"])
+@pytest.mark.expects_in_log("there is no transaction in progress")
 def test_release_that_is_undone_releases_nothing(scene, lock, end):  # M14, pain 14
     token = lock.grant(1).token
     own = scene.connect()

@@ -95,6 +95,7 @@ def test_session_that_has_asserted_nothing_is_not_evicted(scene, zombie):  # P64
 
 # ---- connections -----------------------------------------------------------------------
 
+@pytest.mark.expects_in_log("there is no transaction in progress")
 def test_pooled_connection_brings_no_assertion_along(scene, server):  # P11
     scene.claim(1)
     write(scene, 1, "old")

@@ -181,6 +181,7 @@ def stalling():
 
 
 @pytest.mark.parametrize("form", ["block", "alone"])
+@pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_claim_waits_for_a_commit_that_may_be_durable(stalling, form):
     scene = stalling
     scene.claim(1)
@@ -246,6 +247,7 @@ def test_cursor_that_the_commit_runs_holds_up_no_claim(scene):
     assert append.get() == "ZF001"
 
 
+@pytest.mark.expects_in_log("there is no transaction in progress")
 def test_commits_in_opposite_order_beside_claims_do_not_deadlock(scene):  # M22
     keys = [scene.key + "a", scene.key + "b"]
     current, codes, stop = [0], Counter(), threading.Event()
