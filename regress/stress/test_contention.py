@@ -156,11 +156,13 @@ def test_eight_contenders_take_turns(start, place):
 
 
 @pytest.fixture(name="own_server")
-def server_to_restart(engine):
-    with Server() if engine == "postgresql" else contextlib.nullcontext() as server:
+def server_to_restart(wal_level):
+    with Server(conf={"wal_level": wal_level}) if wal_level else contextlib.nullcontext() as server:
         yield server
 
 
+@pytest.mark.parametrize("engine, wal_level", [("sqlite", None), ("postgresql", "replica"),
+                                               ("postgresql", "logical")])
 def test_no_update_is_lost_among_faults(start, engine, make_place, own_server):
     place = (engine, own_server.dsn()) if own_server else make_place()
     contest, chance = Contest(start, place, SHORT_LEASE_MS), random.Random(1)
@@ -170,7 +172,7 @@ def test_no_update_is_lost_among_faults(start, engine, make_place, own_server):
         faults += [partial(contest.linger, meanwhile=partial(own_server.restart, mode))
                    for mode in ("immediate", "fast")]
     contest.tell_all("go")
-    end = time.monotonic() + FAULT_SECONDS
+    end = time.monotonic() + FAULT_SECONDS / (2 if own_server else 1)  # the levels share the time
     for number, fault in enumerate(itertools.cycle(faults)):
         if number >= len(faults) and time.monotonic() > end:
             break
