@@ -37,6 +37,7 @@ GROUPS = {
         "pg/state/test_restore.py*", "pg/state/test_copy.py*", "pg/state/test_lineage.py*",
         "pg/state/test_failover.py*", "portable/test_move.py*", "portable/test_restore.py*",
         "portable/test_install.py*",
+        "pg/matrix/*::test_every_call[[]*", "pg/matrix/*::test_the_doctor_*",
         "pg/base/test_memory.py*", "*/test_scale.py*",
         "portable/test_waits.py*", "portable/test_crash.py*", "portable/test_as_the_extension.py*",
         "portable/test_paused.py*",

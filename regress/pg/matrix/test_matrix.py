@@ -1,0 +1,111 @@
+"""Every public call (calls.py) in every calling context (contexts.py), at both levels of WAL."""
+import contextlib
+import re
+
+import calls
+import contexts
+import pytest
+from calls import BLOCK, CALLS, Call
+from cell import Cell, Session
+from contexts import CONTEXTS
+from pgserver import DATABASE, Server
+from scene import wait_until
+
+LOGICAL = pytest.mark.parametrize("host", ["logical"], indirect=True)
+# Autovacuum would empty the caches of a session whose memory is being measured.
+SETTINGS = {"autovacuum": "off", "jit": "off", "search_path": "public, fence"}
+
+
+@pytest.fixture(name="host", scope="module")
+def server_at_wal_level(request):
+    with Server(conf={"wal_level": request.param, **SETTINGS}) as host:
+        host.sql("CREATE ROLE app")
+        yield host
+
+
+@pytest.fixture(name="failures")
+def run_in_new_database(host):
+    """Runs calls in a context, and returns a line for each cell that fails."""
+    def connect():
+        def attempt():  # the server may be recovering from a crash in the previous cell
+            with contextlib.suppress(AssertionError, OSError):
+                return Session(host)
+        return wait_until(attempt)
+
+    def run(context, table):
+        failed, sessions = [], [connect(), connect()]
+        for name, call in table.items():
+            try:
+                Cell(call, context, *sessions).check(connect)
+            except (AssertionError, OSError) as error:
+                failed.append(f"{name}: {error}")
+                for session in sessions:
+                    session.close()
+                sessions = [connect(), connect()]
+        for session in sessions:
+            session.close()
+        return "\n".join(failed)
+
+    # With a grant that stays, the rows that grant and revoke need not rewrite the catalog.
+    host.sql(f"SELECT fence_grant_writer('app', 'stays'); {calls.SCHEMA}; {contexts.SCHEMA}")
+    yield run
+    host.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
+    host.create_database()
+
+
+@LOGICAL
+def test_every_call_in_a_loop(failures):
+    """The part of the matrix that is in the quick group."""
+    if failed := failures(CONTEXTS["loop"], CALLS):
+        pytest.fail(failed, pytrace=False)
+
+
+@pytest.mark.parametrize("host, name", [
+    (level, name) for level in ("logical", "replica") for name in CONTEXTS
+    if (level, name) != ("logical", "loop")], indirect=["host"], scope="module")
+def test_every_call(host, failures, name):
+    context = CONTEXTS[name]
+    if name == "pipeline" and int(host.sql("SHOW server_version_num")) >= 180000:
+        context = context._replace(scope=BLOCK)  # see docs/limits.md
+    if failed := failures(context, CALLS):
+        pytest.fail(failed, pytrace=False)
+
+
+@LOGICAL
+def test_the_doctor_in_each_repetition(failures):
+    assert failures(CONTEXTS["loop"], {"doctor": calls.DOCTOR}) == ""
+
+
+@LOGICAL
+def test_pure_functions_run_in_a_parallel_worker(host):
+    """So the context `parallel` does make its plans parallel, where the call allows it."""
+    for name in ("key", "fingerprint", "version"):
+        # A constant would be computed by the planner.
+        plan = host.sql(f"{contexts.FORCE_PARALLEL.format(local='false')};"
+                        f" EXPLAIN ANALYZE {contexts.statement(CALLS[name], 'relpages')}"
+                        " FROM pg_class")
+        assert "Workers Launched: 1" in plan, name
+
+
+@LOGICAL
+@pytest.mark.expects_in_log("you don't own a lock")
+@pytest.mark.parametrize("context, sql, symptom", [
+    ("autocommit", "prepares($1)", "growth"),
+    ("block", "pg_notify('c', $1::text) IS NOT NULL", "growth"),
+    ("loop", "pg_advisory_lock($1) IS NOT NULL", "locks after the transaction"),
+    ("loop", "NOT pg_advisory_unlock($1)", "WARNING"),
+    ("loop", "$1 < 100", "repetition 100 returned"),
+], ids=["session memory", "transaction memory", "lock", "warning", "result"])
+def test_a_cell_notices_a_fault(host, failures, context, sql, symptom):
+    host.sql("""CREATE FUNCTION prepares(int) RETURNS boolean LANGUAGE plpgsql
+             AS $$ BEGIN EXECUTE format('PREPARE p%s AS SELECT', $1); RETURN true; END $$""")
+    assert symptom in failures(CONTEXTS[context], {"faulty": Call(sql, calls.TRUE)})
+
+
+def test_the_table_has_every_public_function_and_view(server):
+    public = server.sql("SELECT proname FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
+                        " UNION SELECT relname FROM pg_class"
+                        " WHERE relnamespace = 'fence'::regnamespace").split()
+    called = {word for call in CALLS.values() for word in re.findall(r"\w+", call.sql)}
+    assert "fenced_append" in public
+    assert set(public) - called == set()
