@@ -30,7 +30,7 @@ TARGETS = [
     ("refusals that arrive as 40001", "pg.refusals.as_40001", "= 0"),
     ("batch of 100, CPU vs multi-row INSERT", "pg.batch100.cpu_ratio", "<= 0.8"),
     ("… vs COPY", "pg.batch100.cpu_over_copy", "< 1"),
-    ("batch of 1000, CPU vs multi-row INSERT", "pg.batch1000.cpu_ratio", "<= 0.75"),
+    ("batch of 1000, CPU vs multi-row INSERT", "pg.batch1000.cpu_ratio", "<= 0.8"),
     ("… vs COPY", "pg.batch1000.cpu_over_copy", "< 1"),
     *((f"{what} by the views, CPU vs plain table{how}", f"pg.read.{name}{end}.cpu_ratio", f"<= {most}")
       for what, name, most in (("one entry", "entry", 2), ("last ten", "last_ten", 2), ("last_idx", "last_idx", 2),

@@ -67,8 +67,14 @@ bool is_whole_statement(FunctionCallInfo call) {
 // ThereAreNoReadyPortals() cannot be asked: when it says no it leaks a hash scan, and the hundredth
 // of those is a PANIC.
 bool may_declare_cursor(FunctionCallInfo call) {
-  List* arguments = castNode(FuncExpr, call->flinfo->fn_expr)->args;
-  return contain_volatile_functions(reinterpret_cast<Node*>(arguments));
+  const List* arguments = castNode(FuncExpr, call->flinfo->fn_expr)->args;
+  for (int i = 0; i < list_length(arguments); ++i) {
+    auto* one = static_cast<Node*>(list_nth(arguments, i));
+    if (!IsA(one, Param) && !IsA(one, Const) && contain_volatile_functions(one)) {
+      return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace
