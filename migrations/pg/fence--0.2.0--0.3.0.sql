@@ -6,3 +6,5 @@ ALTER FUNCTION fence.fence_key("any") PARALLEL SAFE;
 ALTER FUNCTION fence.fence_fingerprint(text) PARALLEL SAFE;
 ALTER FUNCTION fence.fence_fingerprint(uuid) PARALLEL SAFE;
 ALTER FUNCTION fence.fence_version() PARALLEL SAFE;
+
+COMMENT ON COLUMN fence_internal.life.control IS 'Birth time of the server''s control file, which differs in a copy';

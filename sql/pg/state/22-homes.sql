@@ -45,7 +45,7 @@ COMMENT ON TABLE fence_internal.life IS
 COMMENT ON COLUMN fence_internal.life.clean IS
 'True if a key without a delegation row is known to have had no unreleased delegation';
 COMMENT ON COLUMN fence_internal.life.forgotten IS 'Upper bound on the counters of all deleted delegations';
-COMMENT ON COLUMN fence_internal.life.control IS 'Inode and creation time of the server''s control file, which differ in a copy';
+COMMENT ON COLUMN fence_internal.life.control IS 'Birth time of the server''s control file, which differs in a copy';
 
 CREATE UNLOGGED TABLE fence_internal.delegation(
   scope text COLLATE "C" NOT NULL,
