@@ -283,8 +283,8 @@ ROW = 260  # the server's combo command ID and MultiXact, for a row that is chan
 CALLBACK = 60  # for each statement that could reach another server: pg_ext/txn/commit_order.cc
 EPOCH, KEY = 650, 1400  # the locks and the assertion of one more
 KEEPS = {
-    **dict.fromkeys(["append without epoch", "put text", "trim", "adopt", "accept lineage",
-                     "install", "writer", "reader"], ROW),
+    **dict.fromkeys(["append again", "append without epoch", "put text", "trim", "adopt",
+                     "accept lineage", "install", "writer", "reader"], ROW),
     **dict.fromkeys(["takeover", "try takeover", "acquire", "renew", "assert many", "release lock",
                      "release locks"], EPOCH),
     **dict.fromkeys(["claim", "delete", "try acquire", "release"], KEY),

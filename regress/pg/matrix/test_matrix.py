@@ -14,6 +14,10 @@ from scene import wait_until
 LOGICAL = pytest.mark.parametrize("host", ["logical"], indirect=True)
 # Autovacuum would empty the caches of a session whose memory is being measured.
 SETTINGS = {"autovacuum": "off", "jit": "off", "search_path": "public, fence"}
+# PostgreSQL 15 fails assertions of its own here, as it does without Fence: if INSERT ... ON
+# CONFLICT updates a row again after a rollback, and if PL/pgSQL catches an error during COMMIT.
+TRIPS_THE_SERVER = {"exception_handler": ["put text", "trim"],
+                    "deferred_to_commit": ["caught claim"], "in_held_cursor": ["caught claim"]}
 
 
 @pytest.fixture(name="host", scope="module")
@@ -67,7 +71,8 @@ def test_every_call(host, failures, name):
     context = CONTEXTS[name]
     if name == "pipeline" and int(host.sql("SHOW server_version_num")) >= 180000:
         context = context._replace(scope=BLOCK)  # see docs/limits.md
-    if failed := failures(context, CALLS):
+    left_out = TRIPS_THE_SERVER.get(name, []) if host.sql("SHOW debug_assertions") == "on" else []
+    if failed := failures(context, {row: CALLS[row] for row in CALLS if row not in left_out}):
         pytest.fail(failed, pytrace=False)
 
 
