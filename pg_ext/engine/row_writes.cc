@@ -71,11 +71,14 @@ void queue_triggers(EState* state, ResultRelInfo* target, ItemPointer before, It
   }
 }
 
-bool try_lock_row(Relation table, ItemPointerData row, LockTupleMode mode) {
+// FOR UPDATE SKIP LOCKED. A weaker lock, taken again after a rollback to a savepoint, trips an
+// assertion in heap_update().
+bool try_lock_row(Relation table, ItemPointerData row) {
   TupleTableSlot* slot = table_slot_create(table, nullptr);
   TM_FailureData failure;
-  const TM_Result result = table_tuple_lock(
-      table, &row, SnapshotSelf, slot, GetCurrentCommandId(true), mode, LockWaitSkip, 0, &failure);
+  const TM_Result result =
+      table_tuple_lock(table, &row, SnapshotSelf, slot, GetCurrentCommandId(true),
+                       LockTupleExclusive, LockWaitSkip, 0, &failure);
   ExecDropSingleTupleTableSlot(slot);
   return result == TM_Ok;
 }
@@ -177,15 +180,14 @@ bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool
 
 // The server has no update that gives up on a busy row, but it has such a row lock.
 bool try_replace_row(Relation table, const ItemPointerData& row, Datum* values, bool* nulls) {
-  return try_lock_row(table, row, LockTupleNoKeyExclusive) &&
-         replace_row(table, row, values, nulls);
+  return try_lock_row(table, row) && replace_row(table, row, values, nulls);
 }
 
 bool remove_row(Relation table, const ItemPointerData& row) {
   CheckCmdReplicaIdentity(table, CMD_DELETE);
   TM_Result result = delete_row(table, row, false);
   // Without waiting, the server also gives up on a lock of this very transaction.
-  if (result == TM_BeingModified && try_lock_row(table, row, LockTupleExclusive)) {
+  if (result == TM_BeingModified && try_lock_row(table, row)) {
     result = delete_row(table, row, true);
   }
   if (result == TM_Ok) {

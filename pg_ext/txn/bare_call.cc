@@ -39,7 +39,7 @@ bool has_sync_at_hand() {
 // The unnamed portal is the client's own: what a function opens gets a name. A background worker,
 // such as pg_cron's, may run several statements in one transaction without marking it as a block.
 bool is_client_statement() {
-  return !IsBackgroundWorker && ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
+  return MyBackendType != B_BG_WORKER && ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
          ActivePortal->strategy == PORTAL_ONE_SELECT;
 }
 

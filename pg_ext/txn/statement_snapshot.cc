@@ -71,7 +71,7 @@ const char* client_query() {
 }  // namespace
 
 bool may_read_after(FunctionCallInfo call) {
-  if (IsBackgroundWorker) {
+  if (MyBackendType == B_BG_WORKER) {
     return true;  // it may run more statements in this transaction
   }
   if (ActivePortal == nullptr) {
