@@ -124,16 +124,18 @@ check-majors:
 	    $(MAJOR_TESTS:%=regress/%) || status=1; \
 	done; exit $$status
 
-# Built like a major. The tests of a file may go to different workers, or the matrix would have one.
-ASSERT_TESTS := conformance/test_conformance.py $(addprefix pg/,test_installcheck.py matrix \
+# Built like a major. ASSERTS_EXCEPT: words in the names of tests to leave out.
+ASSERT_TESTS := conformance/test_conformance.py $(addprefix pg/,test_installcheck.py \
   lease/test_takeovers.py txn/test_open_claims.py shard/test_shard_claims.py tools/test_observers.py)
-check-asserts:  ## run the PostgreSQL tests on a server with assertions
+asserts_pytest = $(call pytest,$(1)) -m 'quick or slow' \
+  -k 'not ([sqlite- $(patsubst %,or %,not_upgraded any_superuser $(ASSERTS_EXCEPT)))'
+check-asserts:
 	@scripts/deps asserts
 	@$(QUIETLY) $(CORE_OBJ)
-	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); \
-	$(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g1' pg sql-edition && \
-	$(call pytest,asserts) -m 'quick or slow' -k 'not ([sqlite- or not_upgraded or any_superuser)' \
-	  $(ASSERT_TESTS:%=regress/%)
+	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); status=0; \
+	$(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g1' pg sql-edition || exit; \
+	$(call asserts_pytest,asserts) $(ASSERT_TESTS:%=regress/%) || status=1; \
+	$(call asserts_pytest,matrix) --dist load regress/pg/matrix || status=1; exit $$status
 
 # Without spin, the searches are skipped and the other tests still run.
 check-model:

@@ -40,9 +40,9 @@ def wire(server):
 
 @pytest.fixture(name="small", scope="module")
 def small_server():
-    """Its lock table holds some 3,000 locks."""
+    """Its lock table holds some 3,000 locks. At this level of WAL an append takes one more."""
     with Server(conf={"max_connections": 20, "max_locks_per_transaction": 64,
-                      "max_prepared_transactions": 0}) as server:
+                      "max_prepared_transactions": 0, "wal_level": "logical"}) as server:
         yield server
 
 

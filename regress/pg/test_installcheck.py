@@ -6,7 +6,8 @@ import pytest
 from commands import BUILD, run, succeed
 from pgserver import Server
 
-pytestmark = pytest.mark.expects_in_log("guard_broken", "no privileges were granted", "SET LOCAL can only")
+pytestmark = pytest.mark.expects_in_log("guard_broken", "no privileges were granted",
+                                        "SET LOCAL can only")
 
 HERE = Path(__file__).parent
 INITDB = Server.initdb  # the clusters that conftest.py copies belong to postgres

@@ -82,6 +82,7 @@ class Contender:
         self.database.rows(f"SELECT fence_assert({OWNER})", *self.owner)
         self.database.rows("UPDATE counter SET value = ?", value)
         self.database.rows("INSERT INTO turn VALUES (?, ?)", self.owner[0], value)
+        self.database.rows(f"SELECT fenced_append({OWNER}, ?, ?)", *self.owner, self.owner[0], b"")
         self.reach("with row locks")
         self.renew()
         self.reach("before a renewal commits")

@@ -17,7 +17,8 @@ LEVELS = ["read committed", "repeatable read", "serializable"]
 
 
 def start(level=LEVELS[0], build=None):
-    return Server(build=build, conf={"default_transaction_isolation": level})
+    wal_level = "logical" if level == "repeatable read" else "replica"  # appends take another path
+    return Server(build=build, conf={"default_transaction_isolation": level, "wal_level": wal_level})
 
 
 def check(outcome, seconds):

@@ -18,7 +18,8 @@ ALARMING = re.compile(r"^TRAP: |\] XX000 |^[^\t].*?(?:\b(?:WARNING|PANIC):  "
                       r"|LOG:  .* was terminated by signal (?!9\b))")
 
 # What PostgreSQL itself may say when it is stopped at once, or replays a DROP DATABASE after that.
-AFTER_A_CRASH = ("archive command was", 'could not open directory "base/', "some useless files may be left")
+AFTER_A_CRASH = ("archive command was", 'could not open directory "base/',
+                 "some useless files may be left")
 
 
 class Logs:

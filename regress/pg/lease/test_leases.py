@@ -179,7 +179,8 @@ def test_sessions_agree_on_the_clock_of_a_new_installation(home):
 def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
     with Server() as server:
         library = server.folder / "odd_statx.so"
-        server.output(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).parent / "odd_statx.c"])
+        source = Path(__file__).parent / "odd_statx.c"
+        server.output(["cc", "-shared", "-fPIC", "-o", library, source])
         server.own_variables = {"LD_PRELOAD": str(library)}
         server.restart()
         for change in "renumber", "refuse":

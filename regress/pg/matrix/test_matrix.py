@@ -14,10 +14,8 @@ from scene import wait_until
 LOGICAL = pytest.mark.parametrize("host", ["logical"], indirect=True)
 # Autovacuum would empty the caches of a session whose memory is being measured.
 SETTINGS = {"autovacuum": "off", "jit": "off", "search_path": "public, fence"}
-# PostgreSQL 15 fails assertions of its own here, as it does without Fence: if INSERT ... ON
-# CONFLICT updates a row again after a rollback, and if PL/pgSQL catches an error during COMMIT.
-TRIPS_THE_SERVER = {"exception_handler": ["put text", "trim"],
-                    "deferred_to_commit": ["caught claim"], "in_held_cursor": ["caught claim"]}
+# PostgreSQL 15 fails an assertion of its own if PL/pgSQL catches any error during a COMMIT.
+TRIPS_THE_SERVER = {"deferred_to_commit": ["caught claim"], "in_held_cursor": ["caught claim"]}
 
 
 @pytest.fixture(name="host", scope="module")
