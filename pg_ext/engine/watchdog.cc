@@ -126,8 +126,8 @@ void drop_repeated_wait_line(ErrorData* line) {
   constexpr std::string_view still_waiting = "process %d still waiting for ";
   if (line->message_id != nullptr && get_timeout_active(timer) &&
       strncmp(line->message_id, still_waiting.data(), still_waiting.size()) == 0) {
-    const TimestampTz wait = lock_wait_start(MyProc);
-    if (wait == logged_wait ||
+    const TimestampTz wait = lock_wait_start(MyProc);  // 0: it was granted just now
+    if (wait == 0 || wait == logged_wait ||
         !TimestampDifferenceExceeds(wait, GetCurrentTimestamp(), DeadlockTimeout)) {
       line->output_to_server = false;
       return;

@@ -168,6 +168,7 @@ FENCE_FUNCTION(fence_pg_evict) {
     nap();
     drop_gone(&signalled);
   }
+  watch_other_owners(call);  // one that is still at work may freeze later
   const int left = count_of_superusers(holders);
   if (left > 0) {
     ereport(NOTICE,

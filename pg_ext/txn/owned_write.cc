@@ -38,19 +38,16 @@ Holders find_other_owners(const OwnerCall& call) {
   return others;
 }
 
-// The session that acquired the key watches them too, but it may have disconnected. An owner at a
-// chosen epoch decides by itself, with fence_drain and fence_evict.
-void watch_predecessors(const OwnerCall& call) {
-  const RecordName& name = call.name;
-  const Holders others = find_other_owners(call);
-  if (others.count == 0 || relations().format() == 1) {
-    return;
-  }
-  // Read after the list was made, so that nobody in it is a successor.
-  const StoredRecord record = read_record(name, Reading::glance);
-  if (!record.changing && judge_owner(record.ownership(), call.claimant) == nullptr &&
-      read_lease(name).lease.owner.writer == call.claimant.writer) {
-    watch_earlier_owners(name, others);
+bool has_lease(const OwnerCall& call) {
+  return relations().format() > 1 &&
+         read_lease(call.name).lease.owner.writer == call.claimant.writer;
+}
+
+// The record is read after the list was made, so that nobody in it is a successor.
+void watch_unless_superseded(const OwnerCall& call, const Holders& others) {
+  const StoredRecord record = read_record(call.name, Reading::glance);
+  if (!record.changing && judge_owner(record.ownership(), call.claimant) == nullptr) {
+    watch_earlier_owners(call.name, others);
   }
 }
 
@@ -85,8 +82,17 @@ StoredRecord assert_and_check(const OwnerCall& call, Mode mode) {
   check.mode = mode;
   check.row = record.row;
   check_at_commit_too(call.name, check);
-  watch_predecessors(call);
+  // The session that acquired the key watches them too, but it may have disconnected. An owner at a
+  // chosen epoch decides by itself, with fence_drain and fence_evict.
+  const Holders others = find_other_owners(call);
+  if (others.count > 0 && has_lease(call)) {
+    watch_unless_superseded(call, others);
+  }
   return record;
+}
+
+void watch_other_owners(const OwnerCall& call) {
+  watch_unless_superseded(call, find_other_owners(call));
 }
 
 OwnedWrite::OwnedWrite(FunctionCallInfo call, const OwnerCall& owner) : owner_(owner) {

@@ -26,6 +26,9 @@ NamespaceRule settle_mode(const OwnerCall& call);
 // Asserts the key, and refuses unless the caller owns it. Returns its record.
 StoredRecord assert_and_check(const OwnerCall& call, Mode mode);
 
+// Hands the transactions that have asserted the key for an earlier owner to the watchdog.
+void watch_other_owners(const OwnerCall& call);
+
 class OwnedWrite {
  public:
   // First thing in a write, after its ZF010. call: the one that may be all its transaction

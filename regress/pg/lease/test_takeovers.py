@@ -5,7 +5,7 @@ import time
 import pytest
 from copies import outcome
 from protected import make_table
-from scene import Background, owner, wait_until
+from scene import Background, evict, owner, wait_until
 from wire import SYNC, bind, call, execute, parse
 
 EVICT_AFTER = 0.3
@@ -81,6 +81,14 @@ def test_an_owner_that_freezes_after_the_takeover_is_evicted(scene, server, acqu
 def test_the_acquirer_evicts_it_for_other_sessions_too(scene):
     old = BusyOwner(scene)
     acquire(scene, scene.connect(options=SETTINGS))
+    old.freeze()
+    assert Background(scene.ask, "SELECT 1 FROM pg_advisory_xact_lock(2)").get(10) == 1
+
+
+def test_after_a_claim_fence_evict_does(scene):
+    old, new = BusyOwner(scene), scene.connect(options=SETTINGS)
+    scene.claim(2, by=new)
+    assert evict(scene, 2, by=new) == 0
     old.freeze()
     assert Background(scene.ask, "SELECT 1 FROM pg_advisory_xact_lock(2)").get(10) == 1
 
