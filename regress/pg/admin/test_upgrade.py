@@ -82,7 +82,8 @@ def catalog(server, database):
     of pg_dump shows the members of an extension; the OIDs and counters in it are left out."""
     dump = server.run("pg_dump", "--schema-only", "--binary-upgrade", database)
     noise = (r"--|\\|SET relfrozenxid|WHERE oid = '\d+'"
-             r"|SELECT pg_catalog.(setval|binary_upgrade_(set_next|create_empty))")
+             r"|SELECT pg_catalog.(setval|binary_upgrade_(set_next|create_empty))"
+             r"|.* SET \(pg_attver=")  # only a minor release older than the fixture's prints it
     lines = [line for line in dump.splitlines() if not re.match(noise, line)]
     # The order in which roles were granted a privilege means nothing.
     runs = itertools.groupby(lines, lambda line: line.startswith("GRANT "))

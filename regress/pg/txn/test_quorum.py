@@ -193,8 +193,8 @@ def stop_reading(pair, scene, sql):
     """A client whose session is stuck sending the answer."""
     wire = Wire(pair.primary)
     wire.send(query(sql))
-    wait_until(lambda: scene.ask("SELECT wait_event = 'ClientWrite' OR state = 'idle'"
-                                 " FROM pg_stat_activity WHERE pid = %s", wire.pid))
+    wait_until(lambda: scene.ask("SELECT query = %s AND wait_event_type = 'Client'"
+                                 " FROM pg_stat_activity WHERE pid = %s", sql, wire.pid))
     return wire
 
 

@@ -164,8 +164,8 @@ def test_every_view_and_read_works_in_a_function_of_a_parallel_plan(server, vers
     server.sql("CREATE DATABASE parallel")
     with psycopg.connect(server.dsn(dbname="parallel"), autocommit=True,
                          options="-c search_path=public,fence") as db:
-        db.execute(f"CREATE EXTENSION fence {version}")
-        db.execute("SELECT fence_acquire('n', 'k')")
+        db.execute(f"CREATE EXTENSION fence {version}; SET fence.recall_grace = 60000")
+        db.execute("SELECT fence_acquire('n', 'k', 600000)")
         db.execute("SELECT delegation_grant('n', 'k', %s, 60000, 0)", [owner(1)])
         db.execute("SELECT delegation_recall('n', 'k')")
         db.execute(f"""CREATE FUNCTION count_of(source text, OUT n bigint) STABLE PARALLEL {mark}
