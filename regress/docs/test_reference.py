@@ -161,6 +161,7 @@ def test_sqlite_allows_these_functions_in_the_schema(lite):
 
 @pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize("page", ["admin", "delegation", "lease", "oplog", "protect", "shard"])
+@pytest.mark.expects_in_log("there is (already a|no) transaction in progress")
 def test_these_functions_refuse_a_transaction_block(page, engine, request, tmp_path):
     """Tries each example in a block that is rolled back, and then runs it as it is shown."""
     patterns = names_after("README", "must run outside a transaction block")

@@ -50,6 +50,7 @@ def test_each_call_needs_its_privilege_on_the_namespace(scene):
     assert denied(scene, member) == [*WRITES, "view"]
 
 
+@pytest.mark.expects_in_log("there is already a transaction in progress")
 def test_a_function_in_where_sees_only_the_roles_namespace(scene):
     _, session = scene.writer_role("open")
     holder = scene.connect()

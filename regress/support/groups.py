@@ -45,8 +45,11 @@ GROUPS = {
         "docs/test_guides.py*", "pg/oplog/test_dead_versions.py*",
         "*/test_quorum*.py*",
         "pg/txn/test_large_claims.py*",
-        # The newest release stays quick.
-        "*not_upgraded_0_1_0*", "pg/admin/test_upgrade.py::*[[]0.1.0*",
+        "*::test_payload_of_100_mb", "*::test_views_return_the_rows_of_a_plain_table*",
+        "*::test_every_repeated_call_waits_*", "*depend_on_no_inode*", "pg/tools/test_cron.py*",
+        "pg/lease/test_takeovers.py*", "pg/protect/test_protect_freeze.py*",
+        # The same cases again, on the catalog of a release or on partitioned entries.
+        "*not_upgraded*", "conformance/*[[]partitioned-*", "pg/admin/test_upgrade.py*",
         "conformance/test_arguments.py*", "*::test_an_excluded_file_*",
         "sqlite/oplog/scale_test.cc*", "*::test_it_passes_with_the_settings_*",
         "*/test_homes.py*", "*/test_entry_table.py*", "client/test_client.py*",
