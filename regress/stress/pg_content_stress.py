@@ -84,7 +84,7 @@ class Worker:
                 self.connection.execute("COMMIT")
         except psycopg.Error as error:
             self.write_down("code", error.sqlstate)
-            self.connection.execute("ROLLBACK")
+            self.connection.rollback()
             return True
         end = time.monotonic()
         for call, arguments in chosen:

@@ -122,7 +122,7 @@ class Holder:
                 raise
             self.write_down("refused", name)
             self.write_down("code", code)
-            self.work.execute("ROLLBACK")
+            self.work.rollback()
             return code == "40001"
         self.write_down("kept", name, token, self.me, flushed)
         return True

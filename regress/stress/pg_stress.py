@@ -132,7 +132,7 @@ class Appender:
 
     def recover(self):
         try:
-            self.connection.execute("ROLLBACK")
+            self.connection.rollback()
         except (psycopg.Error, AttributeError):
             self.connection = None
 
