@@ -432,7 +432,7 @@ class Owner {
   async #abort(thrown, committing, appended) {
     const session = this.#session;
     const error = session.convert(thrown);
-    if (!session.sqlite || session.db?.inTransaction) {
+    if (session.sqlite ? session.db?.inTransaction : session.begun) {
       await session.run(SQL.rollback).catch(() => session.close());
     }
     if (error instanceof ConnectionLost) {  // the usual cause is eviction by a successor

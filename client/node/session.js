@@ -78,6 +78,8 @@ class Session {
   /** A pg.Client or a better-sqlite3 Database, or null while there is none. @type {any} */
   db = null;
   sqlite = false;
+  /** PostgreSQL: BEGIN was sent and COMMIT was not. A ROLLBACK after COMMIT would log a warning. */
+  begun = false;
   #connect;
   #ended = false;
   #unconfirmed = false;
@@ -184,6 +186,7 @@ class Session {
     if (!this.db) return Promise.reject(new ConnectionLost('the connection broke'));
     if (this.sqlite) return this.#poll(() => this.runOnSqlite(sql, values), guard);
     this.#unconfirmed = false;
+    if (sql === SQL.begin || sql === SQL.commit) this.begun = sql === SQL.begin;
     return this.db.query({ text: sql.pg, values, types, rowMode: 'array' })
       .then(this.#confirmed, (/** @type {any} */ error) => {
         this.#unconfirmed ||= error.code === '08007';

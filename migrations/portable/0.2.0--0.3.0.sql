@@ -15,7 +15,7 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regp
 CREATE OR REPLACE FUNCTION fence.fence_fingerprint(writer text) RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
 BEGIN
-  PERFORM fence_internal.require(writer COLLATE "C" ~* '^(([0-9a-f]{4}-?){7}[0-9a-f]{4}|[{]([0-9a-f]{4}-?){7}[0-9a-f]{4}[}])$', @bad_writer);
+  PERFORM fence_internal.require(writer COLLATE "C" ~* '^(([0-9a-f]{4}-{0,1}){7}[0-9a-f]{4}|[{]([0-9a-f]{4}-{0,1}){7}[0-9a-f]{4}[}])$', @bad_writer);
   RETURN fence_internal.fingerprint(sha256(uuid_send(writer::uuid)));
 END $$;
 

@@ -7,6 +7,7 @@
 extern "C" {
 #include "access/sysattr.h"
 #include "catalog/namespace.h"
+#include "storage/lmgr.h"
 #include "utils/inval.h"
 #include "utils/rls.h"
 #include "utils/syscache.h"
@@ -192,8 +193,14 @@ const OwnTable* find_own_table(Oid table) {
 }
 
 Relation open_table(const OwnTable& own, LOCKMODE lock) {
-  Relation table = table_open(own.table, lock);
-  relations();  // the lock may have brought news, of the indexes too
+  // The lock may bring news: of the indexes, or that the table was dropped while it was waited for.
+  Oid locked = InvalidOid;
+  while (locked != own.table) {
+    locked = own.table;
+    LockRelationOid(locked, lock);
+    relations();
+  }
+  Relation table = table_open(locked, NoLock);
   if (own.sound != looked_up) {
     const uint64_t before = looked_up;
     const Refusal fault = find_fault(table, own);

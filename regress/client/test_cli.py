@@ -157,6 +157,7 @@ def test_claim_drain_evict(owned, monkeypatch):
 
 
 @BOTH_EDITIONS
+@pytest.mark.expects_in_log("fence terminated process")
 def test_frozen_owner_is_shown_waited_for_and_evicted(owned, monkeypatch):  # pain 51
     owned.rows("BEGIN")
     append(owned, 13, b"late")

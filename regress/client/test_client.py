@@ -46,6 +46,7 @@ def test_behind_a_pooler():  # pains 50, 51
         assert server.sql("SELECT count(*) FROM pg_stat_statements WHERE query ~ '^LISTEN'", "postgres") == "0"
 
 
+@pytest.mark.expects_in_log("fence terminated process")
 def test_on_the_sql_edition_behind_a_pooler():
     tests = ["Logs.Entries*", "Logs.Values", "Logs.RefusedAppend*", "Logs.RefusedTransaction*", "Logs.OneRefusal*",
              "Logs.EachStep*", "Logs.RefusedFinish*", "Owners.Writes*", "Owners.RefusedWrite*", "Network.Evicted*"]
@@ -58,6 +59,7 @@ def test_on_the_sql_edition_behind_a_pooler():
         assert said.returncode == 0 and said.stdout.count(" OK ]") == len(tests), said.stdout
 
 
+@pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_failover_while_the_old_primary_still_answers():  # pain 35
     with Postgresql(variant.built(""), isolated=False) as world:
         world.set_up()

@@ -277,6 +277,7 @@ def test_an_error_escapes_names_and_its_detail_has_them_whole(db: Database) -> N
     assert (detail["code"], detail["namespace"], detail["key"]) == ("ZF005", ODD, "{" + ODD)
 
 
+@pytest.mark.expects_in_log("guard_broken")
 def test_the_server_log_gets_no_control_characters(
         engines: dict[str, Database], capped_server: Server) -> None:
     db, server = engines["postgresql"], capped_server

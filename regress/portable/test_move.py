@@ -146,6 +146,7 @@ def test_a_lease_keeps_what_is_left_of_it(old):
     assert time.monotonic() - began > 2.9
 
 
+@pytest.mark.expects_in_log("wal_level.* is insufficient")
 def test_objects_of_users_are_named_and_not_dropped(old):
     objects = {
         "view public.report": "VIEW report AS TABLE oplog_status",

@@ -148,6 +148,7 @@ def test_nothing_moves_the_check_away_from_the_commit(scene, detour):
 
 @pytest.mark.parametrize("steps", [[f"{NOW}; {NOW}"], [f"DO $$ BEGIN {NOW}; {NOW}; END $$"]],
                          ids=["message", "do_block"])
+@pytest.mark.expects_in_log("fence terminated process")
 def test_two_early_checks_in_one_message_lock_the_key_until_the_session_is_evicted(scene, steps):
     scene.configure(evict_after=100)
     old = scene.connect()

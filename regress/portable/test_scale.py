@@ -99,6 +99,7 @@ def measure(session, numbers, warm_up=WARM_UP):
 
 @pytest.mark.parametrize("when_empty, with_one_key", [("", ""), ("VACUUM", ""), ("", "ANALYZE")],
                          ids=["never vacuumed", "vacuumed when empty", "analyzed with one key"])
+@pytest.mark.expects_in_log("only superuser", "permission denied to (vacuum|analyze)")
 def test_a_call_does_not_grow_with_the_tables(server, when_empty, with_one_key):
     def connect(user):
         return psycopg.connect(server.dsn(user=user, dbname=name), autocommit=True)

@@ -10,6 +10,8 @@ from protected import rows, write
 from scene import Background, evict, owner, wait_until
 from sql_edition import APP, SqlServer
 
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
+
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"
 CLAIM = "SELECT fence.oplog_metadata_upsert({owner})"
@@ -153,6 +155,7 @@ def test_a_claimant_that_keeps_working_is_not_evicted(scene):
 
 @pytest.mark.parametrize("roles, evicts", [("", False), ("pg_signal_backend", False),
                                            ("pg_read_all_stats", False), ("app", True)])
+@pytest.mark.expects_in_log("is not a member of role", "not been granted")
 def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evicts):
     scene.configure(evict_after=100, commit_wait=5000 if evicts else 300)
     scene.claim(1)

@@ -91,7 +91,7 @@ CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LA
 -- It matches what the type uuid accepts, because a parallel query cannot catch an error as writer_hash does.
 CREATE FUNCTION fence.fence_fingerprint(writer text) RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require(writer COLLATE "C" ~* '^(([0-9a-f]{4}-?){7}[0-9a-f]{4}|[{]([0-9a-f]{4}-?){7}[0-9a-f]{4}[}])$', @bad_writer);
+  PERFORM fence_internal.require(writer COLLATE "C" ~* '^(([0-9a-f]{4}-{0,1}){7}[0-9a-f]{4}|[{]([0-9a-f]{4}-{0,1}){7}[0-9a-f]{4}[}])$', @bad_writer);
   RETURN fence_internal.fingerprint(sha256(uuid_send(writer::uuid)));
 END $$;
 

@@ -180,7 +180,8 @@ class Session:
 
     async def roll_back(self) -> None:
         try:
-            if self.db:
+            # After a refused COMMIT there is none, and the server would log a warning.
+            if self.db and (self.sqlite or self.db.info.transaction_status):
                 await self.run("ROLLBACK")
         except Exception:
             await self.close()

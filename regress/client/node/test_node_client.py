@@ -45,6 +45,7 @@ def test_on_postgresql(place, database, server):
 
 
 @pytest.mark.parametrize("engine", ["sql"])
+@pytest.mark.expects_in_log("fence terminated process")
 def test_on_the_sql_edition(place, database, sql_server):
     with Pooler(sql_server, connections=2) as pooler:
         passes(database, {**sql_server.variables(), "PGUSER": APP, "POOLER": str(pooler.folder),

@@ -95,7 +95,7 @@ class PostgresqlSide:
         return answer
 
     def close(self):
-        self.ask_sql("ROLLBACK")  # likewise
+        self.session.connection.rollback()  # likewise
 
 
 class SqlEditionSide(PostgresqlSide):

@@ -4,6 +4,7 @@ import threading
 import psycopg
 import pytest
 from pgserver import Server
+from program import wait_until
 from scene import Background, Scene, code_of
 
 
@@ -45,6 +46,19 @@ def test_table_with_another_column_is_not_touched(scene, table):
     scene.observer.execute("SELECT fence.fence_grant_writer('app', 'n')")
     assert scene.claim(1, by=old) is None
     assert scene.append(1, 6, by=old) == 6
+
+
+@pytest.mark.parametrize("then, code", [("", "ZF012"), ("CREATE EXTENSION fence", None)])
+def test_call_that_waited_for_drop_extension_gets_no_internal_error(scene, then, code):
+    scene.claim(1)
+    caller, dropper = scene.connect(), scene.connect()
+    read = "SELECT count(*) FROM fence.oplog_read('n', 'k')"
+    scene.ask(read, by=caller)
+    dropper.execute("BEGIN; DROP EXTENSION fence CASCADE")
+    call = Background(lambda: scene.ask(read, by=caller) or None)
+    wait_until(lambda: scene.ask("SELECT count(*) FROM pg_locks WHERE NOT granted"))
+    dropper.execute(f"{then}; COMMIT")
+    assert call.get() == code
 
 
 @pytest.mark.parametrize("table, index", [("record", "(lower(key))"), ("entry", "(epoch) WHERE idx > 5"),
