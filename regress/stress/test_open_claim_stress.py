@@ -7,7 +7,7 @@ import variant
 from pgserver import Server
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.expects_in_log("fence terminated process")
+pytestmark = pytest.mark.expects_in_log("fence terminated process", "is not a PostgreSQL")
 
 SECONDS = float(os.environ.get("PG_STRESS_SECONDS", "30"))
 

@@ -45,7 +45,7 @@ def test_nor_when_clients_are_paused_and_killed(tmp_path, level):
 
 
 @pytest.mark.parametrize("level", LEVELS)
-@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.expects_in_log("fence terminated process", "is not a PostgreSQL")
 def test_nor_on_the_sql_edition(tmp_path, level):
     with SqlServer(conf={"default_transaction_isolation": level}) as server:
         outcome = pg_stress.Stress(server, tmp_path, disturbed=True, sql_edition=True).run(SECONDS)
