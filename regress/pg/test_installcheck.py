@@ -9,7 +9,7 @@ from pgserver import Server
 # Each of these is in the expected output, which shows every warning that a session gets.
 pytestmark = pytest.mark.expects_in_log(
     "guard_broken", "no privileges were granted", "SET LOCAL can only", 'parameter .*"fence[.]',
-    "wal_level is insufficient")
+    "wal_level.* is insufficient")
 
 HERE = Path(__file__).parent
 INITDB = Server.initdb  # the clusters that conftest.py copies belong to postgres

@@ -225,6 +225,7 @@ def test_every_function_and_column_of_the_release_is_still_there(shared):
 
 
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
+@pytest.mark.expects_in_log("lacks the fixes")
 def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updated):
     """`make check-majors` names the build and the server of 15; PG_CONFIG is the later one."""
     with Released(version, os.environ.get("FENCE_OLD_BUILD"),

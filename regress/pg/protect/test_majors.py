@@ -45,6 +45,7 @@ def refusal(db, sql):
     return f"{caught.value.sqlstate} {caught.value.diag.message_primary}"
 
 
+@pytest.mark.expects_in_log("guard_broken")
 def test_the_ddl_guard_refuses_a_new_expression(since):
     db = since(17)
     db.execute(GENERATED)
@@ -73,6 +74,7 @@ def test_a_key_that_may_be_null_in_old_rows_cannot_be_protected(since):
     assert refusal(db, "UPDATE t SET k = 1").startswith("ZF005")
 
 
+@pytest.mark.expects_in_log("guard_broken")
 def test_a_key_that_loses_its_valid_constraint_is_refused_or_reported(since):
     db = since(18)
     db.execute(f"CREATE TABLE t(k int NOT NULL); RESET ROLE; {PROTECT};"

@@ -44,6 +44,7 @@ def running(world):
             raise
 
 
+@pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_ownership_survives_and_writers_go_on(failovers):
     plays = itertools.cycle(itertools.product(["local", "on", "off"], failovers.SCENES))
     pauses = []
@@ -64,6 +65,7 @@ def test_ownership_survives_and_writers_go_on(failovers):
         assert max(pauses) <= LONGEST_PAUSE
 
 
+@pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_without_the_check_of_the_policy_scenes_fail(failovers):
     with running(failovers.Patroni(variant.pg_build("quorum"))) as world:
         world.start_with("local")
