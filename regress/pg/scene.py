@@ -163,6 +163,10 @@ class Scene:
     def is_alive(self, pid):
         return self.ask("SELECT count(*) FROM pg_stat_activity WHERE pid = %s", pid) == 1
 
+    def wait_for_exit(self, pid):
+        """A terminated backend releases its locks before it leaves pg_stat_activity."""
+        wait_until(lambda: not self.is_alive(pid))
+
     def waits_for_client(self, pid):
         return self.ask("SELECT count(*) FROM pg_stat_activity WHERE pid = %s AND"
                         " wait_event_type = 'Client'", pid) == 1

@@ -204,7 +204,7 @@ def test_frozen_holder_is_ended_for_who_waits_and_for_nobody_else(scene, lock, f
     assert scene.is_alive(frozen.pid) and lock.is_held_by(1, token)
     granted = lock.grant(2, wait_ms=30_000, by=by)
     assert granted.recovery is True
-    assert not scene.is_alive(frozen.pid)
+    scene.wait_for_exit(frozen.pid)
     lock.write(2, granted.token, "next")
     frozen.thaw()
     assert frozen.ask("COMMIT") in ("57P01", "no connection")

@@ -89,7 +89,7 @@ def test_session_that_has_asserted_nothing_is_not_evicted(scene, zombie):  # P64
     evictor.execute("SET fence.evict_after = '100ms'")
     assert evict(scene, 2, evictor) == 0
     assert waiting.get() is None
-    assert not scene.is_alive(zombie.pid)
+    scene.wait_for_exit(zombie.pid)
     assert rows(scene) == [(1, "new")]
 
 

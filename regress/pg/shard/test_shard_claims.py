@@ -133,7 +133,7 @@ def test_who_asserted_a_lost_shard_and_stopped_is_seen_and_ended(scene, space):
     assert scene.ask(space.claim_sql("a", epoch, writer)) is None
     assert scene.ask("SELECT fence.fence_drain(%s, 'a', %s, %s, 50)", space.name, epoch, writer) is False
     assert scene.ask("SELECT fence.fence_evict(%s, 'a', %s, %s)", space.name, epoch, writer) == 1
-    assert not scene.is_alive(pid)
+    scene.wait_for_exit(pid)
     assert scene.ask("SELECT fence.fence_drain(%s, 'a', %s, %s, 0)", space.name, epoch, writer) is True
     begin_by_shard(space, writer, epoch, "evicts").execute("COMMIT")
 

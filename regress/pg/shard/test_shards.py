@@ -96,7 +96,7 @@ def test_register_that_hangs_is_ended_by_the_next_after_evict_after(scene, serve
     _, answer = space.register("next")
     assert time.monotonic() - begin > 0.9  # fence.evict_after is a second, of which some had passed
     assert answer.shards == {shard: 0 for shard in range(4)}
-    assert not scene.is_alive(frozen.pid)
+    scene.wait_for_exit(frozen.pid)
     assert scene.ask("SELECT count(*) FROM fence.executors WHERE space = %s AND address = 'frozen'", space.name) == 0
     frozen.close()
 
@@ -110,7 +110,7 @@ def test_whatever_moves_shards_ends_a_register_that_hangs(scene, server, call):
     run = {"rebalance": space.rebalance, "release": lambda: space.release(lease, [0, 1]),
            "deregister": lambda: space.deregister(lease)}[call]
     assert run() == {"rebalance": 0, "release": 2, "deregister": True}[call]
-    assert not scene.is_alive(frozen.pid)
+    scene.wait_for_exit(frozen.pid)
     frozen.close()
 
 
@@ -124,7 +124,7 @@ def test_renewal_that_hangs_keeps_no_lease_for_ever(scene, server):
     wait_until(lambda: space.remaining(lease) == 0)
     _, answer = space.register()
     assert answer.shards == {shard: 1 for shard in range(4)}
-    assert not scene.is_alive(frozen.pid)
+    scene.wait_for_exit(frozen.pid)
     frozen.close()
 
 
@@ -135,7 +135,7 @@ def test_replaced_executor_that_hangs_in_a_renewal_is_ended(scene, server):
     suspend(frozen, space.renew_sql(lease))
     _, answer = space.register("same")
     assert answer.shards == {shard: 1 for shard in range(4)}
-    assert not scene.is_alive(frozen.pid)
+    scene.wait_for_exit(frozen.pid)
     assert space.outcome_of_renewal(lease) == "ZF021"
     frozen.close()
 

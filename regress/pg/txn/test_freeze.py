@@ -110,8 +110,8 @@ def test_evict_ends_who_waits_for_its_client(scene, zombie):
         wait_until(lambda pid=pid: scene.waits_for_client(pid))
     evictor.execute("SET fence.evict_after = '150ms'")
     assert evict(scene, 2, evictor) == 2
-    assert not scene.is_alive(zombie.pid)
-    assert not scene.is_alive(own.info.backend_pid)
+    scene.wait_for_exit(zombie.pid)
+    scene.wait_for_exit(own.info.backend_pid)
     zombie.thaw()
     assert zombie.ask("COMMIT") in ("57P01", "no connection")
     assert scene.log() == []

@@ -324,7 +324,7 @@ def test_claim_held_open_is_ended_by_the_next_claim(scene, wire, before):  # M6
     claim = Background(scene.claim, 3, None, claimant)
     assert scene.is_alive(wire.pid)
     assert claim.get() is None
-    assert not scene.is_alive(wire.pid)
+    scene.wait_for_exit(wire.pid)
     assert wire.answers()[-1] == "end"
     assert scene.append(3, 1) == 1
 
