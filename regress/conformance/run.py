@@ -4,7 +4,8 @@
 usage: run.py [--engine NAME] [--update] [--folder DIR] [NAME...]
 
 Each NAME.sql runs on a fresh database. What is printed, every statement followed
-by its result, must equal expected/NAME.out beside it. --update writes those files instead:
+by its result, must equal expected/NAME.out beside it, and the hints of its refusals must be
+those that hints.txt has for it. --update writes those files instead:
 then read the difference line by line, for it is the contract. After each file,
 fence_verify must find no error on an engine that has it.
 
@@ -27,6 +28,7 @@ import pathlib
 import re
 import sys
 
+import hints
 from engines import ENGINES, Done, Refusal, Rows
 from minted import Minted, stand_in
 
@@ -107,13 +109,14 @@ def show_result(result):
     if isinstance(result, Done):
         return ["ok"]
     if isinstance(result, Refusal):
-        return [result.message, f"detail: {show_value(result.detail)}", f"hint: {result.hint}"]
+        return [result.message, f"detail: {show_value(result.detail)}"]
     raise Broken(f"an error that is not Fence's: {result.text}")
 
 
 def transcript(engine, path):
-    """What the file prints on the engine."""
+    """What the file prints on the engine, and the hint of each message in it."""
     lines = []
+    hint_of = {}
     tokens = Tokens()
     minted = Minted(10000)
     with engine.session() as session:
@@ -124,44 +127,54 @@ def transcript(engine, path):
             try:
                 result = minted.answer(session.execute(minted.sql(with_uuids(statement))))
                 lines += map(tokens.name_in, show_result(result))
+                if isinstance(result, Refusal):
+                    hint = tokens.name_in(result.hint)
+                    # hints.txt cannot say which of two equal messages has which hint.
+                    if hint_of.setdefault(tokens.name_in(result.message), hint) != hint:
+                        lines.append(f"hint: {hint}")
             except Broken as broken:
                 raise Broken(f"{broken}\nstatement: {source}") from None
         if engine.verifies:
             found = session.execute("SELECT * FROM fence_verify() WHERE severity = 'error'")
             if found != Rows([]):
                 raise Broken(f"fence_verify finds errors after the file: {found}")
-    return "\n".join(lines) + "\n"
+    return "\n".join(lines) + "\n", hint_of
 
 
-def difference(expected, actual, name):
+def difference(expected, actual, name, path):
     return "".join(difflib.unified_diff(expected.splitlines(True), actual.splitlines(True),
-                                        f"expected/{name}.out", f"{name}.sql, as it ran"))
+                                        name, f"{path.name}, as it ran"))
 
 
-def check_file(engine, path, update):
+def check_file(engine, path, update, folder=HERE):
     """Returns None, or what is wrong with the file's result."""
     expected = path.parent / "expected" / f"{path.stem}.out"
     if not path.exists():
         return f"{path.name} does not exist"
     try:
-        actual = transcript(engine, path)
+        actual, hint_of = transcript(engine, path)
     except Broken as broken:
         return str(broken)
+    known = hints.read(folder)
     if update:
+        hints.write(folder, {**known, path.stem: hint_of})
         expected.write_text(actual, encoding="utf-8")
         return None
     if not expected.exists():
         return f"expected/{expected.name} does not exist"
-    return difference(expected.read_text(encoding="utf-8"), actual, path.stem) or None
+    return (difference(expected.read_text(encoding="utf-8"), actual,
+                       f"expected/{expected.name}", path) +
+            difference(hints.text({path.stem: known.get(path.stem, {})}),
+                       hints.text({path.stem: hint_of}), hints.NAME, path)) or None
 
 
 def find_files(folder, names):
-    """The files to run; all of them, an expected output without its file too, by default."""
+    """The files to run; by default all, and any missing one that still has an output or hints."""
     found = {*folder.rglob("*.sql"),
              *(path.parents[1] / f"{path.stem}.sql" for path in folder.rglob("expected/*.out"))}
     by_name = {path.stem: path for path in found}
     assert len(by_name) == len(found), "two files have the same name"
-    wanted = [name.removesuffix(".sql") for name in names] or sorted(by_name)
+    wanted = [name.removesuffix(".sql") for name in names] or sorted({*by_name, *hints.read(folder)})
     return [by_name.get(name, folder / f"{name}.sql") for name in wanted]
 
 
@@ -179,7 +192,7 @@ def main():
     engine = ENGINES[arguments.engine]()
     cases = []
     for path in find_files(arguments.folder, arguments.names):
-        problem = check_file(engine, path, arguments.update)
+        problem = check_file(engine, path, arguments.update, arguments.folder)
         cases.append(problem)
         print(f"{path.stem}: " + ("ok" if problem is None else f"FAILED\n{problem}"))
     failed = sum(problem is not None for problem in cases)

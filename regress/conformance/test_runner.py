@@ -96,6 +96,22 @@ def test_update_writes_what_then_passes(folder):
     assert run(folder)[0] == 0
 
 
+@pytest.mark.parametrize("old, new", [
+    ("\n  ", " now\n  "),                               # another hint
+    ("  claim: ZF010", "  claim: ZF001"),               # a message without a hint
+    ("UUID\n", "UUID\n  claim: ZF001 stale\n"),         # a message that no longer occurs
+    ("UUID\n", "UUID\n  gone: ZF001 stale\n"),          # a file that no longer exists
+    ("UUID\n", "UUID\nor\n  claim: ZF010 out_of_range: writer is not a valid UUID\n"),
+])
+def test_wrong_hints_fail(folder, old, new):
+    (folder / "claim.sql").write_text("SELECT oplog_metadata_upsert('n', 'k', 4, 'me');\n")
+    assert run(folder, "--update")[0] == 0
+    assert run(folder)[0] == 0
+    (folder / "hints.txt").write_text((folder / "hints.txt").read_text().replace(old, new))
+    status, output = run(folder)
+    assert status == 1 and re.search("hints.txt|gone.sql does not exist", output), output
+
+
 def test_error_of_the_engine_is_never_an_expected_result(folder, engine):
     arguments, environment = engine
     (folder / "claim.sql").write_text("SELECT a FROM nowhere;\n")
@@ -176,6 +192,4 @@ SELECT oplog_metadata_upsert('n', 'k', 4, 'me');
         'detail: {"already_stored": null, "asserted_epoch": null, "asserted_writer": null, '
         '"code": "ZF010", "deleted": null, "key": "k", "namespace": "n", "stored_epoch": null, '
         '"stored_writer": null}',
-        "hint: pass the writer that fence_acquire returned, or a random UUID generated once per "
-        "process start, as text",
     ]
