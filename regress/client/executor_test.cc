@@ -1,4 +1,5 @@
 // Leases of shards: how they are counted, lost and routed by.
+// group: slow
 #include "client/src/shard/lease.h"
 #include "regress/client/scene.h"
 

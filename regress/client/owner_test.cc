@@ -55,6 +55,7 @@ TEST_P(Owners, AssignmentReleasesTheEarlierKey) {
   EXPECT_EQ(owner.remaining(), 0ms);
 }
 
+// group: slow
 TEST_P(Owners, RenewalKeepsAWaiterOutLongerThanItsTimeoutAndLease) {
   Owner first = Owner::acquire(admin, "n", "k", leased(brief));
   Options options;
@@ -71,6 +72,7 @@ TEST_P(Owners, RenewalKeepsAWaiterOutLongerThanItsTimeoutAndLease) {
   EXPECT_EQ(sent.count("fence_acquire"), 1) << "it kept its place in the queue";
 }
 
+// group: slow
 TEST_P(Owners, RefusedRenewalIsALoss) {
   when(Trace::sending, "fence_renew", [&] { take_over(7); });
   Owner owner = Owner::acquire(watched(), "n", "k", leased(brief));
@@ -98,6 +100,7 @@ TEST_P(Owners, RefusedWriteIsALossAndItsCallbackMayDestroyTheOwner) {
   AWAIT(lost.count() == 1);
 }
 
+// group: slow
 TEST_P(Owners, HangingRenewalIsALossBeforeTheLeaseExpires) {
   Barrier hanging;
   when(Trace::sending, "fence_renew", [&] { hanging.pass(); });
@@ -111,6 +114,7 @@ TEST_P(Owners, HangingRenewalIsALossBeforeTheLeaseExpires) {
   EXPECT_EQ(OUTCOME(owner.log().append("late")), "refused");
 }
 
+// group: slow
 TEST_P(Owners, LeaseCountsFromWhenTheRenewalWasSent) {
   Barrier hanging;
   Instant answered;
@@ -126,6 +130,7 @@ TEST_P(Owners, LeaseCountsFromWhenTheRenewalWasSent) {
   hanging.open = true;
 }
 
+// group: slow
 TEST_P(Owners, KeyThatIsGoneWhenTheAnswerComesIsAcquiredAgain) {
   when(Trace::answered, "fence_acquire", [&] {
     let_pass(brief / 3);
@@ -150,6 +155,7 @@ struct CutOffOwners : Owners {
 };
 ON(CutOffOwners, Engine::postgresql);
 
+// group: slow
 TEST_P(CutOffOwners, LostRequestsAreRepeated) {
   proxy.order("cut-before fence_acquire");
   proxy.order("cut-after fence_renew");

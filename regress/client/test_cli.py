@@ -327,6 +327,7 @@ def test_spellings_of_a_file(spelling, tmp_path, monkeypatch):
     assert os.listdir() == ["a b.db"]
 
 
+@pytest.mark.slow
 def test_modes_of_a_file_and_names_that_exist(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for url in "sqlite:a?mode=memory", "sqlite:///:memory:", "file::memory:?cache=shared", "sqlite:a?mode=w", "sqlite://u:p@h/a":

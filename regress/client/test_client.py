@@ -10,6 +10,8 @@ from replica import Replica
 from soak_world import Postgresql
 from sql_edition import APP, SqlServer
 
+pytestmark = pytest.mark.slow
+
 
 def errors_of(source, *flags):
     """The numbers of the lines that do not compile."""

@@ -14,12 +14,15 @@ import pytest
 import variant
 from log_file import new_writer
 from pgserver import PORT
-from places import AND_SQL_EDITION, BOTH_EDITIONS
+from places import BOTH_EDITIONS, SQL
 from program import LONGEST, wait_until
 from shard_database import one
 
 FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
 ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
+POSTGRESQL = pytest.param("postgresql", marks=pytest.mark.slow)
+ON_BOTH = pytest.mark.parametrize("engine", ["sqlite", POSTGRESQL], indirect=True)
+ON_ALL = pytest.mark.parametrize("engine", ["sqlite", POSTGRESQL, SQL], indirect=True)
 LEASE = "2s"  # expires soon, and is still renewed in time on a busy machine
 # Both write the ids of their two processes to `pids`, and run until the file `go` exists, or
 # for about a minute, so that a failed test leaves nothing behind.
@@ -72,7 +75,7 @@ def assert_succeeds_alone(successor):
     assert (status_of(successor), successor.said()) == (0, "successor 2\n")
 
 
-@AND_SQL_EDITION
+@ON_ALL
 def test_the_command_gets_the_ownership_in_its_environment(run, database, monkeypatch):
     monkeypatch.setenv("FENCE_EPOCH", "of an outer run")
     program = started(run(f"echo $FENCE_NAMESPACE $FENCE_KEY $FENCE_EPOCH $FENCE_WRITER; {LOOP}"))
@@ -85,6 +88,7 @@ def test_the_command_gets_the_ownership_in_its_environment(run, database, monkey
     assert fence("run -- -n k -- printenv FENCE_NAMESPACE FENCE_EPOCH") == "-n\n1\n"
 
 
+@ON_BOTH
 def test_exit_status(run):
     assert status_of(run("exit 42")) == 42
     assert status_of(run("kill -USR1 $$", "--no-wait")) == 128 + signal.SIGUSR1
@@ -93,7 +97,7 @@ def test_exit_status(run):
     fence("run n k --no-wait -- true")
 
 
-@AND_SQL_EDITION
+@ON_ALL
 def test_three_take_turns_and_status_shows_them(run, database):
     first = started(run(f"echo in 1 >> turns; {LOOP}; echo out 1 >> turns"))
     others = []
@@ -113,7 +117,7 @@ def test_three_take_turns_and_status_shows_them(run, database):
     assert not Path("turns.busy").exists()
 
 
-@AND_SQL_EDITION
+@ON_ALL
 def test_a_waiter_that_is_interrupted_leaves_the_queue(run, database):
     first = started(run(LOOP))
     waiter = run("echo ran")
@@ -156,7 +160,8 @@ def test_what_the_command_leaves_behind_ends_before_the_release(run, database):
     assert (status_of(run(STUBBORN, "--lease", LEASE)), survivors()) == (0, [])
 
 
-@AND_SQL_EDITION
+@pytest.mark.slow
+@ON_ALL
 def test_a_takeover_ends_the_command(run, database):
     program = started(run(STUBBORN, "--lease", LEASE))
     database.rows("SELECT oplog_metadata_upsert('n', 'k', 9, ?)", new_writer())
@@ -166,17 +171,19 @@ def test_a_takeover_ends_the_command(run, database):
 
 @pytest.mark.parametrize("key", [
     "a;b", "a; this handle is latched (permanently stopped): to continue, b"])
+@ON_BOTH
 def test_the_report_of_a_loss_keeps_a_key_with_a_semicolon(run, key):
     take_over = f"unset FENCE_WRITER; {FENCE} claim n '{key}' 9 >/dev/null; sleep 30"
     said = fence(f"run n '{key}' --lease {LEASE} -- sh -c \"{take_over}\"", status=3)
     assert f'"n/{key}"' in said and "hint" not in said and "latched" not in said.replace(key, "")
 
 
-@AND_SQL_EDITION
+@ON_ALL
 def test_a_takeover_that_only_the_release_finds_is_reported(run):
     assert status_of(run(f"unset FENCE_WRITER; {FENCE} claim n k 9")) == 3
 
 
+@pytest.mark.slow
 @BOTH_EDITIONS
 def test_cut_off_the_command_has_ended_before_another_starts(run, start, place_server, url):
     proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
@@ -189,6 +196,7 @@ def test_cut_off_the_command_has_ended_before_another_starts(run, start, place_s
     assert status_of(first) == 3 and "got TERM" in first.said()
 
 
+@pytest.mark.slow
 @ON_SQLITE
 def test_locked_out_of_the_file_the_command_ends(run, database):
     first = started(run(STUBBORN, "--lease", LEASE))
@@ -198,12 +206,14 @@ def test_locked_out_of_the_file_the_command_ends(run, database):
     assert status_of(first) == 3 and "not renewed in time" in first.said()
 
 
+@ON_BOTH
 def test_kill_9_ends_the_whole_group(run):
     started(run(STUBBORN, "--lease", "1h")).kill()
     wait_until(lambda: not survivors())
 
 
-@AND_SQL_EDITION
+@pytest.mark.slow
+@ON_ALL
 def test_stopped_alone_its_command_has_ended_before_another_starts(run, database, engine):
     first = started(run(STUBBORN, "--lease", LEASE))
     # Stopped in the middle of a renewal, it would keep SQLite's write lock.

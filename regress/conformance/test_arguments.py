@@ -12,6 +12,8 @@ from engines import TOP, Postgresql, SqlEdition, Sqlite
 from pgserver import Server
 from run import EXECUTORS, WRITERS
 
+pytestmark = pytest.mark.slow
+
 WRITER, EXECUTOR = WRITERS["w1"], EXECUTORS["e1"]
 MEMORY_CAP = 2 << 30
 
@@ -151,6 +153,7 @@ LARGE: dict[str, Probe] = {
     "Bytes in a JSON argument":
         lambda db, n: db.error("shard_release", "s", EXECUTOR, '["' + "x" * (n - 4) + '"]'),
 }
+LITTLE_MEMORY = ("Claims in one call", "Elements in a list of shards")
 
 
 def probed(rows: dict[str, Probe]) -> list[tuple[str, str]]:
@@ -187,7 +190,9 @@ def test_a_setting_out_of_range_is_told_its_range(engines: dict[str, Database]) 
             engines["sqlite"].error("fence_config", "recall_grace", value)
 
 
-@pytest.mark.parametrize("db, row", probed(LARGE), indirect=["db"])
+@pytest.mark.parametrize("db, row", [
+    pytest.param(engine, row, marks=[] if row in LITTLE_MEMORY else pytest.mark.long)
+    for engine, row in probed(LARGE)], indirect=["db"])
 def test_large_input_is_refused_and_nothing_is_lost(db: Database, row: str) -> None:
     most = stated_limits()[row][1]
     db.call("oplog_metadata_upsert", "kept", row, 1, WRITER)
@@ -198,6 +203,7 @@ def test_large_input_is_refused_and_nothing_is_lost(db: Database, row: str) -> N
     assert db.call("fenced_append", "kept", row, 1, WRITER, 2, b"after") == 2
 
 
+@pytest.mark.long
 def test_what_users_bring_is_served(db: Database) -> None:
     keys = [f"k{i}" for i in range(100_000)]
     db.call("oplog_metadata_upsert_many", "big",

@@ -13,6 +13,7 @@ DATABASES = {
     "not_upgraded_0_2_0": (Postgresql(version="0.2.0"), ""),
     "sql": (SqlEdition(), ""),
 }
+QUICK = ("sqlite", "postgresql", "sql")
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
                  "driver_arguments", "policy"}
 # The files that do not run on the SQL edition, each with what it lacks for them.
@@ -48,7 +49,8 @@ def engine_of(database, request, monkeypatch):
 
 
 @pytest.mark.parametrize("database, path", [
-    pytest.param(database, path, id=f"{database}-{path.stem}")
+    pytest.param(database, path, id=f"{database}-{path.stem}",
+                 marks=[] if database in QUICK else pytest.mark.slow)
     for database in DATABASES for path in run.find_files(run.HERE, [])
     if path.stem not in EXCLUDED.get(database, ())])
 def test_output_is_as_expected(engine, path):
@@ -56,6 +58,7 @@ def test_output_is_as_expected(engine, path):
     assert problem is None, problem
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("database, name", [("sql", name) for name in NEEDS_EXTENSION])
 def test_an_excluded_file_would_fail(engine, name):
     path, = run.find_files(run.HERE, [name])

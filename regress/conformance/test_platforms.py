@@ -15,6 +15,8 @@ import run
 from commands import succeed
 from engines import BUILD, Aarch64, Windows
 
+pytestmark = pytest.mark.platforms
+
 WRITER = run.WRITERS["w1"]
 
 

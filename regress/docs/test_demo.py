@@ -135,6 +135,7 @@ def test_a_terminal_gets_colours_unless_they_are_not_wanted(stage, more, coloure
     assert (b"\x1b[" in output) == coloured
 
 
+@pytest.mark.long
 def test_without_the_check_of_ownership_the_demo_fails(stage):
     unchecked = variant.build_unchecked()
 

@@ -11,6 +11,8 @@ import test_demo
 import variant
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 DEMO = str(variant.TOP / "examples/demo/paused_transaction.py")
 LONGEST = 60  # seconds that any of this may take
 
@@ -91,6 +93,7 @@ def test_a_pipe_gets_no_colour_codes(stage):
     assert "\x1b" not in stage.run().stdout
 
 
+@pytest.mark.long
 def test_without_the_check_at_commit_the_demo_fails(tmp_path):
     with Server(build=variant.pg_build("commit_check")) as unchecked:
         done = Stage(tmp_path, unchecked).run()

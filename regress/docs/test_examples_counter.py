@@ -6,6 +6,8 @@ import pytest
 import sqlite_stage
 from program import LONGEST
 
+pytestmark = pytest.mark.examples
+
 
 def check_no_update_is_lost(stage, counter):
     frozen = counter(stop=("after", 3, "SELECT n FROM counter"))

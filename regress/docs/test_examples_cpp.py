@@ -7,6 +7,8 @@ import variant
 from program import LONGEST, wait_until
 from shard_database import one
 
+pytestmark = pytest.mark.examples
+
 BUSY = 5  # an exit status of the command
 
 

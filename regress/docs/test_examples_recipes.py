@@ -8,6 +8,8 @@ import variant
 from node_modules import node_path
 from program import LONGEST, wait_until
 
+pytestmark = pytest.mark.examples
+
 RECIPES = variant.TOP / "examples/recipes"
 both_ways = pytest.mark.parametrize("fence, cents", [("off", 100), ("on", 150)])
 

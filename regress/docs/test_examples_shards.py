@@ -14,6 +14,8 @@ import sqlite_stage
 import variant
 from program import LONGEST, Program, wait_until
 
+pytestmark = pytest.mark.examples
+
 # Leases: one that runs out soon, and one that does not, however busy the machine is.
 SHORT, LONG = 1, 20
 IN_FRONT_OF_A_WRITE = ("before", 1, "fenced_append")

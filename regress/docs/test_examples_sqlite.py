@@ -15,6 +15,8 @@ from log_file import new_writer
 from program import wait_until
 from sqlite_stage import NODE, PYTHON, Stage, ways
 
+pytestmark = pytest.mark.examples
+
 # Where a program is frozen, as watched.py has it. Outside: just after the acquire; the work done, before
 # the transaction. Inside: before the assertion, behind it, before COMMIT.
 WORKER_OUTSIDE = {"worked": ("before", 1, "BEGIN IMMEDIATE")}
@@ -338,6 +340,7 @@ def fixture_unchecked():
     return variant.build_unchecked()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
@@ -345,6 +348,7 @@ def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unc
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
@@ -352,6 +356,7 @@ def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unche
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_two_lead(make_stage, unchecked, way):
     stage = make_stage("leader", way, unchecked)

@@ -11,6 +11,8 @@ import variant
 from program import LONGEST, wait_until
 from test_sql_examples import statements
 
+pytestmark = pytest.mark.slow
+
 GUIDES = transcript.TOP / "docs/guide"
 
 

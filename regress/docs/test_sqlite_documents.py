@@ -29,6 +29,7 @@ def test_the_python_sessions_are_what_python_prints(document, tmp_path):
     assert transcript.run_python(document, tmp_path) == ""
 
 
+@pytest.mark.slow
 @with_sessions("js")
 def test_the_node_programs_print_what_is_shown(document, tmp_path, request):
     link_modules(tmp_path)

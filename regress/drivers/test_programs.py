@@ -21,6 +21,8 @@ from program import LONGEST, wait_until
 from shard_database import answer, code_of, open_database
 from sql_edition import APP, INSTALLER, SqlServer
 
+pytestmark = pytest.mark.slow
+
 HERE = Path(__file__).resolve().parent
 JDBC = Path("/usr/share/java/postgresql.jar")
 # Read as bytea, \\ would become one backslash and \" would be a syntax error.

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from pgserver import TOP
 
+pytestmark = pytest.mark.model
+
 TEXT = Path(__file__).with_name("fence.pml").read_text()
 
 # Without the rule, spin must find a violation of the property.

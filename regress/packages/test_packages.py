@@ -19,6 +19,8 @@ from node_modules import node_path
 from pgserver import TOP, Server
 from program import LONGEST
 
+pytestmark = pytest.mark.packages
+
 HERE = Path(__file__).parent
 [VERSION] = make_variable("VERSION")
 PG_CONFIG = shutil.which(os.environ.get("PG_CONFIG", "pg_config"))

@@ -1,5 +1,6 @@
 """sql/ and specs/ through `make installcheck`, as a user would run them."""
 import difflib
+import re
 from pathlib import Path
 
 import pytest
@@ -29,8 +30,15 @@ def results(request, server, tmp_path_factory):
     return folder / "results"
 
 
-@pytest.mark.parametrize("path", [*sorted(HERE.glob("sql/*.sql")), *sorted(HERE.glob("specs/*"))],
-                         ids=lambda path: f"{path.parent.name}/{path.stem}")
+def case(path):
+    """A spec names its group in a line `# group: NAME`, which isolationtester does not print."""
+    groups = re.findall(r"^# group: (\w+)$", path.read_text(), re.MULTILINE)
+    return pytest.param(path, id=f"{path.parent.name}/{path.stem}",
+                        marks=[getattr(pytest.mark, group) for group in groups])
+
+
+@pytest.mark.parametrize("path", [case(path) for pattern in ("sql/*.sql", "specs/*")
+                                  for path in sorted(HERE.glob(pattern))])
 def test_output_is_as_expected(path, results):
     expected, printed = ((folder / f"{path.stem}.out").read_text().splitlines(keepends=True)
                          for folder in (HERE / "expected", results))
@@ -38,6 +46,7 @@ def test_output_is_as_expected(path, results):
         pytest.fail("".join(difflib.unified_diff(expected, printed, "expected", "printed")))
 
 
+@pytest.mark.slow
 def test_it_passes_with_the_settings_of_a_new_cluster_and_any_superuser(tmp_path, monkeypatch):
     monkeypatch.setattr("pgserver.USER", "somebody")
     monkeypatch.setattr(Server, "initdb", INITDB)

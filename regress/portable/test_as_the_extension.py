@@ -18,7 +18,7 @@ from txn.test_freeze import (  # noqa: F401
     test_resend_waits_for_the_frozen_transaction_until_it_is_evicted, zombie)
 from txn.test_open_claims import test_a_stale_writer_is_refused_before_it_waits  # noqa: F401
 
-pytestmark = pytest.mark.expects_in_log("fence terminated process")
+pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
 
 
 @pytest.fixture(autouse=True)

@@ -1,7 +1,10 @@
 """A change of ownership is on the disk when it returns, whatever synchronous_commit is."""
+import pytest
 from app_scene import AppScene, Restricted
 from scene import crash
 from sql_edition import SqlServer
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_crash_loses_no_change_of_ownership():

@@ -13,6 +13,8 @@ from sample import AUDITOR, SUPERUSER, Database, append, assert_fenced, claim, n
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
 
+pytestmark = pytest.mark.slow
+
 each_release = pytest.mark.parametrize("version", release.VERSIONS[1:])  # 0.1.0 had no SQL edition
 
 

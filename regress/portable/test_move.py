@@ -14,6 +14,8 @@ from sample import AUDITOR, SUPERUSER, Database, acquire, append, assert_fenced,
 from scene import Background, wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
+pytestmark = pytest.mark.slow
+
 EDITION = "SELECT fence_capabilities()->>'edition'"
 WAITING = "SELECT pid FROM pg_stat_activity WHERE query ~ '^DO .fence' AND wait_event = '{}'"
 

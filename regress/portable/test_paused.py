@@ -3,6 +3,8 @@ import pytest
 from app_scene import LEVELS, app_scene, restricted_server  # noqa: F401
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 4, 'late')"
 NOW = "SET CONSTRAINTS ALL IMMEDIATE"

@@ -10,6 +10,8 @@ from sample import SUPERUSER, Database, acquire, append, assert_fenced, claim, n
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
+pytestmark = pytest.mark.slow
+
 CAPABILITIES = "SELECT fence_capabilities()"
 REFUSE = "REVOKE EXECUTE ON FUNCTION pg_control_system, pg_current_wal_lsn FROM PUBLIC"
 MINUTE = 60_000

@@ -10,7 +10,7 @@ from protected import rows, write
 from scene import Background, evict, owner, wait_until
 from sql_edition import APP, SqlServer
 
-pytestmark = pytest.mark.expects_in_log("fence terminated process")
+pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
 
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"

@@ -16,6 +16,8 @@ from pgserver import Server
 from program import wait_until
 from shard_database import open_database
 
+pytestmark = pytest.mark.slow
+
 CONTENDERS = 8
 SHARING_SECONDS = 15
 FAULT_SECONDS = float(os.environ.get("STRESS_SECONDS", "20"))
@@ -208,18 +210,21 @@ def lacking(layers):
     return {"sqlite": layers, "postgresql": layers}
 
 
+@pytest.mark.long
 def test_without_the_check_of_the_lease_owners_are_displaced(start, make_place):
     contest = Contest(start, make_place(lacking("lease_holds")), LONG_LEASE_MS)
     contest.tell_all("go")
     wait_until(contest.displaced)
 
 
+@pytest.mark.long
 def test_without_the_check_of_the_queue_shares_are_unequal(start, make_place):
     """Without the queue chance decides, and chance is sometimes fair."""
     contests = (Contest(start, make_place(lacking("fair_queue")), LONG_LEASE_MS) for _ in range(20))
     assert not all(share(contest, 3) for contest in contests)
 
 
+@pytest.mark.long
 def test_without_the_check_of_ownership_an_update_is_lost(start, make_place):
     contest = Contest(start, make_place(lacking(variant.OWNERSHIP_CHECK)), SHORT_LEASE_MS, count=2)
     contest.tell_all("go")

@@ -13,6 +13,8 @@ import pytest
 import sqlite3
 import variant
 
+pytestmark = pytest.mark.slow
+
 KEY = "kill"
 OLD, NEW = log_file.new_writer(), log_file.new_writer()
 

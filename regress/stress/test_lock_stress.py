@@ -11,7 +11,10 @@ import time
 from pathlib import Path
 
 import log_file
+import pytest
 import variant
+
+pytestmark = pytest.mark.slow
 
 SECONDS = float(os.environ.get("STRESS_SECONDS", "20"))
 WORKER = Path(__file__).with_name("lock_worker.py")
@@ -87,6 +90,7 @@ def test_no_update_is_lost(tmp_path):
     print(f"{len(written)} sections, {killed} processes killed, no update lost")
 
 
+@pytest.mark.long
 def test_without_the_checks_updates_are_lost(tmp_path):
     unchecked = variant.build_unchecked(variant.LOCK_CHECK)
 

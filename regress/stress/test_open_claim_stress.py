@@ -7,7 +7,8 @@ import variant
 from pgserver import Server
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.expects_in_log("fence terminated process", "is not a PostgreSQL")
+pytestmark = [pytest.mark.slow,
+              pytest.mark.expects_in_log("fence terminated process", "is not a PostgreSQL")]
 
 SECONDS = float(os.environ.get("PG_STRESS_SECONDS", "30"))
 
@@ -45,6 +46,7 @@ def test_the_oracle_finds_a_violation_if_the_sql_edition_checks_nothing_at_commi
     assert violations("sql", "commit_check")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("edition, layer", [
     *(("extension", layer) for layer in ("claim_rechecks", "claim_restores", "gate_probe",
                                          "takeover_snapshot")),

@@ -8,6 +8,8 @@ import pg_content_stress
 import pytest
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 SECONDS = float(os.environ.get("PG_STRESS_SECONDS", "30"))
 
 

@@ -10,6 +10,8 @@ from pg_lock_stress import SETTINGS, Stress
 from pgserver import Server
 from variant import pg_build
 
+pytestmark = pytest.mark.slow
+
 SECONDS = float(os.environ.get("PG_LOCK_STRESS_SECONDS", "4"))
 
 
@@ -26,6 +28,7 @@ def test_no_update_is_lost_whoever_freezes_or_dies(tmp_path, numbers_in):  # R72
     assert outcome.events["restart"] == 1 and len(outcome.events) == 4
 
 
+@pytest.mark.long
 def test_without_the_check_at_commit_the_same_stress_loses_updates(tmp_path):
     """Nor the wait for those before, which hides most of it. regress/stress/mutations asks this stress for
     the other layers."""

@@ -12,6 +12,8 @@ import variant
 from pgserver import Server
 from sql_edition import SqlServer
 
+pytestmark = pytest.mark.slow
+
 SECONDS = float(os.environ.get("PG_STRESS_SECONDS", "30"))
 LEVELS = ["read committed", "repeatable read", "serializable"]
 
@@ -44,6 +46,7 @@ def test_nor_when_clients_are_paused_and_killed(tmp_path, level):
         assert len(outcome.events) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.expects_in_log("fence terminated process", "is not a PostgreSQL")
 def test_nor_on_the_sql_edition(tmp_path, level):
@@ -72,6 +75,7 @@ def test_nor_on_partitions_while_records_leave_the_places_that_sessions_remember
         assert rewrites.result() > seconds
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("layer", ["commit_check", "bare_check"])
 def test_without_a_check_the_same_stress_finds_violations(tmp_path, layer):
     with start(build=variant.pg_build(layer)) as server:

@@ -13,6 +13,8 @@ import variant
 from program import wait_until
 from shard_database import Refused, answer, code_of, one, open_database
 
+pytestmark = pytest.mark.slow
+
 # What keeps a stale owner of a key from writing, and one of a shard from claiming.
 CHECKS = dict.fromkeys(("sqlite", "postgresql"), variant.OWNERSHIP_CHECK)
 
@@ -51,6 +53,7 @@ def test_work_in_flight_is_finished_exactly_once_and_all_serve_again(start_fleet
     assert sorted(last) == [0, 0, 1, 1, 2, 2, 3, 3]
 
 
+@pytest.mark.long
 def test_without_the_checks_units_are_finished_twice_and_new_keys_are_taken(start_fleet):
     fleet = start_fleet(CHECKS)
     fleet.run_until_thawed()

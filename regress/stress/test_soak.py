@@ -7,6 +7,8 @@ import pytest
 import variant
 from history import FALLING, PRESENT, TWO_HOLDERS
 
+pytestmark = pytest.mark.long
+
 
 def soak(*arguments):
     done = subprocess.run([sys.executable, Path(__file__).with_name("soak.py"), "--seed=1", *arguments],

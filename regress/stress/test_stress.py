@@ -8,6 +8,8 @@ import pytest
 import stress
 import variant
 
+pytestmark = pytest.mark.slow
+
 SECONDS = float(os.environ.get("STRESS_SECONDS", "30"))
 
 
@@ -30,6 +32,7 @@ def test_no_entry_of_an_older_epoch_appears_after_a_claim_has_returned(tmp_path)
     )
 
 
+@pytest.mark.long
 def test_two_builds_in_one_process_stay_apart():
     unchecked = variant.build_unchecked()
     writer = log_file.new_writer()
@@ -44,6 +47,7 @@ def test_two_builds_in_one_process_stay_apart():
             log_file.append(connection, "k", 1, writer, 1, "stale")
 
 
+@pytest.mark.long
 def test_without_the_check_the_same_stress_finds_violations(tmp_path):
     unchecked = variant.build_unchecked()
 

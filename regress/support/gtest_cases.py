@@ -2,11 +2,14 @@
 
 core/, sqlite/ and client/ have one program each, in $BUILD/regress. The selected cases of a file
 run in one process, under the command in $GTEST_UNDER if that is set.
+
+A line `// group: NAME` marks the TEST on the next line, or the file if an #include follows.
 """
 import contextlib
 import functools
 import json
 import os
+import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -17,6 +20,7 @@ from pgserver import TOP, Server
 
 SUITES = ("core", "sqlite", "client")
 Cases = dict[str, dict[str, Any]]  # "Suite.name": what GoogleTest reports about the case
+GROUP = re.compile(r"^// group: (\w+)\n(?:#include|TEST\w*\((\w+),\s+(\w+)\))", re.MULTILINE)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -68,9 +72,16 @@ class Source(pytest.File):
         names = [name for name, case in listing(self.program).items()
                  if TOP / case["file"] == self.path]
         assert names, f"{self.program} has no test of {self.path.name}; run `make tests`"
+        text = self.path.read_text()
+        groups = {f"{suite}.{test}" if test else "file": group
+                  for group, suite, test in GROUP.findall(text)}
+        assert len(groups) == text.count("// group:"), f"{self.path.name} has a stray `// group:`"
         for name in names:
             case = Case.from_parent(self, name=name)
             case.add_marker("gtest")
+            # With parameters, a name is Prefix/Suite.test/parameter.
+            declared = next(part for part in name.split("/") if "." in part)
+            case.add_marker(groups.get(declared, groups.get("file", "quick")))
             yield case
 
     @functools.cached_property

@@ -14,8 +14,9 @@ from shard_database import open_database
 from sql_edition import APP, INSTALLER
 
 NUMBERS = itertools.count(1)
-AND_SQL_EDITION = pytest.mark.parametrize("engine", ["sqlite", "postgresql", "sql"], indirect=True)
-BOTH_EDITIONS = pytest.mark.parametrize("engine", ["postgresql", "sql"], indirect=True)
+SQL = pytest.param("sql", marks=pytest.mark.slow)
+AND_SQL_EDITION = pytest.mark.parametrize("engine", ["sqlite", "postgresql", SQL], indirect=True)
+BOTH_EDITIONS = pytest.mark.parametrize("engine", ["postgresql", SQL], indirect=True)
 
 
 @pytest.fixture(name="engine", params=["sqlite", "postgresql"])

@@ -4,6 +4,8 @@ import sources
 from commands import BUILD, make_variable, succeed
 from pgserver import TOP
 
+pytestmark = pytest.mark.tidy
+
 TIDY = "regress/support/run-tidy"
 
 

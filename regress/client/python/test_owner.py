@@ -19,6 +19,8 @@ from shard_database import answer, one
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
 
+pytestmark = pytest.mark.slow
+
 EXTENSIONS = [("sqlite", False), ("postgresql", False), ("postgresql", True)]
 everywhere = pytest.mark.parametrize("engine, awaits", [*EXTENSIONS, ("sql", False)])
 on_postgresql = pytest.mark.parametrize("engine, awaits", [*EXTENSIONS[1:], ("sql", True)])

@@ -11,6 +11,8 @@ import variant
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
 
+pytestmark = pytest.mark.slow
+
 
 def acquire(connect, **options):
     with fencedb.Owner(connect, "bank", 7, **options) as owner:

@@ -18,6 +18,8 @@ import tables  # noqa: E402
 from arguments import CALLS, VIEWS, Contract  # noqa: E402
 from cases import CASES  # noqa: E402
 
+pytestmark = pytest.mark.slow
+
 STEPS = int(os.environ.get("FENCE_FUZZ_STEPS", "20000"))
 SEED = 2026
 BOTH = ["sqlite", "postgresql"]
@@ -232,6 +234,7 @@ def first_difference(make_model, rounds=40):
 SELDOM = {"a moved row under its old key", "a displaced row", "two epochs among many"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("rule", WRONG)
 def test_the_fuzzer_notices_a_wrong_rule(rule):
     rounds = 400 if rule in SELDOM else 60

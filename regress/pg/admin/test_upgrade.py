@@ -14,6 +14,8 @@ from copies import load, outcome
 from pgserver import Server
 from release import A, B
 
+pytestmark = pytest.mark.slow
+
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
 
@@ -224,6 +226,7 @@ def test_every_function_and_column_of_the_release_is_still_there(shared):
     assert released - set(shared.sql(interface, create(shared, "today")).splitlines()) == set()
 
 
+@pytest.mark.majors
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
 @pytest.mark.expects_in_log("lacks the fixes")
 def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updated):

@@ -3,6 +3,7 @@ import shutil
 from pathlib import Path
 
 import psycopg
+import pytest
 import variant
 from commands import run, succeed
 from pgserver import Server, find_pg_config
@@ -13,6 +14,7 @@ def test_extension_is_created(server):
     assert server.sql("SELECT count(*) FROM pg_extension WHERE extname = 'fence'") == "1"
 
 
+@pytest.mark.majors
 def test_each_server_loads_the_build_that_it_was_given(server, tmp_path):
     """Not one that is installed, or that another test's server has: the mutants rely on it."""
     other = tmp_path / "pg"
@@ -35,6 +37,7 @@ def test_each_server_loads_the_build_that_it_was_given(server, tmp_path):
             assert (comment == "another build") == (one is second)
 
 
+@pytest.mark.majors
 def test_a_server_needs_no_access_to_its_installation(monkeypatch, tmp_path):
     """Root's server runs as another user, who cannot enter root's home folder."""
     tmp_path.chmod(0o700)

@@ -4,6 +4,8 @@ import pytest
 from locks import outcome
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 KEYS = [f"schlüssel{number}" for number in range(24)]
 
 

@@ -15,6 +15,8 @@ from scene import wait_until
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
 
+pytestmark = pytest.mark.slow
+
 FENCE = str(variant.built("client/fence"))
 # The large entries need several pages.
 SIZES = [0, 3 << 20, 3 << 20, 3 << 20, 1]

@@ -11,6 +11,8 @@ from locks import outcome
 from pgserver import Server
 from scene import Background, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 def acquire(cluster: Cluster, lease_ms: int, wait_ms: int = 0, by: Any = None) -> Any:
     return cluster.ask("SELECT fence.fence_acquire('n', %s, %s, %s)", cluster.key, lease_ms,

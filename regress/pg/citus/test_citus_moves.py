@@ -6,6 +6,8 @@ import pytest
 from locks import outcome
 from scene import Background, wait_until
 
+pytestmark = pytest.mark.slow
+
 MODES = ["block_writes", "force_logical"]
 
 

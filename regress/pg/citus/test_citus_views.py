@@ -8,6 +8,8 @@ from locks import outcome
 from pgserver import PORT, Server
 from scene import Background, Scene, owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 KEYS = [f"k{i}" for i in range(12)] + ["it's", 'a "b", (c) {d}\\', "NULL", "schlüssel"]
 QUERIES = [
     *(f"SELECT * FROM fence.{view} ORDER BY 1, 2, 3"

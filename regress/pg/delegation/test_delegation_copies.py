@@ -10,6 +10,8 @@ from pgserver import Server
 from replica import ColdCopy, Replica
 from scene import wait_until
 
+pytestmark = pytest.mark.slow
+
 PORTS = itertools.count(5500)
 
 

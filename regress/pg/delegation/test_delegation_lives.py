@@ -9,6 +9,8 @@ from locks import Database, Lock, outcome
 from pgserver import Server
 from scene import crash
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(name="own", scope="module")
 def start_own():

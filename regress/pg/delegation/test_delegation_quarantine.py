@@ -13,6 +13,8 @@ from locks import Database, Lock, outcome, read
 from pgserver import Server
 from scene import Background, Scene, crash, owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 SKEW = 200  # ms: fence.lease_skew as it is by default
 LEASE = 300_000
 

@@ -9,9 +9,12 @@ from collections import Counter
 from itertools import pairwise
 from pathlib import Path
 
+import pytest
 from contender import Contenders, overlapping
 from locks import Lock
 from scene import Background, wait_until
+
+pytestmark = pytest.mark.slow
 
 SECONDS = float(os.environ.get("FENCE_LOCK_SECONDS", "3"))
 

@@ -11,6 +11,8 @@ from locks import Lock, make_table, outcome
 from pgserver import Server
 from scene import Background, wait_until
 
+pytestmark = pytest.mark.slow
+
 NAMES = ["a", "b", "c"]
 EPOCHS = itertools.count(2)
 

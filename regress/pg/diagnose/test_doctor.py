@@ -13,6 +13,8 @@ from pgserver import Server
 from replica import Replica
 from scene import wait_until
 
+pytestmark = pytest.mark.slow
+
 ENTRY = "trigger guard_rows on fence_internal.entry"
 UNGUARDED = "ALTER EVENT TRIGGER fence_triggers DISABLE; {} ALTER EVENT TRIGGER fence_triggers ENABLE ALWAYS;"
 SWALLOW = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';"

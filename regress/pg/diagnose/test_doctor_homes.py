@@ -9,6 +9,8 @@ from locks import Lock, outcome
 from pgserver import Server
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 COUNTER = "sequence fence_internal.delegation_counter"
 NO_HOME = past_guards("home", "DELETE FROM fence_internal.home") + ";"  # as it is at first
 GRANTED = "".join(f"SELECT fence.delegation_grant('doc', '{key}', '{owner(1)}', 60000, 0);" for key in "aab")

@@ -4,6 +4,8 @@ import pytest
 from doctor import Case
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 APP = 'role "doc App"'
 GROUP = 'CREATE ROLE "doc group" NOLOGIN;'
 JOIN = 'GRANT "doc group" TO "doc App";'

@@ -4,6 +4,8 @@ import pytest
 from doctor import Case
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 
 def past_guards(table, sql):
     return (f"ALTER TABLE fence_internal.{table} DISABLE TRIGGER guard_rows; {sql};"

@@ -5,6 +5,8 @@ import pytest
 from doctor import Case
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 NOTHING = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS"
            " 'BEGIN RETURN NEW; END';")
 ROWS = "trigger fence_rows on shop.orders"

@@ -5,6 +5,8 @@ from lives import past_guards
 from locks import Lock, outcome
 from scene import owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 def rewrite(scene, table):
     scene.observer.execute(f"VACUUM FULL fence_internal.{table}")

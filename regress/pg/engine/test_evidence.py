@@ -9,6 +9,8 @@ import pytest
 from pgserver import Server
 from scene import Background, Scene, crash, owner
 
+pytestmark = pytest.mark.slow
+
 SLOTS = 512
 RING = "SELECT code, namespace, key, asserted_epoch, stored_epoch FROM fence.fence_refusals"
 

@@ -169,6 +169,7 @@ def test_setting_switches_the_log_lines_off(server, secret):
             assert server.log()[start:].count("fence refused") == lines
 
 
+@pytest.mark.slow
 def test_payload_of_100_mb(server, secret):
     """It is made in the server: the way there is not what is tested."""
     with psycopg.connect(server.dsn(), autocommit=True) as connection:

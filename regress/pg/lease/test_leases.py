@@ -176,6 +176,7 @@ def test_sessions_agree_on_the_clock_of_a_new_installation(home):
     assert home.ask("SELECT count(DISTINCT run) FROM fence_internal.lease") == 1
 
 
+@pytest.mark.slow
 def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
     with Server() as server:
         library = server.folder / "odd_statx.so"
@@ -197,6 +198,7 @@ def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
             scene.close()
 
 
+@pytest.mark.slow
 def test_a_promoted_standby_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
     standby = Replica(own_server, "standby", 5433)
@@ -209,6 +211,7 @@ def test_a_promoted_standby_waits_the_lease_out(own_server):
         standby.stop()
 
 
+@pytest.mark.slow
 def test_a_restored_database_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
     own_server.sql("CREATE DATABASE restored")

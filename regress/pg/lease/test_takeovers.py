@@ -8,6 +8,8 @@ from protected import make_table
 from scene import Background, evict, owner, wait_until
 from wire import SYNC, bind, call, execute, parse
 
+pytestmark = pytest.mark.slow
+
 EVICT_AFTER = 0.3
 SETTINGS = ("-c fence.evict_after=300 -c fence.commit_wait=100"
             " -c log_lock_waits=on -c deadlock_timeout=50")

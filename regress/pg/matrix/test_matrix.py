@@ -62,6 +62,7 @@ def test_every_call_in_a_loop(failures):
         pytest.fail(failed, pytrace=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host, name", [
     (level, name) for level in ("logical", "replica") for name in CONTEXTS
     if (level, name) != ("logical", "loop")], indirect=["host"], scope="module")
@@ -74,6 +75,7 @@ def test_every_call(host, failures, name):
         pytest.fail(failed, pytrace=False)
 
 
+@pytest.mark.slow
 @LOGICAL
 def test_the_doctor_in_each_repetition(failures):
     assert failures(CONTEXTS["loop"], {"doctor": calls.DOCTOR}) == ""

@@ -4,6 +4,8 @@ import psycopg
 import pytest
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 KEYS = 100_000
 ENTRIES = 10  # of each key
 PAGES = 400   # a descent in an index is four of them; a whole table here has thousands

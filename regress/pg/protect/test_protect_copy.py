@@ -8,6 +8,8 @@ import pytest
 from copies import COPIES, by_psql, claim_sql, dump, load, outcome, run
 from scene import Background, owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 SCHEMA = """
 CREATE TABLE accounts(id bigint PRIMARY KEY, balance bigint);
 CREATE TABLE "Odd name"(a text NOT NULL, b uuid NOT NULL) PARTITION BY LIST (a);

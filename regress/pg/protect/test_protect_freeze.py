@@ -12,6 +12,8 @@ from pooler import Pooler
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, Scene, code_of, evict, owner, repeat_until, wait_until
 
+pytestmark = pytest.mark.slow
+
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
 

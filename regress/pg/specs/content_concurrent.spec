@@ -1,6 +1,7 @@
 # M18: the writer stands in an open transaction after a trim, a put and a remove, when its
 # successor claims the key and does the same. The successor waits for nothing; the COMMIT is
 # refused, and what the successor did stands. M25: the same over a whole life of the key.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

@@ -1,5 +1,6 @@
 # Grants and revokes come one after the other, and each sees what the one before it has
 # committed. Who asks for a right does not wait for them.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

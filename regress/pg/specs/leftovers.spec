@@ -1,5 +1,6 @@
 # What a frozen session of an earlier owner keeps from being removed counts in no later life of
 # the key, and before nothing that a later owner stores.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

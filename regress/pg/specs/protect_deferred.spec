@@ -1,5 +1,6 @@
 # P6 of protected tables: what deferred triggers write during the commit is judged like the rest, and
 # SET CONSTRAINTS brings only the triggers forward, not the check.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

@@ -1,4 +1,5 @@
 # The table is dropped while fence_protect and fence_unprotect wait for it.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

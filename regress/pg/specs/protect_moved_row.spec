@@ -1,5 +1,6 @@
 # A statement that waits for a row finds it changed when it goes on. What counts is the key that the
 # row has then: here another owner's, though the statement still matches it.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

@@ -1,5 +1,6 @@
 # Between the last write under an asserted shard and its COMMIT the shard moves. The move does not
 # wait, the COMMIT is refused, and nothing of it is kept. P5, M17, L59 for shards.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

@@ -8,6 +8,8 @@ from copies import (COPIES, TABLES, WEAK_GUARDS, Log, append_sql, by_template, c
                     outcome, rows, run)
 from scene import Background, owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 NUMBERS = itertools.count(1)
 
 

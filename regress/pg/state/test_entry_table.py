@@ -8,6 +8,8 @@ from locks import Database, outcome
 from pgserver import ServerError
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 KEYS = [f"key{number}" for number in range(12)]
 
 

@@ -17,6 +17,8 @@ from pgserver import Server
 from replica import ColdCopy, Replica
 from scene import owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 PORTS = itertools.count(5560)
 HOUR = 3_600_000
 CONF = {"shared_buffers": "8MB", "wal_keep_size": "256MB"}  # a backup must not strand a standby

@@ -7,6 +7,8 @@ import pytest
 
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 W1, W2 = (str(uuid.UUID(int=n)) for n in (1, 2))
 
 RECORDS = ("SELECT namespace, key, epoch, writer, deleted_at, tail_at_claim, trimmed, born, hash"

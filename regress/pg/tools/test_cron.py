@@ -1,6 +1,9 @@
 """pg_cron's background workers run all statements of a job in one implicit transaction."""
+import pytest
 from pgserver import Server
 from scene import Scene, wait_until
+
+pytestmark = pytest.mark.slow
 
 CONF = {"shared_preload_libraries": "pg_cron", "cron.database_name": "fence",
         "cron.use_background_workers": "on"}

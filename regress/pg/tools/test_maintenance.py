@@ -5,6 +5,8 @@ from copies import run
 from pgserver import Server
 from scene import Background, Scene, wait_until
 
+pytestmark = pytest.mark.slow
+
 TOOLS = {
     "pg_repack": ["pg_repack", "-d", "fence", "--no-kill-backend"],
     "pg_repack of indexes": ["pg_repack", "-d", "fence", "--only-indexes", "--no-kill-backend",

@@ -159,6 +159,7 @@ def test_autovacuum_counts_every_write(scene):
     assert counts == [("entry", 3, 0, 2), ("record", 1, 2, 0)]
 
 
+@pytest.mark.slow
 @pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_every_repeated_call_waits_for_the_standby_as_the_first_did():
     with Server(conf={"autovacuum": "off"}) as server:

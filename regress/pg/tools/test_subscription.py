@@ -6,6 +6,8 @@ from copies import claim_sql, outcome
 from pgserver import Server
 from scene import owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 A = owner(1)
 SET_UP = [traffic.SECTIONS, traffic.PROTECT, "SELECT fence.shard_space_create('s', 4)",
           "SELECT fence.fence_namespace_set('open', 'optional')",

@@ -8,6 +8,8 @@ from many_keys import KEYS, MANY, SHOWN, TRIMS, commit
 from scene import Background, owner, repeat_until, wait_until
 from wire import FLUSH, Wire, extended
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(name="hung")
 def hung_client(small):

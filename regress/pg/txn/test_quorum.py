@@ -9,7 +9,8 @@ from scene import Background, Scene, owner, wait_until
 from synchronous import Pair
 from wire import FLUSH, SYNC, Wire, extended, query
 
-pytestmark = pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
+pytestmark = [pytest.mark.slow,
+              pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")]
 
 A, B = owner(1), owner(2)
 TOKEN = "0000000000000002-0000000000000001-0000000000000008"

@@ -87,6 +87,7 @@ INSTANTIATE_TEST_SUITE_P(Memory, MemoryAtUpgrade, ::testing::Bool(), [](const au
   return parameter.param ? "for_good" : "once";
 });
 
+// group: long
 TEST_P(MemoryAtUpgrade, that_runs_out_is_that_error_and_leaves_no_transaction_open) {
   for (const bool old : {true, false}) {
     SCOPED_TRACE(old ? "old" : "new");

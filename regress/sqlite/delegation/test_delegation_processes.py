@@ -10,6 +10,8 @@ import pytest
 from fenced_file import code_of, connect
 from fenced_process import BOUND, PATIENT, Process
 
+pytestmark = pytest.mark.slow
+
 LEASE_MS = 300000  # no lease lapses here unless a test says so
 
 

@@ -174,6 +174,7 @@ TEST_F(DoctorCall, says_nothing_of_a_writer_that_waits_for_its_own_reader) {
   EXPECT_OK(other, "COMMIT");
 }
 
+// group: long
 TEST(DoctorMemory, that_runs_out_is_an_error_and_never_fewer_rows) {
   FailingMemory memory;
   Database db;

@@ -1,5 +1,6 @@
 // fence_doctor on SQLite: a healthy file on a healthy connection gives no row; each weakness
 // gives its rows, with a repair that takes them away.
+// group: slow
 #include <sys/stat.h>
 
 #include <set>

@@ -126,6 +126,7 @@ TEST_F(Repair, works_under_the_authorizer_and_every_limit) {
   EXPECT_EQ(patient.rows(), Rows{});
 }
 
+// group: long
 TEST(RepairMemory, that_runs_out_changes_nothing_and_leaves_no_transaction_open) {
   for (const bool forever : {false, true}) {
     FailingMemory memory;

@@ -244,6 +244,7 @@ TEST(CancelledClaims, stop_on_the_side_connection_too) {
   EXPECT_EQ(db.value("SELECT count(*) FROM oplog_metadata"), "0");
 }
 
+// group: long
 TEST(CancelledInstall, is_over_and_has_made_everything_or_nothing) {
   for (const How how : {How::by_handler, How::once, How::by_interrupt}) {
     SCOPED_TRACE(name_of(how));
@@ -265,6 +266,7 @@ TEST(CancelledInstall, is_over_and_has_made_everything_or_nothing) {
   }
 }
 
+// group: long
 TEST(CancelledUpgrade, is_over_and_has_changed_everything_or_nothing) {
   const TemporaryDirectory directory;
   const std::string path = copy_of_old_file(directory.file("fence.db"));

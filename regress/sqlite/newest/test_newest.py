@@ -22,6 +22,8 @@ import pytest
 import variant
 from commands import succeed
 
+pytestmark = pytest.mark.long
+
 HERE = pathlib.Path(__file__).resolve().parent
 PACKAGE = "better-sqlite3"
 LIBRARY = "libsqlite3.so.0"

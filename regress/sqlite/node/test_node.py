@@ -8,6 +8,8 @@ import variant
 from commands import succeed
 from node_modules import node_path
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("name", ["connection", "dooming", "values"])
 def test_node(name):

@@ -80,7 +80,9 @@ def filled(path):
         yield source
 
 
-@pytest.mark.parametrize("way", [by_iterdump, by_newer_iterdump, by_backup, by_vacuum_into])
+@pytest.mark.parametrize("way", [
+    by_iterdump, pytest.param(by_newer_iterdump, marks=pytest.mark.slow),
+    by_backup, by_vacuum_into])
 def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
     way(source, tmp_path / "copy.db")
     with opened(tmp_path / "copy.db") as copy:

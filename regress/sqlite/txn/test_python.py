@@ -337,6 +337,7 @@ def test_executemany_in_autocommit_commits_row_by_row(open_file):
     assert stored(connection) == [1], "each row is a statement and a transaction of its own"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(path, form):
     python = variant.built("python/bin/python3")

@@ -10,6 +10,8 @@ import pytest
 import variant
 from commands import succeed
 
+pytestmark = pytest.mark.fuzz
+
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in Path(__file__).parent.glob("*.cc")))
 def test_fuzzer_finds_nothing(name):

@@ -11,9 +11,9 @@ import variant
 from history import LOST, SUPERSEDED
 from soak import is_unexpected
 
-pytestmark = pytest.mark.skipif(
+pytestmark = [pytest.mark.ha, pytest.mark.skipif(
     not (shutil.which("patroni") and shutil.which("etcd") and pooler.PROGRAM),
-    reason="Patroni, etcd or pgbouncer is not installed; run scripts/deps ha")
+    reason="Patroni, etcd or pgbouncer is not installed; run scripts/deps ha")]
 
 FAILOVERS = int(os.environ.get("FAILOVERS", 20))
 LONGEST_PAUSE = 3  # seconds

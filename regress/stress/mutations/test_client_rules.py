@@ -8,6 +8,8 @@ import pytest
 from commands import BUILD, make_variable, run, succeed
 from gtest_cases import client_server
 
+pytestmark = pytest.mark.mutations
+
 TOP = Path(__file__).resolve().parents[3]
 
 # rule: (file of client/src, what stands there, what is put in its place, the test)

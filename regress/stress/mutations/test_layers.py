@@ -59,6 +59,7 @@ def test_every_layer_has_a_witness_on_each_engine_that_uses_it():
     assert set(declared) == {layer for engine, layer in WITNESSES if engine != "sql"}
 
 
+@pytest.mark.mutations
 @pytest.mark.parametrize("engine", TREES)
 def test_nothing_is_noticed_in_the_intact_build(engine, tmp_path):
     tests = sorted({test for (its, _), test in WITNESSES.items() if its == engine})
@@ -66,6 +67,7 @@ def test_nothing_is_noticed_in_the_intact_build(engine, tmp_path):
     assert status == 0, output
 
 
+@pytest.mark.mutations
 @pytest.mark.parametrize("engine, layer", WITNESSES)
 def test_missing_layer_is_noticed(engine, layer, tmp_path):
     status, output = run_without(engine, layer, [WITNESSES[engine, layer]], tmp_path)

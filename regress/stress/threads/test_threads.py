@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 import variant
 
+pytestmark = pytest.mark.threads
+
 SEED = os.environ.get("FENCE_THREADS_SEED", "1")
 SECONDS = os.environ.get("FENCE_THREADS_SECONDS", "25")
 BUILD = Path(variant.extension()).parents[1]

@@ -8,6 +8,8 @@ import pytest
 from every_call import SCRIPT, contents, copy_of_fixture, plain
 from fenced_file import TOP, connect
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("shape", [
     "encoding = 'UTF-16le'", "encoding = 'UTF-16be'", "auto_vacuum = FULL",

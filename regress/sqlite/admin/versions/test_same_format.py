@@ -6,6 +6,8 @@ import pytest
 from fenced_file import EPOCH, OTHER, OWNER, connect
 from fenced_process import assert_superseded
 
+pytestmark = pytest.mark.slow
+
 FORMAT = "sql SELECT json_extract(fence_capabilities(), '$.format')"
 ERRORS = "sql SELECT count(*) FROM fence_verify WHERE severity = 'error'"
 

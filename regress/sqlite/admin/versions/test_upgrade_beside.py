@@ -8,6 +8,8 @@ from every_call import contents
 from fenced_file import EPOCH, OTHER, OWNER, connect
 from fenced_process import IMPATIENT, assert_superseded
 
+pytestmark = pytest.mark.slow
+
 UPGRADE = "sql SELECT fence_install()"
 READ = "sql SELECT count(*) FROM oplog_entries"
 # What the old process has prepared before: sqlite3 keeps the statements of these texts.
