@@ -6,7 +6,7 @@
 #include "client/cli/process_group.h"
 #include "client/cli/report.h"
 #include "client/src/failure.h"
-#include "core/state/lease.h"
+#include "core/lease/lease.h"
 #include "fence/owner.h"
 
 namespace fence::cli {

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstring>
 
-#include "core/base/sha256.h"
+#include "core/hash/sha256.h"
 
 namespace fence {
 namespace {

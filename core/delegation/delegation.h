@@ -6,10 +6,10 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/base/json_text.h"
 #include "core/base/refusal.h"
-#include "core/base/siphash.h"
 #include "core/base/token.h"
+#include "core/hash/siphash.h"
+#include "core/json/json_text.h"
 
 namespace fence {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/base/layer.h"
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 
 namespace fence {
 

@@ -6,12 +6,12 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/base/json_text.h"
 #include "core/base/limit.h"
 #include "core/base/name.h"
 #include "core/base/refusal.h"
-#include "core/base/siphash.h"
 #include "core/delegation/delegation.h"
+#include "core/hash/siphash.h"
+#include "core/json/json_text.h"
 
 namespace fence {
 

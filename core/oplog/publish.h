@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 #include "core/oplog/append.h"
 #include "core/state/mode.h"
 #include "core/state/ownership.h"

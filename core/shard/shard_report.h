@@ -3,7 +3,7 @@
 #ifndef FENCE_CORE_SHARD_REPORT_H
 #define FENCE_CORE_SHARD_REPORT_H
 
-#include "core/base/json_list.h"
+#include "core/json/json_list.h"
 #include "core/shard/shard.h"
 
 namespace fence {

@@ -4,9 +4,9 @@
 
 #include <cstdint>
 
-#include "core/base/json_text.h"
 #include "core/base/refusal.h"
 #include "core/base/writer.h"
+#include "core/json/json_text.h"
 
 namespace fence {
 

@@ -2,9 +2,9 @@
 // them, so whatever does is somebody else.
 #include "core/base/layer.h"
 #include "pg_ext/base/compat.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/table/relations.h"
 
 extern "C" {
 #include "commands/trigger.h"

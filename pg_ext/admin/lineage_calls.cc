@@ -1,14 +1,14 @@
 // What an administrator says about the state: that it lives in this database from now
 // on (fence_adopt), or that a failover lost nothing (fence_lineage_accept).
 #include "pg_ext/base/compat.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/protect/protected_table.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/row_writes.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 

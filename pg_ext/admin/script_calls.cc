@@ -1,9 +1,9 @@
 // The C parts of administrative functions that are otherwise written in SQL.
 #include "core/base/argument.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/transaction.h"
 

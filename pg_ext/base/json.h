@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "core/base/json_text.h"
+#include "core/json/json_text.h"
 #include "pg_ext/base/server.h"
 
 extern "C" {

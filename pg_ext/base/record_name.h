@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "core/base/name.h"
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 
 namespace fence {
 

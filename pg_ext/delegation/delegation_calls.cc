@@ -3,7 +3,7 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/lineage.h"

@@ -2,11 +2,11 @@
 
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/owner_rights.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/table/owner_rights.h"
+#include "pg_ext/table/relations.h"
 
 extern "C" {
 #include "access/xlog.h"

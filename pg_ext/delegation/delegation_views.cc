@@ -5,12 +5,12 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/delegation/delegation_queue.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/owner_rights.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/home_store.h"
+#include "pg_ext/table/owner_rights.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"
 
 extern "C" {

@@ -2,12 +2,12 @@
 // fence_holders and delegation_waiters. Only keys have an index by hash, so the search goes on to
 // shards and record locks only while a hash is still unknown.
 #include "pg_ext/base/rows.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/shard/space_change.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"
 
 extern "C" {

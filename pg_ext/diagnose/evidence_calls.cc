@@ -1,7 +1,7 @@
 // What the views fence_refusals and fence_stat stand on. They work on a standby, and show
 // what is there now, whatever the snapshot.
-#include "pg_ext/engine/evidence.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/evidence.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"
 
 extern "C" {

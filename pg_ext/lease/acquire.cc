@@ -8,7 +8,7 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_queue.h"
-#include "pg_ext/engine/watchdog.h"
+#include "pg_ext/lock/watchdog.h"
 #include "pg_ext/oplog/claim.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_store.h"

@@ -2,11 +2,11 @@
 // commit (txn/lease_changes.h), so a client that freezes after the call holds no row.
 #include "pg_ext/base/json.h"
 #include "pg_ext/delegation/delegation_queue.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/lease_changes.h"

@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_APPEND_H
 #define FENCE_PG_EXT_APPEND_H
 
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/entry_store.h"
 
 namespace fence {

@@ -1,7 +1,7 @@
 // The owner's writes other than appends: delete, trim, and named values.
 #include "core/base/argument.h"
 #include "core/oplog/value.h"
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/entry_store.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/txn/access.h"

@@ -1,9 +1,9 @@
 // Who stands in the way of an owner: fence_holders, fence_drain, fence_evict.
 #include "core/base/argument.h"
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/shard_store.h"

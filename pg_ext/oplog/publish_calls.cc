@@ -2,7 +2,7 @@
 #include "core/base/argument.h"
 #include "core/base/number.h"
 #include "core/oplog/publish.h"
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/entry_store.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/namespace_store.h"

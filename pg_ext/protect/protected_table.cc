@@ -1,10 +1,10 @@
 #include "pg_ext/protect/protected_table.h"
 
 #include "pg_ext/base/compat.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/shard_store.h"
+#include "pg_ext/table/relations.h"
 
 extern "C" {
 #include "catalog/partition.h"

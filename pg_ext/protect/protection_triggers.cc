@@ -2,9 +2,9 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/owner_rights.h"
-#include "pg_ext/engine/relations.h"
 #include "pg_ext/protect/protected_table.h"
+#include "pg_ext/table/owner_rights.h"
+#include "pg_ext/table/relations.h"
 
 extern "C" {
 #include "catalog/dependency.h"

@@ -1,18 +1,18 @@
 // The triggers on protected tables: no row is changed unless the transaction has asserted its
 // key. AFTER each row, so that what is judged is what is stored, whatever other triggers did.
 #include "core/base/layer.h"
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "core/protect/protection.h"
 #include "core/shard/shard.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/arguments.h"
+#include "pg_ext/call/failure.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/protect/protected_table.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {

@@ -1,7 +1,7 @@
 #include "pg_ext/shard/lease_arguments.h"
 
 #include "core/base/argument.h"
-#include "pg_ext/engine/json_argument.h"
+#include "pg_ext/call/json_argument.h"
 
 namespace fence {
 

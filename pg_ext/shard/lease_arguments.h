@@ -5,7 +5,7 @@
 
 #include "core/shard/shard_report.h"
 #include "core/shard/shard_space.h"
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 
 namespace fence {
 

@@ -8,7 +8,7 @@
 #include "core/state/ownership.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/home_store.h"
 

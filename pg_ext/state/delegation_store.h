@@ -9,7 +9,7 @@
 #include "core/delegation/delegation.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/table/relations.h"
 
 namespace fence {
 

@@ -1,7 +1,7 @@
 #include "pg_ext/state/entry_store.h"
 
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/arguments.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "access/detoast.h"

@@ -5,9 +5,9 @@
 #include "core/oplog/append.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/open_indexes.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/open_indexes.h"
 
 namespace fence {
 

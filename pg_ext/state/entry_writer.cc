@@ -1,8 +1,8 @@
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/failure.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/entry_store.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "access/xlog.h"

@@ -1,6 +1,6 @@
-#include "pg_ext/engine/relations.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/state/space_store.h"
+#include "pg_ext/table/relations.h"
 
 namespace fence {
 

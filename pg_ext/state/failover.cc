@@ -8,11 +8,11 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/control_file.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/table/relations.h"
 
 extern "C" {
 #include "access/generic_xlog.h"

@@ -1,9 +1,9 @@
 #include <cstring>
 
-#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "port/pg_bswap.h"

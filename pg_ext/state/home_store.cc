@@ -1,8 +1,8 @@
 #include "pg_ext/state/home_store.h"
 
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "storage/lmgr.h"

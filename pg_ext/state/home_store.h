@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "core/delegation/membership.h"
-#include "core/state/lease.h"
+#include "core/lease/lease.h"
 
 namespace fence {
 

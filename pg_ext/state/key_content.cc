@@ -1,9 +1,9 @@
 #include "pg_ext/state/key_content.h"
 
 #include "core/base/number.h"
-#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/entry_store.h"
 #include "pg_ext/state/lease_store.h"
+#include "pg_ext/table/row_writes.h"
 
 namespace fence {
 

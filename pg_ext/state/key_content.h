@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "core/oplog/append.h"
-#include "pg_ext/engine/relations.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/table/relations.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
 #include "pg_ext/state/lease_store.h"
 
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/owner_rights.h"
-#include "pg_ext/engine/row_place.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/owner_rights.h"
+#include "pg_ext/table/row_place.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "common/hashfn.h"

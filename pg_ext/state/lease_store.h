@@ -2,7 +2,7 @@
 #ifndef FENCE_PG_EXT_LEASE_STORE_H
 #define FENCE_PG_EXT_LEASE_STORE_H
 
-#include "core/state/lease.h"
+#include "core/lease/lease.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
 

@@ -1,10 +1,10 @@
 #include "pg_ext/state/lineage.h"
 
 #include "core/base/layer.h"
-#include "pg_ext/engine/evidence.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/evidence.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "access/xlog.h"

@@ -5,9 +5,9 @@
 #include "core/base/name.h"
 #include "core/base/recent_answers.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/failure.h"
+#include "pg_ext/lock/key_lock.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "storage/lmgr.h"

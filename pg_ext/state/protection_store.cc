@@ -1,8 +1,8 @@
 #include "pg_ext/state/protection_store.h"
 
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "commands/trigger.h"

@@ -1,6 +1,6 @@
 #include "pg_ext/state/receipt_store.h"
 
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "access/xlog.h"

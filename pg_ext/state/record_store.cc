@@ -3,11 +3,11 @@
 #include <cstring>
 
 #include "core/base/layer.h"
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/relations.h"
-#include "pg_ext/engine/row_place.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/relations.h"
+#include "pg_ext/table/row_place.h"
 
 extern "C" {
 #include "access/xlog.h"

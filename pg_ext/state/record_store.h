@@ -2,11 +2,11 @@
 #ifndef FENCE_PG_EXT_RECORD_STORE_H
 #define FENCE_PG_EXT_RECORD_STORE_H
 
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 #include "core/state/ownership.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/claim_wait.h"
+#include "pg_ext/lock/claim_wait.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "utils/inval.h"

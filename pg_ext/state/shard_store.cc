@@ -1,13 +1,13 @@
 #include "pg_ext/state/shard_store.h"
 
 #include "core/base/number.h"
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 #include "core/state/mode.h"
 #include "pg_ext/base/record_name.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "access/xlog.h"

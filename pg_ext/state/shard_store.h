@@ -9,7 +9,7 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/table/row_writes.h"
 
 namespace fence {
 

@@ -6,8 +6,8 @@
 #include <string_view>
 
 #include "core/shard/shard_space.h"
-#include "pg_ext/engine/row_writes.h"
 #include "pg_ext/state/shard_store.h"
+#include "pg_ext/table/row_writes.h"
 
 namespace fence {
 

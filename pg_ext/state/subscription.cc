@@ -2,11 +2,11 @@
 
 #include <initializer_list>
 
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/arguments.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/protection_store.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "catalog/pg_subscription_rel.h"

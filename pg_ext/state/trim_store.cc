@@ -1,8 +1,8 @@
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/key_content.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/row_writes.h"
 
 namespace fence {
 

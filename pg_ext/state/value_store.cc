@@ -1,7 +1,7 @@
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/key_table.h"
-#include "pg_ext/engine/row_writes.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/key_content.h"
+#include "pg_ext/table/key_table.h"
+#include "pg_ext/table/row_writes.h"
 
 namespace fence {
 

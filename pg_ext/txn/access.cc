@@ -4,9 +4,9 @@
 #include "core/base/name.h"
 #include "core/base/recent_answers.h"
 #include "pg_ext/base/compat.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/lineage.h"
+#include "pg_ext/table/relations.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {

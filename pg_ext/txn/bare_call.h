@@ -3,7 +3,7 @@
 #define FENCE_PG_EXT_BARE_CALL_H
 
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 
 namespace fence {
 

@@ -7,8 +7,8 @@
 #define FENCE_PG_EXT_CLAIM_SCOPE_H
 
 #include "core/state/mode.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/claim_wait.h"
+#include "pg_ext/call/arguments.h"
+#include "pg_ext/lock/claim_wait.h"
 #include "pg_ext/state/record_store.h"
 
 namespace fence {

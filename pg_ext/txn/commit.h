@@ -6,7 +6,7 @@
 #include "core/state/mode.h"
 #include "core/state/ownership.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/engine/claim_wait.h"
+#include "pg_ext/lock/claim_wait.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/assertions.h"
 

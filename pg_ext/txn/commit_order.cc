@@ -1,6 +1,6 @@
 #include "core/base/layer.h"
 #include "core/state/ownership.h"
-#include "pg_ext/engine/failure.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/transaction.h"
 

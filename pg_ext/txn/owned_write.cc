@@ -1,8 +1,8 @@
 #include "pg_ext/txn/owned_write.h"
 
 #include "pg_ext/base/settings.h"
-#include "pg_ext/engine/key_lock.h"
-#include "pg_ext/engine/watchdog.h"
+#include "pg_ext/lock/key_lock.h"
+#include "pg_ext/lock/watchdog.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/namespace_store.h"

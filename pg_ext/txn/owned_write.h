@@ -5,7 +5,7 @@
 
 #include "core/oplog/append.h"
 #include "core/state/mode.h"
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/transaction.h"
 

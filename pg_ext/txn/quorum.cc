@@ -1,11 +1,11 @@
 #include "pg_ext/txn/quorum.h"
 
 #include "core/base/layer.h"
-#include "pg_ext/engine/failure.h"
-#include "pg_ext/engine/held_reply.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/commit.h"
+#include "pg_ext/txn/held_reply.h"
 #include "pg_ext/txn/transaction_state.h"
 
 extern "C" {

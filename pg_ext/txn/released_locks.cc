@@ -3,7 +3,7 @@
 #include <cstring>
 #include <iterator>
 
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/txn/commit.h"

@@ -4,7 +4,7 @@
 #define FENCE_PG_EXT_TRANSACTION_H
 
 #include "core/delegation/delegation.h"
-#include "pg_ext/engine/failure.h"
+#include "pg_ext/call/failure.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/commit.h"
 

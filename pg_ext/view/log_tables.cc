@@ -3,8 +3,8 @@
 #include <cstring>
 
 #include "core/base/name.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/key_lock.h"
+#include "pg_ext/call/arguments.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/log_view.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/view/view_table.h"

@@ -1,7 +1,7 @@
 // Plans a scan of a view's foreign table. The planner is told that the table has the index and the
 // size of its source, and finds index paths as for any table. Each becomes a foreign path.
 #include "pg_ext/base/compat.h"
-#include "pg_ext/engine/key_table.h"
+#include "pg_ext/table/key_table.h"
 #include "pg_ext/view/wrapper.h"
 
 extern "C" {

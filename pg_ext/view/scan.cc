@@ -2,7 +2,7 @@
 
 #include <new>
 
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 
 extern "C" {
 #include "executor/nodeIndexscan.h"

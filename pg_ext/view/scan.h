@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "pg_ext/engine/key_table.h"
+#include "pg_ext/table/key_table.h"
 #include "pg_ext/view/view_table.h"
 
 extern "C" {

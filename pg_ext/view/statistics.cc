@@ -1,6 +1,6 @@
 // EXPLAIN shows the planner's estimates. With the full statistics, a role could use them to test
 // which names are frequent in other namespaces.
-#include "pg_ext/engine/arguments.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/view/wrapper.h"
 
 extern "C" {

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "core/base/writer.h"
-#include "pg_ext/engine/relations.h"
+#include "pg_ext/table/relations.h"
 
 extern "C" {
 #include "access/xlog.h"

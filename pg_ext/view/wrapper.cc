@@ -5,8 +5,8 @@
 #include <new>
 
 #include "pg_ext/base/compat.h"
-#include "pg_ext/engine/arguments.h"
-#include "pg_ext/engine/node_rows.h"
+#include "pg_ext/call/arguments.h"
+#include "pg_ext/table/node_rows.h"
 #include "pg_ext/view/scan.h"
 
 extern "C" {

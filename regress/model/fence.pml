@@ -206,7 +206,7 @@ proctype Session(byte me) {
 
   // fence_acquire sleeps without the lock until the key looks free.
   // Code: pg_ext/lease/acquire.cc wait_as_first look
-  // Code: core/state/lease.cc lease_remaining_ms
+  // Code: core/lease/lease.cc lease_remaining_ms
   // Code: pg_ext/state/failover.cc missed_lease_ms
   :: d_step {
     my.step == idle && my.change == 0 && is_free -> my.change = acquire; my.step = claim_queued
@@ -226,7 +226,7 @@ proctype Session(byte me) {
   // The claim looks again under the lock, reads the end of the log and writes the record.
   // Code: pg_ext/oplog/claim.cc take begin_epoch
   // Code: pg_ext/lease/acquire.cc lock_if_free take
-  // Code: core/state/lease.cc mint_epoch
+  // Code: core/lease/lease.cc mint_epoch
   // Code: pg_ext/state/failover.cc lost_epoch_floor
   :: d_step {
     my.step == claim_locked && !lost_earlier ->
@@ -255,7 +255,7 @@ proctype Session(byte me) {
 
   // So is a release, which an owner from before the promotion may also call.
   // Code: pg_ext/lease/lease_calls.cc fence_pg_release_key
-  // Code: core/state/lease.cc may_release_key
+  // Code: core/lease/lease.cc may_release_key
   :: d_step {
     my.step == idle && !my.in_block && is_recorded(visible.epoch) ->
     my.change = release; my.epoch = visible.epoch; my.step = commit_queued
@@ -289,7 +289,7 @@ proctype Session(byte me) {
   :: d_step { my.step == idle && my.in_block -> my.step = paused }
 
   // A waiter terminates a claimant that is idle. Any pause may exceed fence.evict_after.
-  // Code: pg_ext/engine/watchdog.cc check_claimant
+  // Code: pg_ext/lock/watchdog.cc check_claimant
   :: d_step {
     is_waiting(me) && exclusive != NOBODY && layer(ends_idle) &&
     (backend[exclusive].step == idle || backend[exclusive].step == paused) ->
@@ -349,7 +349,7 @@ proctype Session(byte me) {
 
   // That wait is cancelled. The commit stays on the primary, but the client is disconnected.
   // Code: pg_ext/txn/quorum.cc finish_quorum
-  // Code: pg_ext/engine/held_reply.cc end_session_in_doubt
+  // Code: pg_ext/txn/held_reply.cc end_session_in_doubt
   :: d_step {
     my.step == in_wal && waits_for_standby -> finish_commit(!layer(cancelled_wait))
   }

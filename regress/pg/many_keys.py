@@ -4,7 +4,7 @@ from scene import Scene, code_of, owner
 SHOWN = 64
 KEYS = 100      # more than that
 MANY = 100_000  # far more than the lock table of the small server has room for
-DOMAIN = 20452  # objsubid in pg_locks, as in pg_ext/engine/key_lock.h, with these objid:
+DOMAIN = 20452  # objsubid in pg_locks, as in pg_ext/lock/key_lock.h, with these objid:
 CLAIMS, TRIMS = 0, 2
 
 

@@ -9,7 +9,7 @@ import time
 import psycopg
 
 NUMBERS = itertools.count(1)
-KEY_LOCK = 0x4fe1  # objsubid in pg_locks, as in pg_ext/engine/key_lock.h
+KEY_LOCK = 0x4fe1  # objsubid in pg_locks, as in pg_ext/lock/key_lock.h
 
 
 def owner(epoch):

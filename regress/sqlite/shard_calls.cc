@@ -6,7 +6,7 @@
 #include <cstring>
 #include <ctime>
 
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 
 namespace fence::test {
 

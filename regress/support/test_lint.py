@@ -9,8 +9,8 @@ from commands import BUILD, make_variable, run, succeed
 from pgserver import TOP
 
 # A folder may include itself and those before it. The last is the root of the tree.
-ORDER = ["base", "engine", "state", "txn", "oplog", "shard", "delegation", "lease", "protect",
-         "admin", "diagnose", "view", "."]
+ORDER = ["hash", "base", "json", "call", "lock", "table", "engine", "state", "txn", "shard",
+         "oplog", "delegation", "lease", "protect", "admin", "diagnose", "view", "."]
 # Connection holds a Transaction and the ProtectedTables by value.
 EXCEPTIONS = {("sqlite_ext/engine/connection.h", "sqlite_ext/txn/transaction.h"),
               ("sqlite_ext/engine/connection.h", "sqlite_ext/protect/protected_tables.h")}

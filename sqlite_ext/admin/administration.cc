@@ -6,12 +6,12 @@
 #include "core/state/mode.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/row.h"
+#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
-#include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "core/base/boot_id.h"
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 #include "core/protect/protection.h"
 #include "core/shard/shard_space.h"
 #include "core/state/mode.h"

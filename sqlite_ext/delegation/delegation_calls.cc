@@ -1,12 +1,12 @@
 // The calls of a holder other than renewal: grant, recall, pending, assert and release.
 #include "core/base/argument.h"
+#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/grant.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/virtual_table.h"
-#include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/txn/transaction.h"
 
 namespace fence {

@@ -2,11 +2,11 @@
 // nobody else wants the key.
 #include "core/base/argument.h"
 #include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/state/delegation_store.h"
 
 namespace fence {
 

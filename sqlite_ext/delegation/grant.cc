@@ -6,10 +6,10 @@
 #include "core/base/layer.h"
 #include "sqlite_ext/delegation/commit_watch.h"
 #include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/delegation/receipt_store.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/state/control_store.h"
-#include "sqlite_ext/state/receipt_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {

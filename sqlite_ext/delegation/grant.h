@@ -6,8 +6,8 @@
 #ifndef FENCE_SQLITE_EXT_GRANT_H
 #define FENCE_SQLITE_EXT_GRANT_H
 
+#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
-#include "sqlite_ext/state/delegation_store.h"
 
 namespace fence {
 

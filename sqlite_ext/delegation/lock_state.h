@@ -3,8 +3,8 @@
 #ifndef FENCE_SQLITE_EXT_LOCK_STATE_H
 #define FENCE_SQLITE_EXT_LOCK_STATE_H
 
-#include "sqlite_ext/state/delegation_store.h"
-#include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/delegation/delegation_store.h"
+#include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {

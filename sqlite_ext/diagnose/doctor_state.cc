@@ -2,14 +2,14 @@
 #include "core/base/text_sink.h"
 #include "core/state/mode.h"
 #include "sqlite_ext/base/row.h"
+#include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/diagnose/verify_key.h"
 #include "sqlite_ext/diagnose/verify_phases.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/storage.h"
-#include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/namespace_store.h"
-#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -1,6 +1,6 @@
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/diagnose/verify_phases.h"
-#include "sqlite_ext/state/shard_store.h"
+#include "sqlite_ext/shard/shard_store.h"
 
 namespace fence {
 

@@ -4,7 +4,7 @@
 
 #include "core/delegation/delegation.h"
 #include "core/delegation/membership.h"
-#include "core/state/lease.h"
+#include "core/lease/lease.h"
 #include "sqlite_ext/base/seal.h"
 
 namespace fence {

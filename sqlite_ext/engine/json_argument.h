@@ -4,7 +4,7 @@
 #ifndef FENCE_SQLITE_EXT_JSON_ARGUMENT_H
 #define FENCE_SQLITE_EXT_JSON_ARGUMENT_H
 
-#include "core/base/json_reader.h"
+#include "core/json/json_reader.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/statements.h"

@@ -8,9 +8,9 @@
 
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/delegation/commit_watch.h"
+#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/lease/lease_state.h"
-#include "sqlite_ext/state/delegation_store.h"
 #include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 

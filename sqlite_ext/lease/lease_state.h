@@ -3,7 +3,7 @@
 #ifndef FENCE_SQLITE_EXT_LEASE_STATE_H
 #define FENCE_SQLITE_EXT_LEASE_STATE_H
 
-#include "sqlite_ext/state/home_store.h"
+#include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/state/lease_store.h"
 
 namespace fence {

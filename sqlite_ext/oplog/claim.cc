@@ -7,9 +7,9 @@
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/json_argument.h"
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/state/namespace_store.h"
-#include "sqlite_ext/state/shard_store.h"
 #include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 

@@ -13,8 +13,8 @@
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/json_argument.h"
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/log_store.h"
-#include "sqlite_ext/state/shard_store.h"
 #include "sqlite_ext/txn/transaction.h"
 #include "sqlite_ext/txn/write_scope.h"
 

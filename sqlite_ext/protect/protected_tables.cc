@@ -8,8 +8,8 @@
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/engine/statements.h"
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/schema_rows.h"
-#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -2,7 +2,7 @@
 
 #include "core/base/layer.h"
 #include "core/base/name.h"
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"

@@ -3,13 +3,13 @@
 // statement that would fire such a trigger can be prepared.
 #include "core/base/layer.h"
 #include "core/base/number.h"
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "core/protect/protection.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/log_store.h"
-#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

@@ -10,7 +10,7 @@
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/json_argument.h"
-#include "sqlite_ext/state/shard_store.h"
+#include "sqlite_ext/shard/shard_store.h"
 
 namespace fence {
 

@@ -2,8 +2,8 @@
 #ifndef FENCE_SQLITE_EXT_SHARD_BINDING_H
 #define FENCE_SQLITE_EXT_SHARD_BINDING_H
 
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/namespace_store.h"
-#include "sqlite_ext/state/shard_store.h"
 
 namespace fence {
 

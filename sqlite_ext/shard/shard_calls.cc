@@ -1,14 +1,14 @@
 // The calls about a space itself: shard_space_create, shard_of.
 #include "core/base/argument.h"
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
+#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/log_store.h"
-#include "sqlite_ext/state/shard_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {

@@ -3,7 +3,7 @@
 #include <cstring>
 
 #include "core/base/layer.h"
-#include "core/base/siphash.h"
+#include "core/hash/siphash.h"
 #include "sqlite_ext/base/sqlite.h"
 #include "sqlite_ext/engine/connection.h"
 

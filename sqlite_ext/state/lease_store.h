@@ -2,7 +2,7 @@
 #ifndef FENCE_SQLITE_EXT_LEASE_STORE_H
 #define FENCE_SQLITE_EXT_LEASE_STORE_H
 
-#include "core/state/lease.h"
+#include "core/lease/lease.h"
 #include "sqlite_ext/state/log_store.h"
 
 namespace fence {

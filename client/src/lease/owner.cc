@@ -5,7 +5,7 @@
 #include "client/src/access.h"
 #include "client/src/attempts.h"
 #include "client/src/json.h"
-#include "core/state/lease.h"
+#include "core/lease/lease.h"
 
 namespace fence {
 inline namespace client {

@@ -3,7 +3,7 @@
 
 #include "client/src/attempts.h"
 #include "client/src/shard/assignments.h"
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 
 namespace fence {
 inline namespace client {

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The hash of core/base/ring_hash.h, written anew in Python, and the golden vectors made with it.
+"""The hash of core/hash/ring_hash.h, written anew in Python, and the golden vectors made with it.
 
 usage: ring_hash.py > ring_hash.json
 

@@ -6,11 +6,11 @@
 #include <vector>
 
 #include "core/base/argument.h"
-#include "core/base/json_list.h"
 #include "core/base/name.h"
 #include "core/base/refusal.h"
 #include "core/delegation/delegation.h"
 #include "core/delegation/membership.h"
+#include "core/json/json_list.h"
 #include "core/oplog/append.h"
 #include "core/oplog/publish.h"
 #include "core/state/mode.h"

@@ -9,7 +9,7 @@ from scene import wait_until
 from wire import Wire, query
 
 # What a call takes and must unlock before it returns: Fence's locks by objsubid (see
-# pg_ext/engine/key_lock.h), and the server's by locktype.
+# pg_ext/lock/key_lock.h), and the server's by locktype.
 SHORT_TERM_LOCKS = {"4fe6", "4fe7", "extend", "page", "tuple", "spectoken"}
 # An error leaves its transaction aborted or doomed, so these may follow it.
 CONSEQUENCES = {"25P02", "ZF009"}

@@ -1,6 +1,6 @@
 // What fence_doctor says of shard spaces.
-#include "core/base/ring_hash.h"
 #include "core/base/writer.h"
+#include "core/hash/ring_hash.h"
 #include "regress/sqlite/doctor_case.h"
 #include "regress/sqlite/shard_calls.h"
 

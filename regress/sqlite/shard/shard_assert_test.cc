@@ -1,5 +1,5 @@
 // fence_assert_shard, and tables that are protected by shard or by any.
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "regress/sqlite/shard_calls.h"
 
 namespace fence::test {

@@ -1,5 +1,5 @@
 // Claims in a namespace that is bound to a shard space, and how it is bound.
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "regress/sqlite/shard_calls.h"
 
 namespace fence::test {

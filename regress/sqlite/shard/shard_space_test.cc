@@ -1,5 +1,5 @@
 // shard_space_create and shard_of; files that know no shards.
-#include "core/base/ring_hash.h"
+#include "core/hash/ring_hash.h"
 #include "regress/sqlite/old_file.h"
 #include "regress/sqlite/shard_calls.h"
 

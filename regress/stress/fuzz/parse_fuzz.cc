@@ -7,10 +7,10 @@
 #include <string_view>
 #include <vector>
 
-#include "core/base/json_reader.h"
 #include "core/base/name.h"
 #include "core/base/number.h"
 #include "core/base/writer.h"
+#include "core/json/json_reader.h"
 #include "core/oplog/append.h"
 
 namespace {

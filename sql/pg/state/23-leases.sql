@@ -1,4 +1,4 @@
--- Leases on keys (core/state/lease.h). Logged, so that a promoted standby waits them out. A row is
+-- Leases on keys (core/lease/lease.h). Logged, so that a promoted standby waits them out. A row is
 -- valid while the key's record names its epoch and writer; the next owner updates it in place.
 CREATE TABLE fence_internal.lease(
   namespace text COLLATE "C" NOT NULL,

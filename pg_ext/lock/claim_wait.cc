@@ -1,0 +1,126 @@
+#include "pg_ext/lock/claim_wait.h"
+
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/lock/watchdog.h"
+
+namespace fence {
+
+namespace {
+
+int time_left(int64_t deadline) { return static_cast<int>(Max(deadline - monotonic_ms(), 1)); }
+
+// Unlike the key's own lock, this tag never passes to another claimant while it is waited for.
+void wait_for_opener(const RecordName& name, const VirtualTransactionId& id, Waiting waiting,
+                     int64_t deadline) {
+  const LOCKTAG tag = opener_tag(name.hash, id);
+  watch_claimant(name, id, waiting);
+  PG_TRY();
+  {
+    if (waiting != Waiting::acquire) {
+      hold_lock_for(tag, ShareLock, time_left(deadline));
+      let_go(tag, ShareLock);
+    } else if (try_hold_lock_for(tag, ShareLock, time_left(deadline))) {
+      let_go(tag, ShareLock);
+    }
+  }
+  PG_FINALLY();
+  { unwatch_claimant(); }
+  PG_END_TRY();
+}
+
+bool is_held_by_another(const LOCKTAG& tag) {
+  if (!try_hold_lock(tag, ShareLock)) {
+    return true;
+  }
+  let_go(tag, ShareLock);
+  return false;
+}
+
+void check_waited(int64_t waited_ms, int64_t bound_ms) {
+  // In the server's words: it bounds this wait as any other.
+  if (LockTimeout > 0 && waited_ms >= LockTimeout) {
+    ereport(ERROR,
+            (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg("canceling statement due to lock timeout"),
+             errcontext("while waiting for another claim of the key to finish")));
+  }
+  if (waited_ms > bound_ms) {
+    raise_claim_busy(bound_ms);
+  }
+}
+
+// Takes a lock that claimants of the key hold. Only one that has no opener tag is polled for: it is
+// alone in its transaction, so it cannot be part of a deadlock.
+bool hold_behind_claims(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name, Waiting waiting,
+                        int64_t deadline, const Recheck& recheck) {
+  const int64_t begin = monotonic_ms();
+  IdleWatch watch;
+  while (!try_hold_lock(tag, mode)) {
+    const Holders holders = find_holders(claim_queue_tag(name.hash), ExclusiveLock);
+    const VirtualTransactionId id = holders.ids[0];
+    pfree(holders.ids);
+    if ((layer(Layer::stale_first) && !recheck()) ||
+        (waiting == Waiting::acquire && monotonic_ms() >= deadline)) {
+      return false;
+    }
+    check_waited(monotonic_ms() - begin,
+                 waiting == Waiting::acquire ? INT64_MAX : deadline - begin);
+    if (holders.count > 0 && is_held_by_another(opener_tag(name.hash, id))) {
+      wait_for_opener(name, id, waiting, deadline);
+      continue;
+    }
+    if (holders.count > 0 && watch.is_due(id)) {
+      watch.end_holder(name);
+    }
+    nap();
+  }
+  return true;
+}
+
+// The caller has Share on the gate, which keeps an open claim from getting ahead in the key's
+// queue, where nobody would watch it. It is released here, also by an error that a savepoint
+// catches.
+void hold_key_behind_gate(uint64_t hash, LOCKMODE mode, int timeout_ms) {
+  hand_to_savepoint(gate_tag(hash), ShareLock);
+  hold_lock_for(key_tag(hash), mode, timeout_ms);
+  let_go_in_savepoint(gate_tag(hash), ShareLock);
+}
+
+}  // namespace
+
+int64_t claim_deadline() { return monotonic_ms() + settings.evict_after + settings.commit_wait; }
+
+bool enter_claim_queue(const RecordName& name, Waiting waiting, int64_t deadline,
+                       const Recheck& recheck) {
+  return hold_behind_claims(claim_queue_tag(name.hash), ExclusiveLock, name, waiting, deadline,
+                            recheck);
+}
+
+bool has_open_claim(uint64_t hash) { return is_held_by_another(gate_tag(hash)); }
+
+bool wait_for_open_claims(const RecordName& name, int64_t deadline, const Recheck& recheck,
+                          Waiting waiting) {
+  if (!hold_behind_claims(gate_tag(name.hash), ShareLock, name, waiting, deadline, recheck)) {
+    return false;
+  }
+  let_go(gate_tag(name.hash), ShareLock);
+  return true;
+}
+
+bool wait_for_lone_claim(uint64_t hash) {
+  if (!try_hold_lock(gate_tag(hash), ShareLock)) {
+    return false;
+  }
+  hold_key_behind_gate(hash, ShareLock, settings.commit_wait);
+  let_go(key_tag(hash), ShareLock);
+  return true;
+}
+
+void hold_key_for_commit(const RecordName& name, LOCKMODE mode, int64_t deadline,
+                         const Recheck& recheck) {
+  hold_behind_claims(gate_tag(name.hash), ShareLock, name, Waiting::writer, deadline, recheck);
+  hold_key_behind_gate(name.hash, mode, time_left(deadline));
+}
+
+}  // namespace fence

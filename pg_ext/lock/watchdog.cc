@@ -1,0 +1,249 @@
+#include "pg_ext/lock/watchdog.h"
+
+#include <signal.h>
+
+#include <iterator>
+
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/compat.h"
+#include "pg_ext/base/settings.h"
+
+extern "C" {
+#include "storage/ipc.h"
+#include "utils/timeout.h"
+}
+
+namespace fence {
+
+namespace {
+
+constexpr int claimant_tick_ms = 10;
+constexpr int owner_tick_ms = 100;
+// Whoever finds a deadlock is its victim, and that should be the old owner.
+constexpr int writer_deadlock_ms = 20;
+constexpr int claim_deadlock_ms = 100;
+// A blocked claimant gets time to end an idle session that blocks it.
+constexpr int blocked_margin_ms = 200;
+
+// The timer's signal handler changes these, so other code touches them only in with_timer_off().
+// The handler may read shared memory, but must not allocate, lock or log.
+struct Watched {
+  VirtualTransactionId id{};
+  const PGPROC* process = nullptr;  // nullptr once it has ended or was signalled
+  char* key = nullptr;              // for the log, in TopMemoryContext
+  int pid = 0;
+  IdleWatch idle;
+  Eviction eviction;                                    // not logged yet, if it has a pid
+  SubTransactionId added_in = InvalidSubTransactionId;  // invalid once that has committed
+};
+
+struct {
+  Watched watched;
+  Waiting waiting = Waiting::writer;
+  bool may_end = false;
+  TimestampTz blocked_since = 0;
+  int64_t blocked_seen_ms = 0;
+  int64_t next_check_ms = 0;  // after blocked_seen_ms
+} claimant;
+
+// With more than these, the rest are found by the new owner's next assertion.
+Watched owners[16];
+int owner_count = 0;
+
+TimeoutId timer = MAX_TIMEOUTS;
+emit_log_hook_type next_log_hook = nullptr;
+
+TimestampTz lock_wait_start(const PGPROC* process) {
+  return static_cast<TimestampTz>(pg_atomic_read_u64(&const_cast<PGPROC*>(process)->waitStart));
+}
+
+bool is_open(Watched* one) {
+  if (one->process != nullptr &&
+      (compat::transaction_of(one->process) != one->id.localTransactionId ||
+       one->process->pid != one->pid)) {
+    one->process = nullptr;
+  }
+  return one->process != nullptr;
+}
+
+void evict(Watched* one, int64_t waited_ms, bool blocked) {
+  if (kill(one->pid, SIGTERM) == 0) {
+    one->eviction = {one->pid, waited_ms, blocked};
+  }
+  one->process = nullptr;
+}
+
+// The server checks once, after deadlock_timeout. A check locks the whole lock table, so each wait
+// of the claimant gets an early one and then ever rarer ones.
+void check_deadlock_if_due(TimestampTz blocked_since) {
+  if (blocked_since != claimant.blocked_since) {
+    claimant.blocked_since = blocked_since;
+    claimant.blocked_seen_ms = monotonic_ms();
+    claimant.next_check_ms =
+        claimant.waiting == Waiting::writer ? writer_deadlock_ms : claim_deadlock_ms;
+  }
+  if (blocked_since != 0 && monotonic_ms() - claimant.blocked_seen_ms >= claimant.next_check_ms) {
+    claimant.next_check_ms *= 2;
+    CheckDeadLockAlert();
+  }
+}
+
+void check_claimant() {
+  Watched* one = &claimant.watched;
+  const TimestampTz blocked_since = lock_wait_start(one->process);
+  const int64_t blocked_ms =
+      blocked_since == 0 ? 0
+                         : TimestampDifferenceMilliseconds(blocked_since, GetCurrentTimestamp());
+  const bool stuck = blocked_ms > settings.evict_after + blocked_margin_ms &&
+                     claimant.waiting == Waiting::rival && layer(Layer::ends_blocked);
+  const bool idle = one->idle.is_due(one->id, one->process) && layer(Layer::ends_idle);
+  if ((idle || stuck) && claimant.may_end) {
+    evict(one, stuck ? blocked_ms : one->idle.idle_ms(), stuck);
+  } else if (layer(Layer::early_deadlock)) {
+    check_deadlock_if_due(blocked_since);
+  }
+}
+
+void on_tick() {
+  if (proc_exit_inprogress) {
+    return;
+  }
+  if (is_open(&claimant.watched)) {
+    check_claimant();
+  }
+  for (Watched* one = owners; one < owners + owner_count; ++one) {
+    if (is_open(one) && one->idle.is_due(one->id, one->process)) {
+      evict(one, one->idle.idle_ms(), false);
+    }
+  }
+}
+
+// With log_lock_waits, a lock wait logs that it is still waiting whenever a signal wakes it, and so
+// at each tick. Only the line that it would log without the timer is kept.
+void drop_repeated_wait_line(ErrorData* line) {
+  static TimestampTz logged_wait = 0;
+  constexpr std::string_view still_waiting = "process %d still waiting for ";
+  if (line->message_id != nullptr && get_timeout_active(timer) &&
+      strncmp(line->message_id, still_waiting.data(), still_waiting.size()) == 0) {
+    const TimestampTz wait = lock_wait_start(MyProc);  // 0: it was granted just now
+    if (wait == 0 || wait == logged_wait ||
+        !TimestampDifferenceExceeds(wait, GetCurrentTimestamp(), DeadlockTimeout)) {
+      line->output_to_server = false;
+      return;
+    }
+    logged_wait = wait;
+  }
+  if (next_log_hook != nullptr) {
+    next_log_hook(line);
+  }
+}
+
+// Logs the eviction, if there was one.
+void forget(Watched* one) {
+  const Watched gone = *one;
+  *one = {};
+  if (gone.eviction.pid != 0) {
+    log_eviction(gone.eviction, gone.key);
+  }
+  if (gone.key != nullptr) {
+    pfree(gone.key);
+  }
+}
+
+void forget_ended_owners() {
+  for (int i = owner_count - 1; i >= 0; --i) {
+    if (owners[i].process == nullptr) {
+      forget(&owners[i]);
+      owners[i] = owners[--owner_count];
+    }
+  }
+}
+
+// An error stops all of the session's timers, so this also starts it again after a rollback.
+template <typename Change>
+void with_timer_off(Change change) {
+  if (timer == MAX_TIMEOUTS) {
+    timer = RegisterTimeout(USER_TIMEOUT, on_tick);
+    next_log_hook = emit_log_hook;
+    emit_log_hook = drop_repeated_wait_line;
+    on_proc_exit([](int, Datum) { forget_ended_owners(); }, 0);
+  }
+  disable_timeout(timer, false);
+  change();
+  on_tick();  // a session that comes here often would never get a tick
+  forget_ended_owners();
+  const bool waits = claimant.watched.process != nullptr;
+  if (waits || owner_count > 0) {
+    const int tick_ms = waits ? claimant_tick_ms : owner_tick_ms;
+    enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), tick_ms),
+                         tick_ms);
+  }
+}
+
+Watched begin_watching(const RecordName& name, const VirtualTransactionId& id) {
+  Watched one;
+  one.id = id;
+  one.key = describe_for_log(name, TopMemoryContext);
+  one.added_in = GetCurrentSubTransactionId();
+  one.process = find_process(id);
+  one.pid = one.process == nullptr ? 0 : one.process->pid;
+  one.process = one.pid == 0 ? nullptr : one.process;  // kill(0) would signal this session
+  return one;
+}
+
+bool is_watched(const VirtualTransactionId& id) {
+  for (int i = 0; i < owner_count; ++i) {
+    if (VirtualTransactionIdEquals(owners[i].id, id)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+void watch_claimant(const RecordName& name, const VirtualTransactionId& id, Waiting waiting) {
+  const bool may_end = may_terminate(id);
+  with_timer_off([&] { claimant = {begin_watching(name, id), waiting, may_end}; });
+}
+
+void unwatch_claimant() {
+  with_timer_off([] { forget(&claimant.watched); });
+}
+
+void watch_earlier_owners(const RecordName& name, const Holders& earlier) {
+  if (earlier.count == 0 || !layer(Layer::watches_earlier)) {
+    return;
+  }
+  with_timer_off([&] {
+    for (int i = 0; i < earlier.count && owner_count < static_cast<int>(std::size(owners)); ++i) {
+      if (!is_watched(earlier.ids[i]) && may_terminate(earlier.ids[i])) {
+        owners[owner_count] = begin_watching(name, earlier.ids[i]);
+        ++owner_count;
+      }
+    }
+  });
+}
+
+void watchdog_commit() {
+  if (owner_count > 0) {
+    with_timer_off([] {
+      for (int i = 0; i < owner_count; ++i) {
+        owners[i].added_in = InvalidSubTransactionId;
+      }
+    });
+  }
+}
+
+void watchdog_rollback(SubTransactionId savepoint) {
+  if (owner_count > 0) {
+    with_timer_off([&] {
+      for (int i = 0; i < owner_count; ++i) {
+        owners[i].process = owners[i].added_in >= savepoint ? nullptr : owners[i].process;
+      }
+    });
+  }
+}
+
+}  // namespace fence

@@ -1,0 +1,28 @@
+// Watches other transactions while this session cannot: during a lock wait, which returns only when
+// the lock is granted, and between its own statements. A timer looks at them, and terminates one
+// that has been idle for fence.evict_after.
+#ifndef FENCE_PG_EXT_WATCHDOG_H
+#define FENCE_PG_EXT_WATCHDOG_H
+
+#include "pg_ext/lock/claim_wait.h"
+
+namespace fence {
+
+// Watches the claimant of the key that this session is about to wait for in the lock manager, and
+// runs the deadlock detector early if that claimant is blocked too. unwatch_claimant() must follow,
+// also after an error.
+void watch_claimant(const RecordName& name, const VirtualTransactionId& id, Waiting waiting);
+void unwatch_claimant();
+
+// Watches transactions that have asserted the key for an earlier owner, until they end. They were
+// running a statement at the takeover, and may yet freeze with row locks that the new owner needs.
+void watch_earlier_owners(const RecordName& name, const Holders& earlier);
+
+// At the end of each transaction, and at the rollback of a savepoint. A takeover that is rolled
+// back leaves the earlier owner in place, so its transactions are no longer watched.
+void watchdog_commit();
+void watchdog_rollback(SubTransactionId savepoint = TopSubTransactionId);
+
+}  // namespace fence
+
+#endif
