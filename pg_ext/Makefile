@@ -13,8 +13,7 @@ SELF := $(lastword $(MAKEFILE_LIST))
 HERE := $(dir $(SELF))
 # The PGXS of a server that was built inside its sources does not set it.
 VPATH = $(HERE)
-# In the order of their numbers, whichever folder they are in.
-SCRIPTS_SQL := $(shell find $(FENCE_ROOT)/sql/pg -name '*.sql' -printf '%f %p\n' | LC_ALL=C sort | cut -d ' ' -f 2)
+SCRIPTS_SQL := $(addprefix $(FENCE_ROOT)/sql/pg/,$(shell sed -n 's/^\\ir //p' $(FENCE_ROOT)/sql/pg/install.sql))
 MIGRATIONS := $(notdir $(wildcard $(FENCE_ROOT)/migrations/pg/*.sql))
 SCRIPT := fence--$(FENCE_VERSION).sql
 

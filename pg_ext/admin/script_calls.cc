@@ -16,7 +16,7 @@ extern "C" {
 
 namespace fence {
 
-// What grants and revokes begin with; the rest of them is SQL (sql/pg/admin/60-access.sql).
+// What grants and revokes begin with; the rest of them is SQL (sql/pg/admin/access.sql).
 
 namespace {
 
@@ -64,7 +64,7 @@ FENCE_FUNCTION(fence_pg_begin_access) {
   PG_RETURN_OID(get_role_oid(NameStr(*DatumGetName(arguments.datum(0))), false));
 }
 
-// What sql/pg/admin/56-distribution.sql cannot say in SQL.
+// What sql/pg/admin/distribution.sql cannot say in SQL.
 
 namespace {
 

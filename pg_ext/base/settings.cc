@@ -62,7 +62,7 @@ void define_settings() {
       nullptr);
   DefineCustomBoolVariable("fence.log_refusals", "Logs each ownership refusal.", nullptr,
                            &settings.log_refusals, true, PGC_SUSET, 0, nullptr, nullptr, nullptr);
-  static int entry_partitions = 1;  // read by sql/pg/state/21-entry-partitions.sql alone
+  static int entry_partitions = 1;  // read by sql/pg/state/entry-partitions.sql alone
   DefineCustomIntVariable(
       "fence.entry_partitions",
       "Sets the number of partitions for log entries. Only CREATE EXTENSION reads it.", nullptr,

@@ -18,7 +18,7 @@ namespace fence {
 
 namespace {
 
-// Of fence_internal.namespace (sql/pg/state/20-tables.sql).
+// Of fence_internal.namespace (sql/pg/state/tables.sql).
 constexpr int column_namespace = 0;
 constexpr int column_shard_space = 3;
 

@@ -8,7 +8,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.delegation, in its order (sql/pg/state/22-homes.sql).
+// The columns of fence_internal.delegation, in its order (sql/pg/state/homes.sql).
 enum Column {
   column_scope,
   column_key,

@@ -6,7 +6,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.executor, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.executor, in its order (sql/pg/state/tables.sql).
 enum Column {
   column_space,
   column_executor,

@@ -26,7 +26,7 @@ namespace fence {
 
 namespace {
 
-// The row is its key and then a Term, all bigint and never NULL (sql/pg/state/25-term.sql).
+// The row is its key and then a Term, all bigint and never NULL (sql/pg/state/term.sql).
 static_assert(sizeof(int64_t) + sizeof(Term) == term_columns * sizeof(int64_t), "as the table");
 
 const char* history_file(const Site& site) {

@@ -13,7 +13,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.home, in its order (sql/pg/state/22-homes.sql).
+// The columns of fence_internal.home, in its order (sql/pg/state/homes.sql).
 enum Column {
   column_name,
   column_epoch,

@@ -13,7 +13,7 @@ namespace fence {
 
 namespace {
 
-// In the order of sql/pg/state/23-leases.sql.
+// In the order of sql/pg/state/leases.sql.
 enum Column {
   column_namespace,
   column_key,

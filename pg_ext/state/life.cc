@@ -19,7 +19,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.life, in its order (sql/pg/state/22-homes.sql).
+// The columns of fence_internal.life, in its order (sql/pg/state/homes.sql).
 enum Column {
   column_incarnation,
   column_began_ms,

@@ -16,7 +16,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.lineage, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.lineage, in its order (sql/pg/state/tables.sql).
 enum Column {
   column_generation,
   column_install,

@@ -18,7 +18,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.namespace, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.namespace, in its order (sql/pg/state/tables.sql).
 enum Column {
   column_namespace,
   column_mode,

@@ -15,7 +15,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.protected, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.protected, in its order (sql/pg/state/tables.sql).
 enum Column {
   column_relation,
   column_namespace,

@@ -12,7 +12,7 @@ namespace fence {
 
 namespace {
 
-// In the order of sql/pg/state/22-homes.sql.
+// In the order of sql/pg/state/homes.sql.
 enum Column {
   column_mark,
   column_epoch,

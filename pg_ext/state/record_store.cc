@@ -20,7 +20,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.record, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.record, in its order (sql/pg/state/tables.sql).
 enum Column {
   column_namespace,
   column_key,

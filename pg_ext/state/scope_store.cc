@@ -13,7 +13,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.external_scope, in its order (sql/pg/state/22-homes.sql).
+// The columns of fence_internal.external_scope, in its order (sql/pg/state/homes.sql).
 enum Column { column_scope, column_longest_ms, column_incarnation, column_count };
 static_assert(column_count == external_scope_columns, "as many as the table has");
 

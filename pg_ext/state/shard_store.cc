@@ -22,7 +22,7 @@ constexpr unsigned char space_hash_key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 's',
 constexpr unsigned char executor_hash_key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 'l', 'e',
                                                  'a', 's', 'e', ' ', 't', 'a', 'g', ' '};
 
-// The columns of fence_internal.shard_space, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.shard_space, in its order (sql/pg/state/tables.sql).
 enum SpaceColumn {
   space_column_space,
   space_column_shards,

@@ -8,7 +8,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.trim_mark, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.trim_mark, in its order (sql/pg/state/tables.sql).
 enum Column { column_namespace, column_key, column_epoch, column_trimmed, column_count };
 static_assert(column_count == trim_mark_columns, "as many as the table has");
 

@@ -7,7 +7,7 @@ namespace fence {
 
 namespace {
 
-// The columns of fence_internal.value, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.value, in its order (sql/pg/state/tables.sql).
 enum Column { column_namespace, column_key, column_name, column_epoch, column_value, column_count };
 static_assert(column_count == value_columns, "as many as the table has");
 

@@ -10,7 +10,7 @@
 
 namespace fence {
 
-// In the order of the table (sql/pg/state/20-tables.sql).
+// In the order of the table (sql/pg/state/tables.sql).
 namespace entry_column {
 enum : int { idx, epoch, ns, key, payload, count };
 static_assert(count == entry_columns, "as many as the table has");

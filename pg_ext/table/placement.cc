@@ -41,7 +41,7 @@ const Reason not_together = {
     "make sure that the node has the Citus metadata and the tables have no row security; after "
     "restoring a dump of all keys, run DROP VIEW fence_internal.distributed"};
 
-// The columns of fence_internal.placements(), in its order (sql/pg/admin/56-distribution.sql).
+// The columns of fence_internal.placements(), in its order (sql/pg/admin/distribution.sql).
 enum Column {
   column_table,
   column_first_hash,

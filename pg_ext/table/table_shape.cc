@@ -19,7 +19,7 @@ namespace fence {
 
 namespace {
 
-// As sql/pg/state/20-tables.sql makes them.
+// As sql/pg/state/tables.sql makes them.
 constexpr ColumnShape record_shape[record_columns] = {
     {TEXTOID}, {TEXTOID}, {INT8OID}, {INT8OID}, {BYTEAOID}, {TIMESTAMPTZOID, true}, {INT8OID},
     {INT8OID}, {INT8OID}, {INT4OID}, {INT8OID}, {INT8OID},  {BYTEAOID, true}};

@@ -21,7 +21,7 @@ namespace {
 
 enum class Right : unsigned char { read, write };
 
-// The columns of fence_internal.access, in its order (sql/pg/state/20-tables.sql).
+// The columns of fence_internal.access, in its order (sql/pg/state/tables.sql).
 enum Column { column_role, column_namespace, column_may_write, column_count };
 static_assert(column_count == access_columns, "as many as the table has");
 

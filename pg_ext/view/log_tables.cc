@@ -1,5 +1,5 @@
 // The foreign tables behind oplog_metadata, oplog_status, oplog_entries and fenced_values. Their
-// columns are in the order of sql/pg/oplog/50-views.sql.
+// columns are in the order of sql/pg/oplog/views.sql.
 #include <cstring>
 
 #include "core/base/name.h"

@@ -1,5 +1,5 @@
 // The foreign tables behind shard_assignments and executors. Their columns are in the order of
-// sql/pg/shard/41-shards.sql.
+// sql/pg/shard/shards.sql.
 #include "pg_ext/base/clock.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/shard/space_change.h"

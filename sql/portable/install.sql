@@ -46,7 +46,7 @@ BEGIN
       USING ERRCODE = '42501', HINT = 'connect as the owner of the database, or as a role with CREATE on it';
   ELSE
 \ir tables.sql
-\ir ../pg/state/11-messages.sql
+\ir ../pg/state/messages.sql
 \ir refusals.sql
 \ir lineage.sql
 \ir locks.sql
@@ -58,8 +58,8 @@ BEGIN
 \ir views.sql
 \ir admin.sql
 \ir lacking.sql
-\ir ../pg/admin/58-overloads.sql
-\ir ../pg/admin/60-access.sql
+\ir ../pg/admin/overloads.sql
+\ir ../pg/admin/access.sql
 \ir privileges.sql
   END IF;
   PERFORM set_config('search_path', callers_path, true);

@@ -5,7 +5,7 @@
 
 CREATE VIEW fence_internal.weakness(kind, severity, problem) AS
 VALUES
-  -- Fence's own tables, which fence_verify looks at, too (52-verify.sql).
+  -- Fence's own tables, which fence_verify looks at, too (verify.sql).
   ('own_trigger_missing', 'error', 'is missing, so some writes are not checked (run fence_verify after the repair)'),
   ('own_trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
   ('own_trigger_hollow', 'error', 'has been modified, so some writes are not checked (run fence_verify after the repair)'),
@@ -17,7 +17,7 @@ VALUES
   ('own_rule', 'error', 'was not created by Fence'),
   ('own_unlogged', 'error', 'is unlogged, so a crash empties it'),
   ('own_logged', 'warning', 'is logged, so each delegation grant waits for a flush and outdated lock state survives a crash'),
-  -- Protected tables (51-protection-faults.sql).
+  -- Protected tables (protection-faults.sql).
   ('gone', 'error', 'is registered as protected but no longer exists (if it was restored, protect the new table too)'),
   ('renamed', 'warning', 'was named %s when it was protected, so a new table with that name would be unprotected'),
   ('impostor', 'error', 'was named %s when it was protected, and another relation now has that name (check whether programs write to it unprotected)'),
@@ -40,7 +40,7 @@ VALUES
   ('detach_pending', 'warning', 'has an unfinished DETACH PARTITION CONCURRENTLY from %s'),
   ('detached', 'warning', 'is no longer a partition of a protected table but still has the trigger that refuses TRUNCATE'),
   ('unregistered', 'warning', 'has Fence triggers but is not registered as protected, so all writes are refused'),
-  -- The rest: 53-doctor.sql and 54-doctor-roles.sql.
+  -- The rest: doctor.sql and doctor-roles.sql.
   ('not_member', 'error', 'is no longer a member of the extension (run fence_doctor again after the repair)'),
   ('update_outstanding', 'warning', 'is at version %s, which differs from the library''s, so some fixes do not apply'),
   ('index_left_over', 'warning', 'was left invalid by a concurrent rebuild, and writes may still maintain it'),

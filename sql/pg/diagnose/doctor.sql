@@ -1,7 +1,7 @@
 -- What fence_doctor finds in the database and the server: kind, object, detail, repair. What it
--- finds of roles: 54-doctor-roles.sql.
+-- finds of roles: doctor-roles.sql.
 
--- As 20-tables.sql gives it to pg_extension_config_dump.
+-- As tables.sql gives it to pg_extension_config_dump.
 CREATE VIEW fence_internal.dumped(relation, condition) AS
 VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
   ('shard_space', ''), ('shard', ''), ('executor', ''),

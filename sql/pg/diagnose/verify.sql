@@ -116,7 +116,7 @@ BEGIN ATOMIC
     FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
     WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
     UNION ALL
-    -- What a home knows of its keys is forgotten together, and on purpose (22-homes.sql).
+    -- What a home knows of its keys is forgotten together, and on purpose (homes.sql).
     SELECT CASE c.relpersistence WHEN 'p' THEN 'own_logged' ELSE 'own_unlogged' END, format('table fence_internal.%I', c.relname), NULL,
       format('ALTER TABLE fence_internal.%I SET %s', c.relname, CASE c.relpersistence WHEN 'p' THEN 'UNLOGGED' ELSE 'LOGGED' END)
     FROM pg_catalog.pg_class AS c
