@@ -32,8 +32,6 @@ DECOYS = """
 def objects(server):
     server.sql("""
         GRANT CREATE ON DATABASE fence TO app;
-        CREATE COLLATION caseless
-          (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
         CREATE TABLE parted (id text NOT NULL, part int NOT NULL) PARTITION BY LIST (part);
         CREATE TABLE first PARTITION OF parted FOR VALUES IN (1);
         SELECT fence.fence_protect('parted', 'n', '["id"]');
@@ -191,6 +189,10 @@ def test_the_roles_own_objects_replace_none_of_fences(scene, old):
 
 
 def test_a_collation_does_not_make_two_keys_one(scene, old):
+    if not scene.ask("SELECT to_regcollation('\"und-x-icu\"')"):
+        pytest.skip("the server is built without ICU, so no collation ignores case")
+    scene.installer.execute("CREATE COLLATION caseless"
+                            " (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
     other = f"'n', upper({{key}}) COLLATE caseless, 1, '{owner(1)}'"
     assert scene.run(old, f"SELECT fence.fenced_append({other}, 2, 'p')") == "ZF003"
     assert scene.run(old, f"SELECT fence.oplog_metadata_upsert({other})",
@@ -199,7 +201,14 @@ def test_a_collation_does_not_make_two_keys_one(scene, old):
     old.rollback()
     assert scene.run(old, f"SELECT fence.fenced_drop_prefix({other}, 1)",
                      f"SELECT fence.fenced_delete({other})") is None
-    assert scene.run(scene.installer, "CREATE TABLE folded (id text COLLATE caseless NOT NULL);"
+
+
+def test_a_key_column_with_a_nondeterministic_collation_is_refused(scene, server):
+    # Only ICU has nondeterministic collations, and some servers are built without it.
+    server.provider.sql("""
+        CREATE COLLATION any_case FROM "C";
+        UPDATE pg_collation SET collisdeterministic = false WHERE collname = 'any_case'""")
+    assert scene.run(scene.installer, "CREATE TABLE folded (id text COLLATE any_case NOT NULL);"
                      " SELECT fence.fence_protect('folded', 'n', '[\"id\"]')") == "ZF012"
 
 

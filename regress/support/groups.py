@@ -8,8 +8,9 @@ GROUPS = ("quick", "slow", "examples", "long", "majors", "model", "mutations", "
           "fuzz", "platforms", "ha", "packages")
 
 # In CI a skip is a failure, because scripts/deps has missed something. The exceptions: no
-# registry has Citus, and some cases need a later PostgreSQL or SQLite than Debian's.
-MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler")
+# registry has Citus, some cases need a later PostgreSQL or SQLite than Debian's, and
+# conda-forge's PostgreSQL 16 has no ICU.
+MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler", "built without ICU")
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -47,7 +47,8 @@ TABLES = [
          [("error", "table shop.orders", "unsupported type or collation, so all writes are refused: id is of type numeric(20,1)")]),
     Case("key_type", "ALTER TABLE shop.orders ALTER id TYPE text COLLATE shop.blind;",
          [("error", "table shop.orders", "with a nondeterministic collation")],
-         setup="CREATE COLLATION shop.blind(provider = icu, locale = 'und', deterministic = false);",
+         setup='CREATE COLLATION shop.blind FROM "C";'
+               " UPDATE pg_collation SET collisdeterministic = false WHERE collname = 'blind';",
          name="collation"),
     Case("key_nullable", "ALTER TABLE shop.events ALTER n DROP NOT NULL;",
          [("error", "table shop.events", "allows NULL in key column n,")]),

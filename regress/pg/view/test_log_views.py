@@ -56,6 +56,9 @@ GRANT ALL ON ALL TABLES IN SCHEMA plain, public TO view_tenant;
 SELECT fence.fence_grant_writer('view_tenant', ns) FROM unnest('{{a,b,z}}'::text[]) AS ns;
 """
 
+# A collation that sorts 'k1' before 'K2', unlike the index, if the server has one.
+WORDS = """SELECT coalesce(to_regcollation('"en-x-icu"'), to_regcollation('"en_US"'), '"POSIX"')"""
+
 LOG = "namespace = 'a' AND key = 'k1'"
 TWENTY_KEYS = tuple(f"k{number}" for number in range(20, 40))
 SEARCHES = [
@@ -114,7 +117,7 @@ SCANS = [
     "SELECT count(*) FROM oplog_entries JOIN oplog_metadata USING (namespace, key)",
     f"SELECT name FROM fenced_values WHERE {LOG} AND name < 'v11' ORDER BY name LIMIT 9",
     "SELECT name FROM fenced_values WHERE namespace = 'a' AND ROW(key, name) > ROW('k999', 'v')",
-    "SELECT key FROM oplog_metadata WHERE namespace = 'b' AND key < 'K2' COLLATE \"en-x-icu\"",
+    "SELECT key FROM oplog_metadata WHERE namespace = 'b' AND key < 'K2' COLLATE words",
 ]
 
 
@@ -130,6 +133,7 @@ def tenant_connection(server, partitions):
         connection.execute(f"SET fence.entry_partitions = {partitions}; CREATE EXTENSION fence")
         connection.execute("SELECT fence.oplog_metadata_upsert('seed', 'k', 1, %s)", [owner(1)])
         connection.execute("CREATE ROLE view_tenant;" + FILL.format(writer=owner(1)))
+        connection.execute(f"CREATE COLLATION words FROM {connection.execute(WORDS).fetchone()[0]}")
         # A sample of all rows makes the plans repeatable.
         connection.execute("SET default_statistics_target = 300")
         connection.execute("ANALYZE; SET ROLE view_tenant; SET jit = off")
