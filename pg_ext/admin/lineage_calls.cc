@@ -7,6 +7,7 @@
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/table/key_table.h"
 #include "pg_ext/table/row_writes.h"
 #include "pg_ext/txn/bare_call.h"

@@ -8,6 +8,7 @@
 #include "pg_ext/lock/watchdog.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/home_store.h"
+#include "pg_ext/state/life.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/receipt_store.h"
 

@@ -4,6 +4,7 @@
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
+#include "pg_ext/state/life.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/owner_rights.h"
 #include "pg_ext/table/relations.h"

@@ -9,6 +9,7 @@
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/home_store.h"
+#include "pg_ext/state/life.h"
 #include "pg_ext/table/owner_rights.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"

@@ -3,7 +3,7 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/lock/key_lock.h"
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/table/relations.h"

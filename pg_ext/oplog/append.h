@@ -18,6 +18,9 @@ struct AppendCall {
 // (nullptr: it is not). Returns how many were newly stored.
 int64_t run_append(FunctionCallInfo call, const AppendCall& append);
 
+// One row of INSERT INTO fenced_append: the six arguments of fenced_append.
+void append_row(const NullableDatum* values, int count);
+
 }  // namespace fence
 
 #endif

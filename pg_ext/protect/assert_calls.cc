@@ -12,7 +12,6 @@
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/shard/space_change.h"
 #include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/lineage.h"
 #include "pg_ext/state/shard_store.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"

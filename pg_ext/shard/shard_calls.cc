@@ -10,6 +10,7 @@
 #include "pg_ext/shard/lease_arguments.h"
 #include "pg_ext/shard/shard_binding.h"
 #include "pg_ext/shard/space_change.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/record_store.h"

@@ -6,6 +6,7 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/lock/key_lock.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/space_store.h"

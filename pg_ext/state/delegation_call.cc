@@ -6,6 +6,7 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/home_store.h"
+#include "pg_ext/state/life.h"
 
 extern "C" {
 #include "access/transam.h"

@@ -10,7 +10,7 @@
 #include "pg_ext/base/server.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/life.h"
 
 namespace fence {
 

@@ -1,37 +1,19 @@
-// The term of this server, in fence_internal.term. A term mints above the commits that it may have
-// missed, and waits their leases out.
-#include <sys/stat.h>
+#include "pg_ext/state/failover.h"
 
-#include <cstring>
+#include <sys/stat.h>
 
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
-#include "pg_ext/base/control_file.h"
+#include "pg_ext/base/server.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/call/arguments.h"
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lineage.h"
-#include "pg_ext/state/namespace_store.h"
-#include "pg_ext/table/relations.h"
-
-extern "C" {
-#include "access/generic_xlog.h"
-#include "access/xlog.h"
-#include "access/xlog_internal.h"
-#include "storage/bufmgr.h"
-#include "storage/fd.h"
-}
+#include "pg_ext/state/policy_store.h"
+#include "pg_ext/state/term_store.h"
 
 namespace fence {
 
 namespace {
-
-// The row is its key and then a Term, all bigint and never NULL (sql/pg/state/term.sql).
-static_assert(sizeof(int64_t) + sizeof(Term) == term_columns * sizeof(int64_t), "as the table");
-
-const char* history_file(const Site& site) {
-  return psprintf(XLOGDIR "/%08X.history", static_cast<uint32_t>(site.timeline));
-}
 
 // The wall clock time by which the previous term had ended. A promotion writes the history file. A
 // copy may bring an older one along, and it takes over no earlier than it starts.
@@ -49,97 +31,7 @@ int64_t takeover_us(const Term& term) {
   return Min(term.began_us, Max(promoted_us, started_us));
 }
 
-// False after a recovery to an earlier point. The server never translates these words.
-bool replayed_all_wal(const Site& site) {
-  FILE* file = AllocateFile(history_file(site), "r");
-  if (file == nullptr) {
-    return false;
-  }
-  bool all = false;
-  char line[MAXPGPATH];
-  while (fgets(line, sizeof line, file) != nullptr) {
-    all = line[0] == '\n' ? all : strstr(line, "\tno recovery target specified") != nullptr;
-  }
-  FreeFile(file);
-  return all;
-}
-
-// Decided once, when the term begins: a quorum that is set later brings back nothing that was lost.
-// Nor does it cover the leases that the previous term was still waiting out.
-bool is_covered_by_quorum(const Term& stored, const Term& term) {
-  const bool waited = stored.cause == Term::Cause::install || stored.accepted != 0 ||
-                      stored.cause == Term::Cause::quorum_promotion ||
-                      (term.began_us - stored.began_us) / 1000 >= settings.failover_wait;
-  return term.cause == Term::Cause::promotion && term.began_us != stored.began_us && waited;
-}
-
-char* term_in(Page page, OffsetNumber offset) {
-  auto* row = reinterpret_cast<HeapTupleHeader>(PageGetItem(page, PageGetItemId(page, offset)));
-  return reinterpret_cast<char*>(row) + row->t_hoff + sizeof(int64_t);
-}
-
-// The buffer's lock makes reading and replacing it one step.
-Term access_row(Relation table, const ItemPointerData& place, const Site& site, TermAccess access) {
-  const bool quorum = access != TermAccess::read && under_quorum() && replayed_all_wal(site);
-  const OffsetNumber offset = ItemPointerGetOffsetNumber(&place);
-  const Buffer buffer = ReadBuffer(table, ItemPointerGetBlockNumber(&place));
-  LockBuffer(buffer, access == TermAccess::read ? BUFFER_LOCK_SHARE : BUFFER_LOCK_EXCLUSIVE);
-  Term stored;
-  std::memcpy(&stored, term_in(BufferGetPage(buffer), offset), sizeof stored);
-  Term term = term_at(stored, site, wall_clock_us());
-  if (quorum && is_covered_by_quorum(stored, term)) {
-    term.cause = Term::Cause::quorum_promotion;
-  }
-  term.accepted = access == TermAccess::accept ? 1 : term.accepted;
-  if (access != TermAccess::read && std::memcmp(&term, &stored, sizeof term) != 0) {
-    // A delta would be replayed onto a page with other hint bits, which wal_consistency_checking
-    // masks only in the heap's own records.
-    GenericXLogState* change = GenericXLogStart(table);
-    Page page = GenericXLogRegisterBuffer(change, buffer, GENERIC_XLOG_FULL_IMAGE);
-    std::memcpy(term_in(page, offset), &term, sizeof term);
-    GenericXLogFinish(change);
-  }
-  UnlockReleaseBuffer(buffer);
-  return term;
-}
-
 }  // namespace
-
-Term access_term(int64_t generation, TermAccess access) {
-  Term term;
-  term.site = {generation, GetWALInsertionTimeLine(), unknown_server};
-  if (relations().format() == 1) {
-    return term;
-  }
-  term.site.server = this_server();
-  Relation table = open_table(relations().term, AccessShareLock);
-  TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
-  if (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
-    term = access_row(table, row->tts_tid, term.site, access);
-  }
-  table_endscan(scan);
-  ExecDropSingleTupleTableSlot(row);
-  table_close(table, AccessShareLock);
-  return term;
-}
-
-// For the scripts that create the table.
-FENCE_FUNCTION(fence_pg_server) {
-  static_cast<void>(fcinfo);
-  PG_RETURN_INT64(this_server());
-}
-
-const Term& begin_term() {
-  static Term known;
-  static uint64_t known_since = 0;
-  if (!is_current(Layer::cache_term, known_since)) {
-    const uint64_t before = settings_generation();
-    known = access_term(whereabouts().lineage.generation, TermAccess::begin);
-    known_since = before;
-  }
-  return known;
-}
 
 bool may_have_lost_commits() {
   const Whereabouts& here = whereabouts();

@@ -7,7 +7,6 @@
 #include <string_view>
 
 #include "core/delegation/membership.h"
-#include "core/lease/lease.h"
 
 namespace fence {
 
@@ -31,37 +30,6 @@ const Home& home_now();
 void lock_home();
 // After lock_home(). Tells the other sessions.
 void write_home(const Home& home);
-
-// The life of this home: as long as it goes on, nothing that was granted is forgotten. A crash, the
-// crash of a session, a failover and every copy end it (delegations are not logged).
-
-struct Life {
-  int64_t incarnation = 0;  // 0: it has not begun, and no token counts
-  int64_t began_ms = 0;     // at the latest; see clock.h
-  bool clean = false;       // a key without a row was released by whoever had it, or never held
-  int64_t forgotten = 0;    // no delegation that was deleted had a higher counter
-};
-
-// As it is; changes nothing.
-Life find_life();
-
-// Begins one where none goes on: then this transaction is flushed.
-Life begin_life_if_new();
-
-// Since when this home may have forgotten something, also where no grant has succeeded since.
-int64_t note_life_began();
-
-// The clock of leases on keys. Its run is this life, since a crash or failover may lose renewals.
-LeaseClock begin_lease_clock();
-// The same for readers: if nobody has noted the beginning yet, it is now.
-LeaseClock find_lease_clock();
-
-// Nobody else begins a life, or notes what is forgotten, to the end of the transaction. False:
-// somebody does right now.
-bool try_lock_life();
-// Delegations up to that counter are deleted. unclean: one of them was not released. After
-// try_lock_life().
-void note_forgotten(int64_t counter, bool unclean);
 
 }  // namespace fence
 

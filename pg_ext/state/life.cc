@@ -1,11 +1,13 @@
-#include "core/hash/siphash.h"
+#include "pg_ext/state/life.h"
+
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/control_file.h"
-#include "pg_ext/call/failure.h"
 #include "pg_ext/lock/key_lock.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/home_store.h"
-#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/record_store.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/table/owner_rights.h"
 #include "pg_ext/table/row_place.h"
 #include "pg_ext/table/row_writes.h"
@@ -34,11 +36,6 @@ enum Column {
 };
 static_assert(column_count == life_columns, "as many as the table has");
 
-const Reason logged_note = {
-    Code::configuration,
-    "this home cannot detect a crash because sequence fence_internal.life_began is logged",
-    "run the repair that fence_doctor() reports"};
-
 // The epoch of the membership with which an install begins: no other home had its keys before.
 constexpr int64_t first_epoch = 1;
 
@@ -48,37 +45,11 @@ struct StoredLife {
   ItemPointerData row{};
 };
 
-// When a life was asked for first, in one number: the time in the lower bits, and above them who
-// noted it. So a copy, or a later run of the machine, whose clock is another, does not go by it.
-constexpr int time_bits = 40;  // 34 years
-constexpr int64_t time_mask = (int64_t{1} << time_bits) - 1;
-
-int64_t note_of(int64_t began_ms, std::string_view mark = server_mark()) {
-  SipHash128 server(current_boot().bytes);
-  server.add_u64(GetSystemIdentifier());
-  server.add_u64(uint64_t{MyDatabaseId} << 32 | GetWALInsertionTimeLine());
-  server.add(mark.data(), mark.size());
-  const auto sum = static_cast<int64_t>(first_word(server.finish()) >> 1);
-  return (sum & ~time_mask) | (began_ms & time_mask);
-}
-
-// A crash has to take the note.
-bool can_be_trusted() {
-  return get_rel_persistence(relations().life_began) == RELPERSISTENCE_UNLOGGED;
-}
-
-// The note of this run of this server, or 0. It is read each time: a session that went by an
-// earlier note would take a running lease for an expired one.
-int64_t find_note() {
-  const int64_t note = can_be_trusted() ? last_value_of(relations().life_began) : 0;
-  return note == note_of(note) || note == note_of(note, earlier_server_mark()) ? note : 0;
-}
-
 // The row may have outlived a crash, if somebody has made its table a logged one. Asked once in
 // each session, since a crash ends them all.
 bool is_noted(const Life& life) {
   static int64_t known = 0;
-  if (known != life.incarnation && (find_note() & time_mask) == life.began_ms) {
+  if (known != life.incarnation && noted_start_ms() == life.began_ms) {
     known = life.incarnation;
   }
   return known == life.incarnation;
@@ -172,18 +143,7 @@ int64_t least_incarnation() {
 
 // Under the lock of lives, where none goes on.
 int64_t begin_of(const StoredLife& stored) {
-  if (stored.goes_on) {
-    return stored.life.began_ms;
-  }
-  if (!can_be_trusted()) {
-    raise_error(logged_note);
-  }
-  if (const int64_t note = find_note()) {
-    return note & time_mask;
-  }
-  const int64_t now = boottime_ms();
-  set_last_value(relations().life_began, note_of(now));
-  return now;
+  return stored.goes_on ? stored.life.began_ms : note_start();
 }
 
 void lock_lives() { hold_lock_past_idle(life_tag(), ExclusiveLock); }
@@ -227,22 +187,6 @@ int64_t note_life_began() {
   const int64_t began_ms = begin_of(stored);
   let_go(life_tag(), ExclusiveLock);  // the note is there for everybody at once
   return began_ms;
-}
-
-LeaseClock find_lease_clock() {
-  const int64_t note = RecoveryInProgress() ? 0 : find_note();
-  const int64_t now_ms = boottime_ms();
-  return {note, note == 0 ? now_ms : note & time_mask, now_ms};
-}
-
-LeaseClock begin_lease_clock() {
-  const LeaseClock found = find_lease_clock();
-  if (found.run != 0) {
-    return found;
-  }
-  const int64_t began_ms = note_life_began();
-  const LeaseClock noted = find_lease_clock();
-  return noted.run != 0 ? noted : LeaseClock{note_of(began_ms), began_ms, boottime_ms()};
 }
 
 bool try_lock_life() { return try_hold_lock(life_tag(), ExclusiveLock); }

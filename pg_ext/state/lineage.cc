@@ -4,6 +4,7 @@
 #include "pg_ext/call/evidence.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/state/subscription.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/table/row_writes.h"
 
 extern "C" {

@@ -1,11 +1,10 @@
-// The rules that a commit goes by: fence_internal.namespace and fence_internal.policy.
+// The rules that a commit goes by: fence_internal.namespace.
 #ifndef FENCE_PG_EXT_NAMESPACE_STORE_H
 #define FENCE_PG_EXT_NAMESPACE_STORE_H
 
 #include <string_view>
 
 #include "core/state/mode.h"
-#include "core/state/policy.h"
 
 namespace fence {
 
@@ -28,14 +27,6 @@ void lock_namespace_rules();
 // Stores a rule and tells the other sessions. space: empty for none. After
 // lock_namespace_rules().
 void write_namespace_rule(std::string_view ns, const NamespaceRule& rule, std::string_view space);
-
-// The policy, as of the last invalidation message that the session has read. False on a schema of
-// 0.1.0.
-bool under_quorum();
-
-// Tells the other sessions. Policy quorum waits for the commits in progress, so that none that went
-// by policy local comes after it.
-void write_policy(Policy policy);
 
 }  // namespace fence
 

@@ -5,6 +5,7 @@
 #include "core/base/layer.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/table/key_table.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/table/row_place.h"

@@ -7,6 +7,7 @@
 #include "pg_ext/call/failure.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/table/row_writes.h"
 
 extern "C" {

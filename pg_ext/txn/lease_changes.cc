@@ -2,7 +2,7 @@
 
 #include "core/base/layer.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/txn/claim_scope.h"
 #include "pg_ext/txn/transaction_state.h"

@@ -2,7 +2,7 @@
 
 #include "core/base/layer.h"
 #include "pg_ext/call/failure.h"
-#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/state/policy_store.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/commit.h"
 #include "pg_ext/txn/held_reply.h"

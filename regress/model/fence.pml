@@ -359,7 +359,7 @@ proctype Session(byte me) {
 proctype Cluster() {
   do
   // Time passes, and every running lease expires.
-  // Code: pg_ext/state/life.cc find_lease_clock
+  // Code: pg_ext/state/lease_clock.cc find_lease_clock
   :: d_step {
     lease_runs || new_leases != 0 || failover_wait_runs || lease_promised ->
     lease_runs = false; new_leases = 0; failover_wait_runs = false; lease_promised = false
@@ -379,7 +379,7 @@ proctype Cluster() {
   // The primary stops, with all its sessions, and the standby is promoted.
   // Code: core/state/term.cc term_at
   // Code: pg_ext/state/lineage.cc claim_counts
-  // Code: pg_ext/state/life.cc begin_lease_clock
+  // Code: pg_ext/state/lease_clock.cc begin_lease_clock
   :: d_step {
     timeline < PROMOTIONS ->
     require(ownership_is_durable, !under_quorum || rank_of(standby) >= acknowledged);

@@ -1,0 +1,24 @@
+// The clock of leases on keys: fence_internal.life_began. It starts again with each incarnation
+// (life.h), since a crash or failover may lose renewals.
+#ifndef FENCE_PG_EXT_LEASE_CLOCK_H
+#define FENCE_PG_EXT_LEASE_CLOCK_H
+
+#include <cstdint>
+
+#include "core/lease/lease.h"
+
+namespace fence {
+
+// Notes the start if nobody has yet.
+LeaseClock begin_lease_clock();
+// The same for readers: if nobody has noted the beginning yet, it is now.
+LeaseClock find_lease_clock();
+
+// When the clock started (see clock.h), or 0 if that is not noted.
+int64_t noted_start_ms();
+// The same, but notes the current time if there is none. The caller holds life_tag().
+int64_t note_start();
+
+}  // namespace fence
+
+#endif
