@@ -66,19 +66,25 @@ void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode,
 }  // namespace
 
 // A lone claim of several keys takes only two locks a key.
-ClaimScope::ClaimScope(FunctionCallInfo call, int keys)
-    : call_(call),
-      alone_(is_alone()),
-      by_rows_(keys > 1 && !has_room_for(keys) && may_hold_by_rows()),
-      open_(!alone_ || by_rows_),
-      goes_on_(open_ || (keys == 1 && !is_bare_call(call))) {}
+ClaimScope::Form ClaimScope::form_of(FunctionCallInfo call, int keys) {
+  const bool first = is_alone();
+  if (keys > 1 && !has_room_for(keys) && may_hold_by_rows()) {
+    return first ? Form::first_by_rows : Form::by_rows;
+  }
+  if (!first) {
+    return Form::open;
+  }
+  return keys == 1 && !is_bare_call(call) ? Form::alone_asserted : Form::alone;
+}
+
+ClaimScope::ClaimScope(FunctionCallInfo call, int keys) : call_(call), form_(form_of(call, keys)) {}
 
 // The caller has the claim queue.
 void ClaimScope::show_open(uint64_t hash) const {
-  if (goes_on_) {
+  if (goes_on()) {
     hold_lock_in_savepoint(own_opener_tag(hash), ExclusiveLock);
   }
-  if (open_) {
+  if (is_open()) {
     hold_lock_in_savepoint(any_open_claim_tag(), RowShareLock);
     hold_lock_in_savepoint(gate_tag(hash), ExclusiveLock);
   }
@@ -95,7 +101,7 @@ void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& reco
       !layer(Layer::takeover_snapshot)) {
     return;
   }
-  const bool commits_at_once = alone_ || (has_claimed() && in_autocommit());
+  const bool commits_at_once = is_first() || (has_claimed() && in_autocommit());
   if (!commits_at_once || may_read_after(call_)) {
     raise_error(about(name, snapshot_too_old));
   }
@@ -103,7 +109,7 @@ void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& reco
 
 bool ClaimScope::lock_key(const RecordName& name, Waiting waiting, int64_t deadline,
                           const Recheck& recheck) {
-  if (alone_) {
+  if (is_first()) {
     begin_own_transaction();
   } else {
     commit_before_report();
@@ -132,12 +138,12 @@ void ClaimScope::unlock_key(const RecordName& name) const {
   if (layer(Layer::claim_lock)) {
     let_go_in_savepoint(key_tag(name.hash), ExclusiveLock);
   }
-  if (open_) {
+  if (is_open()) {
     let_go_in_savepoint(gate_tag(name.hash), ExclusiveLock);
     let_go_in_savepoint(any_open_claim_tag(), RowShareLock);
   }
   let_go_in_savepoint(claim_queue_tag(name.hash), ExclusiveLock);
-  if (goes_on_) {
+  if (goes_on()) {
     let_go_in_savepoint(own_opener_tag(name.hash), ExclusiveLock);
   }
 }
@@ -146,19 +152,19 @@ void ClaimScope::unlock_key(const RecordName& name) const {
 // claim blocks no other key.
 void ClaimScope::lock_domain() const {
   lock_domain_for_claim();
-  if (open_ && layer(Layer::domain_lock) && layer(Layer::only_its_key)) {
+  if (is_open() && layer(Layer::domain_lock) && layer(Layer::only_its_key)) {
     let_go(domain_tag(), RowExclusiveLock);
   }
 }
 
 void ClaimScope::unlock_domain() const {
-  if (!open_ && layer(Layer::domain_lock)) {
+  if (!is_open() && layer(Layer::domain_lock)) {
     let_go(domain_tag(), RowExclusiveLock);
   }
 }
 
 NamespaceRule ClaimScope::settle_rule(std::string_view ns) const {
-  if (!open_ || !layer(Layer::only_its_key)) {
+  if (!is_open() || !layer(Layer::only_its_key)) {
     return settle_namespace_rule(ns);
   }
   AcceptInvalidationMessages();  // a purge of this key may have raised the floor during the wait
@@ -166,8 +172,8 @@ NamespaceRule ClaimScope::settle_rule(std::string_view ns) const {
 }
 
 void ClaimScope::own(const RecordName& name, const Claimant& claimant, Mode mode) const {
-  if (goes_on_) {
-    assert_claimed(name, claimant, mode, !by_rows_);
+  if (goes_on()) {
+    assert_claimed(name, claimant, mode, !holds_by_rows());
   }
 }
 

@@ -18,8 +18,8 @@ class ClaimScope {
   // keys: how many the call names.
   ClaimScope(FunctionCallInfo call, int keys);
 
-  bool is_open() const { return open_; }
-  bool holds_by_rows() const { return by_rows_; }
+  bool is_open() const { return form_ == Form::open || holds_by_rows(); }
+  bool holds_by_rows() const { return form_ == Form::by_rows || form_ == Form::first_by_rows; }
 
   // If holds_by_rows(), before the first lock_key(): takes the locks that others wait on.
   void show_rows() const;
@@ -44,13 +44,23 @@ class ClaimScope {
   void own(const RecordName& name, const Claimant& claimant, Mode mode) const;
 
  private:
+  enum class Form : unsigned char {
+    alone,           // asserts nothing: it is the whole transaction, or claims several keys
+    alone_asserted,  // of one key, which the rest of its statement may write to
+    open,
+    by_rows,
+    first_by_rows,  // would be alone if the lock table had capacity for its keys
+  };
+  static Form form_of(FunctionCallInfo call, int keys);
+
+  // Whether Fence had done nothing yet in this autocommit statement.
+  bool is_first() const { return !is_open() || form_ == Form::first_by_rows; }
+  // Whether the transaction may do more than this call.
+  bool goes_on() const { return form_ != Form::alone; }
   void show_open(uint64_t hash) const;
 
   FunctionCallInfo call_;
-  bool alone_;
-  bool by_rows_;
-  bool open_;
-  bool goes_on_;  // the transaction may do more than this call
+  Form form_;
 };
 
 // Whether this transaction has claimed or deleted the key, and so keeps others from it.

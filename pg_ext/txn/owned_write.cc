@@ -67,10 +67,6 @@ NamespaceRule check_owner_mode(const OwnerCall& call) {
   return judge_rule(call, namespace_rule(call.name.ns), judge_owner_mode);
 }
 
-NamespaceRule settle_mode(const OwnerCall& call) {
-  return judge_rule(call, settle_namespace_rule(call.name.ns), judge_mode);
-}
-
 StoredRecord assert_and_check(const OwnerCall& call, Mode mode) {
   assert_owner(call.name, call.claimant, mode);
   const StoredRecord record = read_record(call.name, Reading::unlocked);

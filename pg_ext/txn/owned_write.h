@@ -20,9 +20,6 @@ NamespaceRule check_mode(const OwnerCall& call);
 // The same for calls that are about ownership, and need an epoch in every mode.
 NamespaceRule check_owner_mode(const OwnerCall& call);
 
-// As check_mode, and the rule stays as it is to the end of the transaction: after every lock.
-NamespaceRule settle_mode(const OwnerCall& call);
-
 // Asserts the key, and refuses unless the caller owns it. Returns its record.
 StoredRecord assert_and_check(const OwnerCall& call, Mode mode);
 
