@@ -6,6 +6,7 @@
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"

@@ -6,6 +6,7 @@
 #include "pg_ext/shard/space_change.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/relations.h"

@@ -13,6 +13,10 @@
 
 namespace fence {
 
+// In StoredDelegation::flush_to: the holder has unflushed commits, or may have, and nobody knows
+// how far they reach.
+constexpr uint64_t unknown_position = INT64_MAX;
+
 struct StoredDelegation {
   Delegation delegation;
   // Full number of the transaction that granted it; renewals keep it.

@@ -31,6 +31,9 @@ const Reason impossible_home = {Code::corrupt,
                                 "stored membership is corrupt or was modified outside Fence",
                                 "install a membership with a higher epoch"};
 
+// The epoch of the membership with which an install begins: no other home had its keys before.
+constexpr int64_t first_epoch = 1;
+
 struct Kept {
   uint64_t generation = 0;
   MemoryContext memory = nullptr;
@@ -113,6 +116,13 @@ const Home& current_home() {
 const Home& home_now() {
   AcceptInvalidationMessages();
   return current_home();
+}
+
+Life find_life() {
+  Life life = find_stored_life();
+  // Under a later membership another home may have had the key before.
+  life.clean = life.clean && current_home().membership.epoch == first_epoch;
+  return life;
 }
 
 // The lock under which rules are settled at commit covers the membership, too.

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "core/delegation/membership.h"
+#include "pg_ext/state/life.h"
 
 namespace fence {
 
@@ -24,6 +25,9 @@ const Home& current_home();
 
 // Takes notice of changes first.
 const Home& home_now();
+
+// As it is; changes nothing.
+Life find_life();
 
 // For who changes it: waits for the commits under way, at most fence.commit_wait, and keeps
 // everybody from committing until its own end.

@@ -4,7 +4,6 @@
 #include "pg_ext/base/control_file.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/failover.h"
-#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/state/term_store.h"
@@ -35,9 +34,6 @@ enum Column {
   column_count
 };
 static_assert(column_count == life_columns, "as many as the table has");
-
-// The epoch of the membership with which an install begins: no other home had its keys before.
-constexpr int64_t first_epoch = 1;
 
 struct StoredLife {
   bool goes_on = false;  // it is of this very server, as it runs now
@@ -150,10 +146,8 @@ void lock_lives() { hold_lock_past_idle(life_tag(), ExclusiveLock); }
 
 }  // namespace
 
-Life find_life() {
-  StoredLife stored = read_life();
-  // Under a later membership another home may have had the key before.
-  stored.life.clean = stored.life.clean && current_home().membership.epoch == first_epoch;
+Life find_stored_life() {
+  const StoredLife stored = read_life();
   return stored.goes_on ? stored.life : Life();
 }
 

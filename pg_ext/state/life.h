@@ -14,8 +14,8 @@ struct Life {
   int64_t forgotten = 0;    // no delegation that was deleted had a higher counter
 };
 
-// As it is; changes nothing.
-Life find_life();
+// As it is; changes nothing. Delegations go by find_life(), which also considers the membership.
+Life find_stored_life();
 
 // Begins one where none goes on: then this transaction is flushed.
 Life begin_life_if_new();

@@ -1,6 +1,7 @@
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_store.h"
 #include "pg_ext/state/failover.h"
+#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/row_writes.h"

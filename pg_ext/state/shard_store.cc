@@ -1,12 +1,10 @@
 #include "pg_ext/state/shard_store.h"
 
-#include "core/base/number.h"
 #include "core/hash/siphash.h"
 #include "core/state/mode.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/state/lineage.h"
-#include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/term_store.h"
 #include "pg_ext/table/row_writes.h"
 
@@ -18,8 +16,6 @@ namespace fence {
 
 namespace {
 
-constexpr unsigned char space_hash_key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 's', 'h',
-                                              'a', 'r', 'd', 's', ' ', 't', 'a', 'g'};
 constexpr unsigned char executor_hash_key[16] = {'f', 'e', 'n', 'c', 'e', ' ', 'l', 'e',
                                                  'a', 's', 'e', ' ', 't', 'a', 'g', ' '};
 
@@ -57,16 +53,6 @@ static_assert(column_count == shard_columns, "as many as the table has");
 constexpr int64_t impossible_epoch = -2;
 
 }  // namespace
-
-uint64_t space_hash(std::string_view space) noexcept {
-  SipHash128 hash(space_hash_key);
-  hash.add_text(space);
-  return first_word(hash.finish());
-}
-
-uint64_t bound_space_hash(std::string_view ns) {
-  return namespace_rule(ns).in_space ? space_hash(shard_space_of(ns)) : 0;
-}
 
 RecordName executor_name(std::string_view space, const WriterHash& executor) noexcept {
   SipHash128 hash(executor_hash_key);
@@ -189,12 +175,6 @@ void ShardWriter::store(int shard, const StoredShard& stored) {
 void ShardWriter::end() { rows_.end(); }
 
 int shards_of_space(std::string_view space) { return find_space(space).shards; }
-
-int shard_of_text(std::string_view key) { return static_cast<int>(parse_decimal(key).value); }
-
-RecordName shard_name(std::string_view space, int shard) {
-  return {space, psprintf("%d", shard), space_hash(space), Kind::shard};
-}
 
 Refusal judge_stored_shard(std::string_view space, int shard, const Claimant& claimant) {
   const StoredShard stored = read_shard(space, shard);

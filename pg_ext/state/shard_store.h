@@ -9,20 +9,12 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
+#include "pg_ext/state/shard_name.h"
 #include "pg_ext/table/row_writes.h"
 
 namespace fence {
 
-// The hash that stands in the lock tags of a space (key_lock.h: key_tag, lock_for_claim). No
-// record's, but by accident. Exclusive: the shards of the space may move. Share: they stay.
-uint64_t space_hash(std::string_view space) noexcept;
-
-// That of the space which the namespace is bound to; 0 if none.
-uint64_t bound_space_hash(std::string_view ns);
-// The names by which a space, and the lease of one of its executors, are locked.
-inline RecordName space_name(std::string_view space) {
-  return {space, {}, space_hash(space), Kind::shard};
-}
+// The name by which the lease of an executor is locked.
 RecordName executor_name(std::string_view space, const WriterHash& executor) noexcept;
 
 struct SpaceRow {
@@ -98,21 +90,6 @@ std::string_view find_address(std::string_view space, const WriterHash& executor
 
 // How many shards the space has. ZF012 where there is no such space.
 int shards_of_space(std::string_view space);
-
-// The number of a shard as text, which is the key of its name.
-class ShardText {
- public:
-  explicit ShardText(int shard) { size_ = static_cast<size_t>(pg_ltoa(shard, text_)); }
-  std::string_view view() const { return {text_, size_}; }
-
- private:
-  char text_[12];
-  size_t size_;
-};
-int shard_of_text(std::string_view key);
-
-// The name under which a shard is asserted; its key lives as long as the memory context.
-RecordName shard_name(std::string_view space, int shard);
 
 // Judges by what is committed now, whatever the snapshot. Not refused: the claimant owns the
 // shard. It stays so to the end of the transaction only under Share of the space. The texts of a

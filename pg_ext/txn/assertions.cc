@@ -3,7 +3,7 @@
 #include <cstring>
 
 #include "core/base/layer.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/state/shard_name.h"
 
 namespace fence {
 

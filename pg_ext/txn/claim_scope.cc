@@ -3,7 +3,7 @@
 #include "core/base/layer.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/state/shard_name.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/statement_snapshot.h"
 #include "pg_ext/txn/transaction.h"

@@ -7,13 +7,13 @@
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/call/evidence.h"
 #include "pg_ext/lock/key_lock.h"
-#include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/entry_store.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/state/shard_name.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/txn/claim_scope.h"
+#include "pg_ext/txn/feature_hooks.h"
 #include "pg_ext/txn/lease_changes.h"
 
 extern "C" {
@@ -22,6 +22,8 @@ extern "C" {
 }
 
 namespace fence {
+
+FeatureHooks feature_hooks;
 
 CommitLocks::CommitLocks(int capacity)
     : all_(static_cast<Wanted*>(MemoryContextAllocHuge(
@@ -78,9 +80,10 @@ namespace {
 // A shard, under Share of its space, or a delegation, under Share of its key: neither moves any
 // more.
 void judge_other_now(const RecordName& name, const Claimant& claimant, const FinalCheck& check) {
-  const Refusal refusal = name.kind == Kind::delegation
-                              ? judge_stored_lock(name, {claimant.writer, check.token}).refusal
-                              : judge_stored_shard(name.ns, shard_of_text(name.key), claimant);
+  const Refusal refusal =
+      name.kind == Kind::delegation
+          ? feature_hooks.recheck_delegation(name, {claimant.writer, check.token})
+          : feature_hooks.recheck_shard(name.ns, shard_of_text(name.key), claimant);
   if (refusal.refused()) {
     log_refusal(refusal);
     raise_error(refusal);

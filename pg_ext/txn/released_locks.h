@@ -16,9 +16,6 @@ void wake_for(const Assertions& released);
 // vanish once another holder goes by them, so his grant flushes the log, and only where there are
 // any.
 
-// In StoredDelegation::flush_to: there are some, or may be, and nobody knows how far they reach.
-constexpr uint64_t unknown_position = INT64_MAX;
-
 // Does this session ask for no flush?
 bool commits_unflushed();
 

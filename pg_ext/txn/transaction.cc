@@ -6,12 +6,12 @@
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/lock/watchdog.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/state/shard_name.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/txn/assertions.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/commit.h"
+#include "pg_ext/txn/feature_hooks.h"
 #include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/released_locks.h"
@@ -262,7 +262,7 @@ bool is_lock_asserted(std::string_view scope, std::string_view key) {
   const CommandId command = GetCurrentCommandId(false);
   if (found != nullptr && found->judged_at != command && layer(Layer::commit_check)) {
     const Refusal refusal =
-        judge_stored_lock(found->name, {found->claimant.writer, found->token}).refusal;
+        feature_hooks.recheck_delegation(found->name, {found->claimant.writer, found->token});
     if (refusal.refused()) {
       refuse(refusal);
     }

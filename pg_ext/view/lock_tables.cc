@@ -4,6 +4,7 @@
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/delegation_store.h"
+#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/life.h"
