@@ -2,7 +2,7 @@
 #include "pg_ext/base/server.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/delegation/delegation_commit.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/shard/shard_store.h"
 #include "pg_ext/txn/feature_hooks.h"
 #include "pg_ext/txn/transaction.h"
 

@@ -3,10 +3,10 @@
 #include <cstring>
 #include <iterator>
 
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/delegation_store.h"
+#include "pg_ext/delegation/home_store.h"
 #include "pg_ext/lock/key_lock.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/txn/commit.h"
 

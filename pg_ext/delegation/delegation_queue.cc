@@ -4,13 +4,13 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/home_store.h"
+#include "pg_ext/delegation/receipt_store.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/lock/watchdog.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/receipt_store.h"
 
 extern "C" {
 #include "libpq/libpq-be.h"

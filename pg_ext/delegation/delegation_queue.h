@@ -7,8 +7,8 @@
 #include "core/delegation/membership.h"
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/delegation_store.h"
 
 namespace fence {
 

@@ -1,9 +1,9 @@
 #include <utility>
 
 #include "pg_ext/base/settings.h"
+#include "pg_ext/delegation/delegation_call.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/lock/key_lock.h"
-#include "pg_ext/state/delegation_call.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/owner_rights.h"

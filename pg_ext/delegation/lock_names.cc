@@ -2,11 +2,11 @@
 // fence_holders and delegation_waiters. Only keys have an index by hash, so the search goes on to
 // shards and record locks only while a hash is still unknown.
 #include "pg_ext/base/rows.h"
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/delegation_store.h"
+#include "pg_ext/delegation/home_store.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/shard/space_change.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/relations.h"

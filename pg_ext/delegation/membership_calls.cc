@@ -6,7 +6,7 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/call/json_argument.h"
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/delegation/home_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/relations.h"

@@ -4,9 +4,9 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/lock/key_lock.h"
+#include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/owned_write.h"
 

@@ -2,8 +2,8 @@
 
 #include "pg_ext/base/compat.h"
 #include "pg_ext/call/failure.h"
+#include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/namespace_store.h"
-#include "pg_ext/state/shard_store.h"
 #include "pg_ext/table/relations.h"
 
 extern "C" {

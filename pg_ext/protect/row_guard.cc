@@ -10,7 +10,7 @@
 #include "pg_ext/call/failure.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/protect/protected_table.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/subscription.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/txn/transaction.h"

@@ -5,7 +5,7 @@
 
 #include <string_view>
 
-#include "pg_ext/state/space_store.h"
+#include "pg_ext/shard/space_store.h"
 
 namespace fence {
 

@@ -1,10 +1,10 @@
 // The foreign tables behind fence_leases, delegations and fence_namespaces. Their columns are in
 // the order of the views.
 #include "pg_ext/call/arguments.h"
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/delegation_store.h"
+#include "pg_ext/delegation/home_store.h"
 #include "pg_ext/lock/key_lock.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/home_store.h"
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/life.h"

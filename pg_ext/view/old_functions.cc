@@ -1,11 +1,11 @@
 // The functions behind the views of 0.1.0. A database uses them until ALTER EXTENSION fence UPDATE,
 // and a dump of 0.1.0 grants them. Those of logs take (namespace, key).
 #include "pg_ext/call/arguments.h"
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/delegation_store.h"
 #include "pg_ext/lock/key_lock.h"
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/log_view.h"
-#include "pg_ext/state/shard_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/view/view_table.h"
 

@@ -1,4 +1,4 @@
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/shard/shard_store.h"
 
 #include "core/hash/siphash.h"
 #include "core/state/mode.h"

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "core/shard/shard_space.h"
-#include "pg_ext/state/shard_store.h"
+#include "pg_ext/shard/shard_store.h"
 #include "pg_ext/table/row_writes.h"
 
 namespace fence {

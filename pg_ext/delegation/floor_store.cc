@@ -1,7 +1,7 @@
 #include <cstring>
 
-#include "pg_ext/state/delegation_call.h"
-#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/delegation/delegation_call.h"
+#include "pg_ext/delegation/delegation_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/term_store.h"
 #include "pg_ext/table/row_writes.h"

@@ -9,7 +9,7 @@
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
 #include "pg_ext/call/arguments.h"
-#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/delegation/delegation_store.h"
 #include "pg_ext/state/life.h"
 
 namespace fence {

@@ -1,4 +1,4 @@
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/delegation/home_store.h"
 
 #include "pg_ext/call/failure.h"
 #include "pg_ext/state/namespace_store.h"

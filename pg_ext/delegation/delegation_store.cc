@@ -1,4 +1,4 @@
-#include "pg_ext/state/delegation_store.h"
+#include "pg_ext/delegation/delegation_store.h"
 
 #include "pg_ext/call/failure.h"
 #include "pg_ext/table/row_place.h"

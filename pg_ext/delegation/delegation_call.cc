@@ -1,11 +1,11 @@
-#include "pg_ext/state/delegation_call.h"
+#include "pg_ext/delegation/delegation_call.h"
 
 #include "core/base/argument.h"
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
-#include "pg_ext/state/delegation_store.h"
-#include "pg_ext/state/home_store.h"
+#include "pg_ext/delegation/delegation_store.h"
+#include "pg_ext/delegation/home_store.h"
 #include "pg_ext/state/life.h"
 
 extern "C" {

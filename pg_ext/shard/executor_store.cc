@@ -1,5 +1,5 @@
-#include "pg_ext/state/shard_store.h"
-#include "pg_ext/state/space_store.h"
+#include "pg_ext/shard/shard_store.h"
+#include "pg_ext/shard/space_store.h"
 #include "pg_ext/table/relations.h"
 
 namespace fence {

@@ -1,4 +1,4 @@
-#include "pg_ext/state/space_store.h"
+#include "pg_ext/shard/space_store.h"
 
 #include "pg_ext/table/relations.h"
 

@@ -1,4 +1,4 @@
-#include "pg_ext/state/receipt_store.h"
+#include "pg_ext/delegation/receipt_store.h"
 
 #include "pg_ext/table/row_writes.h"
 
