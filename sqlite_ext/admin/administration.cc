@@ -9,6 +9,7 @@
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/clock.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"

@@ -1,8 +1,8 @@
 // fence_policy_set. A file has no standbys, so its policy is always local.
 #include "core/state/policy.h"
 #include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {

@@ -3,6 +3,7 @@
 #include "core/base/text_sink.h"
 #include "sqlite_ext/admin/install.h"
 #include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/schema_check.h"
 #include "sqlite_ext/txn/write_scope.h"

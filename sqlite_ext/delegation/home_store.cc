@@ -10,7 +10,7 @@
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

@@ -2,6 +2,7 @@
 
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

@@ -4,6 +4,7 @@
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 
 namespace fence {

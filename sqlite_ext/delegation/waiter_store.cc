@@ -7,7 +7,7 @@
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

@@ -6,7 +6,7 @@
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/diagnose/verify_key.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/journal.h"
 
 namespace fence {
 

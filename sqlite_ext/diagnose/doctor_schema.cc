@@ -5,7 +5,7 @@
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/schema_check.h"
 
 namespace fence {

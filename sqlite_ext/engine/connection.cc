@@ -2,8 +2,8 @@
 
 #include "core/base/layer.h"
 #include "sqlite_ext/base/host.h"
+#include "sqlite_ext/engine/durability.h"
 #include "sqlite_ext/engine/guard.h"
-#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

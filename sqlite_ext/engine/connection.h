@@ -10,10 +10,11 @@
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/defensive.h"
 #include "sqlite_ext/engine/delegation_seal.h"
+#include "sqlite_ext/engine/durability.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/engine/guard.h"
+#include "sqlite_ext/engine/journal.h"
 #include "sqlite_ext/engine/statements.h"
-#include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/txn/transaction.h"
 

@@ -6,7 +6,6 @@
 #include "core/base/text_sink.h"
 #include "sqlite_ext/base/own_tables.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

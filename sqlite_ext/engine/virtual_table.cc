@@ -1,5 +1,7 @@
 #include "sqlite_ext/engine/virtual_table.h"
 
+#include "sqlite_ext/engine/file_format.h"
+
 namespace fence {
 
 bool open_rows(Connection* connection, Sql sql, RowsCursor* cursor, Failure* failure) noexcept {

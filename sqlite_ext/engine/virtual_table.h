@@ -9,7 +9,6 @@
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/statements.h"
-#include "sqlite_ext/engine/storage.h"
 
 namespace fence {
 

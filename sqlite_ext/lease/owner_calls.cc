@@ -1,5 +1,6 @@
 // What an owner does with its lease: fence_renew and fence_release.
 #include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/lease/lease_state.h"
 #include "sqlite_ext/txn/write_scope.h"

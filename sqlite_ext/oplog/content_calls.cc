@@ -2,8 +2,8 @@
 #include "core/base/argument.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/state/content.h"
 #include "sqlite_ext/txn/write_scope.h"
 

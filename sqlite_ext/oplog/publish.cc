@@ -6,6 +6,7 @@
 #include "core/base/number.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/content.h"
 #include "sqlite_ext/txn/write_scope.h"

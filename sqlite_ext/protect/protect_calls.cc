@@ -6,6 +6,7 @@
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protected_tables.h"

@@ -2,7 +2,7 @@
 #include "core/base/failpoint.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/shard/shard_store.h"
 
 namespace fence {

@@ -5,7 +5,7 @@
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/lease_store.h"
 
 namespace fence {

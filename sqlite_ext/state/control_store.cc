@@ -4,7 +4,7 @@
 #include "core/state/lineage.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

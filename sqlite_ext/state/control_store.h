@@ -7,7 +7,7 @@
 #include "core/base/setting.h"
 #include "sqlite_ext/base/seal.h"
 #include "sqlite_ext/engine/failure.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

@@ -2,6 +2,7 @@
 
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

@@ -3,7 +3,7 @@
 #include "core/base/layer.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/control_store.h"
 
 namespace fence {

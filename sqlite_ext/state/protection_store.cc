@@ -4,7 +4,7 @@
 #include "core/base/name.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {

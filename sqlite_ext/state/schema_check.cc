@@ -3,8 +3,8 @@
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/engine/storage.h"
 #include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {

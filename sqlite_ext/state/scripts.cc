@@ -1,5 +1,5 @@
 // The SQL of sql/sqlite/ and migrations/sqlite/, which the build turns into string literals.
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/schema_check.h"
 
 namespace fence::scripts {

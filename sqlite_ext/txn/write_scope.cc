@@ -1,6 +1,7 @@
 #include "sqlite_ext/txn/write_scope.h"
 
 #include "core/state/ownership.h"
+#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

@@ -17,7 +17,8 @@
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/storage.h"
+#include "sqlite_ext/engine/durability.h"
+#include "sqlite_ext/engine/journal.h"
 #include "sqlite_ext/state/log_store.h"
 
 namespace fence {
