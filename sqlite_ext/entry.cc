@@ -14,6 +14,29 @@
 
 namespace fence {
 
+// A new SQL function needs its name here, under the folder that defines it, and a row below.
+using SqlFunction = void(sqlite3_context*, int, sqlite3_value**);
+// shard/
+SqlFunction shard_space_create, shard_of_key, shard_release, shard_rebalance, executor_register,
+    executor_renew, executor_deregister;
+// oplog/
+SqlFunction fence_fingerprint, fence_check, fence_blobs, oplog_metadata_upsert,
+    oplog_metadata_upsert_many, try_oplog_metadata_upsert, fenced_append, fenced_append_many,
+    fenced_drop_prefix, fenced_delete, fenced_put, fenced_remove, fenced_publish;
+// delegation/
+SqlFunction membership_install, membership_stage, membership_activate, membership_current,
+    membership_drain_status, home_set_name, home_of_key, delegation_grant, delegation_renew,
+    delegation_renew_all, delegation_recall, delegation_release, delegation_release_all,
+    delegation_assert, delegation_accept, delegation_scope_set;
+// lease/
+SqlFunction fence_acquire, try_fence_acquire, fence_renew, fence_release;
+// protect/
+SqlFunction fence_key, fence_protect, fence_unprotect, fence_assert, fence_assert_many,
+    fence_assert_keys, fence_assert_shard;
+// admin/
+SqlFunction fence_install, fence_repair, fence_version, fence_capabilities, fence_config,
+    fence_namespace_set, fence_policy_set, fence_purge, fence_reset, fence_anchor;
+
 namespace {
 
 // SQLITE_RESULT_SUBTYPE of 3.45, which older versions ignore. A JSON result has a subtype, and a
@@ -26,109 +49,91 @@ constexpr int direct =
 // The same result for the same arguments, and no effect.
 constexpr int pure = SQLITE_UTF8 | SQLITE_INNOCUOUS | SQLITE_DETERMINISTIC;
 
+constexpr int any = -1;
+
+// Each number of arguments is registered by itself, so that SQLite refuses the others when it
+// prepares a statement.
 constexpr struct {
   const char* name;
-  int arity;  // -1: any
+  int least_arguments;
+  int most_arguments;
   int flags;
   SqlFunction* function;
 } functions[] = {
-    {"fence_install", 0, direct, fence_install},
-    {"fence_repair", 0, direct, fence_repair},
-    {"fence_version", 0, pure, fence_version},
-    {"fence_capabilities", 0, direct, fence_capabilities},
-    {"fence_config", 1, direct, fence_config},
-    {"fence_config", 2, direct, fence_config},
-    {"fence_fingerprint", 1, pure, fence_fingerprint},
-    {"fence_key", -1, pure, fence_key},
-    {"fence_check", 4, direct, fence_check},
-    {"fence_blobs", -1, pure, fence_blobs},
-    {"oplog_metadata_upsert", 4, direct, oplog_metadata_upsert},
-    {"oplog_metadata_upsert_many", 3, direct, oplog_metadata_upsert_many},
-    {"try_oplog_metadata_upsert", 4, direct, try_oplog_metadata_upsert},
-    {"fenced_append", 6, direct, fenced_append},
-    {"fenced_append_many", 6, direct, fenced_append_many},
-    {"fenced_append_many", 7, direct, fenced_append_many},
-    {"fenced_drop_prefix", 5, direct, fenced_drop_prefix},
-    {"fenced_delete", 4, direct, fenced_delete},
-    {"fenced_put", 6, direct, fenced_put},
+    {"fence_install", 0, 0, direct, fence_install},
+    {"fence_repair", 0, 0, direct, fence_repair},
+    {"fence_version", 0, 0, pure, fence_version},
+    {"fence_capabilities", 0, 0, direct, fence_capabilities},
+    {"fence_config", 1, 2, direct, fence_config},
+    {"fence_fingerprint", 1, 1, pure, fence_fingerprint},
+    {"fence_key", any, any, pure, fence_key},
+    {"fence_check", 4, 4, direct, fence_check},
+    {"fence_blobs", any, any, pure, fence_blobs},
+    {"oplog_metadata_upsert", 4, 4, direct, oplog_metadata_upsert},
+    {"oplog_metadata_upsert_many", 3, 3, direct, oplog_metadata_upsert_many},
+    {"try_oplog_metadata_upsert", 4, 4, direct, try_oplog_metadata_upsert},
+    {"fenced_append", 6, 6, direct, fenced_append},
+    {"fenced_append_many", 6, 7, direct, fenced_append_many},
+    {"fenced_drop_prefix", 5, 5, direct, fenced_drop_prefix},
+    {"fenced_delete", 4, 4, direct, fenced_delete},
+    {"fenced_put", 6, 6, direct, fenced_put},
     // These two store a TEXT as its UTF-8 bytes anyway.
-    {"fenced_append_text", 6, direct, fenced_append},
-    {"fenced_put_text", 6, direct, fenced_put},
-    {"fenced_remove", 5, direct, fenced_remove},
-    {"fenced_publish", 7, direct, fenced_publish},
-    {"fence_namespace_set", 2, direct, fence_namespace_set},
-    {"fence_namespace_set", 3, direct, fence_namespace_set},
-    {"fence_namespace_set", 4, direct, fence_namespace_set},
-    {"fence_policy_set", 1, direct, fence_policy_set},
-    {"fence_purge", 2, direct, fence_purge},
-    {"fence_reset", 3, direct, fence_reset},
-    {"fence_anchor", 0, direct, fence_anchor},
-    {"fence_protect", 2, direct, fence_protect},
-    {"fence_protect", 3, direct, fence_protect},
-    {"fence_protect", 4, direct, fence_protect},
-    {"fence_protect", 5, direct, fence_protect},
-    {"fence_protect", 6, direct, fence_protect},
-    {"fence_unprotect", 1, direct, fence_unprotect},
-    {"fence_assert", 4, direct, fence_assert},
-    {"fence_assert_many", 4, direct, fence_assert_many},
-    {"fence_assert_keys", 4, direct, fence_assert_keys},
-    {"fence_assert_shard", 4, direct, fence_assert_shard},
-    {"shard_space_create", 2, direct, shard_space_create},
-    {"shard_space_create", 3, direct, shard_space_create},
-    {"shard_space_create", 4, direct, shard_space_create},
-    {"shard_of", 2, direct, shard_of_key},
-    {"shard_release", 3, direct, shard_release},
-    {"shard_rebalance", 1, direct, shard_rebalance},
-    {"executor_register", 4, direct, executor_register},
-    {"executor_register", 5, direct, executor_register},
-    {"executor_renew", 2, direct, executor_renew},
-    {"executor_renew", 3, direct, executor_renew},
-    {"executor_renew", 4, direct, executor_renew},
-    {"executor_deregister", 2, direct, executor_deregister},
-    {"membership_install", 2, direct, membership_install},
-    {"membership_install", 3, direct, membership_install},
-    {"membership_stage", 2, direct, membership_stage},
-    {"membership_stage", 3, direct, membership_stage},
-    {"membership_activate", 1, direct, membership_activate},
-    {"membership_activate", 2, direct, membership_activate},
-    {"membership_current", 0, direct, membership_current},
-    {"membership_drain_status", 0, direct, membership_drain_status},
-    {"home_set_name", 1, direct, home_set_name},
-    {"home_of", 2, direct, home_of_key},
-    {"delegation_grant", 5, direct, delegation_grant},
-    {"delegation_grant", 6, direct, delegation_grant},
-    {"delegation_grant", 7, direct, delegation_grant},
-    {"delegation_grant", 8, direct, delegation_grant},
-    {"delegation_renew", 5, direct, delegation_renew},
-    {"delegation_renew_all", 2, direct, delegation_renew_all},
-    {"delegation_recall", 2, direct, delegation_recall},
-    {"delegation_release", 4, direct, delegation_release},
-    {"delegation_release_all", 1, direct, delegation_release_all},
-    {"delegation_assert", 4, direct, delegation_assert},
-    {"delegation_accept", 4, direct, delegation_accept},
-    {"delegation_scope_set", 1, direct, delegation_scope_set},
-    {"delegation_scope_set", 2, direct, delegation_scope_set},
-    {"fence_acquire", 2, direct, fence_acquire},
-    {"fence_acquire", 3, direct, fence_acquire},
-    {"fence_acquire", 4, direct, fence_acquire},
-    {"try_fence_acquire", 2, direct, try_fence_acquire},
-    {"try_fence_acquire", 3, direct, try_fence_acquire},
-    {"try_fence_acquire", 4, direct, try_fence_acquire},
-    {"fence_renew", 4, direct, fence_renew},
-    {"fence_renew", 5, direct, fence_renew},
-    {"fence_release", 4, direct, fence_release},
+    {"fenced_append_text", 6, 6, direct, fenced_append},
+    {"fenced_put_text", 6, 6, direct, fenced_put},
+    {"fenced_remove", 5, 5, direct, fenced_remove},
+    {"fenced_publish", 7, 7, direct, fenced_publish},
+    {"fence_namespace_set", 2, 4, direct, fence_namespace_set},
+    {"fence_policy_set", 1, 1, direct, fence_policy_set},
+    {"fence_purge", 2, 2, direct, fence_purge},
+    {"fence_reset", 3, 3, direct, fence_reset},
+    {"fence_anchor", 0, 0, direct, fence_anchor},
+    {"fence_protect", 2, 6, direct, fence_protect},
+    {"fence_unprotect", 1, 1, direct, fence_unprotect},
+    {"fence_assert", 4, 4, direct, fence_assert},
+    {"fence_assert_many", 4, 4, direct, fence_assert_many},
+    {"fence_assert_keys", 4, 4, direct, fence_assert_keys},
+    {"fence_assert_shard", 4, 4, direct, fence_assert_shard},
+    {"shard_space_create", 2, 4, direct, shard_space_create},
+    {"shard_of", 2, 2, direct, shard_of_key},
+    {"shard_release", 3, 3, direct, shard_release},
+    {"shard_rebalance", 1, 1, direct, shard_rebalance},
+    {"executor_register", 4, 5, direct, executor_register},
+    {"executor_renew", 2, 4, direct, executor_renew},
+    {"executor_deregister", 2, 2, direct, executor_deregister},
+    {"membership_install", 2, 3, direct, membership_install},
+    {"membership_stage", 2, 3, direct, membership_stage},
+    {"membership_activate", 1, 2, direct, membership_activate},
+    {"membership_current", 0, 0, direct, membership_current},
+    {"membership_drain_status", 0, 0, direct, membership_drain_status},
+    {"home_set_name", 1, 1, direct, home_set_name},
+    {"home_of", 2, 2, direct, home_of_key},
+    {"delegation_grant", 5, 8, direct, delegation_grant},
+    {"delegation_renew", 5, 5, direct, delegation_renew},
+    {"delegation_renew_all", 2, 2, direct, delegation_renew_all},
+    {"delegation_recall", 2, 2, direct, delegation_recall},
+    {"delegation_release", 4, 4, direct, delegation_release},
+    {"delegation_release_all", 1, 1, direct, delegation_release_all},
+    {"delegation_assert", 4, 4, direct, delegation_assert},
+    {"delegation_accept", 4, 4, direct, delegation_accept},
+    {"delegation_scope_set", 1, 2, direct, delegation_scope_set},
+    {"fence_acquire", 2, 4, direct, fence_acquire},
+    {"try_fence_acquire", 2, 4, direct, try_fence_acquire},
+    {"fence_renew", 4, 5, direct, fence_renew},
+    {"fence_release", 4, 4, direct, fence_release},
 };
 
 }  // namespace
 
 int register_functions(Connection* connection) noexcept {
   for (const auto& one : functions) {
-    ++connection->references;
-    const int rc =
-        sqlite3_create_function_v2(connection->db, one.name, one.arity, one.flags, connection,
-                                   one.function, nullptr, nullptr, release_connection);
-    if (rc != SQLITE_OK) {
-      return rc;
+    for (int arity = one.least_arguments; arity <= one.most_arguments; ++arity) {
+      ++connection->references;
+      const int rc =
+          sqlite3_create_function_v2(connection->db, one.name, arity, one.flags, connection,
+                                     one.function, nullptr, nullptr, release_connection);
+      if (rc != SQLITE_OK) {
+        return rc;
+      }
     }
   }
   return SQLITE_OK;
