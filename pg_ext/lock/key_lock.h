@@ -59,7 +59,7 @@ LOCKTAG domain_tag();
 LOCKTAG trims_tag();
 // AccessShare: a transaction has asserted keys of which pg_locks does not say which.
 LOCKTAG many_tag();
-// Exclusive: this home begins another life (see home_store.h).
+// Exclusive: this home begins another life (see state/life.h).
 LOCKTAG life_tag();
 // AccessShare: a session waits for a delegation, of whatever key.
 LOCKTAG any_waiter_tag();
