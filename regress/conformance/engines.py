@@ -153,14 +153,32 @@ class SqliteSession:
     # All that SQLite has room for is one text: "ZF001 stale_epoch: text; hint: hint {detail}".
     MESSAGE = re.compile(r"(ZF\d{3} \w+: [^{]+); hint: ([^{]+) ({.*})", re.DOTALL)
 
+    # SQLITE_AUTH and SQLITE_CONSTRAINT_FUNCTION. Every other refusal is SQLITE_ERROR.
+    RESULT_CODES = {**{f"ZF{number:03}": 23 for number in (1, 2, 3, 4, 5, 7, 8, 9, 20)},
+                    "ZF013": 1043}
+    TABLES = ("control", "setting", "namespace", "meta", "oplog", "value", "protected")
+
     def __init__(self, connection):
         self.connection = connection
 
+    def stored(self):
+        """Fence's rows, but None in a transaction, where a read would change what follows."""
+        if getattr(self.connection, "in_transaction", True):
+            return None
+        return [self.connection.execute(f"SELECT * FROM fence_{table}_v1").fetchall()
+                for table in self.TABLES]
+
     def execute(self, sql):
+        before = self.stored()
         try:
             cursor = self.connection.execute(sql)
             rows = cursor.fetchall()
         except sqlite3.Error as error:
+            wanted = self.RESULT_CODES.get(str(error)[:5], 1)
+            if getattr(error, "sqlite_errorcode", wanted) != wanted:
+                return Failure(f"{error} (result code {error.sqlite_errorcode}, not {wanted})")
+            if before is not None and self.stored() != before:
+                return Failure(f"{error} (it changed rows or left a transaction open)")
             return self.take_apart(str(error))
         if cursor.description is None:
             return Done()
@@ -231,6 +249,7 @@ class SqlEdition:
 class PostgresqlSession:
     # A call that returns nothing is of type void, which SQLite has not.
     VOID = 2278
+    BATCH = re.compile(r"'(\[[\d, ]*\])', fence_blobs\(([^()]*)\)")
 
     def __init__(self, connection):
         self.connection = connection
@@ -238,7 +257,8 @@ class PostgresqlSession:
     def execute(self, sql):
         import psycopg  # pylint: disable=import-outside-toplevel
         try:
-            cursor = self.connection.execute(sql)
+            cursor = self.connection.execute(
+                self.BATCH.sub(r"ARRAY\1::bigint[], ARRAY[\2]::bytea[]", sql))
         except psycopg.Error as error:
             return self.take_apart(error)
         if cursor.description is None:

@@ -18,6 +18,7 @@ In the files
     in the order in which they are first seen;
   - a payload is 'text' without a backslash: bytes and arrays differ between engines,
     and so do values that an engine's own type input refuses before Fence sees them;
+  - a batch is written as on SQLite: '[1,2]', fence_blobs('a', 'b');
   - a call that is refused inside a transaction stands between SAVEPOINT and ROLLBACK TO,
     since elsewhere an error ends the whole transaction.
 """

@@ -134,6 +134,13 @@ INSERT INTO fence_internal.entry(namespace, key, idx, epoch, payload) VALUES ('n
     assert status == 1 and "fence_verify finds errors after the file" in output, output
 
 
+def test_refusal_that_changes_rows_fails_on_sqlite(folder):
+    (folder / "claim.sql").write_text(
+        "SELECT oplog_metadata_upsert('n', 'k', 4, :w1), fence_check('n', 'k', 4, :w2);\n")
+    status, output = run(folder, "--update")
+    assert status == 1 and "it changed rows" in output, output
+
+
 def test_statement_without_an_end_fails(folder):
     (folder / "claim.sql").write_text("SELECT 1;\nSELECT 2\n")
     status, output = run(folder)

@@ -53,14 +53,6 @@ inline std::string purge(int64_t older_than_ms = 0) {
   return "SELECT fence_purge('n', " + std::to_string(older_than_ms) + ")";
 }
 
-// "epoch|writer|first|last|length|deleted" of a key, or "no row".
-inline std::string status(Database& db, const std::string& key = "k") {
-  return db.value(
-      "SELECT epoch, writer, first_idx, last_idx, length, deleted FROM oplog_status"
-      " WHERE namespace = 'n' AND key = " +
-      quoted(key));
-}
-
 // The values in the file, as "key|name|epoch|value".
 inline std::vector<std::string> all_values(Database& db) {
   return db.rows(

@@ -20,6 +20,12 @@ SELECT oplog_metadata_upsert('n', 'k', 9, :w1);
 SELECT fenced_append('n', 'k', NULL, :w1, 1, 'one');
 SELECT fenced_append('n', 'k', NULL, NULL, 1, 'one');
 SELECT fenced_delete('n', 'k', NULL, :w1);
+SELECT fenced_delete('n', 'k', NULL, NULL);
+SELECT fenced_put('n', 'k', NULL, NULL, 'name', 'x');
+SELECT fenced_drop_prefix('n', 'k', NULL, NULL, 1);
+SELECT fenced_append_many('n', 'k', NULL, NULL, '[1]', fence_blobs('x'));
+SELECT fenced_append_many('n', 'k', NULL, NULL, '[]', fence_blobs());
+INSERT INTO fenced_append(namespace, key, idx, payload) VALUES ('n', 'k', 1, 'x');
 
 -- L10, mode optional: both.
 SELECT fence_namespace_set('n', 'optional');
@@ -46,6 +52,7 @@ SELECT fenced_append('n', 'k', 9, :w1, 1, 'free');
 
 -- A key that nobody owns: made by an unfenced write, taken over with its log.
 SELECT fenced_append('n', 'free', NULL, NULL, 4, 'four');
+SELECT fenced_append('n', 'free', NULL, NULL, 4, 'other');
 SELECT fenced_put('n', 'value', NULL, NULL, 'name', 'x');
 SELECT key, epoch, writer, first_idx, last_idx, length, deleted FROM oplog_status
 WHERE key <> 'k' ORDER BY key;
@@ -73,6 +80,7 @@ SELECT count(*) FROM oplog_status WHERE key = 'none';
 SELECT fenced_delete('n', 'k', NULL, :w2);
 SELECT fenced_delete('n', 'k', NULL, :w2);
 SELECT fenced_append('n', 'k', 9, :w1, 6, 'late');
+SELECT oplog_metadata_upsert('n', 'k', 9, :w1);
 SELECT fenced_delete('n', 'k', 9, :w1);
 SELECT epoch, first_idx, last_idx, length, deleted FROM oplog_status WHERE key = 'k';
 
@@ -87,6 +95,10 @@ SELECT oplog_metadata_upsert('n', 'k', 10, :w1);
 SELECT fence_namespace_set('n', 'unfenced', true);
 SELECT namespace, mode, identical_repeat, shard_space, floor FROM fence_namespaces;
 SELECT fenced_append('n', 'k', 10, :w1, 2, 'x');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'k', 10, :w1, 2, 'x');
+SELECT fenced_append_many('n', 'k', 10, :w1, '[2]', fence_blobs('x'));
+SELECT fenced_append_many('n', 'k', 10, :w1, '[]', fence_blobs());
+SELECT oplog_metadata_upsert_many('n', '[]', :w1);
 SELECT fenced_put('n', 'k', 10, :w1, 'name', 'x');
 SELECT fenced_remove('n', 'k', 10, :w1, 'name');
 SELECT fenced_drop_prefix('n', 'k', 10, :w1, 1);
@@ -99,6 +111,16 @@ SELECT fence_check('n', 'k', 10, :w1);
 SELECT fence_check('n', 'k', NULL, :w1);
 SELECT fenced_append('n', 'k', NULL, NULL, 2, 'x');
 SELECT fenced_append('n', 'k', NULL, 'anybody', 3, 'x');
+INSERT INTO fenced_append(namespace, key, idx, payload) VALUES ('n', 'k', 4, 'x');
+SELECT fenced_put('n', 'k', NULL, NULL, 'name', 'x'), fenced_remove('n', 'k', NULL, NULL, 'name');
+SELECT fenced_drop_prefix('n', 'k', NULL, NULL, 1);
+-- A batch without an epoch is all or nothing too.
+SELECT fenced_append_many('n', 'batch', NULL, NULL, '[1,2]', fence_blobs('a', 'b'), -1);
+SELECT fenced_append_many('n', 'batch', NULL, NULL, '[3,1]', fence_blobs('c', 'other'));
+SELECT fenced_append_many('n', 'batch', NULL, NULL, '[3]', fence_blobs('c'), 1);
+SELECT fenced_append_many('n', 'batch', NULL, NULL, '[2,3]', fence_blobs('b', 'c'), 2);
+SELECT fenced_append_many('n', 'none', NULL, NULL, '[]', fence_blobs());
+SELECT key, length FROM oplog_status WHERE key IN ('batch', 'none');
 
 -- L38: with identical_repeat the same bytes are a repeat, of whatever epoch.
 SELECT fence_namespace_set('a', 'required', true);
@@ -106,6 +128,10 @@ SELECT oplog_metadata_upsert('a', 'k', 1, :w1);
 SELECT fenced_append('a', 'k', 1, :w1, 1, 'chunk');
 SELECT oplog_metadata_upsert('a', 'k', 2, :w2);
 SELECT fenced_append('a', 'k', 2, :w2, 1, 'chunk');
+SELECT fenced_append_many('a', 'k', 2, :w2, '[1]', fence_blobs('chunk'));
+SELECT fenced_append('a', 'k', NULL, :w2, 1, 'chunk');
+SELECT fence_namespace_set('a', 'optional', true);
+SELECT fenced_append('a', 'k', NULL, NULL, 1, 'chunk');
 SELECT fenced_append('a', 'k', 2, :w2, 1, 'other');
 SELECT fenced_append('a', 'k', 1, :w1, 1, 'chunk');
 SELECT idx, epoch, payload FROM oplog_read('a', 'k');
@@ -152,3 +178,25 @@ SELECT fenced_delete('p', 'free', NULL, NULL);
 SELECT fenced_delete('p', 'lives', 2, :w2);
 SELECT fence_purge('p', 0);
 SELECT namespace, mode, floor FROM fence_namespaces WHERE namespace = 'p';
+
+-- A namespace in which only such keys were purged has no floor.
+SELECT fenced_append('a', 'free', NULL, NULL, 1, 'x'), fenced_delete('a', 'free', NULL, NULL);
+SELECT fence_purge('a', 0);
+SELECT floor FROM fence_namespaces WHERE namespace = 'a';
+SELECT oplog_metadata_upsert('a', 'free', 0, :w1);
+
+-- A value without an epoch starts a generation of a deleted key too.
+SELECT fenced_delete('a', 'free', 0, :w1), fenced_put('a', 'free', NULL, NULL, 'name', 'x');
+SELECT epoch, writer, deleted FROM oplog_status WHERE namespace = 'a' AND key = 'free';
+SELECT fenced_delete('a', 'free', NULL, NULL);
+SELECT epoch, writer, deleted FROM oplog_status WHERE namespace = 'a' AND key = 'free';
+
+-- M3: writes without an epoch neither make an assertion nor end one.
+BEGIN;
+SELECT fenced_append('a', 'k', NULL, NULL, 2, 'x'), fenced_append('a', 'k', 2, :w2, 3, 'x');
+SELECT fenced_append('a', 'k', NULL, NULL, 4, 'x');
+SAVEPOINT s;
+SELECT fenced_append('a', 'k', 1, :w1, 5, 'x');
+ROLLBACK TO s;
+COMMIT;
+SELECT length FROM oplog_status WHERE namespace = 'a' AND key = 'k';

@@ -21,6 +21,10 @@ SELECT fence_check('n2', 'k', 6, :w3);
 -- Reads are of one namespace.
 SELECT idx, payload FROM oplog_read('n1', 'k');
 SELECT idx, payload FROM oplog_read('n2', 'k');
+-- So are the last idx that a claim returns, and the INSERT form.
+SELECT oplog_metadata_upsert('n3', 'k', 1, :w1);
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n3', 'k', 1, :w1, 1, 'of n3');
+SELECT namespace, length FROM oplog_status ORDER BY namespace;
 
 -- ('a', 'b:c') and ('a:b', 'c') are different records; so are ('ab', 'c') and ('a', 'bc').
 SELECT oplog_metadata_upsert('a', 'b:c', 1, :w1);

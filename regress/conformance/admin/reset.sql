@@ -19,6 +19,8 @@ SELECT try_oplog_metadata_upsert('n', 'k', 6, :w1);
 SELECT oplog_metadata_upsert('n', 'k', 8, :w1);
 SELECT fenced_append('n', 'k', 8, :w1, 3, 'three');
 SELECT idx, epoch FROM oplog_read('n', 'k');
+-- The entries of the higher epoch can be trimmed.
+SELECT fenced_drop_prefix('n', 'k', 8, :w1, 2), fenced_append('n', 'k', 8, :w1, 4, 'four');
 
 -- Downwards only, and only what there is.
 SELECT fence_reset('n', 'k', 8);
@@ -27,6 +29,8 @@ SELECT fence_reset('n', 'none', 0);
 SELECT fence_reset('n', 'k', -1);
 SELECT fence_reset('n', 'k', NULL);
 SELECT fence_reset('n', NULL, 0);
+SELECT fence_reset('n', '', 0);
+SELECT fence_reset(NULL, 'k', 0);
 SELECT fence_reset('', 'k', 0);
 BEGIN;
 SAVEPOINT s;
@@ -70,3 +74,12 @@ SAVEPOINT s;
 SELECT fence_purge('n', 0);
 ROLLBACK TO s;
 COMMIT;
+
+-- It works in mode unfenced too, down to epoch 0, and the key stays listed.
+SELECT fence_namespace_set('jobs', 'unfenced');
+SELECT fence_reset('jobs', 'last', 0);
+SELECT fence_reset('jobs', 'last', 0);
+SELECT key FROM oplog_keys('jobs');
+SELECT fenced_append('jobs', 'last', NULL, NULL, 1, 'x');
+SELECT fence_namespace_set('jobs', 'required');
+SELECT oplog_metadata_upsert('jobs', 'last', 1, :w1);

@@ -43,3 +43,6 @@ SELECT fenced_append('n', 'k', 7, (SELECT writer || writer || writer || writer F
 SELECT fenced_append('n', 'k', 7, (SELECT writer || '-0000-0000-0000-000000000000' FROM oplog_metadata), 2, 'two');
 SELECT oplog_metadata_upsert('n', 'k', 7, (SELECT writer FROM oplog_metadata));
 SELECT last_idx, length FROM oplog_status;
+
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'k', 7, 'A0EEBC999c0b4ef8-bb6d6bb9bd380a11', 2, 'two');
+SELECT fenced_append_many('n', 'k', 7, '{A0EEBC999C0B4EF8BB6D6BB9BD380A11}', '[2,3]', fence_blobs('two', 'three'));

@@ -34,6 +34,9 @@ SELECT oplog_metadata_upsert('n', '🔒', 10, :w1);
 
 -- Each is a record of its own, and they sort by their bytes.
 SELECT key, epoch FROM oplog_metadata WHERE namespace = 'n' ORDER BY key;
+-- The same holds for namespaces.
+SELECT oplog_metadata_upsert('N', 'key', 0, :w2), oplog_metadata_upsert('n ', 'key', 0, :w2);
+SELECT oplog_metadata_upsert('é', 'key', 1, :w1), oplog_metadata_upsert('é', 'key', 0, :w2);
 SELECT fenced_append('n', 'key', 1, :w1, 1, 'one');
 SELECT fenced_append('n', '%', 1, :w1, 1, 'one');
 SELECT idx FROM oplog_read('n', 'key');

@@ -10,7 +10,7 @@ SELECT oplog_metadata_upsert('n', 'max', 9223372036854775807, :w1);
 SELECT oplog_metadata_upsert('n', 'max', 9223372036854775807, :w2);
 SELECT fenced_append('n', 'max', 9223372036854775806, :w1, 2, 'two');
 
--- The greatest idx is an entry like any other, and 0 is the least.
+-- L15: the greatest idx is an entry like any other, and 0 is the least.
 SELECT fenced_append('n', 'max', 9223372036854775807, :w1, 9223372036854775807, 'last');
 SELECT fenced_append('n', 'max', 9223372036854775807, :w1, 9223372036854775807, 'last');
 SELECT fenced_append('n', 'max', 9223372036854775807, :w1, 0, 'first');

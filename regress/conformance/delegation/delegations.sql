@@ -12,7 +12,7 @@ SELECT delegation_renew('s', 'k', :w1, (SELECT token FROM kept WHERE name = 'fir
 INSERT INTO kept SELECT 'last', token FROM delegations;
 SELECT name FROM kept ORDER BY CAST(token AS TEXT);
 
--- Another one is told who has it.
+-- R12: another one is told who has it.
 SELECT delegation_grant('s', 'k', :w2, 30000, 0);
 SELECT delegation_renew('s', 'k', :w2, (SELECT token FROM kept WHERE name = 'last'), 30000);
 SELECT delegation_release('s', 'k', :w2, (SELECT token FROM kept WHERE name = 'last'));
@@ -30,7 +30,7 @@ SELECT delegation_renew('s', 'k', :w1, 'no token', 30000);
 SELECT delegation_renew('s', 'k', :w1, NULL, 30000);
 SELECT delegation_renew('s', 'none', :w1, (SELECT token FROM kept WHERE name = 'last'), 30000);
 
--- The next holder. Tokens go on rising.
+-- R45: the next holder. Tokens go on rising.
 SELECT delegation_grant('s', 'k', :w2, 30000, 0);
 SELECT holder, recovery FROM delegations;
 SELECT CASE WHEN (SELECT token FROM kept WHERE name = 'last') < token THEN 'greater' END FROM delegations;
@@ -124,3 +124,16 @@ SELECT delegation_grant('long', :k1024, :w1, 30000, 0);
 SELECT delegation_grant('long', :k1025, :w1, 30000, 0);
 SELECT delegation_grant('long', :k1024, :w2, 30000, 20);
 SELECT length(key) FROM delegations WHERE scope = 'long';
+
+-- M2: no token but a live one renews.
+SELECT delegation_renew('s', 'once', :w1, (SELECT substr(token, 2) FROM delegations WHERE key = 'once'), 30000);
+SELECT delegation_renew('s', 'once', :w1, (SELECT token || '0' FROM delegations WHERE key = 'once'), 30000);
+SELECT delegation_renew('s', 'once', :w1, (SELECT substr(token, 1, 34) || '7fffffffffffffff' FROM delegations WHERE key = 'once'), 30000);
+SELECT delegation_renew('s', 'once', :w1, '7fffffffffffffff-7fffffffffffffff-7fffffffffffffff', 30000);
+SELECT delegation_renew('s', 'once', :w1, 'ffffffffffffffff-ffffffffffffffff-ffffffffffffffff', 30000);
+SELECT delegation_renew('s', 'once', :w1, '', 30000);
+
+-- R6: scopes and keys are compared byte by byte.
+SELECT delegation_grant('s', 'ONCE', :w2, 30000, 0);
+SELECT delegation_grant('s', 'once ', :w2, 30000, 0);
+SELECT delegation_grant('S', 'once', :w2, 30000, 0);

@@ -103,6 +103,30 @@ UPDATE job SET v = v + 1;
 COMMIT;
 SELECT id, v FROM job;
 
+-- R24: a token of the holder's earlier delegation is refused, as is one that was never granted.
+INSERT INTO kept SELECT 'b', token FROM delegations;
+SELECT delegation_release('s', 'a', :w2, (SELECT token FROM kept WHERE name = 'b'));
+SELECT delegation_grant('s', 'a', :w2, 30000, 0);
+BEGIN;
+SELECT delegation_assert('s', 'a', :w2, (SELECT token FROM kept WHERE name = 'b'));
+ROLLBACK;
+BEGIN;
+SELECT delegation_assert('s', 'a', :w2, (SELECT substr(token, 1, 34) || '7fffffffffffffff' FROM delegations));
+ROLLBACK;
+BEGIN;
+SELECT delegation_assert('s', 'a', :w2, NULL);
+ROLLBACK;
+SELECT count(*) FROM fence_refusals WHERE code = 'ZF008' AND namespace = 's';
+
+-- by: any accepts a delegation also in a namespace that is bound to a shard space.
+SELECT shard_space_create('fleet', 1);
+SELECT fence_namespace_set('s', 'required', false, 'fleet');
+BEGIN;
+SELECT delegation_assert('s', 'a', :w2, (SELECT token FROM delegations));
+UPDATE job SET v = 6;
+COMMIT;
+UPDATE job SET v = 9;
+
 -- Data whose home is another database: only the token that was accepted here.
 SELECT delegation_accept('s', 'a', :w1, '0000000000000002-0000000000000007-0000000000000005');
 SELECT membership_install(2, '["elsewhere"]');
@@ -127,3 +151,13 @@ SELECT delegation_assert('s', 'a', :w1, '0000000000000002-0000000000000007-00000
 ROLLBACK TO s;
 COMMIT;
 SELECT id, v FROM job;
+
+-- A lower token is not accepted, and an accepted one counts only under its membership.
+SELECT delegation_accept('s', 'a', :w2, '0000000000000002-0000000000000007-0000000000000004');
+BEGIN;
+SELECT delegation_assert('s', 'a', :w2, '0000000000000002-0000000000000007-0000000000000006');
+COMMIT;
+SELECT membership_install(3, '["elsewhere", "third"]');
+BEGIN;
+SELECT delegation_assert('s', 'a', :w2, '0000000000000002-0000000000000007-0000000000000006');
+ROLLBACK;

@@ -5,7 +5,7 @@ SELECT membership_current();
 SELECT home_of('s', 'k'), home_of('t', 'k'), home_of('s', 'another');
 SELECT delegation_grant('s', 'k', :w1, 25000, 0);
 
--- The order of names does not matter, nor does one that comes twice. The same again: nothing.
+-- R1, R59: the order of names does not matter, nor does one that comes twice. The same again: nothing.
 SELECT membership_install(2, '["west", "local", "east"]');
 SELECT membership_install(2, '["east", "west", "local", "east"]');
 SELECT membership_stage(2, '["local", "east", "west"]');
@@ -14,7 +14,7 @@ SELECT membership_activate(2);
 SELECT home_of('s', 'k1'), home_of('s', 'k2'), home_of('s', 'k3'), home_of('s', 'k4'), home_of('s', 'k5'), home_of('s', 'k6');
 SELECT home_of('t', 'k1'), home_of('t', 'k2'), home_of('t', 'k3'), home_of('t', 'k4'), home_of('t', 'k5'), home_of('t', 'k6');
 SELECT home_of('ab', 'c'), home_of('a', 'bc'), home_of('s', 'ключ');
--- Other names under that epoch, or an older one: refused.
+-- R56: other names under that epoch, or an older one: refused.
 SELECT membership_install(2, '["west", "local"]');
 SELECT membership_install(1, '["local"]');
 SELECT membership_stage(1, '["local"]');
@@ -22,7 +22,7 @@ SELECT membership_stage(2, '["west", "local"]');
 SELECT membership_activate(1);
 SELECT membership_activate(3);
 
--- Requests go to the key's home.
+-- R3, R54: requests go to the key's home.
 SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
 SELECT delegation_grant('s', 'k2', :w1, 25000, 0);
 SELECT delegation_grant('s', 'k3', :w1, 25000, 0);
@@ -30,8 +30,9 @@ SELECT delegation_grant('s', 'k4', :w1, 25000, 0);
 SELECT delegation_recall('s', 'k1');
 SELECT delegation_recall('s', 'k2');
 SELECT delegation_recall('s', 'k3');
+SELECT delegation_renew('s', 'k3', :w1, 'any', 25000);
 
--- Staged: from then on nothing is active. Whoever is left out by one of several coordinators leaves.
+-- R55, R60: staged, from then on nothing is active. Whoever is left out by one of several coordinators leaves.
 SELECT membership_stage(5, '["local", "west"]');
 SELECT home_of('s', 'k1');
 SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
@@ -54,7 +55,7 @@ SELECT membership_stage(7, '["local"]', '["n2", "n3"]');
 SELECT membership_stage(7, '["local"]');
 SELECT membership_activate(7);
 
--- Nobody arbitrates.
+-- R4: nobody arbitrates.
 SELECT membership_install(8, '[]');
 SELECT home_of('s', 'k1');
 SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
@@ -101,3 +102,24 @@ SELECT home_of('s', '');
 SELECT membership_drain_status();
 SELECT membership_install(11, '["south"]');
 SELECT membership_drain_status();
+
+-- R2, R3: keys spread evenly, and only those of a home that leaves move.
+SELECT membership_install(12, '["a", "b", "north"]');
+CREATE TABLE three AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600)
+SELECT 'k' || i AS id, home_of('s', 'k' || i) AS home FROM n;
+SELECT membership_install(13, '["a", "north"]');
+SELECT home, home_of('s', id), count(*) FROM three GROUP BY 1, 2 ORDER BY 1, 2;
+
+-- R55, R58: a delegation is not renewed or asserted after a change of membership, but is released.
+SELECT membership_install(14, '["north"]');
+SELECT delegation_grant('s', 'held', :w2, 25000, 0);
+CREATE TABLE kept AS SELECT token FROM delegations WHERE key = 'held';
+SELECT membership_stage(15, '["north"]');
+SELECT delegation_renew('s', 'held', :w2, (SELECT token FROM kept), 25000);
+BEGIN;
+SELECT delegation_assert('s', 'held', :w2, (SELECT token FROM kept));
+ROLLBACK;
+SELECT delegation_release('s', 'held', :w2, (SELECT token FROM kept));
+SELECT membership_activate(15);
+SELECT delegation_renew('s', 'held', :w2, (SELECT token FROM kept), 25000);
+SELECT delegation_grant('s', 'held', :w3, 25000, 0);

@@ -48,3 +48,13 @@ SELECT idx, epoch FROM oplog_entries WHERE namespace = 'n' AND key = 'k' AND idx
 INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
 SELECT 'n', 'k', 7, :w1, 10, 'ten' WHERE 1 = 0;
 SELECT last_idx FROM oplog_status WHERE namespace = 'n' AND key = 'k';
+
+-- A late entry is repeated or refused like any other, and the next owner can add one.
+SELECT fenced_append('n', 'gaps', 1, :w1, 4, 'four');
+SELECT fenced_append('n', 'gaps', 1, :w1, 4, 'fou');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'gaps', 1, :w1, 4, 'four');
+SELECT oplog_metadata_upsert('n', 'gaps', 2, :w2);
+-- The rows may come from a query.
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
+SELECT 'n', 'gaps', 2, :w2, idx, payload FROM oplog_read('n', 'k', 5, 6);
+SELECT idx, epoch, payload FROM oplog_read('n', 'gaps', 4);

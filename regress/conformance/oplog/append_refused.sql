@@ -3,6 +3,7 @@
 -- L4: no record. Missing is not epoch 0.
 SELECT fenced_append('n', 'none', 0, :w1, 1, 'one');
 SELECT fenced_append('n', 'none', 5, :w1, 1, 'one');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'none', 9223372036854775807, :w1, 1, 'one');
 SELECT count(*) FROM oplog_status WHERE key = 'none';
 
 -- L2: given epoch 8, an append at 7 is stale: one entry, or three in a statement.
@@ -40,6 +41,7 @@ SELECT fenced_append('n', 'twice', 1, :w1, 1, 'one');
 
 -- L10: mode required (every namespace, if nothing else is said) needs an epoch.
 SELECT fenced_append('n', 'l3', NULL, :w1, 1, 'one');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'l3', NULL, :w1, 1, 'one');
 SELECT length FROM oplog_status WHERE namespace = 'n' AND key = 'l3';
 
 -- All or nothing: the good rows of a statement go with the bad one.
@@ -47,6 +49,12 @@ INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
 VALUES ('n', 'l6', 4, :w1, 2, 'good'), ('n', 'l8', 4, :w1, 2, 'stale');
 INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
 VALUES ('n', 'l6', 4, :w1, 2, 'good'), ('n', 'l6', 4, :w1, -1, 'no idx');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
+VALUES ('n', 'l6', 4, :w1, 2, 'good'), ('n', 'l6', 4, :w2, 3, 'another writer');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
+VALUES ('n', 'l6', 4, :w1, 2, 'good'), ('n', 'none', 4, :w1, 3, 'no record');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
+VALUES ('n', 'l6', 4, :w1, 2, 'good'), ('n', 'l6', 5, :w1, 3, 'a higher epoch');
 SELECT length FROM oplog_status WHERE namespace = 'n' AND key = 'l6';
 
 -- Two epochs of one key in one statement, although the first is the owner's.
@@ -64,9 +72,15 @@ SELECT fenced_append('n', 'l3', -5, :w1, 1, 'one');
 SELECT fenced_append('n', 'l3', 5, :w1, -1, 'one');
 SELECT fenced_append('n', 'l3', 5, 'me', 1, 'one');
 INSERT INTO fenced_append(namespace, key, epoch, writer, idx) VALUES ('n', 'l3', 5, :w1, 1);
+INSERT INTO fenced_append(namespace, key, epoch, writer, payload) VALUES ('n', 'l3', 5, :w1, 'one');
+INSERT INTO fenced_append(namespace, key, epoch, idx, payload) VALUES ('n', 'l3', 5, 1, 'one');
+INSERT INTO fenced_append(namespace, epoch, writer, idx, payload) VALUES ('n', 5, :w1, 1, 'one');
+INSERT INTO fenced_append(key, epoch, writer, idx, payload) VALUES ('l3', 5, :w1, 1, 'one');
 
 -- With several faults: ZF010, ZF012, ZF003, then the epoch, then the writer, then the idx.
 SELECT fenced_append('n', 'none', NULL, NULL, 1, 'one');
+SELECT fenced_append('n', 'none', 0, :w1, -1, 'one');
+SELECT fenced_append('n', 'l8', 4, :w1, 2, NULL);
 SELECT fenced_append('n', 'none', NULL, :w1, 1, 'one');
 SELECT fenced_append('n', 'l8', 4, :w3, 1, 'other bytes');
 SELECT fenced_append('n', 'l8', 6, :w3, 1, 'other bytes');

@@ -3,6 +3,9 @@
 -- A key that never existed can be claimed at epoch 0. There is no entry: NULL.
 SELECT oplog_metadata_upsert('n', 'new', 0, :w1);
 SELECT epoch, writer FROM oplog_metadata WHERE namespace = 'n' AND key = 'new';
+-- idx 0 is an entry.
+SELECT fenced_append('n', 'new', 0, :w1, 0, 'zero');
+SELECT oplog_metadata_upsert('n', 'new', 1, :w2);
 
 -- A first claim may begin anywhere, and an epoch may be skipped.
 SELECT oplog_metadata_upsert('n', 'far', 1000, :w1);

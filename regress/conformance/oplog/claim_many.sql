@@ -46,3 +46,10 @@ SELECT oplog_metadata_upsert_many('n', '[{"key": "b", "epoch": "5"}, 2]', :w2);
 SELECT oplog_metadata_upsert_many('', '[]', :w1);
 SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}]', NULL);
 SELECT count(*) FROM oplog_metadata WHERE namespace = 'bad';
+
+-- One call can re-open a key and take over another. Keys that differ in case are no duplicates.
+SELECT oplog_metadata_upsert('n', 'A', 1, :w2);
+SELECT fenced_append('n', 'A', 1, :w2, 9223372036854775807, 'end');
+SELECT oplog_metadata_upsert_many('n', '[{"epoch": 1, "key": "A"}, {"key": "a", "epoch": 4}]', :w2);
+SELECT key, epoch, writer FROM oplog_metadata WHERE lower(key) = 'a' ORDER BY epoch;
+SELECT try_oplog_metadata_upsert('n', 'A', 2, :w1);

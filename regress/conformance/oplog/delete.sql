@@ -39,6 +39,9 @@ SELECT fenced_delete('n', 'k', 10, :w1);
 SELECT fenced_delete('n', NULL, 10, :w2);
 SELECT fenced_delete('n', 'k', -1, :w2);
 SELECT fenced_delete('n', 'k', 10, NULL);
+SELECT fenced_delete('n', 'k', NULL, 'me');
+SELECT fenced_delete(NULL, 'k', 10, :w2);
+SELECT fenced_delete('n', '', 10, :w2);
 SELECT fenced_delete('n', 'k', NULL, :w2);
 SELECT length FROM oplog_status;
 
@@ -56,3 +59,11 @@ SELECT fenced_delete('m', 'k', 1, :w1);
 ROLLBACK TO s;
 COMMIT;
 SELECT length FROM oplog_status WHERE namespace = 'm';
+
+-- M25: the next generation can use an idx that was trimmed, and has no values.
+SELECT fenced_put('m', 'k', 1, :w1, 'name', 'old'), fenced_drop_prefix('m', 'k', 1, :w1, 1);
+SELECT fenced_delete('m', 'k', 1, :w1);
+SELECT oplog_metadata_upsert('m', 'k', 2, :w2);
+SELECT fenced_append('m', 'k', 2, :w2, 1, 'new');
+SELECT fenced_put('m', 'k', 1, :w1, 'name', 'late');
+SELECT count(*) FROM fenced_values;

@@ -74,6 +74,7 @@ SELECT fenced_publish('n', 'next', 12, :w1, 'n', 'b', 1);
 SELECT fence_namespace_set('u', 'unfenced');
 SELECT fenced_append('u', 'stage', NULL, NULL, 1, 'x');
 SELECT fenced_publish('u', 'free', NULL, NULL, 'u', 'stage', 1);
+SELECT key, epoch, writer, length, deleted FROM oplog_status WHERE namespace = 'u' ORDER BY key;
 SELECT fenced_publish('u', 'free', NULL, NULL, 'u', 'stage', 1);
 SELECT fenced_delete('u', 'free', NULL, NULL);
 SELECT fenced_publish('u', 'free', NULL, NULL, 'u', 'stage', 1);
@@ -81,6 +82,10 @@ SELECT fenced_publish('u', 'free', NULL, NULL, 'u', 'stage', 1);
 -- What cannot be.
 SELECT fenced_publish('n', 'x', 7, :w1, NULL, 'b', 1);
 SELECT fenced_publish('n', 'x', 7, :w1, 'n', '', 1);
+SELECT fenced_publish('n', 'x', 7, :w1, '', 'b', 1);
+SELECT fenced_publish('n', 'x', 7, :w1, 'n', NULL, 1);
+SELECT fenced_publish(NULL, 'x', 7, :w1, 'n', 'b', 1);
+SELECT fenced_publish('n', '', 7, :w1, 'n', 'b', 1);
 SELECT fenced_publish('n', 'x', 7, :w1, 'n', 'b', NULL);
 SELECT fenced_publish('n', 'x', 7, :w1, 'n', 'b', -1);
 SELECT fenced_publish('n', 'x', 7, :w1, 'n', 'x', 1);
@@ -90,6 +95,8 @@ SELECT fenced_publish('n', 'x', NULL, :w1, 'n', 'b', 1);
 -- M5: a transaction of its own.
 BEGIN;
 SAVEPOINT s;
+SELECT fenced_publish('n', 'x', NULL, NULL, 'n', 'b', 1);
+ROLLBACK TO s;
 SELECT fenced_publish('n', 'x', 7, :w1, 'n', 'b', 1);
 ROLLBACK TO s;
 COMMIT;
@@ -113,3 +120,35 @@ SELECT idx, payload FROM oplog_read('n', :k1023 || 'l');
 SELECT length(key), substr(key, 1024) FROM oplog_keys('n', :k1023, :k1024);
 SELECT fence_reset('n', :k1023 || 'l', 0);
 SELECT count(*) FROM fence_verify('n', :k1024);
+
+-- L31: a staged log must begin at idx 1, and must not have been trimmed.
+SELECT oplog_metadata_upsert('p', 'to', 7, :w1), oplog_metadata_upsert('p', 'from', 7, :w1);
+SELECT fenced_append_many('p', 'from', 7, :w1, '[2,3]', fence_blobs('b', 'c'));
+SELECT fenced_publish('p', 'to', 7, :w1, 'p', 'from', 3);
+SELECT fenced_publish('p', 'to', 7, :w1, 'p', 'from', 2);
+SELECT fenced_append('p', 'from', 7, :w1, 1, 'a');
+SELECT fenced_drop_prefix('p', 'from', 7, :w1, 1);
+SELECT fenced_publish('p', 'to', 7, :w1, 'p', 'from', 3);
+
+-- A staged key without an owner can be published, but only to one name.
+SELECT oplog_metadata_upsert('p', 'reset', 7, :w1), oplog_metadata_upsert('p', 'other', 7, :w1);
+SELECT fenced_append('p', 'reset', 7, :w1, 1, 'a');
+SELECT fence_reset('p', 'reset', 3);
+SELECT fenced_publish('p', 'to', 7, :w1, 'p', 'reset', 1);
+SELECT fenced_publish('p', 'other', 7, :w1, 'p', 'reset', 1);
+SELECT epoch, writer, length, deleted FROM oplog_status WHERE key = 'reset';
+
+-- A later claim of the staged key ends the repeat. Its owner is checked even if the name is taken.
+SELECT oplog_metadata_upsert('p', 'reset', 7, :w2);
+SELECT fenced_publish('p', 'to', 7, :w1, 'p', 'reset', 1);
+SELECT fenced_delete('p', 'reset', 7, :w2);
+SELECT fenced_publish('p', 'to', 7, :w1, 'p', 'reset', 1);
+
+-- Without an epoch no owner is checked, and a later write of the staged key ends the repeat too.
+SELECT fence_namespace_set('p', 'optional');
+SELECT oplog_metadata_upsert('p', 'owned', 7, :w2);
+SELECT fenced_append('p', 'owned', 7, :w2, 1, 'a');
+SELECT fenced_publish('p', 'other', NULL, NULL, 'p', 'owned', 1);
+SELECT idx, epoch FROM oplog_read('p', 'other');
+SELECT fenced_append('p', 'owned', NULL, NULL, 1, 'b'), fenced_delete('p', 'owned', NULL, NULL);
+SELECT fenced_publish('p', 'other', NULL, NULL, 'p', 'owned', 1);

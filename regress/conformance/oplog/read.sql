@@ -18,6 +18,13 @@ SELECT idx FROM oplog_read('n', 'k', 6);
 SELECT idx FROM oplog_read('n', 'k', 10);
 SELECT idx FROM oplog_read('n', 'k', 3, 1);
 SELECT idx FROM oplog_read('n', 'k', 9223372036854775807);
+SELECT idx FROM oplog_read('n', 'k', 4, 4);
+SELECT idx FROM oplog_read('n', 'k', 9223372036854775807, 0);
+-- L28: the smallest idx from a point on.
+SELECT idx FROM oplog_read('n', 'k', 4, NULL, 1);
+-- NULL is the default.
+SELECT count(*) FROM oplog_read('n', 'k', NULL, NULL, NULL);
+SELECT idx FROM oplog_read('n', 'k', NULL, 1);
 
 -- No upper bound, but a greatest number of entries.
 SELECT idx FROM oplog_read('n', 'k', 2, NULL, 2);
@@ -29,6 +36,7 @@ SELECT idx FROM oplog_read('n', 'k', 0, NULL, 9223372036854775807);
 SELECT idx FROM oplog_read('n', 'k') ORDER BY idx DESC;
 SELECT count(*), min(idx), max(idx) FROM oplog_read('n', 'k') WHERE epoch = 1;
 SELECT m.key, r.idx FROM oplog_metadata m, oplog_read('n', 'k', 0, 2) r WHERE m.namespace = 'n' ORDER BY r.idx;
+SELECT a.idx, b.idx FROM oplog_read('n', 'k', 0, 3) a, oplog_read('n', 'k', a.idx + 1, 3) b ORDER BY 1, 2;
 
 -- A key without entries, and a key that never existed, have none.
 SELECT oplog_metadata_upsert('n', 'empty', 1, :w1);
@@ -49,3 +57,13 @@ SELECT idx FROM oplog_read('n', 'k', 0, 9, -1);
 SELECT namespace, key, idx, epoch, payload FROM oplog_entries ORDER BY namespace, key, idx;
 SELECT namespace, key, epoch, writer FROM oplog_metadata ORDER BY namespace, key;
 SELECT writer, fence_fingerprint(:w2) FROM oplog_metadata WHERE key = 'k';
+
+-- At most 1,000 entries by default. A trim has no such limit.
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
+WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 1200) SELECT 'n', 'empty', 1, :w1, i, 'x' FROM n;
+SELECT count(*), max(idx) FROM oplog_read('n', 'empty');
+SELECT count(*), max(idx) FROM oplog_read('n', 'empty', 1000);
+SELECT count(*), max(idx) FROM oplog_read('n', 'empty', 0, NULL, 1100);
+SELECT idx FROM oplog_read('n', 'empty', 0, 0);
+SELECT fenced_drop_prefix('n', 'empty', 1, :w1, 1199);
+SELECT idx FROM oplog_read('n', 'empty');

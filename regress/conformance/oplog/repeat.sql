@@ -7,6 +7,11 @@ SELECT fenced_append('n', 'k', 4, :w1, 2, '');
 SELECT fenced_append('n', 'k', 4, :w1, 1, 'one');
 SELECT fenced_append('n', 'k', 4, :w1, 2, '');
 SELECT length FROM oplog_status WHERE namespace = 'n' AND key = 'k';
+-- Also after a re-open. Only a stale owner is told that its entry is stored.
+SELECT oplog_metadata_upsert('n', 'k', 4, :w1);
+SELECT fenced_append('n', 'k', 4, :w1, 1, 'one');
+SELECT fenced_append('n', 'k', 5, :w1, 1, 'one');
+SELECT fenced_append('n', 'k', 4, :w2, 1, 'one');
 
 -- L14: other bytes are a conflict, and the old ones stay.
 SELECT fenced_append('n', 'k', 4, :w1, 1, 'One');
@@ -39,6 +44,7 @@ SELECT last_idx, length FROM oplog_status WHERE namespace = 'n' AND key = 'k';
 SELECT oplog_metadata_upsert('n', 'k', 5, :w2);
 SELECT fenced_append('n', 'k', 4, :w1, 1, 'one');
 SELECT fenced_append('n', 'k', 4, :w1, 1, 'other');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'k', 4, :w1, 1, 'one');
 SELECT fenced_append('n', 'k', 4, :w1, 6, 'six');
 
 -- An entry of the new owner is not the old owner's, whatever its bytes.
@@ -51,4 +57,6 @@ SELECT fenced_append('n', 'k', 5, :w2, 1, 'one');
 -- The same process at a higher epoch is a new owner.
 SELECT oplog_metadata_upsert('n', 'k', 6, :w2);
 SELECT fenced_append('n', 'k', 6, :w2, 6, 'six');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'k', 6, :w2, 6, 'six');
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'k', 4, :w1, 6, 'six');
 SELECT idx, epoch, payload FROM oplog_read('n', 'k');

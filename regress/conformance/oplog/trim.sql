@@ -51,6 +51,7 @@ SELECT fenced_append('n', 'zero', 1, :w1, 0, 'zero');
 SELECT fenced_append('n', 'zero', 1, :w1, 1, 'one');
 SELECT fenced_drop_prefix('n', 'zero', 1, :w1, 0);
 SELECT idx FROM oplog_read('n', 'zero');
+SELECT fenced_append('n', 'zero', 1, :w1, 0, 'zero');
 
 -- In a transaction a trim goes with a savepoint.
 BEGIN;
@@ -93,3 +94,17 @@ SELECT fenced_remove('jobs', 'j3', 2, :w2, 'v');
 SELECT fenced_drop_prefix('jobs', 'j3', 2, :w2, 7);
 SELECT fenced_delete('jobs', 'j3', 2, :w2);
 SELECT fence_check('jobs', 'j3', 2, :w2);
+
+-- A trim takes late entries of earlier epochs too. Its own transaction sees it until the rollback.
+SELECT oplog_metadata_upsert('n', 'late', 1, :w1);
+SELECT fenced_append('n', 'late', 1, :w1, 9, 'x'), fenced_append('n', 'late', 1, :w1, 3, 'x');
+SELECT oplog_metadata_upsert('n', 'late', 2, :w2);
+BEGIN;
+SAVEPOINT s;
+SELECT fenced_drop_prefix('n', 'late', 2, :w2, 9);
+SELECT fenced_append('n', 'late', 2, :w2, 4, 'x');
+ROLLBACK TO s;
+SELECT fenced_append('n', 'late', 2, :w2, 4, 'x');
+COMMIT;
+SELECT fenced_drop_prefix('n', 'late', 2, :w2, 4);
+SELECT oplog_metadata_upsert('n', 'late', 3, :w1);

@@ -31,6 +31,8 @@ SELECT fenced_remove('n', 'k', 7, :w1, 'never');
 -- So are a later epoch, another writer, a key without a record.
 SELECT fenced_put('n', 'k', 9, :w2, 'status', 'early');
 SELECT fenced_put('n', 'k', 8, :w1, 'status', 'other');
+SELECT fenced_remove('n', 'k', 9, :w2, 'status');
+SELECT fenced_remove('n', 'k', 8, :w1, 'status');
 SELECT fenced_put('n', 'none', 0, :w1, 'status', 'x');
 SELECT fenced_remove('n', 'none', 0, :w1, 'status');
 SELECT key, name, epoch, value FROM fenced_values ORDER BY key, name;
@@ -118,3 +120,13 @@ SELECT fenced_append('jobs', 'j1', 3, :w1, 1, 'x');
 SELECT fenced_append('jobs', 'j1', 2, :w2, 1, 'x');
 SELECT fenced_append('jobs', 'j1', 2, :w2, 1, 'x');
 SELECT fenced_append('jobs', 'j1', 2, :w2, 1, 'y');
+
+-- L27: equal names under two keys. The next owner can remove a value, and a rollback restores it.
+SELECT oplog_metadata_upsert('jobs', 'j2', 2, :w2);
+BEGIN;
+SAVEPOINT s;
+SELECT fenced_put('jobs', 'j1', 2, :w2, 'status', 'undone'), fenced_remove('jobs', 'j1', 2, :w2, 'status');
+ROLLBACK TO s;
+SELECT fenced_remove('jobs', 'j2', 2, :w2, 'status');
+COMMIT;
+SELECT key, value FROM fenced_values WHERE namespace = 'jobs';

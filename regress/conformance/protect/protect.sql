@@ -1,7 +1,7 @@
 -- fence_protect: whose the rows of a table are, and what may be done to them without saying so.
 -- Not here, since it differs: PostgreSQL refuses the table's types and kinds by its own rules; on
 -- SQLite an INSERT that conflicts with another owner's row is ZF005, which PostgreSQL answers
--- with its own error (sqlite/protect_victim_test.cc, sql/protect_writes.sql).
+-- with its own error (sqlite/protect/protect_shape_test.cc, pg/sql/protect_writes.sql).
 
 SELECT oplog_metadata_upsert('jobs', 'a', 1, :w1);
 SELECT oplog_metadata_upsert('jobs', 'b', 1, :w2);
@@ -276,3 +276,22 @@ SELECT fence_unprotect('numbered');
 SELECT fence_unprotect('part');
 SELECT count(*) FROM fence_protected;
 UPDATE job SET v = 0;
+
+-- A table can be created, protected and written in one transaction.
+BEGIN;
+CREATE TABLE fresh (id TEXT NOT NULL, v INTEGER);
+SELECT fence_protect('fresh', 'jobs', '["id"]');
+SELECT fence_assert('jobs', 'a', 1, :w1);
+INSERT INTO fresh VALUES ('a', 1);
+COMMIT;
+-- ROLLBACK TO undoes fence_unprotect.
+BEGIN;
+SAVEPOINT s;
+SELECT fence_unprotect('fresh');
+ROLLBACK TO s;
+UPDATE fresh SET v = 9;
+ROLLBACK TO s;
+SELECT fence_assert('jobs', 'a', 1, :w1);
+UPDATE fresh SET v = 2;
+COMMIT;
+UPDATE fresh SET v = 9;

@@ -204,3 +204,34 @@ BEGIN;
 SELECT fence_assert('n', 'mine', 6, :w2);
 UPDATE job SET v = 13 WHERE id = 'mine';
 COMMIT;
+
+-- A batch and a removal assert the key, until their savepoint is rolled back.
+BEGIN;
+SAVEPOINT s;
+SELECT fenced_append_many('n', 'mine', 6, :w2, '[7]', fence_blobs('x'));
+UPDATE job SET v = 14 WHERE id = 'mine';
+ROLLBACK TO s;
+SELECT fenced_remove('n', 'mine', 6, :w2, 'status');
+UPDATE job SET v = 14 WHERE id = 'mine';
+ROLLBACK TO s;
+SELECT fenced_append('n', 'mine', 6, :w2, 7, 'x');
+ROLLBACK TO s;
+-- pain 11: a check asserts nothing, and neither does a read or an empty batch.
+SELECT fence_check('n', 'mine', 6, :w2);
+SELECT count(*) FROM oplog_read('n', 'mine'), oplog_metadata;
+SELECT fenced_append_many('n', 'mine', 6, :w2, '[]', fence_blobs());
+UPDATE job SET v = 9 WHERE id = 'mine';
+ROLLBACK TO s;
+-- An assertion stays if its repeat is rolled back, and binds every later write to its epoch.
+SELECT fence_assert('n', 'mine', 6, :w2);
+SAVEPOINT s;
+SELECT fence_assert('n', 'mine', 6, :w2);
+ROLLBACK TO s;
+INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES ('n', 'mine', 7, :w2, 7, 'x');
+ROLLBACK TO s;
+SELECT fenced_put('n', 'mine', 7, :w2, 'status', 'x');
+ROLLBACK TO s;
+-- pain 66: the row is read and written under one assertion.
+INSERT INTO job VALUES ('mine', 1) ON CONFLICT (id) DO UPDATE SET v = job.v + 1;
+SELECT v FROM job WHERE id = 'mine';
+COMMIT;

@@ -39,6 +39,12 @@ UPDATE job SET v = 9 WHERE id = 'lost';
 ROLLBACK TO s;
 SELECT fence_assert_many('n', '[7]', 5, :w1);
 ROLLBACK TO s;
+SELECT fence_assert_many('n', '[]', 5, :w1);
+ROLLBACK TO s;
+INSERT INTO job VALUES ('', 0);
+ROLLBACK TO s;
+INSERT INTO job VALUES ('mine', 1) ON CONFLICT (id) DO UPDATE SET v = job.v + 1;
+ROLLBACK TO s;
 SELECT fence_protect('note', 'n', '["t"]');
 ROLLBACK TO s;
 SELECT fence_unprotect('job');
@@ -148,3 +154,23 @@ SELECT id, v FROM free;
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'shard');
 SELECT fence_protect('job', 'jobs', '["id"]', NULL, 'delegation');
 SELECT fence_unprotect('job');
+
+-- pains 1, 3 and 5: a job is taken over, and only the successor records its outcome, in any table.
+CREATE TABLE finished (id TEXT NOT NULL);
+CREATE TABLE failed (id TEXT NOT NULL);
+SELECT fence_protect('finished', 'n', '["id"]'), fence_protect('failed', 'n', '["id"]');
+BEGIN;
+SELECT fence_assert('n', 'mine', 6, :w2);
+INSERT INTO failed VALUES ('mine');
+COMMIT;
+BEGIN;
+SAVEPOINT s;
+SELECT fence_assert_many('n', '["too", "mine"]', 5, :w1);
+ROLLBACK TO s;
+INSERT INTO finished VALUES ('mine');
+ROLLBACK TO s;
+COMMIT;
+-- pains 2 and 7: neither the state of a row nor a name in it gives the right to write it.
+DELETE FROM failed WHERE id = 'mine';
+INSERT INTO finished VALUES ('mine');
+SELECT (SELECT count(*) FROM finished), (SELECT count(*) FROM failed);

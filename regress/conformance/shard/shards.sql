@@ -5,6 +5,8 @@
 SELECT shard_space_create('s', 4);
 SELECT shard, epoch, executor, writer, address, remaining_ms, revoke_ms, next FROM shard_assignments WHERE space = 's' ORDER BY shard;
 SELECT count(*) FROM executors;
+SELECT count(*) FROM shard_assignments WHERE ownerless_ms >= 0;
+SELECT shard_of('s', 'o-17'), shard_of('s', 'ключ'), shard_of('s', '7/a\/b');
 SELECT shard_of('s', 'a'), shard_of('s', 'b'), shard_of('s', 'c'), shard_of('s', 'k1'), shard_of('s', 'k2');
 -- Repeated: harmless. Another number of shards: never.
 SELECT shard_space_create('s', 4);

@@ -18,6 +18,7 @@ SELECT shard_space_create('n', 4, 60000, -1);
 SELECT shard_space_create('n', 4, 60000, 3600001);
 SELECT count(*) FROM shard_assignments WHERE space = 'n';
 SELECT shard_space_create('n', 1, 100, 0);
+SELECT shard_space_create(:k255, 1);
 SELECT shard_space_create('most', 16384, 86400000, 3600000);
 SELECT count(*), min(shard), max(shard) FROM shard_assignments WHERE space = 'most';
 

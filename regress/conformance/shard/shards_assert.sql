@@ -166,7 +166,7 @@ INSERT INTO either VALUES ('e', 1);
 COMMIT;
 SELECT id, v FROM either ORDER BY id;
 
--- One leader: a table under one constant key, by its epoch or by its shard.
+-- pain 70: one leader. A table under one constant key, by its epoch or by its shard.
 CREATE TABLE leader (task TEXT NOT NULL PRIMARY KEY, state TEXT);
 SELECT fence_protect('leader', 'services', '[]', 'scheduler');
 SELECT oplog_metadata_upsert('services', 'scheduler', 1, :w1);
@@ -240,3 +240,15 @@ UPDATE moved SET v = 9;
 ROLLBACK TO s;
 COMMIT;
 SELECT id, v FROM moved;
+
+-- RELEASE keeps the assertion of a shard, and a transaction can use only one epoch of it.
+BEGIN;
+SAVEPOINT a;
+SELECT fence_assert_shard('moves', 0, 1, :w5);
+RELEASE a;
+SAVEPOINT s;
+SELECT fence_assert_shard('moves', 0, 5, :w5);
+ROLLBACK TO s;
+UPDATE moved SET v = 3;
+COMMIT;
+UPDATE moved SET v = 9;

@@ -47,6 +47,7 @@ SELECT fenced_append('n', 'a', 0, :w1, 3, 'late');
 SELECT fenced_append('n', 'b', 0, :w1, 3, 'its own');
 -- The first claim of a new key by a process that lost its shard: the hole that this closes.
 SELECT oplog_metadata_upsert('n', 'k8', 0, :w1);
+SELECT try_oplog_metadata_upsert('n', 'k8', 0, :w1);
 SELECT oplog_metadata_upsert('n', 'k3', 0, :w1);
 SELECT oplog_metadata_upsert('n', 'k3', 1, :w1);
 SELECT oplog_metadata_upsert('n', 'k3', 2, :w1);
@@ -93,6 +94,8 @@ SELECT executor_renew('s', :e3);
 SELECT oplog_metadata_upsert('n', 'a', 51, :w3);
 SELECT fenced_append('n', 'a', 50, :w5, 20, 'late');
 SELECT fence_namespace_set('m', 'optional', false, 's');
+-- Binding it again raises no epoch.
+SELECT fence_namespace_set('m', 'optional', false, 's');
 SELECT executor_renew('s', :e3);
 SELECT oplog_metadata_upsert('m', 'a', 101, :w3);
 SELECT oplog_metadata_upsert('n', 'a', 51, :w3);
@@ -131,6 +134,7 @@ SELECT oplog_metadata_upsert('u', 'a', 1, :w4);
 -- A floor of the namespace lies below all its shards: when it is purged, and when it is bound.
 SELECT fenced_delete('u', 'a', 1, :w4);
 SELECT fence_purge('u', 0);
+SELECT shard_space, floor FROM fence_namespaces WHERE namespace = 'u';
 SELECT executor_renew('used', :e4);
 SELECT oplog_metadata_upsert('u', 'new', 2, :w4);
 SELECT shard_space_create('later', 2);

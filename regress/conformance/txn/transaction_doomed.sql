@@ -139,3 +139,28 @@ SAVEPOINT s;
 SELECT fenced_delete('n', 'a', 1, :w1);
 ROLLBACK TO s;
 COMMIT;
+
+-- L25: so do a stale trim, put and remove, also several savepoints deep.
+BEGIN;
+SAVEPOINT s;
+SAVEPOINT t;
+SELECT fenced_drop_prefix('n', 'a', 1, :w1, 1);
+ROLLBACK TO s;
+RELEASE s;
+COMMIT;
+BEGIN;
+SELECT fenced_put('n', 'b', 2, :w1, 'name', 'x');
+SAVEPOINT s;
+SELECT fenced_put('n', 'a', 1, :w1, 'name', 'x');
+ROLLBACK TO s;
+SELECT fenced_remove('n', 'b', 2, :w1, 'name');
+ROLLBACK TO s;
+COMMIT;
+BEGIN;
+SAVEPOINT s;
+SELECT fenced_remove('n', 'a', 1, :w1, 'name');
+ROLLBACK TO s;
+SELECT fenced_put('n', 'b', 2, :w1, 'name', 'y');
+ROLLBACK TO s;
+COMMIT;
+SELECT count(*) FROM fenced_values;

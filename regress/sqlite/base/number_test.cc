@@ -38,6 +38,16 @@ const Hole nullable_holes[] = {
     {"max", "SELECT count(*) FROM oplog_read('n', 'k', 0, NULL, @)", false},
 };
 
+// The conformance files check NULL and the valid values of these.
+const Hole other_holes[] = {
+    {"publish", "SELECT fenced_publish('n', 'k', @, " + owner + ", 'n', 's', 1)", true},
+    {"last of publish", "SELECT fenced_publish('n', 'k', 7, " + owner + ", 'n', 's', @)", false},
+    {"reset", "SELECT fence_reset('n', 'k', @)", true},
+    {"purge", "SELECT fence_purge('n', @)", false},
+    {"shards", "SELECT shard_space_create('s', @)", false},
+    {"shard", "SELECT fence_assert_shard('s', @, 0, " + owner + ")", false},
+};
+
 const char* const refused_everywhere[] = {
     // integers
     "-1",
@@ -104,6 +114,9 @@ TEST_F(Number, that_is_not_whole_or_not_in_range_is_ZF010_wherever_it_stands) {
   for (const char* number : refused_everywhere) {
     for (const Hole& hole : holes) {
       SCOPED_TRACE(hole.what);
+      expect_clean_refusal(db, filled(hole.sql, number), "ZF010");
+    }
+    for (const Hole& hole : other_holes) {
       expect_clean_refusal(db, filled(hole.sql, number), "ZF010");
     }
     for (const Hole& hole : nullable_holes) {

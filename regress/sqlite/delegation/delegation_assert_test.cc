@@ -20,55 +20,6 @@ class AssertedDelegations : public LockTest {
   std::string held_by;
 };
 
-TEST_F(AssertedDelegations, open_the_rows_of_their_key_and_no_other) {
-  EXPECT_REFUSED(db, write, "ZF005", auth);
-  begin();
-  EXPECT_OK(db, write + ";" + write);
-  EXPECT_REFUSED(db, "UPDATE t SET v = 7", "ZF005", auth);
-  EXPECT_REFUSED(db, "UPDATE t SET id = 'm' WHERE id = 'k'", "ZF005", auth);
-  const Result refusal = db.exec("DELETE FROM t WHERE id = 'l'");
-  EXPECT_NE(refusal.message.find("has not asserted a delegation"), std::string::npos);
-  ASSERT_OK(db, "COMMIT");
-  EXPECT_EQ(stored(), "2,0");
-  EXPECT_REFUSED(db, write, "ZF005", auth) << "for one transaction";
-}
-
-TEST_F(AssertedDelegations, need_an_open_transaction) {
-  EXPECT_REFUSED(db, assert_lock('a', held_by), "ZF012", plain_error);
-  EXPECT_REFUSED(db, assert_lock('b', held_by), "ZF012", plain_error) << "before whose it is";
-}
-
-TEST_F(AssertedDelegations, of_no_holder_doom_the_transaction) {
-  const std::string next = token(grant('a'));
-  const std::string wrong[] = {
-      assert_lock('b', held_by), assert_lock('a', "x"), assert_lock('a', held_by, "l"),
-      assert_lock('a', next.substr(0, 49) + "9"),
-      "SELECT delegation_assert('s', 'k', " + quoted(holder_uuid('a')) + ", NULL)"};
-  for (const std::string& call : wrong) {
-    ASSERT_OK(db, "BEGIN; SAVEPOINT s; INSERT INTO note VALUES ('lost')");
-    EXPECT_REFUSED(db, call, "ZF008", auth);
-    ASSERT_OK(db, "ROLLBACK TO s; INSERT INTO note VALUES ('lost')");
-    EXPECT_DOOMED(db, "COMMIT", "ZF008");
-  }
-  EXPECT_EQ(db.value("SELECT count(*) FROM note"), "0");
-  EXPECT_EQ(
-      db.value("SELECT count(*) FROM fence_refusals WHERE code = 'ZF008' AND namespace = 's'"),
-      "5");
-}
-
-TEST_F(AssertedDelegations, R24_any_token_of_the_tenure_will_do) {
-  const std::string next = token(grant('a'));
-  ASSERT_NE(next, held_by);
-  ASSERT_OK(db, "BEGIN;" + assert_lock('a', held_by) + ";" + assert_lock('a', next) + ";" + write +
-                    "; COMMIT");
-  EXPECT_EQ(stored(), "1,0");
-  ASSERT_EQ(db.value(release_lock('a', next)), "1");
-  const std::string later = token(grant('a'));
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, assert_lock('a', next), "ZF008", auth) << "of an earlier tenure";
-  ASSERT_OK(db, "ROLLBACK; BEGIN;" + assert_lock('a', later) + "; COMMIT");
-}
-
 TEST_F(AssertedDelegations, R39_a_commit_behind_the_deadline_is_refused) {
   begin();
   ASSERT_OK(db, write + "; INSERT INTO note VALUES ('lost')");
@@ -197,25 +148,6 @@ TEST_F(AssertedDelegations, need_no_mode_and_no_shards_of_the_namespace) {
             "SELECT fence_namespace_set('s', 'unfenced')");
   EXPECT_OK(db, "BEGIN;" + assert_lock('a', held_by) + ";" + write + "; COMMIT");
   EXPECT_EQ(db.value("SELECT count(*) FROM fence_doctor WHERE object = 'table t'"), "0");
-}
-
-TEST_F(AssertedDelegations, epochs_open_no_table_of_delegations_and_any_opens_by_each) {
-  ASSERT_OK(db, "SELECT oplog_metadata_upsert('s', 'k', 1, " + quoted(w1) + ")");
-  const std::string by_epoch = "SELECT fence_assert('s', 'k', 1, " + quoted(w1) + ")";
-  ASSERT_OK(db, "BEGIN;" + by_epoch);
-  EXPECT_REFUSED(db, write, "ZF005", auth);
-  ASSERT_OK(db, "COMMIT; SELECT fence_protect('t', 's', '[\"id\"]', NULL, 'epoch')");
-  ASSERT_OK(db, "BEGIN;" + assert_lock('a', held_by));
-  EXPECT_REFUSED(db, write, "ZF005", auth);
-  ASSERT_OK(db, "COMMIT; SELECT fence_protect('t', 's', '[\"id\"]', NULL, 'any')");
-  EXPECT_REFUSED(db, write, "ZF005", auth);
-  EXPECT_OK(db, "BEGIN;" + assert_lock('a', held_by) + ";" + write + "; COMMIT");
-  EXPECT_OK(db, "BEGIN;" + by_epoch + ";" + write + "; COMMIT");
-  ASSERT_OK(db,
-            "SELECT shard_space_create('fleet', 1);"
-            "SELECT fence_namespace_set('s', 'required', 0, 'fleet')");
-  EXPECT_OK(db, "BEGIN;" + assert_lock('a', held_by) + ";" + write + "; COMMIT");
-  EXPECT_EQ(stored(), "3,0");
 }
 
 }  // namespace

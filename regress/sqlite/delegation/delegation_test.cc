@@ -1,5 +1,5 @@
-// delegation_grant, delegation_renew, delegation_recall, delegation_release: who has a key, by
-// which token and for how long. R-numbers are those of the scenarios.
+// delegation_grant, delegation_renew, delegation_recall, delegation_release and memberships: who
+// has a key, by which token and for how long. R-numbers are those of the scenarios.
 #include "regress/sqlite/lock_calls.h"
 
 namespace fence::test {
@@ -21,18 +21,6 @@ TEST_F(Delegations, R7_a_cold_key_is_granted_with_a_token) {
   for (const std::string& row : db.rows("SELECT * FROM fence_delegation_v1")) {
     EXPECT_EQ(row.find("aaaaaaaa"), std::string::npos) << "the holder is a capability";
   }
-}
-
-TEST_F(Delegations, R12_who_comes_second_is_told_who_has_the_key) {
-  const std::string held_by = token(grant('a'));
-  const Result refusal = db.exec(grant('b'));
-  EXPECT_TRUE(refused(refusal, "ZF016", plain_error, "ZF016"));
-  EXPECT_EQ(detail(refusal, "stored_holder"), holder_seen('a'));
-  EXPECT_EQ(detail(refusal, "stored_token"), held_by);
-  EXPECT_EQ(detail(refusal, "asserted_holder"), holder_seen('b'));
-  EXPECT_EQ(held(), "k=a");
-  EXPECT_EQ(db.value(release_lock('a', held_by)), "1");
-  EXPECT_EQ(member(grant('b'), "recovery"), "0") << "it was released cleanly";
 }
 
 TEST_F(Delegations, R10_a_renewal_has_a_greater_token_and_a_later_deadline) {
@@ -101,22 +89,6 @@ TEST_F(Delegations, R44_M2_only_the_holder_gives_back_and_only_by_the_newest_tok
   EXPECT_EQ(db.value(release_lock('a', last)), "0");
 }
 
-TEST_F(Delegations, M2_a_renewal_by_a_token_that_is_not_the_live_one_is_ZF008) {
-  const std::string lost = token(grant('a'));
-  EXPECT_EQ(db.value(release_lock('a', lost)), "1");
-  const std::string live = token(grant('b'));
-  for (const std::string& text : {lost, std::string(), std::string("x"), live.substr(1), live + "0",
-                                  std::string("7fffffffffffffff-7fffffffffffffff-7fffffffffffffff"),
-                                  std::string("ffffffffffffffff-ffffffffffffffff-ffffffffffffffff"),
-                                  live.substr(0, 34) + "7fffffffffffffff"}) {
-    EXPECT_EQ(outcome(renew_lock('b', text)), "ZF008") << text;
-  }
-  EXPECT_EQ(outcome(renew_lock('a', live)), "ZF008") << "another holder's";
-  EXPECT_EQ(outcome(renew_lock('a', lost)), "ZF008");
-  EXPECT_EQ(outcome(renew_lock('b', live, 30000, "none")), "ZF008");
-  EXPECT_EQ(token(renew_lock('b', live)) > live, true);
-}
-
 TEST_F(Delegations, request_that_comes_again_grants_nothing_anew) {
   const std::string call = grant('a', "k", 30000, "0, 'r-1'");
   const std::string granted = token(call);
@@ -140,18 +112,6 @@ TEST_F(Delegations, R64_a_grant_that_is_repeated_answers_the_recovery_of_the_ten
   const std::string last = db.value("SELECT token FROM delegations");
   EXPECT_EQ(member(renew_lock('b', last), "recovery"), "0");
   EXPECT_EQ(member(grant('b'), "recovery"), "1");
-}
-
-TEST_F(Delegations, R45_tokens_rise_for_good) {
-  std::string last;
-  for (int i = 0; i < 20; ++i) {
-    const std::string next = token(grant(i % 2 == 0 ? 'a' : 'b'));
-    EXPECT_GT(next, last);
-    ASSERT_EQ(db.value("SELECT delegation_release_all(" +
-                       quoted(holder_uuid(i % 2 == 0 ? 'a' : 'b')) + ")"),
-              "1");
-    last = next;
-  }
 }
 
 TEST_F(Delegations, calls_about_all_keys_of_a_holder) {
@@ -241,10 +201,47 @@ TEST_F(Delegations, a_wait_is_refused_where_a_snapshot_is_pinned) {
   EXPECT_OK(db, grant('a', "k", 30000, "1"));
 }
 
-TEST_F(Delegations, R6_keys_and_scopes_are_told_apart_byte_by_byte) {
-  ASSERT_OK(db, grant('a', "c") + ";" + grant('b', "C") + ";" + grant('a', "c "));
-  EXPECT_OK(db, "SELECT delegation_grant('S', 'c', " + quoted(holder_uuid('b')) + ", 1000, 0)");
-  EXPECT_EQ(db.value("SELECT count(*) FROM delegations"), "4");
+using Membership = LockTest;
+
+TEST_F(Membership, R54_a_request_says_where_it_is_from) {
+  ASSERT_OK(db, "SELECT membership_install(2, '[\"local\"]', '[\"n1\", \"n2\"]')");
+  EXPECT_EQ(outcome(grant('a')), "ZF018");
+  EXPECT_EQ(outcome(grant('a', "k", 1000, "0, NULL, 'n3'")), "ZF018");
+  EXPECT_EQ(outcome(grant('a', "k", 1000, "0, NULL, 'n1', 1")), "ZF015");
+  EXPECT_EQ(db.value("SELECT count(*) FROM fence_delegation_v1"), "0") << "nothing is allocated";
+  const std::string granted = token(grant('a', "k", 1000, "0, NULL, 'n1', 2"));
+  EXPECT_GT(token(renew_lock('a', granted)), granted) << "who holds need not say it again";
+}
+
+TEST_F(Membership, R57_what_counts_outside_keeps_others_waiting_and_not_its_holder) {
+  ASSERT_OK(db, "SELECT delegation_scope_set('s', 'external')");
+  ASSERT_OK(db, grant('a') + ";" + grant('a', "l"));
+  ASSERT_OK(db, R"(SELECT membership_install(2, '["local", "local"]'))");
+  EXPECT_EQ(outcome(grant('b')), "ZF016");
+  EXPECT_EQ(member(grant('a'), "recovery"), "1");
+  clock_ahead_ms += 30200;
+  EXPECT_OK(db, grant('b', "l"));
+}
+
+TEST_F(Membership, R61_is_drained_when_nothing_is_outstanding) {
+  const auto drained = [&] {
+    return db.value(
+        "SELECT json_extract(d, '$.complete'), json_extract(d, '$.waiting_for'),"
+        " json_extract(d, '$.outstanding'), json_array_length(d, '$.holders')"
+        " FROM (SELECT membership_drain_status() AS d)");
+  };
+  ASSERT_OK(db, grant('a') + ";" + grant('a', "l") + ";" + grant('b', "m", 60000));
+  EXPECT_EQ(drained(), "0|leaving|3|2");
+  ASSERT_OK(db, R"(SELECT membership_stage(2, '["other"]'))");
+  EXPECT_EQ(drained(), "0|delegations|3|2");
+  clock_ahead_ms += 30000;
+  EXPECT_EQ(drained(), "0|delegations|3|2") << "clocks differ";
+  clock_ahead_ms += 200;
+  EXPECT_EQ(drained(), "0|delegations|1|1");
+  EXPECT_EQ(db.value("SELECT json_extract(membership_drain_status(), '$.holders[0].holder')"),
+            holder_seen('b'));
+  clock_ahead_ms += 30000;
+  EXPECT_EQ(drained(), "1|NULL|0|0");
 }
 
 }  // namespace

@@ -27,6 +27,8 @@ const Hole namespace_holes[] = {
     {"assert", "SELECT fence_assert(@, 'k', 7, " + owner + ")"},
     {"assert many", "SELECT fence_assert_many(@, '[\"k\"]', 7, " + owner + ")"},
     {"assert nothing", "SELECT fence_assert_many(@, '[]', 7, " + owner + ")"},
+    {"space", "SELECT shard_space_create(@, 1)"},
+    {"register", "SELECT executor_register(@, " + owner + ", " + owner + ", 'h')"},
     {"protect", "SELECT fence_protect('t', @, '[\"id\"]')"},
 };
 
@@ -210,26 +212,6 @@ TEST_F(Argument, writer_that_is_no_uuid_is_ZF010_in_every_call) {
       {"1.5", "real"},
   };
   for (const auto& c : cases) expect_refused_in(writer_holes, c.value, c.why);
-}
-
-TEST_F(Argument, writer_in_every_spelling_of_a_uuid_is_the_same_writer) {
-  const char* const spellings[] = {
-      "6f1c2f0e-4b7a-4d43-9d0e-2f5a8c1b7e90",    "6F1C2F0E-4B7A-4D43-9D0E-2F5A8C1B7E90",
-      "6f1c2F0e-4b7A-4d43-9D0e-2f5a8c1B7e90",    "6f1c2f0e4b7a4d439d0e2f5a8c1b7e90",
-      "{6f1c2f0e-4b7a-4d43-9d0e-2f5a8c1b7e90}",  "{6F1C2F0E4B7A4D439D0E2F5A8C1B7E90}",
-      "6f1c-2f0e-4b7a-4d43-9d0e-2f5a-8c1b-7e90", "6f1c2f0e4b7a4d43-9d0e2f5a8c1b7e90",
-  };
-  int64_t idx = 100;
-  for (const char* spelling : spellings) {
-    EXPECT_EQ(db.value(std::string("SELECT fence_fingerprint('") + spelling + "')"),
-              w1_fingerprint);
-    EXPECT_OK(db, claim("k", 7, spelling)) << "a re-open, no ZF002";
-    EXPECT_OK(db, append("k", 7, spelling, ++idx, "x"));
-    EXPECT_OK(db, insert("k", 7, spelling, ++idx, "x"));
-    EXPECT_OK(db, append_many("k", 7, spelling, "[1]", "'one'"));
-    EXPECT_EQ(db.value(check("k", 7, spelling)), "1");
-  }
-  EXPECT_EQ(db.value("SELECT writer FROM oplog_metadata"), w1_fingerprint);
 }
 
 // What a role can read must not let it write: views, details and the file itself.

@@ -1,5 +1,5 @@
-// fenced_append, in its scalar and its INSERT form (spec 2.1).
-#include "regress/sqlite/owned_log.h"
+// Appends and values: SQLite's types, encodings and limits, and what a call leaves unchanged.
+#include "regress/sqlite/key_calls.h"
 
 namespace fence::test {
 namespace {
@@ -7,137 +7,9 @@ namespace {
 class Append : public OwnedLog {};
 
 // Both forms keep every promise; a test says which by its parameter.
-class AppendForm : public OwnedLog, public ::testing::WithParamInterface<bool> {
- protected:
-  static std::string form(const std::string& key, int64_t epoch, const std::string& writer,
-                          int64_t idx, const std::string& payload) {
-    return GetParam() ? insert(key, epoch, writer, idx, payload)
-                      : append(key, epoch, writer, idx, payload);
-  }
-  // `@` is the idx.
-  static std::string at_idx() {
-    const std::string values = "('n', 'k', 7, " + quoted(w1) + ", @, 'x')";
-    return GetParam() ? "INSERT INTO fenced_append VALUES " + values
-                      : "SELECT fenced_append" + values;
-  }
-};
-
+class AppendForm : public OwnedLog, public ::testing::WithParamInterface<bool> {};
 INSTANTIATE_TEST_SUITE_P(Both, AppendForm, ::testing::Bool(),
                          [](const auto& form) { return form.param ? "insert" : "scalar"; });
-
-TEST_F(Append, L1_by_the_owner_is_stored) {
-  EXPECT_EQ(db.value(append("k", 7, w1, 3, "three")), "3") << "returns the idx";
-  EXPECT_EQ(entries(db), (std::vector<std::string>{"k|1|7|one", "k|2|7|two", "k|3|7|three"}));
-  EXPECT_EQ(db.value("SELECT length FROM oplog_status"), "3");
-}
-
-TEST_P(AppendForm, L2_at_a_stale_epoch_is_ZF001_and_stores_nothing) {
-  ASSERT_OK(db, claim("k", 8, w2));
-  expect_clean_refusal(db, form("k", 7, w1, 3, "late"), "ZF001");
-  const Result result = db.exec(form("k", 7, w1, 3, "late"));
-  EXPECT_EQ(detail(result, "asserted_epoch"), "7");
-  EXPECT_EQ(detail(result, "stored_epoch"), "8");
-  EXPECT_EQ(detail(result, "asserted_writer"), w1_fingerprint);
-  EXPECT_EQ(detail(result, "stored_writer"), w2_fingerprint);
-  EXPECT_EQ(entries(db), two);
-}
-
-TEST_P(AppendForm, L3_ahead_of_the_record_is_ZF004_since_equality_is_asked_for) {
-  expect_clean_refusal(db, form("k", 8, w1, 3, "ahead"), "ZF004");
-  const Result result = db.exec(form("k", 8, w1, 3, "ahead"));
-  EXPECT_EQ(detail(result, "stored_epoch"), "7");
-  EXPECT_EQ(entries(db), two);
-}
-
-TEST_P(AppendForm, L4_to_a_key_without_a_record_is_ZF003_since_absent_is_not_zero) {
-  for (const int64_t epoch : {int64_t{0}, int64_t{7}, INT64_MAX}) {
-    expect_clean_refusal(db, form("absent", epoch, w1, 1, "x"), "ZF003");
-  }
-  const Result result = db.exec(form("absent", 0, w1, 1, "x"));
-  EXPECT_EQ(detail(result, "stored_epoch"), "NULL");
-  EXPECT_EQ(detail(result, "stored_writer"), "NULL");
-  EXPECT_EQ(detail(result, "deleted"), "0");
-  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_metadata WHERE key = 'absent'"), "0");
-}
-
-TEST_P(AppendForm, L6_by_another_writer_is_ZF002) {
-  expect_clean_refusal(db, form("k", 7, w2, 3, "theirs"), "ZF002");
-  EXPECT_EQ(entries(db), two);
-}
-
-TEST_P(AppendForm, L10_without_an_epoch_is_ZF012_in_mode_required) {
-  const std::string values = "('n', 'k', NULL, " + quoted(w1) + ", 3, 'x')";
-  expect_clean_refusal(
-      db,
-      GetParam() ? "INSERT INTO fenced_append VALUES " + values : "SELECT fenced_append" + values,
-      "ZF012");
-}
-
-TEST_P(AppendForm, L14_at_a_taken_idx_with_other_bytes_is_ZF013_and_keeps_the_old_bytes) {
-  ASSERT_OK(db, form("k", 7, w1, 17, "old"));
-  for (const char* payload : {"new", "old ", "Old", "ol", ""}) {
-    expect_clean_refusal(db, form("k", 7, w1, 17, payload), "ZF013");
-  }
-  EXPECT_EQ(db.value("SELECT CAST(payload AS TEXT) FROM oplog_entries WHERE idx = 17"), "old");
-}
-
-TEST_P(AppendForm, L15_with_an_idx_beyond_2_to_the_63_is_ZF010) {
-  for (const char* idx : {"9223372036854775808", "18446744073709551615", "'9223372036854775808'",
-                          "'18446744073709551615'"}) {
-    expect_clean_refusal(db, filled(at_idx(), idx), "ZF010");
-  }
-  EXPECT_OK(db, filled(at_idx(), "9223372036854775807"));
-  EXPECT_EQ(db.value("SELECT max(idx) FROM oplog_entries"), "9223372036854775807");
-}
-
-TEST_P(AppendForm, L27_acts_on_one_namespace_only) {
-  ASSERT_OK(db, "SELECT oplog_metadata_upsert('m', 'k', 7, " + quoted(w2) + ")");
-  const std::string values = "('m', 'k', 7, " + quoted(w2) + ", 1, 'm')";
-  ASSERT_OK(db, GetParam() ? "INSERT INTO fenced_append VALUES " + values
-                           : "SELECT fenced_append" + values);
-  EXPECT_EQ(db.rows("SELECT namespace, idx, CAST(payload AS TEXT) FROM oplog_entries"
-                    " ORDER BY namespace, idx"),
-            (std::vector<std::string>{"m|1|m", "n|1|one", "n|2|two"}));
-  EXPECT_REFUSED(db, form("k", 7, w2, 3, "x"), "ZF002", auth) << "n is still W1's";
-}
-
-TEST_P(AppendForm, L28_leaves_gaps_where_the_caller_wants_them) {
-  ASSERT_OK(db, claim("g", 1, w1));
-  ASSERT_OK(db, form("g", 1, w1, 8, "eight"));
-  ASSERT_OK(db, form("g", 1, w1, 4, "four"));
-  const std::string from = "SELECT idx FROM oplog_read('n', 'g', @, NULL, 1)";
-  EXPECT_EQ(db.value(filled(from, "3")), "4");
-  EXPECT_EQ(db.value(filled(from, "4")), "4");
-  EXPECT_EQ(db.value(filled(from, "6")), "8");
-  EXPECT_EQ(db.value(filled(from, "9")), "no row");
-  EXPECT_EQ(db.value("SELECT first_idx, last_idx, length FROM oplog_status WHERE key = 'g'"),
-            "4|8|2");
-  EXPECT_EQ(db.value(claim("g", 1, w1)), "8");
-}
-
-TEST_P(AppendForm, below_the_newest_entry_is_stored_like_any_other) {
-  ASSERT_OK(db, claim("o", 1, w1));
-  for (const int64_t idx : {5, 9, 0, 7, 100, 50, 6, 1}) {
-    EXPECT_OK(db, form("o", 1, w1, idx, std::to_string(idx)));
-  }
-  EXPECT_EQ(
-      db.rows("SELECT idx, CAST(payload AS TEXT) FROM oplog_read('n', 'o')"),
-      (std::vector<std::string>{"0|0", "1|1", "5|5", "6|6", "7|7", "9|9", "50|50", "100|100"}));
-  EXPECT_OK(db, form("o", 1, w1, 50, "50")) << "a repeat of a late one";
-  EXPECT_REFUSED(db, form("o", 1, w1, 50, "other"), "ZF013", conflict);
-  EXPECT_EQ(db.value(claim("o", 2, w2)), "100") << "the record has followed";
-  EXPECT_OK(db, form("o", 2, w2, 60, "sixty"));
-}
-
-TEST_P(AppendForm, by_the_former_owner_stays_refused_whatever_it_tries) {
-  ASSERT_OK(db, claim("k", 8, w2));
-  for (int attempt = 0; attempt < 3; ++attempt) {
-    EXPECT_REFUSED(db, form("k", 7, w1, 3, "again"), "ZF001", auth);
-  }
-  EXPECT_REFUSED(db, form("k", 8, w1, 3, "their epoch"), "ZF002", auth);
-  EXPECT_REFUSED(db, form("k", 9, w1, 3, "a higher one"), "ZF004", auth);
-  EXPECT_EQ(entries(db), two);
-}
 
 TEST_P(AppendForm, takes_payloads_of_every_kind_byte_for_byte) {
   const struct {
@@ -185,6 +57,208 @@ TEST_F(Append, in_a_database_of_utf16_is_the_same) {
       << "the payload is the text's UTF-8 bytes";
   EXPECT_EQ(wide.value(claim(name, 8, w2)), "1");
   EXPECT_REFUSED(wide, append(name, 7, w1, 2, "late"), "ZF001", auth);
+}
+
+using Rows = std::vector<std::string>;
+
+class Repeat : public OwnedLog {};
+
+// The views would not show a row that is rewritten, or a new time of deletion.
+TEST_F(Repeat, writes_nothing) {
+  ASSERT_OK(db, script(claim("s", 7, w1), claim("to", 7, w1), claim("gone", 7, w1),
+                       append("s", 7, w1, 1, "x"), claim("old", 1, w1),
+                       append("old", 1, w1, 1, "x"), claim("old", 2, w2)));
+  const std::string writes =
+      script(put("k", 7, w1, "name", "x"), publish("to", 7, w1, "s", 1), del("gone", 7));
+  ASSERT_OK(db, script(writes, claim("loser", 7, w1), append("loser", 7, w1, 1, "x"),
+                       set_mode("optional", ", 1")));
+  const Rows before = contents(db);
+  EXPECT_OK(db,
+            script(writes, claim("k", 7, w1), append("k", 7, w1, 1, "one"),
+                   insert("k", 7, w1, 2, "two"), append_many("k", 7, w1, "[1]", "'one'"),
+                   append_many("none", 6, w1, "[]", ""), publish("to", 7, w1, "loser", 1),
+                   "SELECT try_oplog_metadata_upsert('n', " + owner("k", 7, w2) + ")",
+                   "SELECT oplog_metadata_upsert_many('n', ' \n[ \t]\r ', " + quoted(w1) + ")"));
+  EXPECT_OK(db, script(append("old", 2, w2, 1, "x"), free_append("old", 1, "x"),
+                       del("gone", unfenced), del("none", unfenced)));
+  EXPECT_EQ(contents(db), before);
+}
+
+// Many rows in one INSERT.
+class InsertForm : public OwnedLog {
+ protected:
+  static std::string row(int64_t epoch, const std::string& writer, int64_t idx,
+                         const std::string& payload) {
+    return "('n', 'k', " + std::to_string(epoch) + ", " + quoted(writer) + ", " +
+           std::to_string(idx) + ", " + quoted(payload) + ")";
+  }
+  static std::string values_of(const Rows& rows) {
+    std::string sql =
+        "INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)"
+        " VALUES ";
+    for (const std::string& one : rows) sql += (&one == &rows.front() ? "" : ", ") + one;
+    return sql;
+  }
+  const std::string three = row(7, w1, 3, "three");
+  const std::string four = row(7, w1, 4, "four");
+};
+
+TEST_F(InsertForm, stores_all_rows_of_a_statement_and_counts_them) {
+  ASSERT_OK(db, values_of({three, four, row(7, w1, 5, "five")}));
+  EXPECT_EQ(sqlite3_changes(db.get()), 3);
+  EXPECT_EQ(sqlite3_last_insert_rowid(db.get()), 5) << "the idx of the last row";
+  EXPECT_EQ(db.value("SELECT count(*), max(idx) FROM oplog_entries"), "5|5");
+}
+
+TEST_F(InsertForm, refused_inside_a_transaction_leaves_the_earlier_statements_alone) {
+  ASSERT_OK(db, "CREATE TABLE t(x); BEGIN; INSERT INTO t VALUES (1)");
+  ASSERT_OK(db, values_of({three}));
+  EXPECT_REFUSED(db, values_of({four, row(7, w1, 2, "zwei")}), "ZF013", conflict);
+  EXPECT_EQ(db.value("SELECT count(*), max(idx) FROM oplog_entries"), "3|3")
+      << "the whole statement is undone, and nothing else";
+  ASSERT_OK(db, values_of({four}));
+  EXPECT_OK(db, "COMMIT") << "a taken idx dooms nothing";
+  EXPECT_EQ(entries(db), (Rows{"k|1|7|one", "k|2|7|two", "k|3|7|three", "k|4|7|four"}));
+  EXPECT_EQ(db.value("SELECT count(*) FROM t"), "1");
+  EXPECT_OK(db, claim("k", 8, w2)) << "the seals are whole";
+}
+
+TEST_F(InsertForm, with_a_late_row_before_the_refused_one_leaves_the_record_whole) {
+  ASSERT_OK(db, values_of({row(7, w1, 90, "ninety")}));
+  ASSERT_OK(db, "BEGIN");
+  EXPECT_REFUSED(db, values_of({row(7, w1, 50, "late"), row(7, w1, 2, "zwei")}), "ZF013", conflict);
+  EXPECT_OK(db, "COMMIT");
+  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_entries"), "3");
+  EXPECT_OK(db, append("k", 7, w1, 50, "late"));
+  EXPECT_EQ(db.value(claim("k", 8, w2)), "90");
+}
+
+class LastInsertRowid : public OwnedLog {};
+
+TEST_F(LastInsertRowid, is_the_applications_own_after_every_scalar_call) {
+  ASSERT_OK(db, "CREATE TABLE t(x); INSERT INTO t(rowid, x) VALUES (777, 1)");
+  const std::string calls[] = {
+      append("k", 7, w1, 3, "three"),
+      append("k", 7, w1, 3, "three"),
+      append("k", 7, w2, 4, "refused"),
+      append_many("k", 7, w1, "[5,6]", "'five', 'six'"),
+      claim("new", 1, w1),
+      "SELECT oplog_metadata_upsert_many('n', '[{\"key\":\"newer\",\"epoch\":1}]', " + quoted(w1) +
+          ")",
+      check("k", 7, w1),
+      "SELECT fence_config('evict_after', 2000)",
+      "SELECT fence_install()",
+  };
+  for (const std::string& sql : calls) {
+    db.exec(sql);
+    EXPECT_EQ(sqlite3_last_insert_rowid(db.get()), 777) << sql;
+  }
+  ASSERT_OK(db, "BEGIN; " + append("k", 7, w1, 9, "nine"));
+  EXPECT_EQ(sqlite3_last_insert_rowid(db.get()), 777);
+  ASSERT_OK(db, "COMMIT");
+  EXPECT_EQ(db.value("SELECT max(idx) FROM oplog_entries"), "9");
+}
+
+class HugePayload : public OwnedLog {};
+
+TEST_F(HugePayload, of_20_MB_is_stored_read_and_repeated) {
+  const std::string payload(20 << 20, '\x5a');
+  const std::vector<Value> values = {Value::text("n"), Value::text("k"),  Value::integer(7),
+                                     Value::text(w1),  Value::integer(3), Value::blob(payload)};
+  EXPECT_TRUE(succeeded(call(db, "fenced_append", values)));
+  EXPECT_TRUE(succeeded(call(db, "fenced_append", values))) << "a repeat";
+  std::vector<Value> other = values;
+  other[5].bytes.back() = '\x5b';
+  EXPECT_TRUE(refused(call(db, "fenced_append", other), "ZF013", conflict, "ZF013"));
+  const std::string many =
+      "SELECT fenced_append_many('n', 'k', 7, " + quoted(w1) + ", '[3,4]', fence_blobs(?1, ?1))";
+  EXPECT_TRUE(succeeded(run(db, many, {Value::blob(payload)})));
+  EXPECT_EQ(db.rows("SELECT idx, length(payload) FROM oplog_read('n', 'k', 3)"),
+            (Rows{"3|20971520", "4|20971520"}));
+  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_read('n', 'k', 3) WHERE payload = "
+                     "(SELECT payload FROM oplog_entries WHERE idx = 4)"),
+            "2");
+}
+
+TEST_F(HugePayload, beyond_the_connections_limit_is_a_clear_error) {
+  sqlite3_limit(db.get(), SQLITE_LIMIT_LENGTH, 100000);
+  const std::string text = "string or blob too big";
+  const std::string head = "'n', 'k', 7, " + quoted(w1);
+  expect_clean_error(db, "SELECT fenced_append(" + head + ", 3, zeroblob(100001))", SQLITE_TOOBIG,
+                     text);
+  // The payload fits, the row with it does not.
+  expect_clean_error(db, "SELECT fenced_append(" + head + ", 3, zeroblob(99999))", SQLITE_TOOBIG,
+                     text);
+  expect_clean_error(db, "INSERT INTO fenced_append VALUES (" + head + ", 3, zeroblob(99999))",
+                     SQLITE_TOOBIG, text);
+  expect_clean_error(db, append_many("k", 7, w1, "[3,4]", "zeroblob(60000), zeroblob(60000)"),
+                     SQLITE_TOOBIG, text);
+  expect_clean_error(db, append_many("k", 7, w1, "[3,4]", "'small', zeroblob(99970)"),
+                     SQLITE_TOOBIG, text);
+  EXPECT_EQ(entries(db), two);
+  EXPECT_OK(db, "SELECT fenced_append(" + head + ", 3, zeroblob(90000))");
+}
+
+// The first entry of the batch is written when the second one turns out to be too large.
+TEST_F(HugePayload, that_stops_a_batch_half_way_leaves_nothing_of_it_to_commit) {
+  sqlite3_limit(db.get(), SQLITE_LIMIT_LENGTH, 100000);
+  ASSERT_OK(db, "BEGIN");
+  const Result result = db.exec(append_many("k", 7, w1, "[3,4]", "'small', zeroblob(99970)"));
+  EXPECT_EQ(result.rc, SQLITE_TOOBIG) << result.message;
+  EXPECT_EQ(db.exec("COMMIT").rc, SQLITE_AUTH);
+  EXPECT_TRUE(db.autocommit());
+  EXPECT_EQ(entries(db), two);
+  EXPECT_OK(db, append("k", 7, w1, 3, "three"));
+}
+
+using Values = OwnedLog;
+
+TEST_F(Values, are_bytes_and_their_names_are_names) {
+  const std::string with = "SELECT fenced_put('n', 'k', 7, " + quoted(w1) + ", ";
+  EXPECT_EQ(db.value(with + "'empty', x'')"), "1");
+  EXPECT_EQ(db.value(with + "'bytes', x'00ff0027')"), "1");
+  EXPECT_EQ(db.value(with + "'€', 'text')"), "1");
+  EXPECT_EQ(db.rows("SELECT name, value, typeof(value) FROM fenced_values ORDER BY name"),
+            (Rows{"bytes|x'00ff0027'|blob", "empty|x''|blob", "€|x'74657874'|blob"}));
+  for (const std::string& bad :
+       {with + "'n', NULL)", with + "'n', 5)", with + "'n', 5.5)", with + "'', 'x')",
+        with + "NULL, 'x')", with + "x'6e', 'x')", with + "5, 'x')",
+        with + quoted(std::string(256, 'x')) + ", 'x')", with + "CAST(x'ff' AS TEXT), 'x')"}) {
+    expect_clean_refusal(db, bad, "ZF010");
+  }
+  const std::string without = "SELECT fenced_remove('n', 'k', 7, " + quoted(w1) + ", ";
+  for (const char* name : {"''", "NULL", "x'6e'", "5", "CAST(x'6100' AS TEXT)"}) {
+    expect_clean_refusal(db, without + name + ")", "ZF010");
+  }
+  EXPECT_EQ(db.value(with + quoted(std::string(255, 'x')) + ", 'x')"), "1");
+}
+
+// Somebody has written past the triggers: noticed when the value is read back.
+TEST_F(Values, that_were_changed_unseen_are_ZF020_and_impossible_ones_ZF019) {
+  ASSERT_OK(db, put("k", 7, w1, "name", "x"));
+  ASSERT_OK(db, "SELECT fence_config('defensive', 0)");
+  ASSERT_OK(db, "DROP TRIGGER fence_value_update");
+  const std::pair<const char*, const char*> changes[] = {{"value = x'79'", "ZF020"},
+                                                         {"epoch = 8", "ZF020"},
+                                                         {"writer = randomblob(16)", "ZF020"},
+                                                         {"seal = randomblob(16)", "ZF020"},
+                                                         {"value = 'text'", "ZF019"},
+                                                         {"epoch = -2", "ZF019"},
+                                                         {"epoch = 'x'", "ZF019"},
+                                                         {"writer = x''", "ZF019"},
+                                                         {"seal = x''", "ZF019"}};
+  for (const auto& [change, code] : changes) {
+    SCOPED_TRACE(change);
+    ASSERT_OK(db, "SAVEPOINT s");
+    ASSERT_OK(db, std::string("UPDATE fence_value_v1 SET ") + change);
+    const int rc = std::string(code) == "ZF020" ? auth : plain_error;
+    EXPECT_REFUSED(db, put("k", 7, w1, "name", "x"), code, rc);
+    ASSERT_OK(db, "ROLLBACK");
+    ASSERT_OK(db, "SAVEPOINT s");
+    ASSERT_OK(db, std::string("UPDATE fence_value_v1 SET ") + change);
+    EXPECT_REFUSED(db, take("k", 7, w1, "name"), code, rc);
+    ASSERT_OK(db, "ROLLBACK");
+  }
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// fenced_delete: entries, values and ownership go, the floor stays.
+// fenced_delete and fenced_drop_prefix: cancellation, a full disk, tampering and old snapshots.
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {
@@ -6,109 +6,6 @@ namespace {
 
 using Delete = OwnedLog;
 using Rows = std::vector<std::string>;
-
-TEST_F(Delete, L23_by_the_owner_removes_everything_but_the_floor) {
-  ASSERT_OK(db, put("k", 7, w1, "name", "x"));
-  EXPECT_EQ(db.value(del("k", 7)), "2");
-  EXPECT_EQ(entries(db), Rows{});
-  EXPECT_EQ(all_values(db), Rows{});
-  EXPECT_EQ(db.rows("SELECT * FROM oplog_metadata"), Rows{});
-  EXPECT_EQ(db.rows("SELECT * FROM oplog_keys('n')"), Rows{});
-  EXPECT_EQ(status(db), std::string("7|") + w1_fingerprint + "|NULL|NULL|0|1");
-  const Result result = db.exec(append("k", 7, w1, 3, "x"));
-  EXPECT_TRUE(refused(result, "ZF003", auth, "ZF003"));
-  EXPECT_EQ(detail(result, "deleted"), "1");
-  EXPECT_EQ(detail(result, "stored_epoch"), "7");
-}
-
-TEST_F(Delete, is_repeated_by_the_deleter_alone) {
-  ASSERT_OK(db, del("k", 7));
-  const Rows before = contents(db);
-  EXPECT_EQ(db.value(del("k", 7)), "0");
-  EXPECT_EQ(contents(db), before) << "not even its time";
-  expect_clean_refusal(db, del("k", 7, w2), "ZF003");
-  expect_clean_refusal(db, del("k", 6), "ZF003");
-  expect_clean_refusal(db, del("k", 8), "ZF003");
-}
-
-TEST_F(Delete, L19_keeps_the_floor) {
-  ASSERT_OK(db, claim("k", 9, w1));
-  ASSERT_OK(db, del("k", 9));
-  for (const int64_t epoch : {0, 8, 9}) {
-    const Result result = db.exec(claim("k", epoch, w1));
-    EXPECT_TRUE(refused(result, "ZF001", auth, "ZF001")) << epoch;
-    EXPECT_EQ(detail(result, "deleted"), "1");
-    EXPECT_EQ(detail(result, "stored_epoch"), "9");
-  }
-  EXPECT_EQ(db.value(claim("k", 10, w2)), "NULL") << "a new life has no entries";
-}
-
-TEST_F(Delete, L21_of_a_key_that_was_never_claimed_is_ZF003) {
-  ASSERT_OK(db, set_mode("optional"));
-  ASSERT_OK(db, free_append("free", 1, "one"));
-  expect_clean_refusal(db, del("free", 1), "ZF003");
-  expect_clean_refusal(db, del("none", 1), "ZF003");
-  EXPECT_EQ(status(db, "free"), "NULL|NULL|1|1|1|0") << "its entry is kept";
-}
-
-TEST_F(Delete, by_anybody_else_is_refused_and_removes_nothing) {
-  ASSERT_OK(db, put("k", 7, w1, "name", "x"));
-  expect_clean_refusal(db, del("k", 6), "ZF001");
-  expect_clean_refusal(db, del("k", 8), "ZF004");
-  expect_clean_refusal(db, del("k", 7, w2), "ZF002");
-  EXPECT_EQ(entries(db), two);
-}
-
-TEST_F(Delete, L18_without_an_epoch_is_harmless_when_repeated) {
-  ASSERT_OK(db, set_mode("optional"));
-  ASSERT_OK(db, claim("three", 3, w1));
-  ASSERT_OK(db, append("three", 3, w1, 1, "x"));
-  EXPECT_EQ(db.value(del("three", unfenced)), "1");
-  const Rows before = contents(db);
-  EXPECT_EQ(db.value(del("three", unfenced)), "0");
-  EXPECT_EQ(db.value(del("never", unfenced)), "0");
-  EXPECT_EQ(contents(db), before);
-  EXPECT_REFUSED(db, append("three", 3, w1, 2, "x"), "ZF003", auth);
-  EXPECT_REFUSED(db, claim("three", 3, w1), "ZF001", auth);
-  EXPECT_EQ(status(db, "never"), "no row");
-}
-
-TEST_F(Delete, L22_without_an_epoch_removes_what_somebody_owns) {
-  ASSERT_OK(db, set_mode("optional"));
-  EXPECT_EQ(db.value("SELECT fenced_delete('n', 'k', NULL, " + quoted(w2) + ")"), "2");
-  EXPECT_REFUSED(db, append("k", 7, w1, 3, "x"), "ZF003", auth);
-  EXPECT_EQ(status(db), std::string("7|") + w1_fingerprint + "|NULL|NULL|0|1");
-  EXPECT_EQ(db.value(del("k", 7)), "0") << "the owner finds it done";
-}
-
-TEST_F(Delete, L27_acts_on_one_namespace_only) {
-  ASSERT_OK(db, "SELECT oplog_metadata_upsert('m', 'k', 7, " + quoted(w1) + ")");
-  ASSERT_OK(db, "SELECT fenced_append('m', 'k', 7, " + quoted(w1) + ", 1, 'm')");
-  EXPECT_EQ(db.value(del("k", 7)), "2");
-  EXPECT_EQ(db.rows("SELECT namespace, key, idx FROM oplog_entries"), Rows{"m|k|1"});
-  EXPECT_OK(db, "SELECT fenced_append('m', 'k', 7, " + quoted(w1) + ", 2, 'm')");
-}
-
-TEST_F(Delete, with_a_bad_writer_in_a_transaction_dooms_nothing) {
-  ASSERT_OK(db, "BEGIN");
-  ASSERT_OK(db, append("k", 7, w1, 3, "three"));
-  expect_clean_refusal(db, "SELECT fenced_delete('n', 'k', NULL, 'me')", "ZF010");
-  EXPECT_OK(db, "COMMIT");
-  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_entries"), "3");
-}
-
-TEST_F(Delete, M25_nothing_of_an_earlier_life_is_visible_or_comes_back) {
-  ASSERT_OK(db, put("k", 7, w1, "name", "old"));
-  ASSERT_OK(db, drop("k", 7, w1, 1));
-  ASSERT_OK(db, del("k", 7));
-  EXPECT_EQ(db.value(claim("k", 8, w2)), "NULL");
-  EXPECT_EQ(status(db), std::string("8|") + w2_fingerprint + "|NULL|NULL|0|0");
-  ASSERT_OK(db, append("k", 8, w2, 1, "new"));
-  EXPECT_REFUSED(db, append("k", 7, w1, 2, "late"), "ZF001", auth);
-  EXPECT_REFUSED(db, put("k", 7, w1, "name", "late"), "ZF001", auth);
-  EXPECT_EQ(entries(db), Rows{"k|1|8|new"}) << "idx 1, trimmed in the earlier life, is free";
-  EXPECT_EQ(all_values(db), Rows{});
-}
 
 // A zombie with an old snapshot cannot write into the next life either.
 TEST(DeleteFile, M25_a_zombie_of_an_earlier_life_commits_nothing) {
@@ -180,13 +77,83 @@ TEST_F(Delete, of_a_log_with_content_that_somebody_put_there_is_noticed) {
   EXPECT_REFUSED(db, del("k", 7), "ZF020", auth);
 }
 
-TEST_F(Delete, refuses_arguments_as_every_call_does) {
-  for (const char* arguments : {"NULL, 'k', 7, @", "'n', '', 7, @", "'n', 'k', -1, @",
-                                "'n', 'k', 7, NULL", "'n', 'k', 7, 'me'", "'n', 'k', NULL, 'me'"}) {
-    expect_clean_refusal(
-        db, filled("SELECT fenced_delete(" + std::string(arguments) + ")", quoted(w1)), "ZF010");
+// Given the record (k,7,W1) with the entries 10, 11 and 12.
+class Trim : public ::testing::Test {
+ protected:
+  Trim() {
+    EXPECT_OK(db, claim("k", 7, w1));
+    for (const int idx : {10, 11, 12}) EXPECT_OK(db, append("k", 7, w1, idx, "x"));
   }
-  expect_clean_refusal(db, "SELECT fenced_delete('n', 'k', NULL, " + quoted(w1) + ")", "ZF012");
+  // first|last|length
+  std::string extent() {
+    return db.value("SELECT first_idx, last_idx, length FROM oplog_status WHERE key = 'k'");
+  }
+
+  Database db;
+};
+
+TEST_F(Trim, takes_an_idx_from_0_to_2_to_the_63_minus_1) {
+  const std::string with = "SELECT fenced_drop_prefix('n', 'k', 7, " + quoted(w1) + ", ";
+  for (const char* bad : {"NULL", "-1", "9223372036854775808", "1.5", "'x'", "x'31'", "''"}) {
+    expect_clean_refusal(db, with + bad + ")", "ZF010");
+  }
+  EXPECT_EQ(db.value(with + "'10')"), "1");
+  EXPECT_EQ(db.value(with + "11.0)"), "1");
+}
+
+// In a transaction of the application a trim that stopped half-way cannot be kept.
+TEST_F(Trim, cancelled_midway_in_a_transaction_keeps_nothing_of_it) {
+  ASSERT_OK(db, "CREATE TABLE t(x)");
+  const Rows before = contents(db);
+  int steps = 0;
+  for (bool done = false; !done && steps < 5000; ++steps) {
+    SCOPED_TRACE(steps);
+    ASSERT_OK(db, "BEGIN; INSERT INTO t VALUES (1)");
+    int left = steps + 1;
+    sqlite3_progress_handler(db.get(), 1, cancel_once, &left);
+    const bool answered = db.exec(drop("k", 7, w1, 11)).ok();
+    sqlite3_progress_handler(db.get(), 0, nullptr, nullptr);
+    done = db.exec("COMMIT").ok() && extent() == "12|12|1";
+    db.exec("ROLLBACK");
+    ASSERT_TRUE(done || (!answered && contents(db) == before));
+  }
+  EXPECT_GT(steps, 50) << "it was disturbed at many points";
+  EXPECT_LT(steps, 5000) << "and came through in the end";
+  EXPECT_EQ(extent(), "12|12|1");
+}
+
+// A full disk is no tampering, and what it stopped half-way cannot be kept.
+TEST_F(Trim, after_a_full_disk_the_transaction_is_refused_and_says_why) {
+  ASSERT_OK(db, "CREATE TABLE t(x)");
+  const Rows before = contents(db);
+  const int64_t pages = std::stoll(db.value("PRAGMA page_count"));
+  ASSERT_OK(db, "PRAGMA max_page_count = " + std::to_string(pages + 3));
+  ASSERT_OK(db, "BEGIN; INSERT INTO t VALUES (1)");
+  const std::string large = "SELECT fenced_append('n', " + owner("k", 7) + ", 20, zeroblob(60000))";
+  EXPECT_EQ(db.exec(large).rc, SQLITE_FULL);
+  for (const std::string& sql : {append("k", 7, w1, 21, "x"), std::string("COMMIT")}) {
+    const Result result = db.exec(sql);
+    EXPECT_EQ(result.rc, auth) << result.message;
+    EXPECT_EQ(
+        result.message.rfind(
+            "ZF009 transaction_refused: transaction is rollback-only because a SQLite error", 0),
+        0U)
+        << result.message;
+    EXPECT_EQ(detail(result, "code"), "ZF009");
+  }
+  db.exec("ROLLBACK");
+  EXPECT_EQ(contents(db), before);
+  EXPECT_EQ(db.value("SELECT count FROM fence_stat WHERE code = 'ZF020'"), "0");
+  ASSERT_OK(db, "PRAGMA max_page_count = 100000");
+  EXPECT_OK(db, large);
+}
+
+// What the trim took, nobody can put back: the seal of the record covers the mark.
+TEST_F(Trim, remembered_mark_cannot_be_lowered_unseen) {
+  ASSERT_OK(db, drop("k", 7, w1, 12));
+  ASSERT_OK(db, "SELECT fence_config('defensive', 0); DROP TRIGGER fence_meta_update");
+  ASSERT_OK(db, "UPDATE fence_meta_v1 SET trimmed = 5");
+  EXPECT_REFUSED(db, append("k", 7, w1, 10, "x"), "ZF020", auth);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// oplog_read: entries in ascending order, a closed range, at most so many (spec 2.1).
+// oplog_read, oplog_keys and the views as SQLite's tables: joins, hidden columns, encodings.
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {
@@ -30,60 +30,6 @@ TEST_F(Read, gives_idx_epoch_and_payload) {
             Rows{"integer|integer|blob"});
 }
 
-TEST_F(Read, by_default_gives_everything_from_0_on) { EXPECT_EQ(idxs("'n', 'k'"), all); }
-
-TEST_F(Read, L29_is_ascending_whatever_the_order_of_the_inserts_was) {
-  ASSERT_OK(db, claim("o", 1, w1));
-  for (const int64_t idx : {3, 1, 2}) ASSERT_OK(db, append("o", 1, w1, idx, "x"));
-  EXPECT_EQ(idxs("'n', 'o', 1, 3"), (Rows{"1", "2", "3"}));
-  EXPECT_EQ(idxs("'n', 'o', 1, 3", " ORDER BY idx DESC"), (Rows{"3", "2", "1"}));
-  EXPECT_EQ(idxs("'n', 'o'", " ORDER BY idx"), (Rows{"1", "2", "3"}));
-}
-
-TEST_F(Read, takes_a_closed_range) {
-  const struct {
-    const char* range;
-    Rows rows;
-  } cases[] = {
-      {"4, 8", {"4", "6", "8"}},
-      {"5, 8", {"6", "8"}},
-      {"4, 7", {"4", "6"}},
-      {"6, 6", {"6"}},
-      {"5, 5", {}},
-      {"0, 0", {"0"}},
-      {"9", {"9223372036854775807"}},
-      {"9223372036854775807, 9223372036854775807", {"9223372036854775807"}},
-      {"0, 9223372036854775806", {"0", "4", "6", "8"}},
-      {"8, 4", {}},
-      {"9223372036854775807, 0", {}},
-  };
-  for (const auto& c : cases)
-    EXPECT_EQ(idxs(std::string("'n', 'k', ") + c.range), c.rows) << c.range;
-}
-
-TEST_F(Read, L28_finds_the_smallest_idx_from_a_point_on) {
-  EXPECT_EQ(idxs("'n', 'k', 1, NULL, 1"), Rows{"4"});
-  EXPECT_EQ(idxs("'n', 'k', 4, NULL, 1"), Rows{"4"});
-  EXPECT_EQ(idxs("'n', 'k', 7, 8, 1"), Rows{"8"});
-  EXPECT_EQ(idxs("'n', 'k', 9, 100, 1"), Rows{});
-}
-
-TEST_F(Read, gives_at_most_max_entries_and_1000_by_default) {
-  EXPECT_EQ(idxs("'n', 'k', 0, NULL, 2"), (Rows{"0", "4"}));
-  EXPECT_EQ(idxs("'n', 'k', 0, NULL, 0"), Rows{});
-  EXPECT_EQ(idxs("'n', 'k', 0, NULL, 9223372036854775807"), all);
-  EXPECT_EQ(idxs("'n', 'k', 0, NULL, 5"), all);
-  ASSERT_OK(db, claim("long", 1, w1));
-  ASSERT_OK(db,
-            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500)"
-            " INSERT INTO fenced_append SELECT 'n', 'long', 1, " +
-                quoted(w1) + ", i, 'x' FROM n");
-  const std::string count = "SELECT count(*), min(idx), max(idx) FROM oplog_read('n', 'long'@)";
-  EXPECT_EQ(db.value(filled(count, "")), "1000|1|1000");
-  EXPECT_EQ(db.value(filled(count, ", 1001")), "500|1001|1500");
-  EXPECT_EQ(db.value(filled(count, ", 0, NULL, 1200")), "1200|1|1200");
-}
-
 // Small entries are read ahead in runs, which an empty or large payload or a full buffer ends.
 TEST_F(Read, agrees_with_the_view_on_payloads_of_every_size) {
   ASSERT_OK(db,
@@ -107,27 +53,6 @@ TEST_F(Read, agrees_with_the_view_on_payloads_of_every_size) {
           << bounds;
     }
   }
-}
-
-TEST_F(Read, serves_several_cursors_at_once) {
-  for (int run = 0; run < 2; ++run) {
-    EXPECT_EQ(db.rows("SELECT a.idx, b.idx FROM oplog_read('n', 'k', 0, 6) a,"
-                      " oplog_read('n', 'k', a.idx + 1, 6) b"),
-              (Rows{"0|4", "0|6", "4|6"}));
-  }
-}
-
-TEST_F(Read, takes_NULL_for_the_default) {
-  EXPECT_EQ(idxs("'n', 'k', NULL, NULL, NULL"), all);
-  EXPECT_EQ(idxs("'n', 'k', NULL, 4"), (Rows{"0", "4"}));
-  EXPECT_EQ(idxs("'n', 'k', 8, NULL"), (Rows{"8", "9223372036854775807"}));
-}
-
-TEST_F(Read, of_what_is_not_there_gives_no_row_and_no_error) {
-  EXPECT_EQ(idxs("'n', 'absent'"), Rows{});
-  EXPECT_EQ(idxs("'m', 'k'"), Rows{});
-  ASSERT_OK(db, claim("empty", 1, w1));
-  EXPECT_EQ(idxs("'n', 'empty'"), Rows{});
 }
 
 TEST_F(Read, needs_a_namespace_and_a_key) {
@@ -201,13 +126,6 @@ TEST_F(Read, takes_no_write) {
   }
 }
 
-TEST(ReadUninstalled, is_ZF012_with_the_way_out) {
-  Database db(":memory:", Setup::loaded);
-  const Result result = db.exec("SELECT * FROM oplog_read('n', 'k')");
-  EXPECT_TRUE(refused(result, "ZF012", plain_error, "ZF012"));
-  EXPECT_NE(result.message.find("fence_install()"), std::string::npos) << result.message;
-}
-
 // What can be looked at without the extension.
 class View : public FileTest {};
 
@@ -243,16 +161,6 @@ TEST_F(View, has_the_columns_of_the_contract) {
   EXPECT_EQ(db.value(filled(columns, "oplog_read")), "idx,epoch,payload");
 }
 
-TEST_F(View, shows_the_numbers_of_a_log_with_gaps_and_the_ends_of_the_range) {
-  Database db(path);
-  ASSERT_OK(db, claim("k", INT64_MAX, w1));
-  for (const int64_t idx : {INT64_MAX, int64_t{4}, int64_t{0}, int64_t{8}}) {
-    ASSERT_OK(db, append("k", INT64_MAX, w1, idx, "x"));
-  }
-  EXPECT_EQ(db.value("SELECT epoch, first_idx, last_idx, length, deleted FROM oplog_status"),
-            "9223372036854775807|0|9223372036854775807|4|0");
-}
-
 TEST_F(View, is_a_read_only_thing) {
   Database db(path);
   for (const char* view : {"oplog_metadata", "oplog_entries", "oplog_status"}) {
@@ -260,6 +168,57 @@ TEST_F(View, is_a_read_only_thing) {
     expect_clean_error(db, "DELETE FROM " + name, SQLITE_ERROR,
                        "cannot modify " + name + " because it is a view");
   }
+}
+
+void claim_all(Database& db, const Rows& keys) {
+  for (const std::string& key : keys) ASSERT_OK(db, claim(key, 1, w1));
+}
+
+Rows keys(Database& db, const std::string& arguments) {
+  return db.rows("SELECT key FROM oplog_keys(" + arguments + ")");
+}
+
+// U+FFFD and U+1F600 sort the other way round as UTF-16.
+TEST(Keys, come_in_the_same_order_from_a_file_of_utf16) {
+  for (const char* encoding : {"UTF-16le", "UTF-16be"}) {
+    Database db(":memory:", Setup::loaded);
+    ASSERT_OK(db, std::string("PRAGMA encoding = '") + encoding + "'; SELECT fence_install()");
+    claim_all(db, {"b", "é", "a", "ă", "😀", "\xef\xbf\xbd", "a1"});
+    EXPECT_EQ(keys(db, "'n'"), (Rows{"a", "a1", "b", "é", "ă", "\xef\xbf\xbd", "😀"}));
+    EXPECT_EQ(keys(db, "'n', '', 'é'"), (Rows{"ă", "\xef\xbf\xbd", "😀"}));
+    EXPECT_EQ(keys(db, "'n', 'a'"), (Rows{"a", "a1"}));
+    EXPECT_EQ(keys(db, "'n', 'é', 'b'"), Rows{"é"});
+  }
+}
+
+TEST(Keys, refuse_arguments_that_cannot_be) {
+  Database db;
+  claim_all(db, {"a"});
+  for (const std::string& arguments :
+       {std::string("NULL"), std::string("''"), std::string("x'6e'"), std::string("'n', x'61'"),
+        std::string("'n', 5"), std::string("'n', CAST(x'ff' AS TEXT)"),
+        std::string("'n', CAST(x'6100' AS TEXT)"), "'n', " + test::quoted(std::string(1025, 'x')),
+        "'n', '', " + test::quoted(std::string(1025, 'x')),
+        std::string("'n', '', CAST(x'c3' AS TEXT)"), std::string("'n', '', NULL, -1"),
+        std::string("'n', '', NULL, 'x'")}) {
+    const Result result = db.exec("SELECT key FROM oplog_keys(" + arguments + ")");
+    EXPECT_TRUE(refused(result, "ZF010", plain_error, "ZF010")) << arguments;
+  }
+  EXPECT_TRUE(refused(db.exec("SELECT key FROM oplog_keys"), "ZF010", plain_error, "ZF010"));
+  EXPECT_EQ(keys(db, "'n', " + test::quoted(std::string(1024, 'x'))), Rows{});
+  Database bare(":memory:", Setup::loaded);
+  EXPECT_REFUSED(bare, "SELECT key FROM oplog_keys('n')", "ZF012", plain_error);
+}
+
+TEST(Keys, join_with_other_tables) {
+  Database db;
+  claim_all(db, {"a1", "a2", "b1"});
+  ASSERT_OK(db, "CREATE TABLE prefixes(p); INSERT INTO prefixes VALUES ('a'), ('b')");
+  EXPECT_EQ(db.rows("SELECT p, key FROM prefixes, oplog_keys('n', p) ORDER BY p, key"),
+            (Rows{"a|a1", "a|a2", "b|b1"}));
+  EXPECT_EQ(db.rows("SELECT key FROM oplog_keys WHERE namespace = 'n' AND prefix = 'a'"
+                    " ORDER BY key DESC"),
+            (Rows{"a2", "a1"}));
 }
 
 }  // namespace

@@ -156,14 +156,6 @@ TEST_F(AssertArgument, nul_in_the_keys_is_refused_and_named) {
   expect_asserts("fence_assert_many", {n, Value::text(R"(["mine", "\\u0000"])"), one, me});
 }
 
-TEST_F(AssertArgument, keys_are_compared_as_they_are_meant_and_not_as_they_are_escaped) {
-  const std::string odd = "\xc3\xa4\"\\/\xf0\x9f\x94\x92";
-  ASSERT_OK(db, claim(odd, 1, w1));
-  ASSERT_OK(db, "BEGIN;" + assert_keys(R"(["\u00e4\"\\\/\ud83d\udd12", "\u006dine"])"));
-  EXPECT_OK(db, "INSERT INTO job(id) VALUES (" + quoted(odd) + ");" + set("mine", 1));
-  EXPECT_OK(db, "ROLLBACK");
-}
-
 TEST_F(AssertArgument, hundred_thousand_keys_take_a_second_and_a_bounded_memory) {
   constexpr int count = 100000;
   ASSERT_OK(db, "PRAGMA synchronous = OFF; BEGIN");

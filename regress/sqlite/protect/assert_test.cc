@@ -51,36 +51,6 @@ TEST_F(Assertion, is_not_made_from_a_trigger_or_a_view) {
   ASSERT_OK(db, "ROLLBACK");
 }
 
-TEST_F(Assertion, of_a_stale_owner_dooms_whatever_is_done_about_it) {
-  const struct {
-    std::string sql;
-    const char* code;
-  } stale[] = {{assert_key("lost"), "ZF001"},
-               {assert_key("mine", 1, w2), "ZF002"},
-               {assert_key("never"), "ZF003"},
-               {assert_key("mine", 2), "ZF004"},
-               {assert_keys("[\"mine\",\"lost\"]"), "ZF001"},
-               {assert_keys("[\"never\"]"), "ZF003"}};
-  for (const auto& one : stale) {
-    for (const std::string undo : {"", "ROLLBACK TO s; RELEASE s", "ROLLBACK TO s"}) {
-      SCOPED_TRACE(one.sql + "; " + undo);
-      ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('work'); SAVEPOINT s");
-      EXPECT_REFUSED(db, one.sql, one.code, auth);
-      ASSERT_OK(db, undo);
-      EXPECT_DOOMED(db, assert_key("mine"), one.code);
-      EXPECT_DOOMED(db, assert_keys("[]"), one.code);
-      EXPECT_DOOMED(db, set("mine", 9), one.code);
-      EXPECT_DOOMED(db, "INSERT INTO job(id) VALUES ('')", one.code);
-      EXPECT_DOOMED(db, protect_by("note", "[\"text\"]"), one.code);
-      EXPECT_DOOMED(db, unprotect("job"), one.code);
-      EXPECT_DOOMED(db, "COMMIT", one.code);
-      EXPECT_TRUE(db.autocommit());
-    }
-  }
-  EXPECT_EQ(stored("SELECT * FROM note"), none);
-  EXPECT_EQ(stored(), untouched);
-}
-
 TEST_F(Assertion, missing_fails_the_statement_and_nothing_else) {
   ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('one');" + assert_key("mine"));
   EXPECT_REFUSED(db, "UPDATE job SET v = 9", "ZF005", auth);
@@ -107,22 +77,6 @@ TEST_F(Assertion, outlives_statements_that_fail) {
   EXPECT_EQ(stored(), (std::vector<std::string>{"also|0", "lost|0", "mine|2"}));
 }
 
-TEST_F(Assertion, goes_with_the_savepoint_in_which_it_was_made) {
-  ASSERT_OK(db, "BEGIN; SAVEPOINT a;" + assert_key("mine") + "; SAVEPOINT b;" + assert_key("also"));
-  ASSERT_OK(db, set("mine", 1) + ";" + set("also", 1) + "; ROLLBACK TO b");
-  EXPECT_OK(db, set("mine", 2));
-  EXPECT_REFUSED(db, set("also", 2), "ZF005", auth);
-  ASSERT_OK(db, assert_key("also") + "; RELEASE b");
-  EXPECT_OK(db, set("also", 3)) << "RELEASE hands it to the savepoint around";
-  ASSERT_OK(db, "SAVEPOINT c; SAVEPOINT d; ROLLBACK TO c");
-  EXPECT_OK(db, set("also", 4));
-  ASSERT_OK(db, "ROLLBACK TO a");
-  EXPECT_REFUSED(db, set("mine", 5), "ZF005", auth);
-  EXPECT_REFUSED(db, set("also", 5), "ZF005", auth);
-  ASSERT_OK(db, "COMMIT");
-  EXPECT_EQ(stored(), untouched);
-}
-
 TEST_F(Assertion, made_before_a_savepoint_outlives_it_at_any_depth) {
   ASSERT_OK(db, "SAVEPOINT outermost;" + assert_key("mine"));
   for (int depth = 1; depth <= 50; ++depth) {
@@ -137,45 +91,6 @@ TEST_F(Assertion, made_before_a_savepoint_outlives_it_at_any_depth) {
   EXPECT_TRUE(db.autocommit());
   EXPECT_REFUSED(db, set("mine", 9), "ZF005", auth);
   EXPECT_EQ(stored(), (std::vector<std::string>{"also|0", "lost|0", "mine|7"}));
-}
-
-TEST_F(Assertion, is_one_epoch_of_a_key_also_where_the_first_was_an_append) {
-  ASSERT_OK(db, "BEGIN;" + append("mine", 1, w1, 1, "x"));
-  EXPECT_OK(db, set("mine", 1)) << "a fenced write is an assertion";
-  EXPECT_REFUSED(db, assert_key("mine", 2), "ZF012", plain_error);
-  EXPECT_REFUSED(db, assert_keys("[\"also\",\"mine\"]", 2), "ZF012", plain_error);
-  ASSERT_OK(db, "COMMIT; BEGIN;" + assert_key("mine"));
-  EXPECT_REFUSED(db, append("mine", 0, w1, 2, "x"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, insert("mine", 2, w1, 2, "x"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, put("mine", 2, w1, "name", "x"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, take("mine", 2, w1, "name"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, drop("mine", 2, w1, 1), "ZF012", plain_error);
-  ASSERT_OK(db, append("mine", 1, w1, 2, "x") + ";" + set("mine", 2) + "; COMMIT");
-  EXPECT_EQ(db.value("SELECT v FROM job WHERE id = 'mine'"), "2");
-  EXPECT_EQ(entries(db), (std::vector<std::string>{"mine|1|1|x", "mine|2|1|x"}));
-}
-
-TEST_F(Assertion, is_made_by_every_fenced_write_and_by_no_question) {
-  const std::string batch =
-      "SELECT fenced_append_many('n', 'mine', 1, " + quoted(w1) + ", '[7]', fence_blobs('x'))";
-  int v = 0;
-  for (const std::string& write :
-       {append("mine", 1, w1, 5, "x"), insert("mine", 1, w1, 6, "x"), batch,
-        put("mine", 1, w1, "name", "x"), take("mine", 1, w1, "name"), drop("mine", 1, w1, 5)}) {
-    SCOPED_TRACE(write);
-    ASSERT_OK(db, "BEGIN;" + write + ";" + set("mine", ++v));
-    EXPECT_REFUSED(db, set("also", 9), "ZF005", auth);
-    ASSERT_OK(db, "COMMIT");
-  }
-  for (const std::string& question :
-       {check("mine", 1, w1), std::string("SELECT * FROM oplog_read('n', 'mine')"),
-        std::string("SELECT * FROM oplog_metadata"),
-        "SELECT fenced_append_many('n', 'mine', 1, " + quoted(w1) + ", '[]', x'')"}) {
-    SCOPED_TRACE(question);
-    ASSERT_OK(db, "BEGIN IMMEDIATE;" + question);
-    EXPECT_REFUSED(db, set("mine", 9), "ZF005", auth);
-    ASSERT_OK(db, "COMMIT");
-  }
 }
 
 // PRAGMA temp_store drops every TEMP table, and the application can drop this one: with the table
@@ -195,19 +110,6 @@ TEST_F(Assertion, does_not_outlive_the_table_that_hears_of_savepoints) {
     ASSERT_OK(db, "ROLLBACK");
   }
   EXPECT_EQ(stored(), (std::vector<std::string>{"also|0", "lost|0", "mine|1"}));
-}
-
-TEST_F(Assertion, of_a_namespace_without_epochs_is_ZF012) {
-  ASSERT_OK(db, set_mode("optional"));
-  ASSERT_OK(db, "BEGIN;" + free_append("mine", 1, "x"));
-  EXPECT_REFUSED(db, set("mine", 9), "ZF005", auth) << "a write without an epoch asserts nothing";
-  ASSERT_OK(db, assert_key("mine") + ";" + set("mine", 1) + "; COMMIT;" + set_mode("unfenced"));
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, assert_key("mine"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, assert_keys("[]"), "ZF012", plain_error);
-  ASSERT_OK(db, free_append("mine", 2, "x"));
-  EXPECT_REFUSED(db, set("mine", 9), "ZF005", auth);
-  ASSERT_OK(db, "COMMIT");
 }
 
 TEST_F(Assertion, is_seen_in_the_evidence_where_it_was_refused) {
@@ -264,14 +166,6 @@ class ProtectPains : public FileTest {
   static std::string state(const std::string& word) {
     return "UPDATE job SET state = " + quoted(word) + " WHERE id = 'j'";
   }
-  std::string state_now() { return db.value("SELECT state FROM job WHERE id = 'j'"); }
-  // A transaction of the first attempt, to its end.
-  void expect_late(const std::string& write, const char* code = "ZF001") {
-    ASSERT_OK(db, "BEGIN IMMEDIATE");
-    EXPECT_REFUSED(db, assert_key("j", 1, w1), code, auth);
-    EXPECT_DOOMED(db, write, code);
-    EXPECT_DOOMED(db, "COMMIT", code);
-  }
   void take_over() { ASSERT_OK(db, claim("j", 2, w2)); }
   void write_as_successor(const std::string& write) {
     ASSERT_OK(db, "BEGIN IMMEDIATE;" + assert_key("j", 2, w2) + ";" + write + "; COMMIT");
@@ -279,53 +173,6 @@ class ProtectPains : public FileTest {
 
   Database db{path};
 };
-
-TEST_F(ProtectPains, pain_1_job_that_is_rescued_completes_once) {
-  take_over();
-  write_as_successor(state("completed by the second"));
-  expect_late(state("completed by the first"));
-  EXPECT_EQ(state_now(), "completed by the second");
-}
-
-TEST_F(ProtectPains, pain_2_rescuer_does_not_overwrite_what_has_just_completed) {
-  ASSERT_OK(db,
-            "BEGIN IMMEDIATE;" + assert_key("j", 1, w1) + ";" + state("completed") + "; COMMIT");
-  EXPECT_REFUSED(db, state("available"), "ZF005", auth) << "'is it running' is no authority";
-  take_over();
-  write_as_successor(state("available") + " AND state = 'running'");
-  EXPECT_EQ(state_now(), "completed");
-}
-
-TEST_F(ProtectPains, pain_3_job_is_not_both_finished_and_failed) {
-  ASSERT_OK(db, "CREATE TABLE finished(id TEXT); CREATE TABLE failed(id TEXT);" +
-                    protect_by("finished", "[\"id\"]") + ";" + protect_by("failed", "[\"id\"]"));
-  take_over();
-  write_as_successor("INSERT INTO failed VALUES ('j');" + state("failed"));
-  expect_late("INSERT INTO finished VALUES ('j')");
-  EXPECT_REFUSED(db, "INSERT INTO finished VALUES ('j')", "ZF005", auth);
-  EXPECT_EQ(db.value("SELECT (SELECT count(*) FROM finished), (SELECT count(*) FROM failed)"),
-            "0|1");
-}
-
-TEST_F(ProtectPains, pain_5_late_write_after_a_lease_that_was_not_renewed_is_refused) {
-  ASSERT_OK(db, check("j", 1, w1));
-  take_over();
-  expect_late(state("done"));
-  EXPECT_EQ(state_now(), "running");
-}
-
-TEST_F(ProtectPains, pain_7_name_of_a_worker_is_no_identity) {
-  ASSERT_OK(db, "ALTER TABLE job ADD COLUMN worker TEXT");
-  take_over();
-  write_as_successor("UPDATE job SET worker = 'worker-1', state = 'second attempt' WHERE id = 'j'");
-  ASSERT_OK(db, "BEGIN IMMEDIATE");
-  EXPECT_REFUSED(db, assert_key("j", 2, w1), "ZF002", auth)
-      << "who knows the epoch is not the writer";
-  EXPECT_DOOMED(db, "UPDATE job SET state = 'released' WHERE worker = 'worker-1'", "ZF002");
-  EXPECT_DOOMED(db, "COMMIT", "ZF002");
-  EXPECT_REFUSED(db, "UPDATE job SET state = 'heartbeat' WHERE worker = 'worker-1'", "ZF005", auth);
-  EXPECT_EQ(state_now(), "second attempt");
-}
 
 TEST_F(ProtectPains, pain_10_checkpoint_raises_and_what_swallows_it_commits_nothing) {
   ASSERT_OK(db, "CREATE TABLE acknowledged(n)");
@@ -338,12 +185,6 @@ TEST_F(ProtectPains, pain_10_checkpoint_raises_and_what_swallows_it_commits_noth
   EXPECT_EQ(db.value("SELECT code, key FROM fence_refusals"), "ZF001|j");
   EXPECT_REFUSED(db, "UPDATE job SET n = 17", "ZF005", auth);
   EXPECT_EQ(db.value("SELECT count FROM fence_stat WHERE code = 'ZF005'"), "1") << "counted";
-}
-
-TEST_F(ProtectPains, pain_11_check_is_no_assertion) {
-  ASSERT_OK(db, "BEGIN IMMEDIATE;" + check("j", 1, w1));
-  EXPECT_REFUSED(db, state("done"), "ZF005", auth);
-  ASSERT_OK(db, "ROLLBACK");
 }
 
 // pain 55: frameworks open files with trusted_schema off, where functions do not run in triggers.
@@ -381,34 +222,6 @@ TEST_F(ProtectPains, pain_55_without_the_extension_the_error_is_clear) {
             SQLITE_ERROR);
   EXPECT_STREQ(message, "not authorized") << "where load_extension is off";
   sqlite3_free(message);
-}
-
-TEST_F(ProtectPains, pain_66_check_stands_between_reading_and_writing) {
-  const std::string step =
-      "INSERT INTO job(id, state, n) VALUES ('j', 'running', 1) ON CONFLICT(id) DO UPDATE SET n = "
-      "n + 1 RETURNING n";
-  ASSERT_OK(db, "BEGIN IMMEDIATE;" + assert_key("j", 1, w1));
-  EXPECT_EQ(db.value(step), "1");
-  EXPECT_EQ(db.value(step), "2");
-  ASSERT_OK(db, "COMMIT");
-  take_over();
-  expect_late(step);
-  ASSERT_OK(db, "BEGIN IMMEDIATE;" + assert_key("j", 2, w2));
-  EXPECT_EQ(db.value(step), "3");
-  ASSERT_OK(db, "COMMIT");
-}
-
-TEST_F(ProtectPains, pain_70_decisions_of_two_leaders_are_those_of_one) {
-  ASSERT_OK(db, "CREATE TABLE decision(what);" + protect("decision", "'[]', 'scheduler'") + ";" +
-                    claim("scheduler", 1, w1) + ";" + claim("scheduler", 2, w2));
-  ASSERT_OK(db, "BEGIN IMMEDIATE");
-  EXPECT_REFUSED(db, assert_key("scheduler", 1, w1), "ZF001", auth);
-  EXPECT_DOOMED(db, "INSERT INTO decision VALUES ('of the former leader')", "ZF001");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_REFUSED(db, "INSERT INTO decision VALUES ('of nobody')", "ZF005", auth);
-  ASSERT_OK(db, "BEGIN IMMEDIATE;" + assert_key("scheduler", 2, w2) +
-                    "; INSERT INTO decision VALUES ('of the leader'); COMMIT");
-  EXPECT_EQ(db.rows("SELECT what FROM decision"), std::vector<std::string>{"of the leader"});
 }
 
 // pain 71: a file that is restored repeats its epochs, and the former owner would own its rows

@@ -27,17 +27,6 @@ TEST_F(ProtectedSchema, protect_in_a_transaction_is_undone_with_it) {
   EXPECT_REFUSED(db, "INSERT INTO t VALUES ('mine', 1)", "ZF005", auth);
 }
 
-TEST_F(ProtectedSchema, unprotect_in_a_transaction_is_undone_with_it) {
-  for (const std::string undo : {"ROLLBACK", "ROLLBACK TO s; COMMIT"}) {
-    ASSERT_OK(db, "BEGIN; SAVEPOINT s;" + unprotect("job") + ";" + set("mine", 9));
-    EXPECT_REFUSED(db, unprotect("job"), "ZF012", plain_error);
-    ASSERT_OK(db, undo);
-    EXPECT_REFUSED(db, set("mine", 9), "ZF005", auth);
-    ASSERT_OK(db, "BEGIN;" + assert_key("mine") + ";" + set("mine", 0) + "; COMMIT");
-  }
-  EXPECT_EQ(stored(), untouched);
-}
-
 TEST_F(ProtectedSchema, create_protect_and_write_in_one_transaction) {
   ASSERT_OK(db, "BEGIN; CREATE TABLE t(k);" + assert_key("mine") + ";" +
                     protect_by("t", "[\"k\"]") + "; INSERT INTO t VALUES ('mine')");

@@ -119,19 +119,6 @@ TEST_F(ProtectedOdd, X_key_columns_that_are_no_list_of_different_names) {
   EXPECT_OK(db, "SELECT fence_unprotect('T')");
 }
 
-TEST_F(ProtectedOdd, X_keys_to_assert_that_are_no_list_of_texts) {
-  make_usual();
-  ASSERT_OK(db, "BEGIN");
-  for (const char* keys : {"'mine'", "''", "'{}'", "'[1]'", "'[null]'", "'[\"mine\",2]'",
-                           "'[\"\"]'", "'[\"mine\"'", "NULL", "x'5b5d'", "'[\"a\\u0000\"]'"}) {
-    EXPECT_REFUSED(db, std::string("SELECT fence_assert_many('n', ") + keys + ", 1, '" + w1 + "')",
-                   "ZF010", plain_error)
-        << keys;
-  }
-  EXPECT_REFUSED(db, "DELETE FROM t WHERE id = 2", "ZF005", auth);
-  EXPECT_OK(db, "COMMIT");
-}
-
 // Each allocation fails once: the statement fails or does all that it should, and never writes
 // what it may not.
 TEST(ProtectedMemory, X_when_it_runs_out_no_row_of_another_key_changes) {

@@ -30,31 +30,6 @@ class ProtectedTransaction : public ProtectedScene {
   Database db{path, Setup::loaded};
 };
 
-TEST_F(ProtectedTransaction, X_savepoint_1_released_an_assertion_stays) {
-  expect_open("BEGIN; SAVEPOINT a;" + assert_mine + "RELEASE a;");
-  expect_open("BEGIN; SAVEPOINT a; SAVEPOINT b;" + assert_mine + "RELEASE b; RELEASE a;");
-}
-
-TEST_F(ProtectedTransaction, X_savepoint_2_rolled_back_it_is_gone) {
-  expect_shut("BEGIN; SAVEPOINT a;" + assert_mine + "ROLLBACK TO a;");
-  expect_shut("BEGIN; SAVEPOINT a;" + assert_mine + "ROLLBACK TO a; RELEASE a;");
-  expect_shut("BEGIN; SAVEPOINT a;" + append("mine", 1, w1, 1, "x") + "; ROLLBACK TO a;");
-}
-
-TEST_F(ProtectedTransaction, X_savepoint_3_made_before_it_stays) {
-  expect_open("BEGIN;" + assert_mine + "SAVEPOINT a; ROLLBACK TO a;");
-  expect_open("BEGIN;" + assert_mine + "SAVEPOINT a;" + write_mine + "ROLLBACK TO a; RELEASE a;");
-}
-
-TEST_F(ProtectedTransaction, X_savepoint_4_repeated_in_a_savepoint_that_is_rolled_back_it_stays) {
-  expect_open("BEGIN;" + assert_mine + "SAVEPOINT a;" + assert_mine + "ROLLBACK TO a;");
-}
-
-TEST_F(ProtectedTransaction, X_savepoint_5_released_into_one_that_is_rolled_back_it_is_gone) {
-  expect_shut("BEGIN; SAVEPOINT a; SAVEPOINT b;" + assert_mine + "RELEASE b; ROLLBACK TO a;");
-  expect_open("BEGIN; SAVEPOINT a;" + assert_mine + "SAVEPOINT b; ROLLBACK TO b;");
-}
-
 TEST_F(ProtectedTransaction, X_savepoint_6_an_outermost_one_is_a_transaction) {
   expect_open("SAVEPOINT a;" + assert_mine);
   expect_shut("SAVEPOINT a;" + assert_mine + "ROLLBACK TO a;");
@@ -76,32 +51,6 @@ TEST_F(ProtectedTransaction, X_a_swallowed_refusal_of_a_row_costs_its_statement_
   EXPECT_OK(db, "COMMIT");
   EXPECT_EQ(rows()[0], "1|theirs|a|x");
   EXPECT_EQ(rows()[1], "2|mine|b|y");
-}
-
-TEST_F(ProtectedTransaction, X_a_swallowed_refusal_of_an_assertion_dooms_whatever_is_rolled_back) {
-  for (const char* undo : {"", "ROLLBACK TO a;", "ROLLBACK TO a; RELEASE a;"}) {
-    ASSERT_OK(db, "BEGIN;" + assert_mine + write_mine + "SAVEPOINT a");
-    EXPECT_REFUSED(db, assert_stale, "ZF001", auth);
-    EXPECT_OK(db, undo);
-    EXPECT_DOOMED(db, write_mine, "ZF001");
-    EXPECT_DOOMED(db, "COMMIT", "ZF001");
-    EXPECT_EQ(rows()[1], "2|mine|a|y");
-  }
-}
-
-TEST_F(ProtectedTransaction, X_of_many_keys_all_are_asserted_or_none) {
-  Database other(path);
-  ASSERT_OK(other, claim("more", 1, w1));
-  const std::string many =
-      "SELECT fence_assert_many('n', '[\"mine\",\"more\"]', 1, '" + std::string(w1) + "');";
-  expect_open("BEGIN;" + many);
-  expect_shut("BEGIN; SELECT fence_assert_many('n', '[]', 1, '" + std::string(w1) + "');");
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(
-      db, "SELECT fence_assert_many('n', '[\"mine\",\"theirs\"]', 1, '" + std::string(w1) + "')",
-      "ZF001", auth);
-  EXPECT_DOOMED(db, write_mine, "ZF001");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
 }
 
 // ---- the schema within a transaction

@@ -35,6 +35,7 @@ const char* const writes[] = {
     "DELETE FROM t WHERE id = 1",
     "DELETE FROM t",
     "DELETE FROM t WHERE id = 1 RETURNING *",
+    "INSERT INTO t(id, owner) VALUES (1, 'theirs') ON CONFLICT DO UPDATE SET tag = 1 RETURNING *",
     "WITH chosen(i) AS (VALUES (1)) DELETE FROM t WHERE id IN (SELECT i FROM chosen)",
     "UPDATE main.\"T\" SET \"STATE\" = 'b' WHERE [id] = 1",
 };

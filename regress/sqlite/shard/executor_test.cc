@@ -9,21 +9,6 @@ using ExecutorCalls = ShardSpaceTest;
 
 const char all_of_first[] = "0:0@h1 1:0@h1 2:0@h1 3:0@h1 4:0@h1 5:0@h1 6:0@h1 7:0@h1";
 
-TEST_F(ExecutorCalls, register_answers_the_lease_and_all_shards_of_the_executor) {
-  const std::string answer = db.value(register_executor(1));
-  const std::string before =
-      "{\"executor\":\"" + executor_uuid(1) + "\",\"remaining_ms\":\"60000\",";
-  EXPECT_EQ(answer.substr(0, before.size()), before);
-  EXPECT_EQ(
-      answer.substr(before.size()),
-      "\"incarnation\":\"1\",\"revision\":\"8\",\"shards\":[{\"shard\":0,\"epoch\":\"0\"},"
-      "{\"shard\":1,\"epoch\":\"0\"},{\"shard\":2,\"epoch\":\"0\"},{\"shard\":3,\"epoch\":\"0\"},"
-      "{\"shard\":4,\"epoch\":\"0\"},{\"shard\":5,\"epoch\":\"0\"},{\"shard\":6,\"epoch\":\"0\"},"
-      "{\"shard\":7,\"epoch\":\"0\"}],\"revoke\":[]}");
-  EXPECT_EQ(owners(), all_of_first);
-  EXPECT_EQ(errors(db), Rows{});
-}
-
 TEST_F(ExecutorCalls, uuid_is_taken_in_any_spelling_and_stored_as_a_hash) {
   std::string spelled = executor_uuid(1);
   for (char& c : spelled) c = static_cast<char>(toupper(c));
@@ -128,30 +113,6 @@ TEST_F(ExecutorCalls, shards_of_a_lapsed_lease_go_to_who_renews) {
   EXPECT_EQ(db.rows("SELECT address FROM executors ORDER BY address"), (Rows{"h1", "h2"}));
 }
 
-TEST_F(ExecutorCalls, deadline_is_never_shortened) {
-  ASSERT_OK(db, register_executor(1));
-  ASSERT_OK(db, create_space(8, ", 100, 0"));
-  EXPECT_EQ(db.value("SELECT remaining_ms > 50000 FROM executors"), "1");
-  EXPECT_EQ(db.value("SELECT json_extract((" + renew(1) + "), '$.remaining_ms') > 50000"), "1");
-  ASSERT_OK(db, create_space(8, ", 86400000"));
-  EXPECT_EQ(member(renew(1), "remaining_ms"), "86400000");
-}
-
-TEST_F(ExecutorCalls, evidence_raises_the_epoch_of_its_own_shards_only) {
-  ASSERT_OK(db, register_executor(1));
-  ASSERT_OK(db, register_executor(2));
-  EXPECT_EQ(shards_in(renew(2, R"([{"shard":0,"epoch":50}])",
-                            R"([{"shard":1,"epoch":50,"other_writer":true}])")),
-            "");
-  EXPECT_EQ(owners(), all_of_first);
-  EXPECT_EQ(shards_in(renew(1, R"([{"shard":0,"epoch":"50"}])",
-                            R"([{"shard":"1","epoch":7},{"shard":2,"epoch":0,"other_writer":true},
-                                {"shard":3,"epoch":0},{"shard":4,"epoch":0,"other_writer":null}])")),
-            "0:0 1:8 2:1 3:0 4:0 5:0 6:0 7:0");
-  ASSERT_OK(db, deregister(1));
-  EXPECT_EQ(shards_in(renew(2)), "0:51 1:9 2:2 3:1 4:1 5:1 6:1 7:1");
-}
-
 TEST_F(ExecutorCalls, evidence_out_of_range_is_ignored_and_what_is_none_is_ZF010) {
   ASSERT_OK(db, register_executor(1));
   const std::string ignored[] = {R"([{"shard":8,"epoch":9}])",
@@ -199,11 +160,6 @@ TEST_F(ExecutorCalls, evidence_out_of_range_is_ignored_and_what_is_none_is_ZF010
   EXPECT_OK(db, "SELECT executor_renew('s', " + quoted(executor_uuid(1)) + ", NULL, NULL)");
 }
 
-TEST_F(ExecutorCalls, previous_shards_come_back_above_their_epochs) {
-  EXPECT_EQ(shards_in(register_executor(1, R"([{"shard":3,"epoch":"41"}])")),
-            "0:0 1:0 2:0 3:42 4:0 5:0 6:0 7:0");
-}
-
 TEST_F(ExecutorCalls, register_at_a_known_address_replaces_and_a_third_time_is_refused) {
   ASSERT_OK(db, register_at(1, "h"));
   EXPECT_EQ(shards_in(register_at(2, "h")), "0:1 1:1 2:1 3:1 4:1 5:1 6:1 7:1");
@@ -220,22 +176,6 @@ TEST_F(ExecutorCalls, register_at_a_known_address_replaces_and_a_third_time_is_r
       "SELECT executor_register('s', " + quoted(executor_uuid(4)) + ", " + quoted(w1) + ", 'h')",
       "ZF012", plain_error);
   EXPECT_REFUSED(db, register_at(4, "elsewhere"), "ZF012", plain_error);
-}
-
-TEST_F(ExecutorCalls, arguments_are_checked) {
-  const std::string e = quoted(executor_uuid(1));
-  for (const std::string& arguments :
-       {"'', " + e + ", " + e + ", 'h'", "NULL, " + e + ", " + e + ", 'h'",
-        "'s', 'x', " + e + ", 'h'", "'s', NULL, " + e + ", 'h'", "'s', " + e + ", 'x', 'h'",
-        "'s', " + e + ", NULL, 'h'", "'s', " + e + ", " + e + ", ''",
-        "'s', " + e + ", " + e + ", NULL", "5, " + e + ", " + e + ", 'h'"}) {
-    EXPECT_REFUSED(db, "SELECT executor_register(" + arguments + ")", "ZF010", plain_error);
-  }
-  EXPECT_REFUSED(db, "SELECT executor_register('none', " + e + ", " + e + ", 'h')", "ZF012",
-                 plain_error);
-  EXPECT_REFUSED(db, "SELECT executor_renew('none', " + e + ")", "ZF012", plain_error);
-  EXPECT_REFUSED(db, "SELECT shard_release('s', " + e + ", NULL)", "ZF010", plain_error);
-  EXPECT_REFUSED(db, "SELECT shard_rebalance('none')", "ZF012", plain_error);
 }
 
 TEST_F(ExecutorCalls, are_transactions_of_their_own) {

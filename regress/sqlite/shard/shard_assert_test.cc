@@ -1,4 +1,4 @@
-// fence_assert_shard, and tables that are protected by shard or by any.
+// fence_assert_shard, claims in a bound namespace, and tables that are protected by shard or any.
 #include "core/hash/ring_hash.h"
 #include "regress/sqlite/shard_calls.h"
 
@@ -36,97 +36,7 @@ class ShardAssertion : public ShardSpaceTest {
   static std::string set(int shard) {
     return "UPDATE job SET v = v + 1 WHERE id = " + quoted(key_of(shard));
   }
-  std::string value_of(int shard) {
-    return db.value("SELECT v FROM job WHERE id = " + quoted(key_of(shard)));
-  }
 };
-
-TEST_F(ShardAssertion, opens_the_rows_of_the_shard_for_the_transaction) {
-  EXPECT_REFUSED(db, set(3), "ZF005", auth);
-  ASSERT_OK(db, "BEGIN;" + assert_shard(3) + set(3));
-  const Result refused_row = db.exec(set(4));
-  EXPECT_TRUE(refused(refused_row, "ZF005", auth, "ZF005"));
-  EXPECT_EQ(detail(refused_row, "shard"), "4");
-  EXPECT_EQ(detail(refused_row, "key"), key_of(4));
-  ASSERT_OK(db, assert_shard(4) + set(4) + "; COMMIT");
-  EXPECT_EQ(value_of(3) + value_of(4), "11");
-  EXPECT_REFUSED(db, set(3), "ZF005", auth);
-}
-
-TEST_F(ShardAssertion, by_shard_is_not_opened_by_the_key_and_by_any_is) {
-  ASSERT_OK(db, claim(key_of(2), 0, process_uuid(1)));
-  const std::string by_key =
-      "SELECT fence_assert('n', " + quoted(key_of(2)) + ", 0, " + quoted(process_uuid(1)) + ");";
-  ASSERT_OK(db, "BEGIN;" + by_key);
-  EXPECT_REFUSED(db, set(2), "ZF005", auth);
-  ASSERT_OK(db, assert_shard(2) + set(2) + "; COMMIT");
-  ASSERT_OK(db, protect("any"));
-  EXPECT_OK(db, "BEGIN;" + by_key + set(2) + "; COMMIT");
-  EXPECT_OK(db, "BEGIN;" + assert_shard(2) + set(2) + "; COMMIT");
-  ASSERT_OK(db, "BEGIN;" + assert_shard(1));
-  EXPECT_REFUSED(db, set(2), "ZF005", auth);
-  ASSERT_OK(db, "COMMIT");
-  EXPECT_EQ(value_of(2), "3");
-  EXPECT_EQ(db.value("SELECT by FROM fence_protected"), "any");
-}
-
-TEST_F(ShardAssertion, of_who_lost_the_shard_dooms) {
-  ASSERT_OK(db, register_executor(2) + ";" + deregister(1));
-  const std::pair<std::string, const char*> stale[] = {{assert_shard(3, 0, 1), "ZF001"},
-                                                       {assert_shard(3, 1, 1), "ZF002"},
-                                                       {assert_shard(3, 2, 2), "ZF004"}};
-  for (const auto& [call, code] : stale) {
-    ASSERT_OK(db, "BEGIN");
-    const Result result = db.exec(call);
-    EXPECT_TRUE(refused(result, code, auth, code)) << call;
-    EXPECT_EQ(detail(result, "address"), "h2");
-    ASSERT_DOOMED(db, set(3), code);
-    EXPECT_DOOMED(db, "COMMIT", code);
-  }
-  EXPECT_EQ(value_of(3), "0");
-  EXPECT_OK(db, "BEGIN;" + assert_shard(3, 1, 2) + set(3) + "; COMMIT");
-}
-
-TEST_F(ShardAssertion, checks_its_arguments_and_its_transaction) {
-  EXPECT_REFUSED(db, assert_shard(3), "ZF012", plain_error);
-  ASSERT_OK(db, "BEGIN");
-  const std::string writer = quoted(process_uuid(1));
-  for (const std::string& arguments :
-       {"NULL, 0, 0, " + writer, "'', 0, 0, " + writer, "'s', 'x', 0, " + writer,
-        "'s', NULL, 0, " + writer, "'s', -1, 0, " + writer, "'s', 8, 0, " + writer,
-        "'s', 0, -1, " + writer, std::string("'s', 0, 0, 'x'"), std::string("'s', 0, 0, NULL")}) {
-    EXPECT_REFUSED(db, "SELECT fence_assert_shard(" + arguments + ")", "ZF010", plain_error);
-  }
-  EXPECT_REFUSED(db, "SELECT fence_assert_shard('none', 0, 0, " + writer + ")", "ZF012",
-                 plain_error);
-  EXPECT_REFUSED(db, "SELECT fence_assert_shard('s', 0, NULL, " + writer + ")", "ZF012",
-                 plain_error);
-  EXPECT_OK(db, assert_shard(0) + "COMMIT");
-}
-
-TEST_F(ShardAssertion, savepoints_take_back_what_they_undo) {
-  ASSERT_OK(db, "BEGIN; SAVEPOINT a;" + assert_shard(1) + set(1) + "; ROLLBACK TO a");
-  EXPECT_REFUSED(db, set(1), "ZF005", auth);
-  ASSERT_OK(db, assert_shard(1) + "RELEASE a;" + set(1) + "; SAVEPOINT b; ROLLBACK TO b;" + set(1) +
-                    "; COMMIT");
-  EXPECT_EQ(value_of(1), "2");
-}
-
-TEST_F(ShardAssertion, two_epochs_of_a_shard_in_a_transaction_are_ZF012) {
-  ASSERT_OK(db, "BEGIN;" + assert_shard(1));
-  EXPECT_REFUSED(db, assert_shard(1, 5), "ZF012", plain_error);
-  EXPECT_OK(db, assert_shard(1) + assert_shard(2) + "COMMIT");
-}
-
-TEST_F(ShardAssertion, a_row_that_moves_to_another_shard_needs_both) {
-  const std::string move =
-      "UPDATE job SET id = " + quoted(key_of(5) + "'") + " WHERE id = " + quoted(key_of(1));
-  const int to = shard_of(key_of(5) + "'", 8);
-  ASSERT_NE(to, 1);
-  ASSERT_OK(db, "BEGIN;" + assert_shard(1));
-  EXPECT_REFUSED(db, move, "ZF005", auth);
-  EXPECT_OK(db, assert_shard(to) + move + "; COMMIT");
-}
 
 TEST_F(ShardAssertion, moved_in_the_same_breath_is_not_written_by_the_former_owner) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL; BEGIN;" + assert_shard(3));
@@ -178,6 +88,20 @@ TEST_F(ShardAssertion, a_protected_table_that_lost_a_trigger_refuses_the_asserti
             db.value("SELECT repair FROM fence_doctor WHERE object GLOB '*fence_p_job_update*'"));
   EXPECT_EQ(db.value("SELECT by FROM fence_protected"), "shard") << "as it was before";
   EXPECT_OK(db, "BEGIN;" + assert_shard(0) + set(0) + "; COMMIT");
+}
+
+TEST_F(ShardAssertion, a_claim_under_a_lapsed_lease_counts_until_the_shard_has_no_owner) {
+  clock_ahead_ms += 60000;
+  EXPECT_OK(db, claim(key_of(1), 0, process_uuid(1))) << "nobody took it";
+  ASSERT_OK(db, "SELECT shard_rebalance('s')");
+  EXPECT_REFUSED(db, claim(key_of(1), 0, process_uuid(1)), "ZF002", auth);
+  EXPECT_EQ(detail(db.exec(claim(key_of(1), 0, process_uuid(1))), "stored_writer"), "NULL");
+}
+
+TEST_F(ShardAssertion, a_claim_of_a_changed_shard_is_ZF019) {
+  edit(path, "UPDATE fence_shard_v1 SET epoch = 5, seen = 5 WHERE shard = 1");
+  EXPECT_REFUSED(db, claim(key_of(1), 5, process_uuid(1)), "ZF019", plain_error);
+  EXPECT_OK(db, claim(key_of(2), 0, process_uuid(1)));
 }
 
 }  // namespace

@@ -1,5 +1,4 @@
-// shard_space_create and shard_of; files that know no shards.
-#include "core/hash/ring_hash.h"
+// shard_space_create; files that know no shards.
 #include "regress/sqlite/old_file.h"
 #include "regress/sqlite/shard_calls.h"
 
@@ -7,16 +6,6 @@ namespace fence::test {
 namespace {
 
 using ShardSpaceCalls = ShardSpaceTest;
-
-TEST_F(ShardSpaceCalls, create_answers_nothing_and_makes_every_shard) {
-  EXPECT_EQ(db.value("SELECT shard_space_create('t', 3)"), "NULL");
-  EXPECT_EQ(
-      db.rows("SELECT shard, epoch, executor, writer, address, remaining_ms, ownerless_ms >= 0,"
-              " revoke_ms, next FROM shard_assignments WHERE space = 't'"),
-      (Rows{"0|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL", "1|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL",
-            "2|NULL|NULL|NULL|NULL|NULL|1|NULL|NULL"}));
-  EXPECT_EQ(errors(db), Rows{});
-}
 
 TEST_F(ShardSpaceCalls, create_repeated_sets_the_times_and_keeps_the_number_of_shards) {
   EXPECT_OK(db, create_space(8, ", 100, 0"));
@@ -26,34 +15,6 @@ TEST_F(ShardSpaceCalls, create_repeated_sets_the_times_and_keeps_the_number_of_s
             "8|60000|5000");
   EXPECT_REFUSED(db, create_space(9), "ZF012", plain_error);
   EXPECT_EQ(db.value("SELECT shards FROM fence_shard_space_v1"), "8");
-}
-
-TEST_F(ShardSpaceCalls, create_checks_its_arguments) {
-  for (const std::string& arguments :
-       {std::string("'', 1"), std::string("NULL, 1"), std::string("5, 1"),
-        "'" + std::string(256, 'x') + "', 1", std::string("'t', 0"), std::string("'t', 16385"),
-        std::string("'t', -1"), std::string("'t', 1.5"), std::string("'t', NULL"),
-        std::string("'t', 'x'"), std::string("'t', 1, 99"), std::string("'t', 1, 86400001"),
-        std::string("'t', 1, NULL"), std::string("'t', 1, 100, -1"),
-        std::string("'t', 1, 100, 3600001")}) {
-    EXPECT_REFUSED(db, "SELECT shard_space_create(" + arguments + ")", "ZF010", plain_error);
-  }
-  EXPECT_OK(db, "SELECT shard_space_create('" + std::string(255, 'x') + "', 1, 86400000, 3600000)");
-  EXPECT_OK(db, "SELECT shard_space_create('most', 16384, 100, 0)");
-  EXPECT_EQ(db.value("SELECT count(*) FROM shard_assignments WHERE space = 'most'"), "16384");
-}
-
-TEST_F(ShardSpaceCalls, shard_of_is_that_of_the_ring_whatever_else_is_going_on) {
-  for (const char* key : {"a", "o-17", "ключ", "7/a\\/b"}) {
-    const std::string call = "SELECT shard_of('s', " + quoted(key) + ")";
-    EXPECT_EQ(db.value(call), std::to_string(shard_of(key, 8)));
-    ASSERT_OK(db, "BEGIN");
-    EXPECT_EQ(db.value(call), std::to_string(shard_of(key, 8)));
-    ASSERT_OK(db, "COMMIT");
-  }
-  EXPECT_REFUSED(db, "SELECT shard_of('none', 'a')", "ZF012", plain_error);
-  EXPECT_REFUSED(db, "SELECT shard_of('s', '')", "ZF010", plain_error);
-  EXPECT_REFUSED(db, "SELECT shard_of(NULL, 'a')", "ZF010", plain_error);
 }
 
 TEST_F(ShardSpaceCalls, views_can_be_read_under_untrusted_schema) {

@@ -105,24 +105,5 @@ TEST_F(OpenClaim, a_release_outlasts_a_busy_commit_and_an_attempt_to_drop_its_ta
   EXPECT_EQ(db.value("PRAGMA synchronous"), "2");
 }
 
-// A query is no transaction of the application: SQLite opens and ends it.
-TEST_F(OpenClaim, a_claim_in_a_query_that_reads_a_table_works) {
-  ASSERT_OK(db, "INSERT INTO note VALUES ('mine'), ('fresh')");
-  EXPECT_EQ(
-      db.rows("SELECT text, oplog_metadata_upsert('n', text, 7, " + quoted(w1) + ") FROM note"),
-      (std::vector<std::string>{"mine|NULL", "fresh|NULL"}));
-  EXPECT_EQ(records(), (std::vector<std::string>{std::string("fresh|7|") + w1_fingerprint,
-                                                 std::string("k|5|") + w2_fingerprint,
-                                                 std::string("mine|7|") + w1_fingerprint}));
-}
-
-TEST_F(OpenClaim, a_refused_claim_outside_changes_nothing_and_dooms_nothing) {
-  EXPECT_REFUSED(db, claim("k", 4, w1), "ZF001", auth);
-  EXPECT_REFUSED(db, claim("k", 5, w1), "ZF002", auth);
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(records(), untouched);
-  EXPECT_OK(db, "BEGIN;" + good + "; COMMIT");
-}
-
 }  // namespace
 }  // namespace fence::test

@@ -7,35 +7,6 @@ namespace {
 
 using Savepoint = TransactionTest;
 
-TEST_F(Savepoint, rollback_to_does_not_undo_the_doom) {
-  ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before'); SAVEPOINT a");
-  EXPECT_REFUSED(db, stale, "ZF001", auth);
-  EXPECT_OK(db, "ROLLBACK TO a; RELEASE a");
-  EXPECT_DOOMED(db, good, "ZF001");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(stored(), nothing);
-}
-
-TEST_F(Savepoint, three_levels_of_them_do_not_undo_the_doom) {
-  ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before');" + good);
-  ASSERT_OK(db, "SAVEPOINT a; SAVEPOINT b; SAVEPOINT c; INSERT INTO note VALUES ('inside')");
-  EXPECT_REFUSED(db, stale, "ZF001", auth);
-  EXPECT_OK(db, "ROLLBACK TO c; RELEASE c; ROLLBACK TO b; RELEASE b; ROLLBACK TO a; RELEASE a");
-  EXPECT_OK(db, "INSERT INTO note VALUES ('after')");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(stored(), nothing);
-}
-
-TEST_F(Savepoint, rollback_to_the_outermost_at_once_does_not_undo_the_doom) {
-  ASSERT_OK(db, "BEGIN; SAVEPOINT a; SAVEPOINT b;" + good + "; SAVEPOINT c");
-  EXPECT_REFUSED(db, stale, "ZF001", auth);
-  EXPECT_OK(db, "ROLLBACK TO a; INSERT INTO note VALUES ('after')");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_EQ(stored(), nothing);
-}
-
 TEST_F(Savepoint, release_without_rollback_does_not_undo_the_doom) {
   ASSERT_OK(db, "BEGIN; SAVEPOINT a; SAVEPOINT b");
   EXPECT_REFUSED(db, stale, "ZF001", auth);
@@ -95,29 +66,6 @@ TEST_F(Savepoint, a_refusal_after_that_dooms_again) {
   EXPECT_EQ(stored(), nothing);
 }
 
-TEST_F(Savepoint, rollback_to_undoes_entries_and_keeps_the_rest) {
-  ASSERT_OK(db, "BEGIN;" + good + "; SAVEPOINT a;" + append("mine", 1, w1, 2, "undone"));
-  ASSERT_OK(db, "ROLLBACK TO a;" + append("mine", 1, w1, 3, "kept") + "; COMMIT");
-  EXPECT_EQ(stored(), (std::vector<std::string>{"mine|1|1|good", "mine|3|1|kept"}));
-}
-
-// M9. The epoch that a key was used under binds the transaction, not longer than
-// the savepoint in which it was first used.
-TEST_F(Savepoint, two_epochs_of_one_key_in_one_transaction_are_refused) {
-  ASSERT_OK(db, "BEGIN;" + good);
-  EXPECT_REFUSED(db, append("mine", 2, w1, 2, "x"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, append("mine", 0, w1, 2, "x"), "ZF012", plain_error);
-  EXPECT_REFUSED(db, insert("mine", 2, w1, 2, "x"), "ZF012", plain_error);
-  EXPECT_OK(db, append("mine", 1, w1, 2, "same epoch") + "; COMMIT");
-  EXPECT_EQ(stored(), (std::vector<std::string>{"mine|1|1|good", "mine|2|1|same epoch"}));
-}
-
-TEST_F(Savepoint, the_next_transaction_may_use_another_epoch) {
-  ASSERT_OK(db, "BEGIN;" + good + "; COMMIT");
-  ASSERT_OK(db, claim("mine", 2, w1));
-  EXPECT_OK(db, "BEGIN;" + append("mine", 2, w1, 2, "x") + "; COMMIT");
-}
-
 TEST_F(Savepoint, rollback_to_forgets_the_epochs_of_keys_used_inside) {
   const std::string beginnings[] = {
       "BEGIN; SAVEPOINT a;",
@@ -138,15 +86,6 @@ TEST_F(Savepoint, rollback_to_forgets_the_epochs_of_keys_used_inside) {
       EXPECT_OK(db, "ROLLBACK");
     }
   }
-}
-
-TEST_F(Savepoint, release_keeps_the_epochs_of_keys_used_inside) {
-  ASSERT_OK(db,
-            "BEGIN; SAVEPOINT a; SAVEPOINT b;" + good + "; RELEASE b; SAVEPOINT c; ROLLBACK TO c");
-  EXPECT_REFUSED(db, append("mine", 2, w1, 2, "x"), "ZF012", plain_error);
-  ASSERT_OK(db, "RELEASE a");
-  EXPECT_REFUSED(db, append("mine", 2, w1, 2, "x"), "ZF012", plain_error);
-  EXPECT_OK(db, "COMMIT");
 }
 
 TEST_F(Savepoint, an_outermost_one_rolled_back_to_forgets_the_epochs) {

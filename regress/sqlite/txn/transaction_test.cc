@@ -71,33 +71,6 @@ TEST_F(Transaction, is_doomed_also_when_it_only_reads_besides) {
   EXPECT_TRUE(db.autocommit());
 }
 
-TEST_F(Transaction, rollback_of_a_doomed_one_works) {
-  doom_transaction();
-  EXPECT_OK(db, "ROLLBACK");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(stored(), nothing);
-}
-
-TEST_F(Transaction, the_next_one_is_not_doomed) {
-  for (const char* end : {"COMMIT", "ROLLBACK"}) {
-    SCOPED_TRACE(end);
-    doom_transaction();
-    db.exec(end);
-    EXPECT_OK(db, "BEGIN;" + good + "; ROLLBACK");
-    EXPECT_OK(db, "BEGIN; INSERT INTO note VALUES ('next'); DELETE FROM note; COMMIT");
-  }
-  EXPECT_OK(db, "BEGIN; INSERT INTO note VALUES ('next');" + good + "; COMMIT");
-  EXPECT_EQ(stored(), (std::vector<std::string>{"next", "mine|1|1|good"}));
-}
-
-TEST_F(Transaction, a_refusal_in_autocommit_dooms_nothing_that_comes_later) {
-  EXPECT_REFUSED(db, stale, "ZF001", auth);
-  EXPECT_REFUSED(db, insert("k", 4, w1, 1, "x"), "ZF001", auth);
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_OK(db, "BEGIN; INSERT INTO note VALUES ('next');" + good + "; COMMIT");
-  EXPECT_EQ(stored(), (std::vector<std::string>{"next", "mine|1|1|good"}));
-}
-
 TEST_F(Transaction, every_later_call_is_refused_at_once_with_the_first_detail) {
   doom_transaction();
   const std::string calls[] = {
@@ -168,14 +141,6 @@ TEST_F(Transaction, codes_that_do_not_question_the_ownership_fail_their_statemen
   EXPECT_OK(db, "COMMIT");
   EXPECT_EQ(stored(), (std::vector<std::string>{"before", "mine|1|1|good", "mine|2|1|more",
                                                 "mine|3|1|after"}));
-}
-
-TEST_F(Transaction, a_refused_check_dooms_nothing) {
-  ASSERT_OK(db, "BEGIN IMMEDIATE; INSERT INTO note VALUES ('kept')");
-  EXPECT_REFUSED(db, check("k", 4, w1), "ZF001", auth);
-  EXPECT_REFUSED(db, check("unknown", 4, w1), "ZF003", auth);
-  EXPECT_OK(db, "COMMIT");
-  EXPECT_EQ(stored(), (std::vector<std::string>{"kept"}));
 }
 
 TEST_F(Transaction, an_open_cursor_does_not_save_a_doomed_one) {
