@@ -22,9 +22,12 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
-from typing import BinaryIO, Optional
+from typing import TYPE_CHECKING, Any, BinaryIO, Optional
 
 from pgtree import copy_tree
+
+if TYPE_CHECKING:
+    import psycopg
 
 TOP = Path(__file__).resolve().parents[1]
 PREFIX = "fence-pg-"
@@ -311,6 +314,11 @@ class Server:
     def dsn(self, **more):
         values = {"host": self.folder, "port": self.port, "user": USER, "dbname": DATABASE, **more}
         return " ".join(f"{name}={value}" for name, value in values.items())
+
+    def connect(self, autocommit: bool = True, **options: Any) -> "psycopg.Connection[Any]":
+        """The options are psycopg's, such as dbname, user and port."""
+        import psycopg  # scripts/pg must run without it
+        return psycopg.connect(self.dsn(), autocommit=autocommit, **options)
 
     def url(self, **more):
         return url_of(self.dsn(**more))

@@ -32,7 +32,7 @@ class Stage:
             program.end()
         self.admin.close()
         self.server.sql(f"DROP DATABASE {self.database} WITH (FORCE)", database="postgres")
-        with psycopg.connect(self.server.dsn(), autocommit=True) as connection:
+        with self.server.connect() as connection:
             for role in self.roles(connection) - self.before:
                 connection.execute(f"DROP ROLE {role}")
 

@@ -16,7 +16,7 @@ both_ways = pytest.mark.parametrize("fence, cents", [("off", 100), ("on", 150)])
 
 @pytest.fixture(name="db")
 def connection(page_server):
-    with psycopg.connect(page_server.dsn(), autocommit=True) as db:
+    with page_server.connect() as db:
         yield db
 
 

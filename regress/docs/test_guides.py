@@ -4,7 +4,6 @@ import subprocess
 import sys
 
 import node_modules
-import psycopg
 import pytest
 import transcript
 import variant
@@ -37,7 +36,7 @@ def test_a_paused_leader_is_replaced_and_stops(page_server, start, tmp_path, pag
         node_modules.link_modules(tmp_path)
     command = ["node" if name.endswith(".js") else sys.executable, program]
     environment = {**page_server.variables(), **transcript.packages()}
-    with psycopg.connect(page_server.dsn(), autocommit=True) as db:
+    with page_server.connect() as db:
         for _, sql, _ in statements(page, "PostgreSQL")[:2]:
             db.execute(sql)
 

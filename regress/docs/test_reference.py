@@ -62,7 +62,7 @@ def names_after(page: str, start: str) -> set[str]:
 
 @pytest.fixture
 def pg(server: Server) -> Iterator[psycopg.Connection]:
-    with psycopg.connect(server.dsn(), autocommit=True) as db:
+    with server.connect() as db:
         yield db
 
 
@@ -179,7 +179,7 @@ def test_these_functions_refuse_a_transaction_block(page, engine, request, tmp_p
 
 
 def test_readers_and_writers_have_these_privileges(page_server):
-    with psycopg.connect(page_server.dsn(), autocommit=True) as db:
+    with page_server.connect() as db:
         db.execute("CREATE ROLE reader; CREATE ROLE writer; SELECT fence.fence_grant_reader("
                    "'reader'), fence.fence_grant_writer('writer', 'orders')")
         usable = {role: {name for name, in db.execute(

@@ -10,6 +10,7 @@ import re
 import sqlite3
 from contextlib import closing
 
+import fenced_file
 import psycopg
 import pytest
 import transcript
@@ -75,13 +76,11 @@ def run(db, sql):
 
 def connect(engine, request, folder):
     if engine == "SQLite":
-        db = sqlite3.connect(folder / "examples.db", isolation_level=None)
-        db.enable_load_extension(True)
-        db.load_extension(str(transcript.extension()))
+        db = fenced_file.connect(folder / "examples.db", isolation_level=None)
         db.execute("SELECT fence_install()").fetchone()
         return db
     server = request.getfixturevalue("page_server")
-    return psycopg.connect(server.dsn(), autocommit=True, options="-c search_path=public,fence")
+    return server.connect(options="-c search_path=public,fence")
 
 
 @pytest.mark.parametrize("page, engine", [

@@ -3,12 +3,12 @@ the statements that come on its standard input, a line each, and answers with a 
 first column of the first row, or the SQLSTATE of the error.
 
 Called with a connection string, it is that process; Client starts it."""
-import os
 import signal
 import subprocess
 import sys
 
 import psycopg
+from program import freeze
 
 PYTHON = "/usr/bin/python3"
 
@@ -32,8 +32,7 @@ class Client:
         return self.answer()
 
     def freeze(self):
-        self.process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+        freeze(self.process)
 
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)

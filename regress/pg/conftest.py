@@ -1,5 +1,6 @@
 """Fixtures that several files share."""
 import pytest
+from lives import Before
 from locks import Database, Lock, make_table
 from many_keys import ManyKeys
 from pgserver import Server
@@ -28,6 +29,27 @@ def home_of_its_own(server):
     scene = Scene(database)
     yield scene
     scene.close()
+    database.drop()
+
+
+@pytest.fixture(name="own", scope="module")
+def own_server():
+    """For a file whose tests restart or damage their server."""
+    with Server() as server:
+        yield server
+
+
+@pytest.fixture(name="healthy", scope="module")
+def healthy_server():
+    """The doctor finds nothing wrong with it."""
+    with Server(conf={"fsync": "on"}) as server:
+        yield server
+
+
+@pytest.fixture(name="before")
+def granted_before(own):
+    database = Database(own)
+    yield Before(database)
     database.drop()
 
 

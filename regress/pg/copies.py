@@ -1,19 +1,12 @@
 """Copies of a database with Fence's state, by each way that there is."""
 import subprocess
 
+from pg_calls import append_sql, claim_sql
 from scene import Background, owner
 
 TABLES = ("record", "entry", "trim_mark", "value", "namespace", "access")
 WEAK_GUARDS = ("SELECT count(*) FROM pg_trigger WHERE tgenabled <> 'A'"
                " AND tgname LIKE 'guard\\_%'")
-
-
-def claim_sql(key, epoch, call="oplog_metadata_upsert"):
-    return f"SELECT fence.{call}('n', '{key}', {epoch}, '{owner(epoch)}')"
-
-
-def append_sql(key, epoch, idx):
-    return f"SELECT fence.fenced_append('n', '{key}', {epoch}, '{owner(epoch)}', {idx}, 'p')"
 
 
 def outcome(connection, sql):

@@ -7,7 +7,6 @@ import re
 import subprocess
 from typing import NamedTuple
 
-import psycopg
 import pytest
 from scene import wait_until
 
@@ -100,7 +99,7 @@ def run_sql(server, text, **where):
 
 def doctor(server, options=FAST, **more):
     """[(severity, object, problem, repair)]"""
-    with psycopg.connect(server.dsn(**more), options=options) as connection:
+    with server.connect(**more, options=options, autocommit=False) as connection:
         return connection.execute("SELECT * FROM fence.fence_doctor()").fetchall()
 
 

@@ -1,5 +1,4 @@
 """What a home of record locks had granted, and what is left of it later."""
-import psycopg
 from locks import Lock, make_table, outcome
 
 LEASE = 300_000  # ms: nobody waits for its end
@@ -18,7 +17,7 @@ class Before:
     def __init__(self, database):
         self.database = database
         make_table(database)
-        with self.connect() as session:
+        with database.connect() as session:
             a, b = (Lock(session, key) for key in "ab")
             first = a.grant(1, LEASE).token
             a.write(1, first, "before")
@@ -26,9 +25,6 @@ class Before:
             self.highest = b.grant(1, LEASE).token
             assert b.release(1, self.highest) is True
         assert first < self.token < self.highest
-
-    def connect(self):
-        return psycopg.connect(self.database.dsn(), autocommit=True)
 
 
 def check_forgotten(before, session, recovery=True):

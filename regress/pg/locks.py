@@ -4,6 +4,7 @@ import itertools
 from typing import NamedTuple
 
 import psycopg
+from pgserver import Server
 from scene import code_of, owner
 
 SCOPE = "locks"
@@ -28,6 +29,8 @@ class Database:
 
     def dsn(self, **more):
         return self.server.dsn(dbname=self.name, **more)
+
+    connect = Server.connect
 
     def drop(self):
         self.server.sql(f"DROP DATABASE {self.name} WITH (FORCE)", "postgres")

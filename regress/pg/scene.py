@@ -7,27 +7,15 @@ import threading
 import time
 
 import psycopg
+from pg_calls import append, append_sql, claim, claim_sql, owner
+from program import wait_until
 
 NUMBERS = itertools.count(1)
 KEY_LOCK = 0x4fe1  # objsubid in pg_locks, as in pg_ext/lock/key_lock.h
 
 
-def owner(epoch):
-    """The writer that claims at this epoch."""
-    return f"00000000-0000-0000-0000-{epoch:012d}"
-
-
 def code_of(error):
     return error.sqlstate if isinstance(error, psycopg.Error) else None
-
-
-def wait_until(condition, seconds=30):
-    """What the condition gave when it held."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "it did not come to pass"
-        time.sleep(0.002)
-    return result
 
 
 def evict(scene, epoch, by):
@@ -47,13 +35,13 @@ def crash(server):
 
     def is_up():
         try:
-            psycopg.connect(server.dsn()).close()
+            server.connect().close()
         except psycopg.OperationalError:
             return False
         return True
 
     before = again()
-    victim = psycopg.connect(server.dsn(), autocommit=True)
+    victim = server.connect()
     os.kill(victim.info.backend_pid, signal.SIGKILL)
     wait_until(lambda: again() > before)
     wait_until(is_up)
@@ -127,20 +115,17 @@ class Scene:
         return (by or self.observer).execute(sql, values).fetchone()[0]
 
     def claim(self, epoch, key=None, by=None):
-        return self.ask("SELECT fence.oplog_metadata_upsert('n', %s, %s, %s)", key or self.key,
-                        epoch, owner(epoch), by=by)
+        return claim(by or self.observer, "n", key or self.key, epoch, owner(epoch))
 
     def append(self, epoch, idx, payload="p", key=None, by=None):
-        return self.ask("SELECT fence.fenced_append('n', %s, %s, %s, %s, %s)", key or self.key,
-                        epoch, owner(epoch), idx, payload.encode(), by=by)
+        return append(by or self.observer, "n", key or self.key, epoch, owner(epoch), idx,
+                      payload.encode())
 
     def append_sql(self, epoch, idx, payload="'p'"):
-        return (f"SELECT fence.fenced_append('n', '{self.key}', {epoch}, '{owner(epoch)}',"
-                f" {idx}, {payload})")
+        return append_sql(self.key, epoch, idx, payload)
 
     def claim_sql(self, epoch):
-        return (f"SELECT fence.oplog_metadata_upsert('n', '{self.key}', {epoch},"
-                f" '{owner(epoch)}')")
+        return claim_sql(self.key, epoch)
 
     def log(self, key=None):
         return self.observer.execute("SELECT idx, epoch, convert_from(payload, 'UTF8')"

@@ -22,7 +22,7 @@ class Pair(contextlib.ExitStack):
             self.standby.start()
             self.link = self.standby.ask("SHOW primary_conninfo")
             self.set_on_standby("wal_retrieve_retry_interval", "20ms")
-            self.admin = self.enter_context(psycopg.connect(self.primary.dsn(), autocommit=True))
+            self.admin = self.enter_context(self.primary.connect())
             self.restore()
             undo.pop_all()
         return self

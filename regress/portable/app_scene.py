@@ -1,6 +1,7 @@
 """The Scene of regress/pg on the SQL edition, where every session is the application's."""
 import psycopg
 import pytest
+from pgserver import Server
 from protected import make_table
 from scene import NUMBERS, Scene, owner
 from sql_edition import APP, INSTALLER
@@ -19,6 +20,8 @@ class Restricted:
 
     def dsn(self, **more):
         return self.provider.dsn(**{"user": APP, **more})
+
+    connect = Server.connect
 
     def sql(self, text):
         return self.provider.sql_as(INSTALLER, text)

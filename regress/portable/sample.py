@@ -2,7 +2,6 @@
 import subprocess
 from contextlib import contextmanager
 
-import psycopg
 import release
 from copies import outcome
 from release import A, B
@@ -19,8 +18,8 @@ class Database:
         self.server, self.name, self.port = server, name, port or server.port
 
     def connect(self, user):
-        return psycopg.connect(self.server.dsn(user=user, dbname=self.name, port=self.port),
-                               autocommit=True, options="-c search_path=public,fence")
+        return self.server.connect(user=user, dbname=self.name, port=self.port,
+                                   options="-c search_path=public,fence")
 
     def ask(self, user, sql):
         """The first value, or the SQLSTATE."""

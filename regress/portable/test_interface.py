@@ -33,8 +33,7 @@ Connection = psycopg.Connection[Any]
 
 @pytest.fixture(name="editions", scope="module")
 def both_editions(server: Any, sql_server: SqlServer) -> Iterator[tuple[Connection, Connection]]:
-    with psycopg.connect(server.dsn(), autocommit=True) as extension, \
-            psycopg.connect(sql_server.dsn(user=INSTALLER), autocommit=True) as edition:
+    with server.connect() as extension, sql_server.connect(user=INSTALLER) as edition:
         yield extension, edition
 
 

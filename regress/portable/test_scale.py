@@ -2,7 +2,6 @@
 few, whatever the tables held when its session made its plans. The commit is counted too."""
 import itertools
 
-import psycopg
 import pytest
 from scene import owner
 from sql_edition import APP, INSTALLER, SqlServer
@@ -103,16 +102,15 @@ def measure(session, numbers, warm_up=WARM_UP):
                          ids=["never vacuumed", "vacuumed when empty", "analyzed with one key"])
 @pytest.mark.expects_in_log("only superuser", "permission denied to (vacuum|analyze)")
 def test_a_call_does_not_grow_with_the_tables(server, when_empty, with_one_key):
-    def connect(user):
-        return psycopg.connect(server.dsn(user=user, dbname=name), autocommit=True)
-
     def grown(many, ignored=()):
         return {what: (few[what], count) for what, count in many.items()
                 if count > 3 * few[what] + 10 and what[0] not in ignored}
 
     numbers = itertools.count()
-    with server.database() as name, connect(INSTALLER) as installer, connect(APP) as old, \
-            connect(APP) as other, connect(APP) as reader:
+    with server.database() as name, server.connect(user=INSTALLER, dbname=name) as installer, \
+            server.connect(user=APP, dbname=name) as old, \
+            server.connect(user=APP, dbname=name) as other, \
+            server.connect(user=APP, dbname=name) as reader:
         installer.execute(f"""SELECT fence_revoke_writer('{APP}'), fence_grant_writer('{APP}', {N});
             CREATE TABLE protected(key text NOT NULL);
             SELECT fence_protect('protected', {N}, '["key"]')""")

@@ -356,7 +356,7 @@ def test_a_copy_that_receives_rows_is_not_idle(scene, before):
 
 def test_calls_in_a_loop_under_logical_wal_give_no_warning_and_leave_no_lock():
     with SqlServer(conf={"wal_level": "logical"}) as server, \
-            psycopg.connect(server.dsn(user=APP), autocommit=True) as db:
+            server.connect(user=APP) as db:
         db.execute("""DO $$ DECLARE n int; lease jsonb; e bigint; w text; BEGIN
           FOR n IN SELECT generate_series(1, 150) LOOP
             lease := fence.fence_acquire('n', 'k' || n);

@@ -8,7 +8,9 @@ import subprocess
 import sys
 import time
 
-from fenced_file import EPOCH, EXTENSION, FINGERPRINT, OTHER, detail_of
+from fenced_file import EPOCH, EXTENSION, FINGERPRINT, OTHER
+from log_file import detail_of
+from program import freeze
 
 WORKER = pathlib.Path(__file__).with_name("process_worker.py")
 BOUND = 60  # seconds after which a wait has failed
@@ -46,10 +48,7 @@ class Process:
         return self.answer()
 
     def stop(self):
-        self.process.send_signal(signal.SIGSTOP)
-        # Returns at once when it has stopped already; it cannot refuse to.
-        _, status = os.waitpid(self.process.pid, os.WUNTRACED)
-        assert os.WIFSTOPPED(status)
+        freeze(self.process)
 
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)

@@ -1,8 +1,9 @@
 """A fenced SQLite file, as the processes of a test see it."""
 
 import json
-import sqlite3
 import uuid
+
+import fenced_file
 
 
 def new_writer():
@@ -11,11 +12,7 @@ def new_writer():
 
 def connect(path, extension, busy_ms=10000):
     """A connection with the extension loaded and no hidden BEGIN of Python's."""
-    connection = sqlite3.connect(path, isolation_level=None, timeout=busy_ms / 1000)
-    connection.enable_load_extension(True)
-    connection.load_extension(extension)
-    connection.enable_load_extension(False)
-    return connection
+    return fenced_file.connect(path, extension, isolation_level=None, timeout=busy_ms / 1000)
 
 
 def claim(connection, key, epoch, writer):

@@ -13,8 +13,15 @@ def wait_until(condition, seconds=LONGEST):
     deadline = time.monotonic() + seconds
     while not (result := condition()):
         assert time.monotonic() < deadline, "it did not come to pass"
-        time.sleep(0.01)
+        time.sleep(0.002)
     return result
+
+
+def freeze(process: subprocess.Popen) -> None:
+    """SIGSTOP is asynchronous, so this waits until the process has stopped."""
+    process.send_signal(signal.SIGSTOP)
+    found = os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+    assert found.si_code == os.CLD_STOPPED, f"{process.args} has exited"
 
 
 class Program:
@@ -46,8 +53,7 @@ class Program:
         wait_until(is_stopped)
 
     def freeze(self):
-        self.process.send_signal(signal.SIGSTOP)
-        self.wait_until_stopped()
+        freeze(self.process)
 
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)

@@ -3,7 +3,7 @@ import subprocess
 
 import psycopg
 from pgserver import open_log, quoted
-from scene import wait_until
+from program import wait_until
 
 
 class Replica:
@@ -50,8 +50,8 @@ class Replica:
             return False
         return True
 
-    def connect(self):
-        return psycopg.connect(self.server.dsn(port=self.port), autocommit=True)
+    def connect(self, **options):
+        return self.server.connect(port=self.port, **options)
 
     def ask(self, sql):
         with self.connect() as connection:

@@ -54,7 +54,7 @@ MISUSE = [
 @pytest.mark.parametrize("create,trigger,statement", MISUSE)
 def test_trigger_function_on_a_relation_of_ones_own(fragile, create, trigger, statement, function):
     """P50: refused, whatever it is called for, and nothing worse happens."""
-    with psycopg.connect(fragile.dsn()) as connection:
+    with fragile.connect(autocommit=False) as connection:
         connection.execute(create)
         connection.execute(f"CREATE TRIGGER misuse {trigger} EXECUTE FUNCTION fence_internal.{function}()")
         with pytest.raises(psycopg.Error) as refused:
@@ -66,7 +66,7 @@ def test_trigger_function_on_a_relation_of_ones_own(fragile, create, trigger, st
 @pytest.mark.parametrize("column", ["namespace", "key"])
 def test_name_in_a_table_that_is_too_long(fragile, column):
     """Looking at what cannot be is harmless."""
-    with psycopg.connect(fragile.dsn()) as connection:
+    with fragile.connect(autocommit=False) as connection:
         names = {"namespace": "n", "key": "k", column: "x" * 2000}
         connection.execute("INSERT INTO fence_internal.record VALUES (%(namespace)s, %(key)s, 1, 5,"
                            " decode(md5(''), 'hex'), NULL, -1, -1, 0, 1, 1)", names)
@@ -81,9 +81,9 @@ def test_bare_append_that_left_work_for_its_end_holds_up_no_claim(server):
     """Given a frozen client with the lock of a row, which a deferred trigger of the append's
     own statement waits for. (M21 is about what waits within the statement.)"""
     owner, successor = (str(uuid.uuid4()) for _ in range(2))
-    with psycopg.connect(server.dsn(), autocommit=True) as admin, \
-            psycopg.connect(server.dsn()) as frozen, \
-            psycopg.connect(server.dsn(), autocommit=True) as appending:
+    with server.connect() as admin, \
+            server.connect(autocommit=False) as frozen, \
+            server.connect() as appending:
         admin.execute("""
             CREATE TABLE late(id bigint);
             CREATE TABLE locked AS SELECT 1 AS id;
@@ -131,7 +131,7 @@ def spellings(writer):
 
 def test_log_holds_no_writer(server, secret):
     """M8: given refusals of every kind under a live writer, its owner's own among them."""
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         other = str(uuid.uuid4())
         connection.execute("SELECT fence.oplog_metadata_upsert('log', 'k', 5, %s)", (secret,))
         start = len(server.log())
@@ -159,7 +159,7 @@ def test_log_holds_no_writer(server, secret):
 
 
 def test_setting_switches_the_log_lines_off(server, secret):
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         connection.execute("SELECT fence.oplog_metadata_upsert('log', %s, 5, %s)", (secret, secret))
         for setting, lines in (("off", 0), ("on", 1)):
             connection.execute(f"SET fence.log_refusals = {setting}")
@@ -172,7 +172,7 @@ def test_setting_switches_the_log_lines_off(server, secret):
 @pytest.mark.slow
 def test_payload_of_100_mb(server, secret):
     """It is made in the server: the way there is not what is tested."""
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         def append(payload, call="fence.fenced_append('big', 'k', 1, %s, 1, {})"):
             return connection.execute(f"SELECT {call.format(payload)} FROM big", (secret,)).fetchone()[0]
 
@@ -194,7 +194,7 @@ def test_payload_of_100_mb(server, secret):
 
 def test_client_whose_encoding_lacks_a_letter_of_the_key(server, secret):
     """The code of a refusal reaches it all the same."""
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         connection.execute("SELECT fence.oplog_metadata_upsert('log', 'k€', 5, %s)", (secret,))
         connection.execute("SET client_encoding = 'LATIN1'")
         with pytest.raises(psycopg.Error) as refused:

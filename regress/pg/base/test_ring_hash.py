@@ -2,7 +2,6 @@
 import itertools
 import json
 
-import psycopg
 import pytest
 
 from pgserver import TOP
@@ -14,7 +13,7 @@ SHARDS = sorted({vector["shards"] for vector in VECTORS["shards"]})
 @pytest.fixture(name="spaces", scope="module")
 def make_spaces(server):
     """A space of each number of shards."""
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         for shards in SHARDS:
             connection.execute("SELECT fence.shard_space_create(%s, %s)",
                                (f"vectors {shards}", shards))
@@ -35,7 +34,7 @@ def test_home_of(server):
     server.sql("CREATE DATABASE vectors_homes")
     server.sql("CREATE EXTENSION fence", database="vectors_homes")
     memberships = itertools.groupby(VECTORS["homes"], key=lambda vector: vector["homes"])
-    with psycopg.connect(server.dsn(dbname="vectors_homes"), autocommit=True) as connection:
+    with server.connect(dbname="vectors_homes") as connection:
         for epoch, (homes, vectors) in enumerate(memberships, start=2):
             connection.execute("SELECT fence.membership_install(%s, %s)", (epoch, json.dumps(homes)))
             for vector in vectors:

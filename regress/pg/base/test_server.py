@@ -2,7 +2,6 @@
 import shutil
 from pathlib import Path
 
-import psycopg
 import pytest
 import variant
 from commands import run, succeed
@@ -28,7 +27,7 @@ def test_each_server_loads_the_build_that_it_was_given(server, tmp_path):
 
     with Server(build=tmp_path) as second:
         for one in server, second:
-            with psycopg.connect(one.dsn()) as db:
+            with one.connect(autocommit=False) as db:
                 db.execute("SELECT fence.fence_version()")
                 [(maps,)] = db.execute("SELECT pg_read_file('/proc/self/maps')")
             [loaded] = {line.split()[-1] for line in maps.splitlines() if "/fence.so" in line}
@@ -45,7 +44,7 @@ def test_a_server_needs_no_access_to_its_installation(monkeypatch, tmp_path):
     assert not is_public(tmp_path / "inside") and is_public(Path("/usr/bin"))
 
     monkeypatch.setattr("pgtree.is_public", lambda _: False)
-    with Server() as server, psycopg.connect(server.dsn()) as db:
+    with Server() as server, server.connect(autocommit=False) as db:
         db.execute("CREATE EXTENSION dblink; SELECT fence.fence_version()")
         [(maps,)] = db.execute("SELECT pg_read_file('/proc/self/maps')")
         outside = f" {server.real['pkglibdir']}/" in maps

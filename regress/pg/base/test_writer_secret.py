@@ -53,7 +53,7 @@ def test_the_log_shows_the_writer_or_not(server, form, namespace, settings, show
     before = len(server.log())
 
     with contextlib.suppress(psycopg.Error), \
-            psycopg.connect(server.dsn(user="app"), autocommit=True) as conn:
+            server.connect(user="app") as conn:
         form(conn, namespace, writer)
 
     printed = server.log()[before:]
@@ -64,7 +64,7 @@ def test_the_log_shows_the_writer_or_not(server, form, namespace, settings, show
 @pytest.mark.parametrize("form, shown", [(by_parameter, False), (by_literal, True)])
 def test_pg_stat_activity_shows_the_writer_or_not(server, form, shown):
     writer = str(uuid.uuid4())
-    with psycopg.connect(server.dsn(), autocommit=True) as conn:
+    with server.connect() as conn:
         with contextlib.suppress(psycopg.Error):
             form(conn, OWN, writer)
         query = server.sql(f"SELECT query FROM pg_stat_activity WHERE pid = {conn.info.backend_pid}")

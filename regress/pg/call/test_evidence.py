@@ -4,22 +4,13 @@ import subprocess
 import threading
 import uuid
 
-import psycopg
 import pytest
-from pgserver import Server
 from scene import Background, Scene, crash, owner
 
 pytestmark = pytest.mark.slow
 
 SLOTS = 512
 RING = "SELECT code, namespace, key, asserted_epoch, stored_epoch FROM fence.fence_refusals"
-
-
-@pytest.fixture(name="own", scope="module")
-def make_server():
-    """Given a server of these tests: they damage its files, and kill and restart it."""
-    with Server() as server:
-        yield server
 
 
 @pytest.fixture(name="scene")
@@ -141,7 +132,7 @@ def test_many_sessions_at_once(scene):
             refuse(scene, number, by=workers[number])
 
     def watch():
-        with psycopg.connect(scene.server.dsn(), autocommit=True) as reader:
+        with scene.server.connect() as reader:
             while not stop.is_set():
                 for row in reader.execute("TABLE fence.fence_refusals"):
                     assert row[3] == f"worker {row[7]}" and row[1] == workers[row[7]].info.backend_pid
@@ -184,19 +175,19 @@ def test_by_namespace_and_by_database(scene):
     sql("CREATE EXTENSION fence", database="evidence_other")
     refuse(scene)
     read = "SELECT namespace FROM fence.fence_refusals"
-    with psycopg.connect(scene.server.dsn(user="evidence_writer"), autocommit=True) as writer:
+    with scene.server.connect(user="evidence_writer") as writer:
         append = f"SELECT fence.fenced_append('of the writer', 'k', 1, '{owner(1)}', 1, 'p')"
         assert Background(writer.execute, append).get() == "ZF003"
         assert writer.execute(read).fetchall() == [("of the writer",)]
         assert writer.execute("SELECT role FROM fence.fence_refusals").fetchone() == ("evidence_writer",)
         assert writer.execute("SELECT sum(count) FROM fence.fence_stat").fetchone() == (2,)
-    with psycopg.connect(scene.server.dsn(user="evidence_reader"), autocommit=True) as reader:
+    with scene.server.connect(user="evidence_reader") as reader:
         assert reader.execute(read).fetchall() == [("n",), ("of the writer",)]
         assert reader.execute("SELECT sum(count) FROM fence.fence_stat").fetchone() == (2,)
-    with psycopg.connect(scene.server.dsn(user="evidence_plain"), autocommit=True) as plain:
+    with scene.server.connect(user="evidence_plain") as plain:
         for view in ("fence_refusals", "fence_stat"):
             assert Background(plain.execute, f"TABLE fence.{view}").get() == "42501"
-    with psycopg.connect(scene.server.dsn(dbname="evidence_other"), autocommit=True) as other:
+    with scene.server.connect(dbname="evidence_other") as other:
         assert other.execute(read).fetchall() == []
         assert other.execute("SELECT sum(count) FROM fence.fence_stat").fetchone() == (0,)
     sql("DROP DATABASE evidence_other")

@@ -1,5 +1,4 @@
 """A Scene on the coordinator of a new database that three servers share."""
-import psycopg
 from pgserver import DATABASE, PORT
 from scene import Scene
 
@@ -25,7 +24,7 @@ class Cluster(Scene):
         return sorted(self.workers, key=lambda worker: str(worker.folder) != name)
 
     def connect_to(self, server, **options):
-        self.connections.append(psycopg.connect(server.dsn(**options), autocommit=True))
+        self.connections.append(server.connect(**options))
         return self.connections[-1]
 
     def at_key(self):

@@ -1,9 +1,7 @@
 """Who may lock what, who sees it, and what a hot standby says of record locks."""
-import psycopg
 import pytest
 from copies import outcome as answer
 from locks import SCOPE, Database, Lock, make_table, outcome
-from pgserver import Server
 from replica import Replica
 from scene import Background, owner, wait_until
 
@@ -13,12 +11,6 @@ WRITES = {"delegation_grant", "delegation_renew", "delegation_renew_all", "deleg
 READS = {"membership_current", "home_of"}
 ADMINISTERS = {"membership_install", "membership_stage", "membership_activate", "membership_drain_status", "home_set_name", "delegation_scope_set"}
 VIEWS = ("delegations", "delegation_waiters")
-
-
-@pytest.fixture(name="own", scope="module")
-def start_own():
-    with Server() as server:
-        yield server
 
 
 @pytest.fixture(name="database", scope="module")
@@ -38,7 +30,7 @@ def make_sessions(database):
     made = []
 
     def session(role):
-        made.append(psycopg.connect(database.dsn(user=f"lock_{role}"), autocommit=True))
+        made.append(database.connect(user=f"lock_{role}"))
         return made[-1]
     yield session
     for one in made:
@@ -49,7 +41,7 @@ def make_sessions(database):
 def test_calls_that_a_role_was_given(database, role, calls):
     may = f"""SELECT p.proname, has_schema_privilege('lock_{role}', 'fence', 'USAGE') AND has_function_privilege('lock_{role}', p.oid, 'EXECUTE')
         FROM pg_proc AS p WHERE p.pronamespace = 'fence'::regnamespace AND p.proname ~ '^(delegation|membership|home)_'"""
-    with psycopg.connect(database.dsn()) as connection:
+    with database.connect(autocommit=False) as connection:
         found = dict(connection.execute(may).fetchall())
     assert set(found) == WRITES | READS | ADMINISTERS
     assert {name for name, given in found.items() if given} == calls
@@ -105,8 +97,8 @@ def make_standby(own, database):
 
 
 def test_standby_shows_who_arbitrates_and_grants_nothing(database, standby):
-    there = psycopg.connect(database.dsn(port=PORT), autocommit=True)
-    here = psycopg.connect(database.dsn(), autocommit=True)
+    there = database.connect(port=PORT)
+    here = database.connect()
     for question in ("fence.membership_current()", "fence.home_of('n', 'k1')", "fence.home_of('n', 'k2')", "fence.home_of('n', 'k3')"):
         assert answer(there, f"SELECT {question}") == answer(here, f"SELECT {question}") is not None
     assert answer(there, "SELECT fence.membership_current()")["homes"] == ["a", "b"]

@@ -1,11 +1,10 @@
 """What becomes of record locks in a copy of their home, of whatever kind: see test_delegation_lives.py."""
 import itertools
 
-import psycopg
 import pytest
 from copies import by_psql, outcome as answer
 from lives import LEASE, Before, check_forgotten
-from locks import Database, Lock, outcome
+from locks import Lock, outcome
 from pgserver import Server
 from replica import ColdCopy, Replica
 from scene import wait_until
@@ -22,13 +21,6 @@ def start_own():
             "wal_keep_size": "256MB"}
     with Server(conf=conf) as server:
         yield server
-
-
-@pytest.fixture(name="before")
-def make_before(own):
-    database = Database(own)
-    yield Before(database)
-    database.drop()
 
 
 # ---- a copy in the same server ----------------------------------------------------------
@@ -52,14 +44,14 @@ def test_copy_of_the_database(own, before, way):  # pain 41
     """What a copy needs anyway, fence_adopt, is all that it needs."""
     target = f"{before.database.name}_copy"
     COPIES[way](own, before.database.name, target)
-    with psycopg.connect(own.dsn(dbname=target), autocommit=True) as session:
+    with own.connect(dbname=target) as session:
         a = Lock(session, "a")
         for call in (lambda: a.grant(2), lambda: a.write(1, before.token, "late"), lambda: a.renew(1, before.token),
                      lambda: a.release(1, before.token), a.recall):
             assert outcome(call) == "ZF007"
         assert answer(session, "SELECT fence.fence_adopt()") == 2
         check_forgotten(before, session)
-    with before.connect() as session:
+    with before.database.connect() as session:
         Lock(session, "a").write(1, before.token, "goes on")
     own.sql(f"DROP DATABASE {target}")
 
@@ -80,14 +72,10 @@ def make_replica(own):
         one.stop()
 
 
-def connect(replica, before):
-    return psycopg.connect(before.database.dsn(port=replica.port), autocommit=True)
-
-
 def live_on(before):
     """The original has another life, of which a copy never hears."""
     before.database.server.restart("immediate")
-    with before.connect() as session:
+    with before.database.connect() as session:
         before.highest = Lock(session, "c").grant(3).token
 
 
@@ -95,12 +83,12 @@ def test_promotion(own, before, replica):
     """Also for a session of before, and where the primary had begun another life."""
     standby = replica().start()
     standby.catch_up()
-    with connect(standby, before) as session:
+    with standby.connect(dbname=before.database.name) as session:
         standby.ask("SELECT pg_wal_replay_pause()::text")
         live_on(before)
         standby.promote()
         check_forgotten(before, session)
-    with before.connect() as session:
+    with before.database.connect() as session:
         Lock(session, "a").grant(4)
 
 
@@ -109,9 +97,9 @@ def test_old_primary_that_wins_again(before, replica):  # pain 37
     standby = replica().start()
     standby.catch_up()
     standby.promote()
-    with connect(standby, before) as session:
+    with standby.connect(dbname=before.database.name) as session:
         newer = Lock(session, "a").grant(1).token
-    with before.connect() as session:
+    with before.database.connect() as session:
         a = Lock(session, "a")
         assert (outcome(a.write, 1, newer, "lost"), outcome(a.renew, 1, newer)) == ("ZF008", "ZF008")
         assert a.value() == "before"
@@ -128,7 +116,7 @@ def test_recovery_to_an_earlier_time(own, before, replica):
     copy.recover(restore_command=f"cp {own.folder}/archive/%f %p", recovery_target_name="earlier")
     copy.start()
     copy.wait_for_end_of_recovery()
-    with connect(copy, before) as session:
+    with copy.connect(dbname=before.database.name) as session:
         check_forgotten(before, session)
 
 
@@ -139,7 +127,7 @@ def test_base_backup_that_is_started_alone(before, replica):
     copy.start()
     copy.wait_for_end_of_recovery()
     assert copy.ask("SELECT timeline_id FROM pg_control_checkpoint()") == 1
-    with connect(copy, before) as session:
+    with copy.connect(dbname=before.database.name) as session:
         check_forgotten(before, session)
 
 
@@ -149,9 +137,9 @@ def test_files_of_a_stopped_server(own, before, replica):
     copy = replica(ColdCopy)
     own.start()
     copy.start()
-    with connect(copy, before) as session:
+    with copy.connect(dbname=before.database.name) as session:
         check_forgotten(before, session)
-    with before.connect() as session:
+    with before.database.connect() as session:
         Lock(session, "a").write(1, before.token, "goes on")
 
 
@@ -163,16 +151,16 @@ def test_old_primary_that_is_rewound(before, replica):
     new = replica(of=old).start()
     new.catch_up()
     new.promote()
-    with connect(old, before) as session:
+    with old.connect(dbname=before.database.name) as session:
         before.token = before.highest = Lock(session, "a").grant(1, LEASE).token
     old.stop("fast")
     old.rewind(new)
     old.start()
     old.catch_up()
-    with connect(new, before) as session:
+    with new.connect(dbname=before.database.name) as session:
         before.highest = max(before.highest, Lock(session, "c").grant(3).token)
     old.promote()
-    with connect(old, before) as session:
+    with old.connect(dbname=before.database.name) as session:
         check_forgotten(before, session)
 
 
@@ -186,7 +174,7 @@ def test_upgraded_cluster():
         new.run("pg_upgrade", "--link", "-b", old.bindir, "-B", new.bindir, "-d", old.data, "-D", new.data, "-U", "postgres",
                 "-s", new.folder)
         new.start()
-        with psycopg.connect(new.dsn(), autocommit=True) as session:
+        with new.connect() as session:
             assert outcome(Lock(session, "a").grant, 2) == "ZF007"
             assert answer(session, "SELECT fence.fence_adopt()") == 2
             check_forgotten(before, session)

@@ -21,7 +21,7 @@ def server_without_vacuum():
 
 @pytest.fixture(name="session")
 def session_of_the_holder(quiet):
-    with psycopg.connect(quiet.dsn(), autocommit=True) as session:
+    with quiet.connect() as session:
         yield session
 
 
@@ -42,7 +42,7 @@ def most_blocks(session):
 def test_an_old_snapshot_does_not_slow_it_down(quiet, session):
     pair(session)
     before = most_blocks(session)
-    with psycopg.connect(quiet.dsn()) as reader:
+    with quiet.connect(autocommit=False) as reader:
         reader.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         reader.execute("SELECT count(*) FROM fence.delegations")
         for _ in range(PAIRS):
@@ -115,7 +115,7 @@ def test_calls_do_not_read_locks_that_they_do_not_concern(quiet: Server, crowd: 
 
 
 def test_holders_in_turn_do_not_count_their_locks_each_time(quiet: Server) -> None:
-    with psycopg.connect(Database(quiet).dsn(), autocommit=True) as session:
+    with Database(quiet).connect() as session:
         def take_turns() -> None:
             for holder in (1, 2) * 10:
                 lock = Lock(session, f"own{holder}")

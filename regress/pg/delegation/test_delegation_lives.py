@@ -4,33 +4,19 @@ the key at once. In a copy: test_delegation_copies.py."""
 import pytest
 from copies import outcome as answer
 from leases import boot_ms
-from lives import LEASE, Before, check_forgotten, past_guards
-from locks import Database, Lock, outcome
-from pgserver import Server
+from lives import LEASE, check_forgotten, past_guards
+from locks import Lock, outcome
 from scene import crash
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture(name="own", scope="module")
-def start_own():
-    with Server() as server:
-        yield server
-
-
-@pytest.fixture(name="before")
-def make_before(own):
-    database = Database(own)
-    yield Before(database)
-    database.drop()
 
 
 # ---- the same life ---------------------------------------------------------------------
 
 def end_a_session(before):
     """The holder's, in the middle of a write."""
-    with before.connect() as session:
-        victim = before.connect()
+    with before.database.connect() as session:
+        victim = before.database.connect()
         Lock(session, "a").stage(1, before.token, "lost", victim)
         assert answer(session, f"SELECT pg_terminate_backend({victim.info.backend_pid}, 30000)") is True
 
@@ -51,7 +37,7 @@ KEPT = {
 @pytest.mark.parametrize("event", KEPT)
 def test_what_ends_no_life_changes_nothing(before, event):
     KEPT[event](before)
-    with before.connect() as session:
+    with before.database.connect() as session:
         a, b = (Lock(session, key) for key in "ab")
         assert a.value() == "before"
         a.write(1, before.token, "after")
@@ -111,7 +97,7 @@ FORGOTTEN = {
 @pytest.mark.parametrize("event", FORGOTTEN)
 def test_what_ends_a_life_ends_its_tokens(before, event):  # P60
     FORGOTTEN[event](before)
-    with before.connect() as session:
+    with before.database.connect() as session:
         check_forgotten(before, session)
 
 
@@ -119,14 +105,14 @@ def test_extension_that_is_dropped_and_created_again(before):
     """It does not even know that there was somebody."""
     before.database.sql("DROP EXTENSION fence CASCADE; CREATE EXTENSION fence;"
                         "SELECT fence.fence_protect('account', 'locks', '[\"id\"]', by => 'delegation')")
-    with before.connect() as session:
+    with before.database.connect() as session:
         check_forgotten(before, session, recovery=False)
 
 
 @pytest.mark.parametrize("table", ["delegation", "life"])
 def test_commit_whose_delegation_an_operator_has_deleted(before, table):
     """A session outlives that, other than a crash."""
-    with before.connect() as session, before.connect() as other:
+    with before.database.connect() as session, before.database.connect() as other:
         a = Lock(session, "a")
         a.stage(1, before.token, "late", other)
         before.database.sql(past_guards(table, f"DELETE FROM fence_internal.{table}"))
@@ -140,7 +126,7 @@ def test_commit_whose_delegation_an_operator_has_deleted(before, table):
 
 def test_rows_that_are_deleted_leave_their_highest_counter(before):
     """So no token repeats where the counter is set back. That row, which every assertion reads, changes rarely."""
-    with before.connect() as session:
+    with before.database.connect() as session:
         noted, tokens, begin = {0}, [], boot_ms()
         while len(noted) < 4:
             key = Lock(session, f"k{len(tokens)}")

@@ -35,7 +35,7 @@ class Outside:
         self.ask("SELECT fence.delegation_scope_set('files', 'external')")
 
     def reconnect(self, **more):
-        self.session = psycopg.connect(self.database.dsn(**more), autocommit=True)
+        self.session = self.database.connect(**more)
 
     def crash(self):
         crash(self.server)
@@ -184,7 +184,7 @@ def test_copy_waits_from_its_own_beginning(own, outside):
     outside.session.close()
     own.sql(f"CREATE DATABASE {copy} TEMPLATE {outside.database.name}")
     outside.reconnect()
-    original, outside.session = outside.session, psycopg.connect(own.dsn(dbname=copy), autocommit=True)
+    original, outside.session = outside.session, own.connect(dbname=copy)
     outside.ask("SELECT fence.fence_adopt()")
     wait_until(lambda: boot_ms() > begin + 100)
     begin = boot_ms()

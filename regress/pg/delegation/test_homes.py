@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import json
 
-import psycopg
 import pytest
 from contender import Contenders, overlapping
 from locks import Lock, make_table, outcome
@@ -28,12 +27,12 @@ class Homes:
         """What each of them answers."""
         answers = []
         for name in of:
-            with psycopg.connect(self.servers[name].dsn(), autocommit=True) as connection:
+            with self.servers[name].connect() as connection:
                 answers.append(connection.execute(sql, values).fetchone()[0])
         return answers
 
     def connect(self, name):
-        connection = psycopg.connect(self.servers[name].dsn(), autocommit=True)
+        connection = self.servers[name].connect()
         self.opened.callback(connection.close)
         return connection
 

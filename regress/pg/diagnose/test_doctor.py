@@ -159,7 +159,7 @@ def test_weakness_is_named_and_repaired(healthy, case):
 
 
 def test_a_library_that_is_newer_than_the_extension_is_named(healthy):
-    with psycopg.connect(healthy.dsn()) as connection:
+    with healthy.connect(autocommit=False) as connection:
         connection.execute("UPDATE pg_extension SET extversion = '0.1.9' WHERE extname = 'fence'")
         found = connection.execute("SELECT object, repair FROM fence.fence_doctor()").fetchall()
         assert found == [("extension fence", "ALTER EXTENSION fence UPDATE")]
@@ -190,7 +190,7 @@ def test_namespace_keeps_what_else_was_set(healthy):
 
 
 def test_what_has_no_repair_by_sql_is_left_to_fence_verify(healthy):
-    with psycopg.connect(healthy.dsn()) as connection:
+    with healthy.connect(autocommit=False) as connection:
         connection.execute("ALTER TABLE fence_internal.namespace ALTER floor DROP NOT NULL")
         assert connection.execute("SELECT count(*) FROM fence.fence_verify()").fetchone() == (1,)
         assert connection.execute("SELECT * FROM fence.fence_doctor()").fetchall() == []
@@ -262,7 +262,7 @@ def test_protected_table_that_receives_changes(healthy):
 def test_asked_by_a_role_that_was_given_the_call(healthy):
     """It sees what an administrator sees, whatever it plants, and nothing else."""
     doctor.run_sql(healthy, doctor.WORLD)
-    with psycopg.connect(healthy.dsn(), autocommit=True) as connection:
+    with healthy.connect() as connection:
         connection.execute('SET ROLE "doc App"')
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
             connection.execute("SELECT * FROM fence.fence_doctor()")

@@ -1,12 +1,10 @@
 """fence_doctor about record locks: what is wrong with the home, and that its repair mends it."""
 import doctor
-import psycopg
 import pytest
 from copies import outcome as answer
 from doctor import Case
 from lives import past_guards
 from locks import Lock, outcome
-from pgserver import Server
 from scene import owner
 
 pytestmark = pytest.mark.slow
@@ -44,12 +42,6 @@ HOMES = [
 ]
 
 
-@pytest.fixture(name="healthy", scope="module")
-def start_healthy():
-    with Server(conf={"fsync": "on"}) as server:
-        yield server
-
-
 @pytest.mark.parametrize("case", HOMES, ids=doctor.label)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
@@ -67,10 +59,10 @@ def test_repair_of_a_name_is_the_one_that_is_printed(healthy):
 def test_counter_that_a_role_has_set_back(healthy):  # P63
     """Who may write all data may write to sequences. No token repeats, and the repair gives higher ones."""
     doctor.run_sql(healthy, "CREATE ROLE doc_loader LOGIN; GRANT pg_write_all_data TO doc_loader;")
-    with psycopg.connect(healthy.dsn(), autocommit=True) as session:
+    with healthy.connect() as session:
         locks = {key: Lock(session, key, "doc") for key in "ab"}
         tokens = {key: lock.grant(1).token for key, lock in locks.items()}
-        with psycopg.connect(healthy.dsn(user="doc_loader"), autocommit=True) as loader:
+        with healthy.connect(user="doc_loader") as loader:
             assert answer(loader, "SELECT setval('fence_internal.delegation_counter', 1)") == 1
             assert answer(loader, "SELECT fence.delegation_recall('doc', 'a')") == "42501"
         assert outcome(locks["a"].renew, 1, tokens["a"]) == "ZF019"

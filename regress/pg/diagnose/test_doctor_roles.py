@@ -2,7 +2,6 @@
 import doctor
 import pytest
 from doctor import Case
-from pgserver import Server
 
 pytestmark = pytest.mark.slow
 
@@ -67,12 +66,6 @@ ROLES = [
     app("timeout_order", 'ALTER ROLE "doc App" SET lock_timeout = \'1500\';', "lock_timeout of 1500 ms,", "shorter", severity="info"),
     app("writer_asynchronous", 'ALTER ROLE "doc App" SET synchronous_commit = off;', "has synchronous_commit off", severity="info"),
 ]
-
-
-@pytest.fixture(name="healthy", scope="module")
-def start_healthy():
-    with Server(conf={"fsync": "on"}) as server:
-        yield server
 
 
 @pytest.mark.parametrize("case", ROLES, ids=doctor.label)

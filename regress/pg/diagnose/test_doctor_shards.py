@@ -2,7 +2,6 @@
 import doctor
 import pytest
 from doctor import Case
-from pgserver import Server
 
 pytestmark = pytest.mark.slow
 
@@ -60,12 +59,6 @@ SHARDS = [
     case("space_unattended", "SELECT fence.executor_deregister('doc', '00000000-0000-4000-8000-000000000001');",
          [("info", "shard space doc", "has no live executor, which leaves 3 shards without a live owner")], name="ended", mends=register(2, "b:1")),
 ]
-
-
-@pytest.fixture(name="healthy", scope="module")
-def start_healthy():
-    with Server(conf={"fsync": "on"}) as server:
-        yield server
 
 
 @pytest.mark.parametrize("case", SHARDS, ids=doctor.label)

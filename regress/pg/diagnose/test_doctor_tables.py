@@ -1,9 +1,7 @@
 """fence_doctor about protected tables: what is wrong with each, and that its repair mends it."""
 import doctor
-import psycopg
 import pytest
 from doctor import Case
-from pgserver import Server
 
 pytestmark = pytest.mark.slow
 
@@ -114,12 +112,6 @@ TABLES = [
 ]
 
 
-@pytest.fixture(name="healthy", scope="module")
-def start_healthy():
-    with Server(conf={"fsync": "on"}) as server:
-        yield server
-
-
 @pytest.mark.parametrize("case", TABLES, ids=doctor.label)
 def test_weakness_of_a_table_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
@@ -142,7 +134,7 @@ def test_repair_leaves_the_settings_of_the_protection(healthy):
                                        ("shop.events", {"unlogged", "rule"}), ("shop.events_us", {"detached"}), ("pg_class", set())])
 def test_faults_of_one_table(healthy, of, found):
     """Named by its root, or a part of it."""
-    with psycopg.connect(healthy.dsn()) as connection:
+    with healthy.connect(autocommit=False) as connection:
         connection.execute(doctor.WORLD)
         connection.execute("DROP TRIGGER fence_rows ON shop.orders; ALTER TABLE shop.events_eu SET UNLOGGED;"
                            "CREATE RULE one AS ON INSERT TO shop.events DO ALSO NOTHING;"

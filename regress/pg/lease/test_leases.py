@@ -2,7 +2,6 @@
 them is in conformance/."""
 from pathlib import Path
 
-import psycopg
 import pytest
 from copies import by_psql
 from locks import Lock
@@ -216,7 +215,7 @@ def test_a_restored_database_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
     own_server.sql("CREATE DATABASE restored")
     by_psql(own_server, "fence", "restored")
-    with psycopg.connect(own_server.dsn(dbname="restored"), autocommit=True) as restored:
+    with own_server.connect(dbname="restored") as restored:
         assert Background(acquire, scene, restored).get() == "ZF007"
         restored.execute("SELECT fence.fence_adopt()")
         assert epoch_after_full_lease(scene, restored) > 2

@@ -1,6 +1,7 @@
 """Writers without an epoch, and those that stop in the middle: how long they hold up others."""
 import psycopg
 import pytest
+from pg_calls import append, claim
 from scene import Background, code_of, owner, wait_until
 
 
@@ -16,12 +17,11 @@ class Optional:
         self.scene, self.namespace = scene, scene.key
 
     def append(self, epoch, idx, payload, by=None):
-        return self.scene.ask("SELECT fence.fenced_append(%s, 'k', %s, %s, %s, %s)", self.namespace,
-                              epoch, epoch and owner(epoch), idx, payload.encode(), by=by)
+        return append(by or self.scene.observer, self.namespace, "k", epoch, epoch and owner(epoch),
+                      idx, payload.encode())
 
     def claim(self, epoch, by=None):
-        return self.scene.ask("SELECT fence.oplog_metadata_upsert(%s, 'k', %s, %s)", self.namespace,
-                              epoch, owner(epoch), by=by)
+        return claim(by or self.scene.observer, self.namespace, "k", epoch, owner(epoch))
 
     def set(self, mode, by=None):
         (by or self.scene.observer).execute("SELECT fence.fence_namespace_set(%s, %s)",

@@ -1,6 +1,5 @@
 """A million entries in a hundred thousand keys: a call touches what it names and no more. Pages
 are counted, not milliseconds."""
-import psycopg
 import pytest
 from scene import owner
 
@@ -27,7 +26,7 @@ FROM generate_series(0, {KEYS - 1}) AS i;
 def big_database(server):
     """As a restore brings rows in: by the owner of the tables."""
     server.sql("CREATE DATABASE big")
-    with psycopg.connect(server.dsn(dbname="big"), autocommit=True) as connection:
+    with server.connect(dbname="big") as connection:
         connection.execute("CREATE EXTENSION fence")
         connection.execute("SELECT fence.oplog_metadata_upsert('seed', 'k', 1, %s)", [owner(1)])
         connection.execute(FILL)

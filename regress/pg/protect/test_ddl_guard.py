@@ -30,7 +30,7 @@ WEAKENING = ("ALTER TABLE job DISABLE TRIGGER ALL", "ALTER TABLE part DETACH PAR
 @pytest.fixture(name="bare", scope="module")
 def server_without_the_library():
     with Server() as server:
-        with psycopg.connect(server.dsn(), autocommit=True) as admin:
+        with server.connect() as admin:
             admin.execute(SCHEMA)
         library = server.own["pkglibdir"] / "fence.so"
         library.rename(library.with_suffix(".away"))
@@ -39,13 +39,13 @@ def server_without_the_library():
 
 @pytest.fixture(name="admin")
 def connect_superuser(bare):
-    with psycopg.connect(bare.dsn(), autocommit=True) as admin:
+    with bare.connect() as admin:
         yield admin
 
 
 @pytest.fixture(name="owner")
 def connect_owner(bare):
-    with psycopg.connect(bare.dsn(user="guard_owner"), autocommit=True) as owner:
+    with bare.connect(user="guard_owner") as owner:
         yield owner
 
 

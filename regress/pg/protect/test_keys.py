@@ -13,7 +13,7 @@ VECTORS = json.loads((TOP / "regress/conformance/vectors/fence_key.json").read_t
 
 @pytest.fixture(name="ask")
 def make_ask(server):
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         def ask(call, columns):
             return connection.execute(f"SELECT fence.fence_key({call})", columns).fetchone()[0]
 

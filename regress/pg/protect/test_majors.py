@@ -27,7 +27,7 @@ def major(server):
 @pytest.fixture(name="since")
 def owner_since(server):
     """since(major): a session of a role that creates tables. All that it does is undone."""
-    with psycopg.connect(server.dsn()) as db:
+    with server.connect(autocommit=False) as db:
         def begin(first):
             if major(server) < first:
                 pytest.skip("not in this major")

@@ -30,7 +30,7 @@ def foreign(server):
           host '{server.folder}', port '{server.variables()["PGPORT"]}');
         CREATE USER MAPPING FOR CURRENT_USER SERVER protect_other OPTIONS (user 'postgres');
         CREATE FOREIGN TABLE far_row (a int) SERVER protect_other""")
-    with psycopg.connect(server.dsn(dbname="protect_other"), autocommit=True) as there:
+    with server.connect(dbname="protect_other") as there:
         yield there
     server.sql("DROP SERVER protect_other CASCADE")
 

@@ -5,7 +5,8 @@ import re
 import psycopg
 import pytest
 
-from copies import COPIES, by_psql, claim_sql, dump, load, outcome, run
+from copies import COPIES, by_psql, dump, load, outcome, run
+from pg_calls import claim_sql
 from scene import Background, owner, wait_until
 
 pytestmark = pytest.mark.slow
@@ -38,7 +39,7 @@ def make_databases(server):
         server.sql(f"DROP DATABASE IF EXISTS {name}")
         server.sql(f"CREATE DATABASE {name}")
     server.sql("CREATE EXTENSION fence", database=names[0])
-    with psycopg.connect(server.dsn(dbname=names[0]), autocommit=True) as source:
+    with server.connect(dbname=names[0]) as source:
         source.execute(SCHEMA)
         source.execute(claim_sql("1", 5))
     yield names
@@ -47,7 +48,7 @@ def make_databases(server):
 
 
 def seen(server, database, query):
-    with psycopg.connect(server.dsn(dbname=database)) as connection:
+    with server.connect(dbname=database, autocommit=False) as connection:
         return connection.execute(query).fetchall()
 
 
@@ -62,7 +63,7 @@ def test_copy_is_protected(server, databases, way):
     for query in (REGISTRY, TRIGGERS, "TABLE accounts", 'TABLE "Odd name"'):
         assert seen(server, target, query) == seen(server, source, query), query
     assert len(seen(server, target, TRIGGERS)) == 12
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy:
+    with server.connect(dbname=target) as copy:
         assert outcome(copy, UPDATE) == "ZF005"
         assert outcome(copy, "TRUNCATE part_y0") == "ZF005"
         # A claim of the original opens nothing here, not even once the copy is adopted.
@@ -92,7 +93,7 @@ def test_rows_go_in_until_the_copy_is_adopted(server, prepared):
     file = dump(server, source, "-Fc")
     assert run(server, "pg_restore", "--exit-on-error", "--data-only", "-d", target, file) == (0, "")
     insert = "INSERT INTO accounts VALUES (3, 30) RETURNING id"
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy:
+    with server.connect(dbname=target) as copy:
         assert outcome(copy, UPDATE) == "ZF005"
         assert outcome(copy, insert) == 3
         copy.execute("CREATE ROLE loader; GRANT ALL ON accounts TO loader; SET ROLE loader")
@@ -107,8 +108,7 @@ def test_adoption_waits_for_a_restore_under_way(server, prepared):
     source, target = prepared
     file = dump(server, source, "-Fc")
     assert run(server, "pg_restore", "--exit-on-error", "--data-only", "-d", target, file) == (0, "")
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy, \
-            psycopg.connect(server.dsn(dbname=target), autocommit=True) as loading:
+    with server.connect(dbname=target) as copy, server.connect(dbname=target) as loading:
         loading.execute("BEGIN; INSERT INTO accounts VALUES (3, 30)")
         adoption = Background(lambda: copy.execute("SELECT fence.fence_adopt()").fetchone()[0])
         wait_until(lambda: seen(server, target, "SELECT count(*) FROM pg_locks WHERE NOT granted") == [(1,)])
@@ -119,7 +119,7 @@ def test_adoption_waits_for_a_restore_under_way(server, prepared):
 
 def test_a_caught_refusal_keeps_no_lock_of_the_registry(server, prepared):
     _, target = prepared
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy:
+    with server.connect(dbname=target) as copy:
         copy.execute("BEGIN; SAVEPOINT s")
         assert outcome(copy, "INSERT INTO accounts VALUES (3, 30) RETURNING id") == "ZF012"
         copy.execute("ROLLBACK TO s")
@@ -167,7 +167,7 @@ def test_every_order_that_the_dump_allows_restores(server, databases):
 
 def test_a_schema_only_copy_works_after_fence_install(server, prepared):
     source, target = prepared
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy:
+    with server.connect(dbname=target) as copy:
         with pytest.raises(psycopg.Error) as refused:
             copy.execute("INSERT INTO accounts VALUES (1, 10)")
         assert "fence_install()" in refused.value.diag.message_hint
@@ -200,7 +200,7 @@ def test_disabled_triggers_come_back_weak_and_are_mended(server, prepared):
                target, file) == (0, "")
     assert seen(server, target, "TABLE accounts") == [(1, 10), (2, 20)]
     assert seen(server, target, WEAK) != [(0,)]
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as copy:
+    with server.connect(dbname=target) as copy:
         notices = []
         copy.add_notice_handler(lambda notice: notices.append(notice.message_primary))
         assert outcome(copy, "SELECT fence.fence_adopt()") > 1

@@ -26,8 +26,7 @@ class Pair:
 
     def __init__(self, servers):
         self.servers = servers
-        self.publisher, self.subscriber = (psycopg.connect(server.dsn(), autocommit=True)
-                                           for server in servers)
+        self.publisher, self.subscriber = (server.connect() for server in servers)
         for side in (self.publisher, self.subscriber):
             side.execute(TABLE)
         self.publisher.execute("CREATE PUBLICATION accounts FOR TABLE accounts")
@@ -65,7 +64,7 @@ class Pair:
         for side in (self.subscriber, self.publisher):
             side.execute("DROP TABLE accounts")
             side.close()
-        with psycopg.connect(self.servers[0].dsn(), autocommit=True) as publisher:
+        with self.servers[0].connect() as publisher:
             publisher.execute("DROP PUBLICATION accounts")
 
 
@@ -142,7 +141,7 @@ def test_fenced_writes_are_published(pair):
     with pair.publisher.transaction():
         pair.publisher.execute("SELECT fence.fence_assert('accounts', '1', 1, %s)", (owner(1),))
         pair.publisher.execute("INSERT INTO accounts VALUES (1, 10)")
-    with psycopg.connect(pair.servers[0].dsn()) as late:
+    with pair.servers[0].connect(autocommit=False) as late:
         late.execute("SELECT fence.fence_assert('accounts', '1', 1, %s)", (owner(1),))
         late.execute("UPDATE accounts SET balance = 666")
         pair.publisher.execute(claim, (2, owner(2)))

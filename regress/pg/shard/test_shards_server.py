@@ -2,7 +2,6 @@
 the server a call is. Each on a server of its own."""
 import itertools
 
-import psycopg
 import pytest
 from copies import outcome
 from leases import Space
@@ -22,17 +21,13 @@ def start_own():
         yield server
 
 
-def connect(server, **options):
-    return psycopg.connect(server.dsn(), autocommit=True, **options)
-
-
 def test_restart_keeps_leases_and_shards(own):
-    space = Space(connect(own))
+    space = Space(own.connect())
     lease, first = space.register()
     other, _ = space.register()
     held, deadline = space.assignments(), space.deadline(lease)
     own.restart()
-    space.connection = connect(own)
+    space.connection = own.connect()
     assert (space.assignments(), space.deadline(lease)) == (held, deadline)
     answer = space.renew(lease)
     assert (answer.shards, answer.incarnation) == (first.shards, first.incarnation)
@@ -42,7 +37,7 @@ def test_restart_keeps_leases_and_shards(own):
 
 def test_what_was_answered_outlives_kill9_whatever_the_settings_say(own):
     """A renewal may be forgotten, an owner may not."""
-    space = Space(connect(own, options="-c synchronous_commit=off"), shards=8)
+    space = Space(own.connect(options="-c synchronous_commit=off"), shards=8)
     lease, _ = space.register()
     other, _ = space.register()
     space.rebalance()
@@ -50,12 +45,12 @@ def test_what_was_answered_outlives_kill9_whatever_the_settings_say(own):
     assert [sorted(shards.values()) for shards in answers] in ([[0] * 4, [1] * 4], [[1] * 4, [0] * 4])
     own.kill9()
     own.start()
-    space.connection = connect(own)
+    space.connection = own.connect()
     assert (space.renew(lease).shards, space.renew(other).shards) == answers
     assert space.deregister(other) is True
     own.kill9()
     own.start()
-    space.connection = connect(own)
+    space.connection = own.connect()
     assert space.outcome_of_renewal(other) == "ZF021"
     assert len(space.renew(lease).shards) == 8
 
@@ -67,11 +62,11 @@ def statements(connection):
 
 
 def test_call_is_one_statement_however_many_shards_and_executors(own):
-    space = Space(connect(own), shards=1024)
+    space = Space(own.connect(), shards=1024)
     leases = [space.register()[0] for _ in range(50)]
     assert space.rebalance() == 1024 - 1024 // 50 - 1
     assert {len(space.renew(lease).shards) for lease in leases} == {20, 21}
-    watch = connect(own)
+    watch = own.connect()
     for call in (lambda: space.register(), lambda: space.renew(leases[7]), lambda: space.rebalance(),
                  lambda: space.release(leases[7], range(1024)), lambda: space.deregister(leases[8])):
         watch.execute(RESET)
@@ -97,7 +92,7 @@ def make_standby(primary):
 
 
 def test_standby_shows_and_changes_nothing(primary, standby):
-    space = Space(connect(primary))
+    space = Space(primary.connect())
     lease, _ = space.register()
     standby.catch_up()
     there = Space.__new__(Space)
@@ -119,7 +114,7 @@ def test_promotion_mints_everything_anew(primary, standby):
              "deregister": lambda space, lease: space.deregister(lease)}
     made = {}
     for call in calls:
-        space = made[call] = Space(connect(primary), revoke_ms=600_000)
+        space = made[call] = Space(primary.connect(), revoke_ms=600_000)
         space.ask("SELECT fence.fence_namespace_set(%s, 'required', false, %s)", space.name, space.name)
         space.first, before = space.register()
         space.second, _ = space.register()
@@ -143,17 +138,17 @@ def test_promotion_mints_everything_anew(primary, standby):
 def test_promotion_mints_above_lost_epochs_before_the_update_too(primary, standby):
     primary.sql("CREATE DATABASE released")
     primary.sql("CREATE EXTENSION fence VERSION '0.1.0'", "released")
-    space = Space(psycopg.connect(primary.dsn(dbname="released"), autocommit=True))
+    space = Space(primary.connect(dbname="released"))
     space.register("host")
     standby.catch_up()
     standby.promote()
     lost = space.register("host")[1].shards[0]
-    space.connection = psycopg.connect(primary.dsn(dbname="released", port=standby.port), autocommit=True)
+    space.connection = primary.connect(dbname="released", port=standby.port)
     assert space.register("host")[1].shards[0] > lost + 1
 
 
 def test_switchover_that_is_accepted_mints_nothing(primary, standby):
-    space = Space(connect(primary))
+    space = Space(primary.connect())
     lease, before = space.register()
     standby.catch_up()
     standby.promote()
@@ -163,7 +158,7 @@ def test_switchover_that_is_accepted_mints_nothing(primary, standby):
 
 
 def test_primary_that_was_left_behind_goes_on(primary, standby):
-    space = Space(connect(primary))
+    space = Space(primary.connect())
     lease, _ = space.register()
     standby.catch_up()
     standby.promote()

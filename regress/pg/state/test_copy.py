@@ -4,8 +4,8 @@ import itertools
 
 import psycopg
 import pytest
-from copies import (COPIES, TABLES, WEAK_GUARDS, Log, append_sql, by_template, claim_sql, dump, load,
-                    outcome, rows, run)
+from copies import COPIES, TABLES, WEAK_GUARDS, Log, by_template, dump, load, outcome, rows, run
+from pg_calls import append_sql, claim_sql
 from scene import Background, owner, wait_until
 
 pytestmark = pytest.mark.slow
@@ -44,7 +44,7 @@ def make_databases(server, roles):  # pylint: disable=unused-argument
     source, target = f"lineage_source{number}", f"lineage_target{number}"
     server.sql(f"CREATE DATABASE {source}")
     server.sql(f"CREATE DATABASE {target}")
-    with psycopg.connect(server.dsn(dbname=source), autocommit=True) as connection:
+    with server.connect(dbname=source) as connection:
         fill(connection)
     yield source, target
     server.sql(f"DROP DATABASE IF EXISTS {target}")
@@ -58,7 +58,7 @@ def make_copy(request, server, databases):
     COPIES[request.param](server, source, target)
     assert rows(server, target) == rows(server, source)
     assert all(rows(server, target).values())
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         yield connection
 
 
@@ -111,7 +111,7 @@ def test_copy_of_a_copy_is_one_again(server, databases):
     server.sql(claim_sql("k", 6), database=target)
     third = f"{target}_again"
     server.sql(f"CREATE DATABASE {third} TEMPLATE {target}")
-    with psycopg.connect(server.dsn(dbname=third), autocommit=True) as connection:
+    with server.connect(dbname=third) as connection:
         assert outcome(connection, append_sql("k", 6, 3)) == "ZF007"
         assert outcome(connection, "SELECT fence.fence_adopt()") == 3
         assert outcome(connection, append_sql("k", 6, 3)) == "ZF007"
@@ -139,7 +139,7 @@ def test_restore_by_an_owner_who_is_no_superuser_fails_loudly(server, databases,
 def test_rows_of_another_database_in_any_order(server, databases, order):
     """Given a database with a state of its own, and a session that writes."""
     source, target = databases
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         connection.execute("CREATE EXTENSION fence")
         own = Log(connection, "own")
         assert (own.claim(1), own.append(1, 1)) == (None, 1)
@@ -153,7 +153,7 @@ def test_rows_of_another_database_in_any_order(server, databases, order):
 
 def test_transaction_that_is_open_when_the_database_becomes_a_copy(server, databases):
     source, target = databases
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         connection.execute("CREATE EXTENSION fence")
         log = Log(connection, "own")
         assert log.claim(1) is None
@@ -167,7 +167,7 @@ def test_transaction_that_is_open_when_the_database_becomes_a_copy(server, datab
 def test_refused_write_in_a_copy_dooms_its_transaction(server, databases):
     source, target = databases
     by_template(server, source, target)
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         connection.execute("CREATE TABLE kept(n int)")
         connection.execute("BEGIN; INSERT INTO kept VALUES (1); SAVEPOINT s")
         assert outcome(connection, append_sql("k", 5, 9)) == "ZF007"
@@ -186,7 +186,7 @@ def test_write_without_an_epoch_makes_no_claim_count_again(server, databases):
     source, target = databases
     server.sql("SELECT fence.fence_namespace_set('n', 'optional')", database=source)
     by_template(server, source, target)
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         unfenced = "SELECT fence.fenced_append('n', 'k', NULL, NULL, 50, 'p')"
         assert outcome(connection, unfenced) == "ZF007"
         assert outcome(connection, "SELECT fence.fence_adopt()") == 2
@@ -200,7 +200,7 @@ def test_write_without_an_epoch_makes_no_claim_count_again(server, databases):
 def test_nothing_to_do_in_an_empty_batch(server, databases):
     source, target = databases
     by_template(server, source, target)
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         empty = f"SELECT fence.fenced_append_many('n', 'k', 5, '{owner(5)}', '{{}}', '{{}}')"
         assert outcome(connection, empty) == 0
         empty = f"SELECT fence.oplog_metadata_upsert_many('n', '[]', '{owner(5)}')"
@@ -210,7 +210,7 @@ def test_nothing_to_do_in_an_empty_batch(server, databases):
 def test_detail_and_hint(server, databases):
     source, target = databases
     by_template(server, source, target)
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         with pytest.raises(psycopg.Error) as refused:
             connection.execute(append_sql("k", 5, 9))
         assert outcome(connection, claim_sql("k", 9)) == "ZF007"
@@ -232,7 +232,7 @@ def make_template(server, databases):
 
 def test_adopt_in_a_database_that_is_at_home(server, template):
     """Twice, or once too often: it says so, and all claims stay."""
-    with psycopg.connect(server.dsn(dbname=template), autocommit=True) as connection:
+    with server.connect(dbname=template) as connection:
         notices = []
         connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
         assert outcome(connection, "SELECT fence.fence_adopt()") == 2
@@ -253,9 +253,9 @@ def test_adopt_in_a_database_that_is_at_home(server, template):
 
 
 def test_adopt_by_two_sessions_at_once(server, template):
-    with psycopg.connect(server.dsn(dbname=template), autocommit=True) as one, \
-            psycopg.connect(server.dsn(dbname=template), autocommit=True) as other, \
-            psycopg.connect(server.dsn(dbname=template)) as restoring:
+    with server.connect(dbname=template) as one, \
+            server.connect(dbname=template) as other, \
+            server.connect(dbname=template, autocommit=False) as restoring:
         restoring.execute("LOCK TABLE fence_internal.lineage IN ROW EXCLUSIVE MODE")
         calls = [Background(outcome, each, "SELECT fence.fence_adopt()") for each in (one, other)]
         restored = "SELECT count(*) FROM pg_locks WHERE NOT granted"
@@ -268,25 +268,24 @@ def test_adopt_by_two_sessions_at_once(server, template):
 @pytest.mark.parametrize("call", ["fence_adopt", "fence_lineage_accept"])
 def test_calls_of_administrators(server, template, call):
     sql = f"SELECT fence.{call}()"
-    with psycopg.connect(server.dsn(dbname=template), autocommit=True) as connection:
+    with server.connect(dbname=template) as connection:
         connection.execute("BEGIN")
         assert outcome(connection, sql) == "ZF012"
         connection.execute("ROLLBACK; SET default_transaction_read_only = on")
         assert outcome(connection, sql) == "25006"
-    with psycopg.connect(server.dsn(dbname=template, user="lineage_writer"), autocommit=True) as writer:
+    with server.connect(dbname=template, user="lineage_writer") as writer:
         assert outcome(writer, sql) == "42501"
     # Who is granted EXECUTE is an administrator.
     server.sql("GRANT USAGE ON SCHEMA fence TO lineage_owner;"
                f" GRANT EXECUTE ON FUNCTION fence.{call}() TO lineage_owner", database=template)
     server.sql("ALTER TABLE fence_internal.entry ENABLE TRIGGER guard_rows", database=template)
-    with psycopg.connect(server.dsn(dbname=template, user="lineage_owner"), autocommit=True) as admin:
+    with server.connect(dbname=template, user="lineage_owner") as admin:
         assert outcome(admin, sql) == (2 if call == "fence_adopt" else "ZF007")
 
 
 def test_sessions_that_are_open_notice_it(server, template):
     """Also in the middle of a transaction, which the adoption does not wait for."""
-    with psycopg.connect(server.dsn(dbname=template), autocommit=True) as one, \
-            psycopg.connect(server.dsn(dbname=template), autocommit=True) as other:
+    with server.connect(dbname=template) as one, server.connect(dbname=template) as other:
         log = Log(one, "k")
         assert (log.append(5, 9), log.claim(6)) == ("ZF007", "ZF007")
         other.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
@@ -302,7 +301,7 @@ def test_sessions_that_are_open_notice_it(server, template):
                                     "TRUNCATE fence_internal.install"])
 def test_database_that_does_not_know_its_install(server, databases, change):
     source, _ = databases
-    with psycopg.connect(server.dsn(dbname=source), autocommit=True) as connection:
+    with server.connect(dbname=source) as connection:
         assert Log(connection, "k").append(5, 3) == 3
         with connection.transaction():
             connection.execute("ALTER TABLE fence_internal.install DISABLE TRIGGER USER")

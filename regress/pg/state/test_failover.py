@@ -27,9 +27,8 @@ T1, T2, T3 = (f"{2:016x}-{1:016x}-{counter:016x}" for counter in (1, 2, 3))
 
 def session(server, wait_ms=None, database="fence"):
     """Of the primary or a replica, with that fence.failover_wait."""
-    dsn = getattr(server, "server", server).dsn(port=server.port, dbname=database)
     options = "" if wait_ms is None else f"-c fence.failover_wait={wait_ms}"
-    return psycopg.connect(dsn, autocommit=True, options=options)
+    return server.connect(dbname=database, options=options)
 
 
 def acquire(db, key, lease_ms=0, wait_ms=0):

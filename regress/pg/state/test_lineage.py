@@ -2,9 +2,9 @@
 nothing. A restart and a crash change nothing."""
 import itertools
 
-import psycopg
 import pytest
-from copies import WEAK_GUARDS, Log, claim_sql, outcome
+from copies import WEAK_GUARDS, Log, outcome
+from pg_calls import claim_sql
 from pgserver import Server
 from replica import Replica
 from scene import crash, wait_until
@@ -40,7 +40,7 @@ def make_replicas(primary):
 @pytest.fixture(name="log")
 def make_log(primary):
     """Given a key that is claimed at epochs 1 and 2 on the primary."""
-    with psycopg.connect(primary.dsn(), autocommit=True) as connection:
+    with primary.connect() as connection:
         log = Log(connection, f"k{next(NUMBERS)}")
         assert [log.claim(1), log.append(1, 1), log.claim(2), log.append(2, 2)] == [None, 1, 1, 2]
         yield log
@@ -171,19 +171,17 @@ def archive(primary):
 
 def test_restart_and_crash_keep_claims():
     with Server(conf={"fsync": "on"}) as server:
-        def session():
-            return psycopg.connect(server.dsn(), autocommit=True)
-        with session() as connection:
+        with server.connect() as connection:
             assert Log(connection, "k").claim(1) is None
         server.restart()
-        with session() as connection:
+        with server.connect() as connection:
             assert Log(connection, "k").append(1, 1) == 1
         server.kill9()
         server.start()
-        with session() as connection:
+        with server.connect() as connection:
             assert Log(connection, "k").append(1, 2) == 2
         crash(server)
-        with session() as connection:
+        with server.connect() as connection:
             there = Log(connection, "k")
             assert (there.append(1, 3), there.claim(1), there.check(1)) == (3, 3, True)
             notices = []
@@ -195,7 +193,7 @@ def test_restart_and_crash_keep_claims():
 def test_upgraded_cluster():
     """pg_upgrade takes all tables along, and the cluster is another one."""
     with Server() as server, Server() as target:
-        with psycopg.connect(server.dsn(), autocommit=True) as connection:
+        with server.connect() as connection:
             log = Log(connection, "k")
             assert (log.claim(1), log.append(1, 1)) == (None, 1)
         target.sql("DROP DATABASE fence", database="postgres")
@@ -204,7 +202,7 @@ def test_upgraded_cluster():
         target.run("pg_upgrade", "-b", server.bindir, "-B", target.bindir, "-d", server.data,
                    "-D", target.data, "-U", "postgres", "-s", target.folder)
         target.start()
-        with psycopg.connect(target.dsn(), autocommit=True) as connection:
+        with target.connect() as connection:
             there = Log(connection, "k")
             assert (there.append(1, 2), there.claim(2)) == ("ZF007", "ZF007")
             assert outcome(connection, "SELECT fence.fence_adopt()") == 2

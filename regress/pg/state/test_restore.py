@@ -5,6 +5,7 @@ import uuid
 import psycopg
 import pytest
 
+from pg_calls import append, claim
 from pgserver import Server
 
 pytestmark = pytest.mark.slow
@@ -19,28 +20,18 @@ ACCESS = "SELECT role::text, namespace, may_write FROM fence_internal.access ORD
 
 
 def rows(server, database, query):
-    with psycopg.connect(server.dsn(dbname=database)) as connection:
+    with server.connect(dbname=database, autocommit=False) as connection:
         return connection.execute(query).fetchall()
-
-
-def claim(connection, namespace, key, epoch, writer):
-    connection.execute("SELECT fence.oplog_metadata_upsert(%s, %s, %s, %s)",
-                       (namespace, key, epoch, writer))
-
-
-def append(connection, namespace, key, epoch, writer, idx, payload):
-    connection.execute("SELECT fence.fenced_append(%s, %s, %s, %s, %s, %s)",
-                       (namespace, key, epoch, writer, idx, payload))
 
 
 @pytest.fixture(name="databases")
 def make_databases(server):
     """Given a database with logs, rights and a deleted key, and the name of an empty one."""
-    with psycopg.connect(server.dsn(dbname="postgres"), autocommit=True) as admin:
+    with server.connect(dbname="postgres") as admin:
         admin.execute("CREATE DATABASE dump_source")
         admin.execute("CREATE DATABASE dump_target")
         admin.execute("CREATE ROLE \"dump Writer\" LOGIN")
-        with psycopg.connect(server.dsn(dbname="dump_source"), autocommit=True) as source:
+        with server.connect(dbname="dump_source") as source:
             source.execute("CREATE EXTENSION fence")
             source.execute("SELECT fence.fence_grant_writer('dump Writer', 'n')")
             claim(source, "n", "k", 3, W1)
@@ -96,7 +87,7 @@ def test_all_is_there_in_another_database(server, databases, restore):
     for query in (RECORDS, ENTRIES, ACCESS):
         assert rows(server, target, query) == rows(server, source, query) != []
 
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         connection.execute("SELECT fence.fence_adopt()")
         # No epoch has fallen, that of a deleted key neither.
         for key, epoch in (("k", 6), ("k", 3), ("deleted", 40), ("deleted", 39)):
@@ -111,13 +102,13 @@ def test_all_is_there_in_another_database(server, databases, restore):
         append(connection, "n", "k", 9, W1, 9, b"goes on")
 
     # The guards stand as they did, and the rights are worth as much.
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         with pytest.raises(psycopg.Error) as refused:
             connection.execute("UPDATE fence_internal.record SET epoch = 0")
         assert refused.value.sqlstate == "ZF005"
         assert connection.execute("SELECT DISTINCT tgenabled FROM pg_trigger WHERE NOT tgisinternal"
                                   " AND tgrelid::regclass::text LIKE 'fence_internal.%'").fetchall() == [("A",)]
-    with psycopg.connect(server.dsn(dbname=target, user="'dump Writer'"), autocommit=True) as connection:
+    with server.connect(dbname=target, user="dump Writer") as connection:
         append(connection, "n", "k", 9, W1, 10, b"by the role")
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
             claim(connection, "other", "k", 9, W1)
@@ -146,7 +137,7 @@ def test_restored_copy_knows_that_it_is_one(server, databases):
 def test_restore_lowers_nothing_that_is_there(server, databases, options):
     """Given a target that was claimed at a higher epoch, and one whose record is gone ahead."""
     source, target = databases
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         connection.execute("CREATE EXTENSION fence")
         claim(connection, "n", "k", 50, W1)
         claim(connection, "n", "deleted", 60, W1)
@@ -165,7 +156,7 @@ def test_data_with_triggers_disabled(server, databases):
     source, target = databases
     file = server.folder / "dump"
     assert run(server, "pg_dump", "-Fc", "-f", file, source)[0] == 0
-    with psycopg.connect(server.dsn(dbname=target), autocommit=True) as connection:
+    with server.connect(dbname=target) as connection:
         connection.execute("CREATE EXTENSION fence")
     assert run(server, "pg_restore", "--data-only", "--disable-triggers", "-d", target, file)[0] == 0
     assert rows(server, target, RECORDS) == rows(server, source, RECORDS)
@@ -199,7 +190,7 @@ def test_claim_outlives_kill9():
                    " AS $$BEGIN RETURN fence.oplog_metadata_upsert('n', 'k', epoch, writer); END$$")
         server.sql("CHECKPOINT")
         for epoch in range(1, rounds + 1):
-            with psycopg.connect(server.dsn(), autocommit=True) as connection:
+            with server.connect() as connection:
                 connection.execute(CLAIMS[epoch % len(CLAIMS)].format(epoch=epoch, writer=W1))
                 connection.execute("INSERT INTO control VALUES (%s)", (epoch,))
                 server.kill9()
@@ -212,9 +203,9 @@ def test_claim_outlives_kill9():
 def test_entries_outlive_kill9():
     """What an append has answered is there, and what was not committed is not."""
     with Server(conf={"fsync": "on"}) as server:
-        with psycopg.connect(server.dsn(), autocommit=True) as connection:
+        with server.connect() as connection:
             claim(connection, "n", "k", 1, W1)
-            other = psycopg.connect(server.dsn())
+            other = server.connect(autocommit=False)
             append(other, "n", "k", 1, W1, 1000, b"open")
             for idx in range(50):
                 append(connection, "n", "k", 1, W1, idx, bytes([idx]) * 5000)
@@ -223,7 +214,7 @@ def test_entries_outlive_kill9():
         server.start()
         found = rows(server, "fence", "SELECT idx, payload FROM fence.oplog_read('n', 'k')")
         assert found == [(idx, bytes([idx]) * 5000) for idx in range(50)]
-        with psycopg.connect(server.dsn(), autocommit=True) as connection:
+        with server.connect() as connection:
             append(connection, "n", "k", 1, W1, 1000, b"stored anew")
 
 
@@ -237,14 +228,13 @@ def test_answer_that_rests_on_an_entry_of_another_session_outlives_kill9(first, 
     kept = 0
     with Server(conf={"fsync": "on", "wal_writer_delay": "10s", "autovacuum": "off"}) as server:
         server.sql("CREATE TABLE control(n int)")
-        with psycopg.connect(server.dsn(), autocommit=True) as connection:
+        with server.connect() as connection:
             claim(connection, "n", "k", 1, W1)
             append(connection, "n", "k", 1, W1, 1000, b"tail")
             claim(connection, "n", "k", 2, W1)
         server.sql("CHECKPOINT")
         for idx in range(first, first + rounds):
-            with psycopg.connect(server.dsn(), autocommit=True) as hurried, \
-                    psycopg.connect(server.dsn(), autocommit=True) as other:
+            with server.connect() as hurried, server.connect() as other:
                 hurried.execute("SET synchronous_commit = off")
                 append(hurried, "n", "k", 2, W1, idx, b"x")
                 assert other.execute(call.format(idx=idx, writer=W1)).fetchone() == (idx,)

@@ -1,21 +1,9 @@
 """A streaming standby: the log can be read there. Nothing is claimed or appended there, and
 nobody is told about the primary's transactions, which it does not see."""
-import subprocess
-
-import psycopg
 import pytest
-from pgserver import Server, open_log
+from pgserver import Server
+from replica import Replica
 from scene import Background, Scene, owner, wait_until
-
-PORT = "5433"
-
-
-def connect(server):
-    """A session there once it accepts them, else None."""
-    try:
-        return psycopg.connect(server.dsn(port=PORT), autocommit=True)
-    except psycopg.OperationalError:
-        return None
 
 
 @pytest.fixture(scope="module")
@@ -27,21 +15,14 @@ def scene():
         scene.append(1, 6)
         scene.claim(2)
         scene.append(2, 7)
-        folder = server.folder / "standby"
-        server.run("pg_basebackup", "-D", folder, "-R", "-c", "fast", "--no-sync")
-        with open_log(server.folder / "standby.log") as log:
-            process = subprocess.Popen(
-                [server.bindir / "postgres", "-D", folder, "-c", f"port={PORT}"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=server.folder,
-                env=server.environment(), start_new_session=True, **server.identity)
+        standby = Replica(server, "standby", 5433)
         try:
-            scene.standby = wait_until(lambda: connect(server), 60)
+            scene.standby = standby.start().connect()
             assert scene.ask("SELECT pg_is_in_recovery()", by=scene.standby)
             yield scene
             scene.standby.close()
         finally:
-            server.run("pg_ctl", "stop", "-s", "-D", folder, "-m", "immediate")
-            process.wait()
+            standby.stop()
         scene.close()
 
 

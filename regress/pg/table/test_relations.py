@@ -89,7 +89,7 @@ def test_reindex_concurrently_disturbs_no_call(scene):
             try:
                 if number % 2:
                     session.close()
-                    session = psycopg.connect(scene.server.dsn(), autocommit=True)
+                    session = scene.server.connect()
                 scene.append(1, idx, by=session)
                 scene.claim(1, by=session)
             except psycopg.Error as error:

@@ -2,7 +2,8 @@
 import psycopg
 import pytest
 import traffic
-from copies import claim_sql, outcome
+from copies import outcome
+from pg_calls import claim_sql
 from pgserver import Server
 from scene import owner, wait_until
 
@@ -55,7 +56,7 @@ def catch_up(old, new):
 
 
 def ask(server, sql):
-    with psycopg.connect(server.dsn(), autocommit=True) as db:
+    with server.connect() as db:
         return outcome(db, sql)
 
 
@@ -120,7 +121,7 @@ def test_an_incomplete_subscriber_is_not_adopted(pair, publication, options, cau
     copy_schema(old, new)
     old.sql('CREATE PUBLICATION "some" FOR TABLE fence_internal.record')
     subscribe(old, new, f'"{publication}"', options)
-    with psycopg.connect(new.dsn(), autocommit=True) as db:
+    with new.connect() as db:
         with pytest.raises(psycopg.Error, match=cause):
             db.execute("SELECT fence.fence_adopt()")
         assert outcome(db, claim_sql("k", 1)) == "ZF007"

@@ -110,7 +110,7 @@ def foreign(server):
               host '{server.folder}', port '{server.variables()["PGPORT"]}');
             CREATE USER MAPPING FOR CURRENT_USER SERVER other OPTIONS (user 'postgres');
             CREATE FOREIGN TABLE far (a int) SERVER other""")
-    with psycopg.connect(server.dsn(dbname="other"), autocommit=True) as there:
+    with server.connect(dbname="other") as there:
         there.execute("TRUNCATE far")
         yield there
 

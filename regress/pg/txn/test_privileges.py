@@ -9,7 +9,7 @@ ROLES = ("open_writers", "open_alice", "open_bob")
 @pytest.fixture(name="admin")
 def connect_admin(server):
     """Given the roles open_alice and open_bob, and open_writers that may write to namespace open."""
-    with psycopg.connect(server.dsn(), autocommit=True) as connection:
+    with server.connect() as connection:
         connection.execute("CREATE ROLE open_writers")
         connection.execute("CREATE ROLE open_alice LOGIN")
         connection.execute("CREATE ROLE open_bob LOGIN")
@@ -27,7 +27,7 @@ def connect_alice(admin, server):
     admin.execute("GRANT open_writers TO open_alice")
     admin.execute("GRANT USAGE ON SCHEMA fence TO open_alice")
     admin.execute("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA fence TO open_alice")
-    with psycopg.connect(server.dsn(user="open_alice"), autocommit=True) as connection:
+    with server.connect(user="open_alice") as connection:
         epoch = connection.execute(
             "SELECT coalesce(max(epoch), 0) + 1 FROM fence.oplog_metadata").fetchone()[0]
         connection.execute("SELECT fence.oplog_metadata_upsert('open', 'k', %s, %s)", (epoch, WRITER))
@@ -104,7 +104,7 @@ def test_role_that_is_dropped_gives_no_right_to_the_next_one(admin, server):
     admin.execute("CREATE ROLE open_gone LOGIN")
     admin.execute("GRANT USAGE ON SCHEMA fence TO open_gone")
     admin.execute("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA fence TO open_gone")
-    with psycopg.connect(server.dsn(user="open_gone"), autocommit=True) as gone:
+    with server.connect(user="open_gone") as gone:
         gone.epoch = 1
         assert is_denied(gone)
     admin.execute("DROP OWNED BY open_gone")

@@ -15,8 +15,7 @@ READ = ("SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(oid)), 0) FROM pg_
 @pytest.fixture(name="admin", scope="module")
 def crowded_database(server):
     server.sql("CREATE DATABASE crowded")
-    with psycopg.connect(server.dsn(dbname="crowded"), autocommit=True,
-                         options="-c search_path=fence") as admin:
+    with server.connect(dbname="crowded", options="-c search_path=fence") as admin:
         admin.execute("CREATE EXTENSION fence")
         admin.execute("CREATE ROLE tenant")
         for i in range(MANY):
@@ -164,8 +163,7 @@ def test_another_namespace_for_a_role_writes_no_catalog(admin):
 def test_every_view_and_read_works_in_a_function_of_a_parallel_plan(server, version, mark):
     server.sql("DROP DATABASE IF EXISTS parallel")
     server.sql("CREATE DATABASE parallel")
-    with psycopg.connect(server.dsn(dbname="parallel"), autocommit=True,
-                         options="-c search_path=public,fence") as db:
+    with server.connect(dbname="parallel", options="-c search_path=public,fence") as db:
         db.execute(f"CREATE EXTENSION fence {version}; SET fence.recall_grace = 60000")
         db.execute("SELECT fence_acquire('n', 'k', 600000)")
         db.execute("SELECT delegation_grant('n', 'k', %s, 60000, 0)", [owner(1)])

@@ -1,6 +1,5 @@
 """Each query runs on a view and on a plain table with the same rows and primary key. Both must
 return the same rows, and the view must not read many more pages."""
-import psycopg
 import pytest
 from scene import owner
 
@@ -129,7 +128,7 @@ def entry_partitions(request):
 @pytest.fixture(name="tenant", scope="module")
 def tenant_connection(server, partitions):
     server.sql("CREATE DATABASE views")
-    with psycopg.connect(server.dsn(dbname="views"), autocommit=True) as connection:
+    with server.connect(dbname="views") as connection:
         connection.execute(f"SET fence.entry_partitions = {partitions}; CREATE EXTENSION fence")
         connection.execute("SELECT fence.oplog_metadata_upsert('seed', 'k', 1, %s)", [owner(1)])
         connection.execute("CREATE ROLE view_tenant;" + FILL.format(writer=owner(1)))

@@ -8,8 +8,9 @@ import pytest
 import sqlite3
 import transcript
 from every_call import FIXTURE, SCRIPT, contents, copy_of_fixture, every_call, plain, set_format
-from fenced_file import OWNER, code_of, connect
+from fenced_file import OWNER, connect
 from fenced_process import IMPATIENT, PATIENT, Process
+from log_file import code_of
 
 # What is made now in its place would prove nothing.
 SHA256 = "e45db84c8e531e4c7d198def9cbe660a8c7f0f76181c52c2eb0f43ab8b65e22c"

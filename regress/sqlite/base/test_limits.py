@@ -4,8 +4,8 @@ import subprocess
 
 import fenced_file
 import pytest
-from fenced_file import EPOCH, OTHER, OWNER, append_by_insert, append_by_select, claim, code_of
-from fenced_file import stored
+from fenced_file import EPOCH, OTHER, OWNER, append_by_insert, append_by_select, claim, stored
+from log_file import code_of
 
 
 def other_journal_mode(connection):

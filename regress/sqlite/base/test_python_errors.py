@@ -5,7 +5,8 @@ import uuid
 
 import pytest
 from fenced_file import EPOCH, FINGERPRINT, INSERT, OTHER, OWNER, STALE, append_by_insert
-from fenced_file import append_by_select, claim, code_of, connect, detail_of, stored
+from fenced_file import append_by_select, claim, connect, stored
+from log_file import code_of, detail_of
 
 MEMBERS = """code namespace key asserted_epoch stored_epoch asserted_writer stored_writer
     already_stored deleted""".split()

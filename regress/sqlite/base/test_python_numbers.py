@@ -5,7 +5,8 @@ import fractions
 import sqlite3
 
 import pytest
-from fenced_file import EPOCH, OWNER, claim, code_of, stored
+from fenced_file import EPOCH, OWNER, claim, stored
+from log_file import code_of
 
 ACCEPTED = [
     (0, 0),

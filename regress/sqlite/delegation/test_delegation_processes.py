@@ -7,8 +7,10 @@ import sqlite3
 import time
 
 import pytest
-from fenced_file import code_of, connect
+from fenced_file import connect
 from fenced_process import BOUND, PATIENT, Process
+from log_file import code_of
+from program import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -67,13 +69,6 @@ def fixture_start(path, db):
     assert db
     with contextlib.ExitStack() as started:
         yield lambda number: started.enter_context(contextlib.closing(Holder(path, number)))
-
-
-def wait_until(condition):
-    bound = time.monotonic() + BOUND
-    while not condition():
-        assert time.monotonic() < bound, "it never came about"
-        time.sleep(0.002)
 
 
 def waiters(db):

@@ -2,17 +2,16 @@
 
 import contextlib
 import os
-import pathlib
 import re
 import select
 import signal
 import sqlite3
 import subprocess
 import sys
-import time
 
 import pytest
 from fenced_file import connect
+from program import freeze
 
 BOUND = 60  # seconds after which a wait has failed
 SHARED_MEMORY_WRITER = 120  # the byte of the -shm file that a writer locks in WAL mode
@@ -63,18 +62,6 @@ def finish(process):
     assert process.wait(BOUND) == 0
 
 
-def stop(process):
-    process.send_signal(signal.SIGSTOP)
-    deadline = time.monotonic() + BOUND
-    while state_of(process) != "T":
-        assert time.monotonic() < deadline, "it was not stopped in time"
-
-
-def state_of(process):
-    stat = pathlib.Path(f"/proc/{process.pid}/stat").read_text(encoding="utf-8")
-    return stat[stat.rindex(")") + 2]
-
-
 @pytest.fixture(name="patient", params=["wal", "delete"])
 def healthy_connection(request, path):
     with contextlib.closing(connect(path, isolation_level=None, timeout=0)) as connection:
@@ -96,7 +83,7 @@ HELD = "has held the write lock for a second without writing ("
 def test_a_stopped_writer_is_named_until_it_goes_on(patient, path):
     assert holders(patient) == []
     with running(HOLDER, path, "holds") as process:
-        stop(process)
+        freeze(process)
         pid = process.pid
         found = [("warning", f"process {pid}", f"{HELD}the process is stopped, state T)",
                   f"-- terminate process {pid} (kill -9 {pid}) or resume it (kill -CONT {pid})")]
@@ -109,7 +96,7 @@ def test_a_stopped_writer_is_named_until_it_goes_on(patient, path):
 
 def test_a_stopped_writer_that_is_ended_holds_nothing(patient, path):
     with running(HOLDER, path, "holds") as process:
-        stop(process)
+        freeze(process)
         repair = holders(patient)[0][3]
         os.kill(int(re.search(r"kill -9 (\d+)", repair)[1]), signal.SIGKILL)
         assert process.wait(BOUND) == -signal.SIGKILL
@@ -133,7 +120,7 @@ def test_a_writer_stopped_between_its_readers_and_its_commit_is_named(path):
         with running(HOLDER, path, "commits") as process:
             said = "SELECT problem FROM fence_doctor WHERE object LIKE 'process%'"
             assert patient.execute(said).fetchall() == [], "it waits for this very reader"
-            stop(process)
+            freeze(process)
             assert patient.execute(said).fetchall() == [(f"{HELD}the process is stopped, state T)",)]
             process.send_signal(signal.SIGCONT)
             patient.execute("COMMIT")

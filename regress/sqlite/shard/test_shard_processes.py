@@ -3,7 +3,6 @@ was frozen past its lease is refused when it goes on."""
 
 import contextlib
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -19,7 +18,6 @@ BOUND_S = 60  # of every wait: a condition that is met much earlier
 # Registers, then does what it is told, one line a command; answers each with one line.
 EXECUTOR = """
 import json, sys, uuid
-sys.path.insert(0, sys.argv[2])
 from fenced_file import connect
 name, writer = str(uuid.uuid4()), str(uuid.uuid4())
 db = connect(sys.argv[1], isolation_level=None, timeout=60)
@@ -32,7 +30,7 @@ def work(lease):
     # Claims a key of each shard at its epoch, and notes who did.
     done = []
     for one in lease["shards"]:
-        key = sys.argv[4].split(",")[one["shard"]]
+        key = sys.argv[3].split(",")[one["shard"]]
         claimed = ask("SELECT oplog_metadata_upsert('n', ?, ?, ?)", key, one["epoch"], writer)
         if isinstance(claimed, str):
             done.append([one["shard"], one["epoch"], claimed])
@@ -41,7 +39,7 @@ def work(lease):
         done.append([one["shard"], one["epoch"], ask(
             "SELECT fenced_append('n', ?, ?, ?, ?, ?)", key, one["epoch"], writer, last + 1, name)])
     return done
-lease = json.loads(ask("SELECT executor_register('s', ?, ?, ?)", name, writer, sys.argv[3]))
+lease = json.loads(ask("SELECT executor_register('s', ?, ?, ?)", name, writer, sys.argv[2]))
 print(json.dumps(lease), flush=True)
 for line in sys.stdin:
     command = line.strip()
@@ -60,8 +58,7 @@ for line in sys.stdin:
 class Executor:
     def __init__(self, path, keys, address):
         self.process = subprocess.Popen(
-            [sys.executable, "-c", EXECUTOR, str(path), os.path.dirname(os.path.dirname(__file__)), address,
-             ",".join(keys)],
+            [sys.executable, "-c", EXECUTOR, str(path), address, ",".join(keys)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.lease = self.answer()
 

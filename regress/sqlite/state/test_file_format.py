@@ -6,6 +6,7 @@ import sqlite3
 import struct
 import uuid
 
+import fenced_file
 import pytest
 import transcript
 
@@ -115,9 +116,7 @@ def add(left, right):
 @pytest.fixture(name="file")
 def fixture_file(tmp_path):
     """A log that was written in every way there is: alone, late, with gaps, as a batch."""
-    db = sqlite3.connect(tmp_path / "log.db", isolation_level=None)
-    db.enable_load_extension(True)
-    db.load_extension(str(transcript.extension()))
+    db = fenced_file.connect(tmp_path / "log.db", isolation_level=None)
     db.execute("SELECT fence_install()").fetchone()
     db.execute("SELECT oplog_metadata_upsert('ns', 'kéy', 7, ?)", (WRITER,)).fetchone()
     for idx, payload in ((5, b""), (100, b"x" * 9), (2, b"late"), (101, "text"), (3, b"late 2")):
@@ -184,9 +183,7 @@ def call(db, sql):
                                            (60, []), (100, [])])
 def test_a_trim_keeps_the_chain_and_the_sum(file, tmp_path, through, late):
     seal_key = file.execute("SELECT seal_key FROM fence_control_v1").fetchone()[0]
-    db = sqlite3.connect(tmp_path / "log.db", isolation_level=None)
-    db.enable_load_extension(True)
-    db.load_extension(str(transcript.extension()))
+    db = fenced_file.connect(tmp_path / "log.db", isolation_level=None)
     gone = file.execute("SELECT count(*) FROM fence_oplog_v1 WHERE idx <= ?", (through,))
     expected = gone.fetchone()[0]
     assert call(db, f"SELECT fenced_drop_prefix('ns', 'kéy', 9, ?, {through})") == expected
@@ -218,9 +215,7 @@ def test_values_and_namespaces_are_sealed(file):
 
 def test_a_published_key_remembers_where_to(file, tmp_path):
     seal_key = file.execute("SELECT seal_key FROM fence_control_v1").fetchone()[0]
-    db = sqlite3.connect(tmp_path / "log.db", isolation_level=None)
-    db.enable_load_extension(True)
-    db.load_extension(str(transcript.extension()))
+    db = fenced_file.connect(tmp_path / "log.db", isolation_level=None)
     for key in ("staged", "final"):
         call(db, f"SELECT oplog_metadata_upsert('ns', '{key}', 3, ?)")
     call(db, "SELECT fenced_append('ns', 'staged', 3, ?, 1, 'one')")
@@ -236,9 +231,7 @@ def test_a_published_key_remembers_where_to(file, tmp_path):
 def test_each_file_has_its_own_key(tmp_path):
     keys = set()
     for name in ("a.db", "b.db"):
-        db = sqlite3.connect(tmp_path / name, isolation_level=None)
-        db.enable_load_extension(True)
-        db.load_extension(str(transcript.extension()))
+        db = fenced_file.connect(tmp_path / name, isolation_level=None)
         db.execute("SELECT fence_install()").fetchone()
         keys.add(db.execute("SELECT seal_key FROM fence_control_v1").fetchone()[0])
         db.close()
@@ -267,9 +260,7 @@ def test_the_columns_are_those_that_are_described(file):
 @pytest.fixture(name="shared")
 def fixture_shared(tmp_path):
     """A shard space with two executors, one of which is to give shards back, and a third that ended."""
-    db = sqlite3.connect(tmp_path / "shared.db", isolation_level=None)
-    db.enable_load_extension(True)
-    db.load_extension(str(transcript.extension()))
+    db = fenced_file.connect(tmp_path / "shared.db", isolation_level=None)
     executors = [str(uuid.uuid4()) for _ in range(3)]
     db.execute("SELECT fence_install()").fetchone()
     db.execute("SELECT shard_space_create('späce', 5, 1000, 0)").fetchone()

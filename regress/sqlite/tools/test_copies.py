@@ -1,10 +1,8 @@
 """Each way to copy a file gives a whole copy that is fenced, or one that says what to do."""
 import contextlib
-import os
 import shutil
 import sqlite3
 import subprocess
-from pathlib import Path
 
 import pytest
 import release
@@ -47,8 +45,7 @@ def by_newer_iterdump(source, target):
     if not python.exists():
         pytest.skip("`scripts/deps ci` installs a newer Python")
     path = source.execute("PRAGMA database_list").fetchone()[2]
-    succeed(python, "-c", ITERDUMP, path, target,
-            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})
+    succeed(python, "-c", ITERDUMP, path, target)
 
 
 def by_backup(source, target):

@@ -4,15 +4,15 @@ Python opens a transaction by itself before DML, and only then ("legacy transact
 control", the default). Its other modes are here as well."""
 
 import contextlib
-import os
 import sqlite3
 from pathlib import Path
 
 import pytest
 import variant
 from commands import succeed
-from fenced_file import EPOCH, FORMS, INSERT, OTHER, OWNER, STALE, append_by_insert, append_by_select
-from fenced_file import claim, code_of, connect, detail_of, steps, stored
+from fenced_file import EPOCH, FORMS, INSERT, OTHER, OWNER, STALE, append_by_insert
+from fenced_file import append_by_select, claim, connect, steps, stored
+from log_file import code_of, detail_of
 
 
 def swallow(append, connection, epoch=STALE, **arguments):
@@ -343,5 +343,4 @@ def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(path, form
     python = variant.built("python/bin/python3")
     if not python.exists():
         pytest.skip("autocommit=False came with Python 3.12; `scripts/deps ci` installs one")
-    succeed(python, Path(__file__).with_name("without_autocommit.py"), path, form,
-            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})
+    succeed(python, Path(__file__).with_name("without_autocommit.py"), path, form)

@@ -5,7 +5,8 @@ A refused commit ends the transaction, although this mode expects one to be open
 import sqlite3
 import sys
 
-from fenced_file import EPOCH, FORMS, STALE, code_of, connect, steps, stored
+from fenced_file import EPOCH, FORMS, STALE, connect, steps, stored
+from log_file import code_of
 
 
 def error_of(call, *arguments):

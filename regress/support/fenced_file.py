@@ -1,6 +1,5 @@
-"""A fenced SQLite file as Python's own sqlite3 module sees it (conftest.py makes one)."""
+"""A fenced SQLite file as Python's own sqlite3 module sees it (sqlite/conftest.py makes one)."""
 
-import json
 import os
 import pathlib
 import sqlite3
@@ -16,11 +15,11 @@ EPOCH = 5  # at which OWNER holds ('n', 'k')
 STALE = 4
 
 
-def connect(path, **arguments):
+def connect(path, extension=EXTENSION, **arguments):
     """A connection with Fence loaded; arguments are those of sqlite3.connect."""
     connection = sqlite3.connect(path, **arguments)
     connection.enable_load_extension(True)
-    connection.load_extension(EXTENSION)
+    connection.load_extension(extension)
     connection.enable_load_extension(False)
     return connection
 
@@ -55,15 +54,3 @@ def stored(connection, key="k"):
 def steps(connection):
     """What the application's own table holds."""
     return [row[0] for row in connection.execute("SELECT step FROM work ORDER BY step")]
-
-
-def code_of(error):
-    """'ZF001' of a refusal, None of any other error."""
-    text = str(error)
-    return text[:5] if text.startswith("ZF") else None
-
-
-def detail_of(error):
-    """The JSON of a refusal: it begins at the first brace and ends the message."""
-    text = str(error)
-    return json.loads(text[text.index("{") :])

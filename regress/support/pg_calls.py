@@ -1,0 +1,28 @@
+"""Claims and appends on PostgreSQL, as calls and as statements in the namespace 'n'."""
+from typing import Any, Optional
+
+from psycopg import Connection
+
+
+def owner(epoch: int) -> str:
+    """The writer that claims at this epoch."""
+    return f"00000000-0000-0000-0000-{epoch:012d}"
+
+
+def claim(db: Connection[Any], namespace: str, key: str, epoch: int, writer: str) -> Any:
+    return db.execute("SELECT fence.oplog_metadata_upsert(%s, %s, %s, %s)",
+                      (namespace, key, epoch, writer)).fetchall()[0][0]
+
+
+def append(db: Connection[Any], namespace: str, key: str, epoch: Optional[int],
+           writer: Optional[str], idx: int, payload: bytes) -> Any:
+    return db.execute("SELECT fence.fenced_append(%s, %s, %s, %s, %s, %s)",
+                      (namespace, key, epoch, writer, idx, payload)).fetchall()[0][0]
+
+
+def claim_sql(key: str, epoch: int, call: str = "oplog_metadata_upsert") -> str:
+    return f"SELECT fence.{call}('n', '{key}', {epoch}, '{owner(epoch)}')"
+
+
+def append_sql(key: str, epoch: int, idx: int, payload: str = "'p'") -> str:
+    return f"SELECT fence.fenced_append('n', '{key}', {epoch}, '{owner(epoch)}', {idx}, {payload})"
