@@ -60,6 +60,8 @@ def test_counter_that_a_role_has_set_back(healthy):  # P63
     """Who may write all data may write to sequences. No token repeats, and the repair gives higher ones."""
     doctor.run_sql(healthy, "CREATE ROLE doc_loader LOGIN; GRANT pg_write_all_data TO doc_loader;")
     with healthy.connect() as session:
+        # On a new server the counter is so low that setting it back would repeat no token.
+        session.execute("SELECT nextval('fence_internal.delegation_counter') FROM generate_series(1, 10)")
         locks = {key: Lock(session, key, "doc") for key in "ab"}
         tokens = {key: lock.grant(1).token for key, lock in locks.items()}
         with healthy.connect(user="doc_loader") as loader:
