@@ -84,7 +84,6 @@ node-modules:
 
 STRESS_SECONDS ?= 8
 check-slow: export STRESS_SECONDS := $(STRESS_SECONDS)
-check-slow: export PG_STRESS_SECONDS := $(STRESS_SECONDS)
 check-slow: built node-modules  ## run the dump, failover, crash, example and short stress tests
 	@$(QUIETLY) examples
 	@$(call pytest,slow) -m 'slow or examples' $(SUITES:%=regress/%)
