@@ -1,0 +1,60 @@
+name: CI
+
+on: [push, pull_request]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  LANG: C.UTF-8
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: debian:12
+      # --init reaps the orphans of killed servers, which would otherwise seem to be running.
+      # PostgreSQL and the differential test use /dev/shm, which has 64 MB by default.
+      # Tests read /proc of servers that run as another user, which takes SYS_PTRACE.
+      options: --init --shm-size=1g --cap-add=SYS_PTRACE
+    steps:
+      # Without git, the checkout is an archive with no history. It belongs to the runner's user.
+      - name: Install git
+        run: |
+          apt-get update -q
+          DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends git ca-certificates
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0  # tests build earlier releases from the history
+          persist-credentials: false
+      # Debian has no micromamba. scripts/deps needs it for other PostgreSQL majors and Pythons.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run
+
+  packages:
+    if: startsWith(github.ref, 'refs/tags/v')
+    needs: check
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container: debian:12
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: scripts/deps packages  # installs make, too
+      - name: The tag is the version in the Makefile
+        run: test "$GITHUB_REF_NAME" = "v$(make -s print-VERSION)"
+      - run: make packages
+      - uses: actions/upload-artifact@v4
+        with:
+          name: fence-${{ github.ref_name }}
+          path: build/packages/
+          if-no-files-found: error
