@@ -179,6 +179,7 @@ pg install-pg uninstall-pg installcheck: export FENCE_CORE = $(abspath $(CORE_OB
 pg install-pg uninstall-pg installcheck: export FENCE_DEFINES = $(DEFINES)
 pg install-pg uninstall-pg installcheck: export FENCE_WARNINGS = $(WARNINGS)
 pg install-pg uninstall-pg installcheck: export FENCE_WITHOUT = $(WITHOUT)
+pg install-pg uninstall-pg installcheck: export FENCE_SQL_SOURCES = $(SQL_SOURCES)
 
 pg: $(CORE_OBJ)  ## build the PostgreSQL extension
 	@mkdir -p $(BUILD)/pg
@@ -214,10 +215,12 @@ pg-env:  ## print its connection variables; use eval "$(make -s pg-env)"
 
 sql-edition: $(BUILD)/fence.sql  ## write build/fence.sql, the edition for managed PostgreSQL
 
-$(BUILD)/fence.sql: $(wildcard scripts/sql-edition*) $(call under,sql/portable sql/pg migrations/portable,*.sql) \
-  $(call under,core pg_ext,*.cc) Makefile
+# What scripts/expand-sql reads.
+SQL_SOURCES := $(wildcard scripts/expand-sql*) Makefile $(call under,core pg_ext,*.cc) $(call under,core,*.h) \
+  $(call under,sql/portable sql/pg migrations/portable migrations/pg,*.sql)
+$(BUILD)/fence.sql: $(SQL_SOURCES)
 	@mkdir -p $(@D)
-	scripts/sql-edition $(WITHOUT) > $@
+	scripts/expand-sql sql/portable/install.sql $(WITHOUT) > $@
 
 demo-pg: pg-built  ## show a paused owner's COMMIT being refused, on PostgreSQL
 	@scripts/pg run $(PYTHON) examples/demo/paused_transaction.py

@@ -13,7 +13,6 @@ SELF := $(lastword $(MAKEFILE_LIST))
 HERE := $(dir $(SELF))
 # The PGXS of a server that was built inside its sources does not set it.
 VPATH = $(HERE)
-SCRIPTS_SQL := $(addprefix $(FENCE_ROOT)/sql/pg/,$(shell sed -n 's/^\\ir //p' $(FENCE_ROOT)/sql/pg/install.sql))
 MIGRATIONS := $(notdir $(wildcard $(FENCE_ROOT)/migrations/pg/*.sql))
 SCRIPT := fence--$(FENCE_VERSION).sql
 
@@ -73,16 +72,12 @@ built-for:
 
 $(shlib): $(HERE)exports.map
 
-# The numbered pieces in their order. The folder counts, too: a piece may have gone.
-# Without the lines of the layers that a test build leaves out (core/base/layer.h).
-comma := ,
-WITHOUT_LINES = -- layer: ($(subst $(comma),|,$(or $(FENCE_WITHOUT),none)))$$
-$(SCRIPT): $(SCRIPTS_SQL) $(sort $(dir $(SCRIPTS_SQL))) $(SELF)
-	{ printf '%s\n' '\echo Use "CREATE EXTENSION fence" to load this file. \quit'; cat $(SCRIPTS_SQL); } | \
-	  grep -vE -e '$(WITHOUT_LINES)' >$@
+SQL_SOURCES := $(addprefix $(FENCE_ROOT)/,$(FENCE_SQL_SOURCES)) $(SELF)
+$(SCRIPT): $(SQL_SOURCES)
+	$(FENCE_ROOT)/scripts/expand-sql sql/pg/install.sql $(FENCE_WITHOUT) >$@
 
-$(MIGRATIONS): %: $(FENCE_ROOT)/migrations/pg/% $(SELF)
-	grep -vE -e '$(WITHOUT_LINES)' $< >$@
+$(MIGRATIONS): $(SQL_SOURCES)
+	$(FENCE_ROOT)/scripts/expand-sql migrations/pg/$@ $(FENCE_WITHOUT) >$@
 
 # Beside the rest, for those who copy the extension by hand.
 all: $(CURDIR)/fence.control

@@ -47,7 +47,7 @@ COMMENT ON FUNCTION fence.fence_config(text, bigint) IS
 
 CREATE FUNCTION fence.fence_purge(namespace text, older_than_ms bigint) RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  ns text COLLATE "C" := fence_internal.checked(namespace, 255, @bad_namespace);
+  ns text COLLATE "C" := fence_internal.checked(namespace, @longest_name, @bad_namespace);
   latest timestamptz := clock_timestamp() - least(greatest(older_than_ms, 0), 1e14) * interval '1 ms';
   me fence_internal.claimant;
   highest bigint;
@@ -55,7 +55,7 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require(older_than_ms >= 0, @bad_age, ns), fence_internal.check_home(ns);
   FOR me IN SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r
-    WHERE r.namespace = ns AND r.deleted_at <= latest LIMIT 1000 LOOP
+    WHERE r.namespace = ns AND r.deleted_at <= latest LIMIT @most_purged LOOP
     CONTINUE WHEN NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key));
     DELETE FROM fence_internal.record AS r WHERE (r.namespace, r.key, r.epoch) = (me.ns, me.key, me.epoch);
     CONTINUE WHEN NOT FOUND;
@@ -121,7 +121,7 @@ $$;
 CREATE FUNCTION fence_internal.begin_access(role name, namespace text) RETURNS regrole LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.require(role IS NOT NULL, @no_role), CASE WHEN namespace IS NOT NULL
-    THEN fence_internal.checked(namespace, 255, @bad_namespace) END;
+    THEN fence_internal.checked(namespace, @longest_name, @bad_namespace) END;
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
   RETURN quote_ident(role)::regrole;
 END $$;

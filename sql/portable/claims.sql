@@ -129,13 +129,13 @@ END $$;
 CREATE FUNCTION fence.oplog_metadata_upsert_many(namespace text, claims jsonb, writer text) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, @bad_namespace), NULL, NULL, NULL);
+  me fence_internal.claimant := ROW(fence_internal.checked(namespace, @longest_name, @bad_namespace), NULL, NULL, NULL);
   claimants fence_internal.claimant[];
   repeated bigint;
 BEGIN
-  PERFORM fence_internal.check_list(claims, 'claims', 1000000, ARRAY(SELECT CASE
+  PERFORM fence_internal.check_list(claims, 'claims', @most_claims, ARRAY(SELECT CASE
     WHEN jsonb_typeof(c.element) <> 'object' THEN 'is not an object'
-    WHEN fence_internal.string_fault(c.element->'key', 1024) IS NOT NULL THEN 'has no key that is a string of 1 to 1024 bytes'
+    WHEN fence_internal.string_fault(c.element->'key', @longest_key) IS NOT NULL THEN 'has no key that is a string of 1 to @longest_key bytes'
     WHEN fence_internal.json_epoch(c.element->'epoch') IS NULL THEN 'has no epoch that is an integer from 0 to 9223372036854775807' END
     FROM fence_internal.elements(claims) AS c), @claims, me.ns);
   repeated := (SELECT min(second) FROM (SELECT (array_agg(c.place ORDER BY c.place))[2]

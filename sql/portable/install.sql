@@ -58,8 +58,9 @@ BEGIN
 \ir views.sql
 \ir admin.sql
 \ir lacking.sql
-\ir ../pg/admin/overloads.sql
 \ir ../pg/admin/access.sql
+\from_extension
+\ir ../pg/admin/overloads.sql
 \ir privileges.sql
   END IF;
   PERFORM set_config('search_path', callers_path, true);

@@ -17,6 +17,3 @@ BEGIN
       one.name, one.columns);
   END LOOP;
 END $$;
-
--- The build adds the functions, and copies the extension's comments for those that this edition has.
-\from_extension

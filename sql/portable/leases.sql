@@ -51,7 +51,7 @@ BEGIN
         AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key)));
 END $$;
 
-CREATE FUNCTION fence.fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
+CREATE FUNCTION fence.fence_acquire(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT 0) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   minted text := gen_random_uuid();
@@ -65,8 +65,8 @@ DECLARE
   ticket integer;
   last bigint;
 BEGIN
-  PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, @bad_key_lease_ms, me.ns, me.key),
-    fence_internal.require(wait_ms BETWEEN 0 AND 86400000, @bad_lease_wait_ms, me.ns, me.key),
+  PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms, @bad_key_lease_ms, me.ns, me.key),
+    fence_internal.require(wait_ms BETWEEN 0 AND @most_key_lease_ms, @bad_lease_wait_ms, me.ns, me.key),
     fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns), fence_internal.check_isolation(me);
   LOOP
     r := fence_internal.read_record(me);
@@ -124,7 +124,7 @@ BEGIN
   RETURN jsonb_build_object('epoch', me.epoch::text, 'writer', minted, 'last', last::text, 'remaining_ms', lease_ms);
 END $$;
 
-CREATE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
+CREATE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT 0) RETURNS jsonb
 LANGUAGE plpgsql AS $$
 DECLARE
   detail text;
@@ -136,13 +136,13 @@ EXCEPTION WHEN SQLSTATE 'ZF016' THEN
 END $$;
 
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its successor needs.
-CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000) RETURNS jsonb
+CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT @default_key_lease_ms) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
   PERFORM fence_internal.require(me.writer IS NOT NULL, @bad_writer, me.ns, me.key),
-    fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, @bad_key_lease_ms, me.ns, me.key),
+    fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms, @bad_key_lease_ms, me.ns, me.key),
     fence_internal.admit(me, 'own'), fence_internal.own(me);
   UPDATE fence_internal.assertion AS a SET lease_ms = fence_renew.lease_ms
   WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.lease_ms < fence_renew.lease_ms;

@@ -116,7 +116,7 @@ BEGIN
     nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
   IF slice_ms <= 0 AND most_ms IS NULL THEN
     RAISE lock_not_available USING MESSAGE = format('could not lock key "%s/%s" within %s ms',
-      fence_internal.plain(me.ns, 64), fence_internal.plain(me.key, 64), waited_ms),
+      fence_internal.plain(me.ns, @shown_name_bytes), fence_internal.plain(me.key, @shown_name_bytes), waited_ms),
       HINT = 'retry, and run fence_doctor to see whether Fence can evict paused sessions';
   END IF;
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait

@@ -40,7 +40,7 @@ CREATE FUNCTION fence_internal.append_one(me fence_internal.claimant, idx bigint
 BEGIN
   PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key),
     fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
-    fence_internal.require(octet_length(payload) <= 536000000, @long_payload, me.ns, me.key, 536000000),
+    fence_internal.require(octet_length(payload) <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload),
     fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
 END $$;
 
@@ -57,7 +57,7 @@ BEGIN
   FROM fence_internal.record AS r
   WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, sha256(textsend(writer)),
     fence_internal.site())
-    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND octet_length(payload) <= 536000000
+    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND octet_length(payload) <= @longest_pg_payload
     AND idx > greatest(r.tail, r.trimmed, CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
     AND CASE WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE') OR fence_internal.grantee(namespace, true) IS NOT NULL
       THEN pg_try_advisory_xact_lock_shared(r.holder) END
@@ -84,17 +84,17 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require(idxs IS NOT NULL AND payloads IS NOT NULL
     AND coalesce(greatest(array_ndims(idxs), array_ndims(payloads)), 1) = 1, @bad_array, me.ns, me.key),
-    fence_internal.require(greatest(cardinality(idxs), cardinality(payloads)) <= 10000000, @many_entries, me.ns, me.key, 10000000);
+    fence_internal.require(greatest(cardinality(idxs), cardinality(payloads)) <= @most_batch_entries, @many_entries, me.ns, me.key, @most_batch_entries);
   SELECT min(b.place) FILTER (WHERE coalesce(b.idx, -1) < 0 AND b.place <= cardinality(idxs)) AS bad_idx,
     min(b.place) FILTER (WHERE b.payload IS NULL AND b.place <= cardinality(payloads)) AS bad_payload,
-    coalesce(max(octet_length(b.payload)), 0) AS longest, coalesce(sum(octet_length(b.payload) + 4), 0) AS bytes
+    coalesce(max(octet_length(b.payload)), 0) AS longest, coalesce(sum(octet_length(b.payload) + @payload_header_size), 0) AS bytes
   INTO batch FROM unnest(idxs, payloads) WITH ORDINALITY AS b(idx, payload, place);
   repeated := (SELECT i FROM unnest(idxs) AS i GROUP BY i HAVING count(*) > 1 ORDER BY i LIMIT 1);
   PERFORM fence_internal.require(batch.bad_idx IS NULL, @bad_idxs, me.ns, me.key, batch.bad_idx),
     fence_internal.require(batch.bad_payload IS NULL, @bad_payloads, me.ns, me.key, batch.bad_payload),
     fence_internal.require(cardinality(idxs) = cardinality(payloads), @different_lengths, me.ns, me.key),
-    fence_internal.require(batch.longest <= 536000000, @long_payload, me.ns, me.key, 536000000),
-    fence_internal.require(batch.bytes <= 999000000, @long_batch, me.ns, me.key, 999000000),
+    fence_internal.require(batch.longest <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload),
+    fence_internal.require(batch.bytes <= @longest_batch, @long_batch, me.ns, me.key, @longest_batch),
     fence_internal.require(repeated IS NULL, @repeated_idx, me.ns, me.key, repeated),
     fence_internal.require(coalesce(expected_last, -1) >= -1, @bad_expected_last, me.ns, me.key), fence_internal.admit(me, 'write');
   RETURN CASE cardinality(idxs) WHEN 0 THEN 0 ELSE fence_internal.append(me, idxs, payloads, expected_last) END;
@@ -126,9 +126,9 @@ END $$;
 CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT 1000)
 RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  ns text COLLATE "C" := fence_internal.checked(namespace, 255, @bad_namespace);
-  first text COLLATE "C" := CASE WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, @bad_prefix, ns) ELSE '' END;
-  passed text COLLATE "C" := CASE WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, @bad_after, ns) ELSE '' END;
+  ns text COLLATE "C" := fence_internal.checked(namespace, @longest_name, @bad_namespace);
+  first text COLLATE "C" := CASE WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, @longest_key, @bad_prefix, ns) ELSE '' END;
+  passed text COLLATE "C" := CASE WHEN octet_length(after) > 0 THEN fence_internal.checked(after, @longest_key, @bad_after, ns) ELSE '' END;
 BEGIN
   PERFORM fence_internal.require(least(max, 0) = 0, @bad_range, ns), fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   -- The upper bound is above every key with this prefix, so that the index scan ends there.
@@ -202,9 +202,9 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
-  PERFORM fence_internal.checked(name, 255, @bad_value_name, me.ns, me.key),
+  PERFORM fence_internal.checked(name, @longest_name, @bad_value_name, me.ns, me.key),
     fence_internal.require(value IS NOT NULL, @bad_value, me.ns, me.key),
-    fence_internal.require(octet_length(value) <= 536000000, @long_payload, me.ns, me.key, 536000000);
+    fence_internal.require(octet_length(value) <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload);
   RETURN fence_internal.set_value(me, name, value);
 END $$;
 
@@ -216,5 +216,5 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
-  RETURN fence_internal.set_value(me, fence_internal.checked(name, 255, @bad_value_name, me.ns, me.key), NULL);
+  RETURN fence_internal.set_value(me, fence_internal.checked(name, @longest_name, @bad_value_name, me.ns, me.key), NULL);
 END $$;

@@ -188,10 +188,10 @@ END $$;
 CREATE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint, writer text) RETURNS void
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, @bad_namespace), NULL, NULL, NULL);
+  me fence_internal.claimant := ROW(fence_internal.checked(namespace, @longest_name, @bad_namespace), NULL, NULL, NULL);
 BEGIN
-  PERFORM fence_internal.check_list(keys, 'keys', 10000000,
-    ARRAY(SELECT fence_internal.string_fault(k.element, 1024) FROM fence_internal.elements(keys) AS k), @keys, me.ns);
+  PERFORM fence_internal.check_list(keys, 'keys', @most_asserted_keys,
+    ARRAY(SELECT fence_internal.string_fault(k.element, @longest_key) FROM fence_internal.elements(keys) AS k), @keys, me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
   PERFORM fence_internal.admit(me, 'own');
   PERFORM fence_internal.check_epoch(ROW(me.ns, k.element #>> '{}', me.epoch, me.writer)) FROM fence_internal.elements(keys) AS k;

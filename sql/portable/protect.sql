@@ -11,12 +11,12 @@ CREATE FUNCTION fence.fence_key(VARIADIC columns text[]) RETURNS text IMMUTABLE 
 BEGIN
   PERFORM fence_internal.require(columns IS NOT NULL AND coalesce(array_ndims(columns), 1) = 1, @bad_key_array),
     fence_internal.require(cardinality(columns) > 0, @no_key_column);
-  PERFORM fence_internal.refuse(@bad_key_column, facts => jsonb_build_object('n', c.place, 'f', fence_internal.name_fault(c.part, 1024)))
-  FROM unnest(columns) WITH ORDINALITY AS c(part, place) WHERE c.part IS NULL OR octet_length(c.part) > 1024;
-  RETURN fence_internal.checked(fence_internal.joined(columns), 1024, @bad_composite_key);
+  PERFORM fence_internal.refuse(@bad_key_column, facts => jsonb_build_object('n', c.place, 'f', fence_internal.name_fault(c.part, @longest_key)))
+  FROM unnest(columns) WITH ORDINALITY AS c(part, place) WHERE c.part IS NULL OR octet_length(c.part) > @longest_key;
+  RETURN fence_internal.checked(fence_internal.joined(columns), @longest_key, @bad_composite_key);
 END $$;
 COMMENT ON FUNCTION fence.fence_key(text[]) IS
-'Joins values into one key with /, escaping / and backslash. It takes any number of texts, or up to three values of type text, integer, uuid or boolean. Raises ZF010 for NULL, or a key that is empty or longer than 1024 bytes.';
+'Joins values into one key with /, escaping / and backslash. It takes any number of texts, or up to three values of type text, integer, uuid or boolean. Raises ZF010 for NULL, or a key that is empty or longer than @longest_key bytes.';
 
 -- Only a C function can take arguments of any type.
 DO $$
@@ -51,7 +51,7 @@ BEGIN
   IF NOT (inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
     AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE'))
   THEN
-    PERFORM fence_internal.refuse(@not_asserted, ns, fence_internal.checked(row_key, 1024, @bad_row_key, ns),
+    PERFORM fence_internal.refuse(@not_asserted, ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
       jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
   END IF;
   RETURN false;
@@ -134,16 +134,16 @@ DECLARE
   new_key text;
   one record;
 BEGIN
-  PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation), fence_internal.checked(namespace, 255, @bad_namespace);
+  PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation), fence_internal.checked(namespace, @longest_name, @bad_namespace);
   -- A column with exactly the given name comes before the one that the name spells in SQL.
   names := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
       AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name)
         ORDER BY a.attname <> k.name LIMIT 1), k.name)
     FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(key_columns) AS e) AS k(name));
-  PERFORM fence_internal.check_list(key_columns, 'key_columns', 32, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, 63),
+  PERFORM fence_internal.check_list(key_columns, 'key_columns', @most_key_columns, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, 63),
       CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END)
         FROM fence_internal.elements(key_columns) AS k), @key_columns, namespace),
-    CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, 1024, @bad_constant_key, namespace) END,
+    CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, @longest_key, @bad_constant_key, namespace) END,
     fence_internal.require((key IS NULL) <> (names = '{}'), CASE WHEN key IS NULL THEN @no_key ELSE @two_keys END, namespace),
     fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), @bad_authority, namespace),
     fence_internal.require(subscriber IN ('refuse', 'apply'), @bad_subscriber, namespace);

@@ -1,5 +1,5 @@
--- Errors and arguments. The build replaces an at sign and a name with the Reason of that name in the
--- C++ sources, as {SQLSTATE, message, hint}. Their placeholders become the arguments of format below.
+-- Errors and arguments. The build replaces an at sign and a name with the limit or Reason of that name in the
+-- C++ sources. A Reason becomes {SQLSTATE, message, hint}, and its placeholders the arguments of format below.
 --
 -- What fence_key and fence_fingerprint call is STABLE, because a VOLATILE function can fail in a parallel query.
 
@@ -20,8 +20,8 @@ CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key t
 RETURNS void STABLE LANGUAGE plpgsql AS $$
 DECLARE
   words text[] := ARRAY[
-    coalesce('key "' || fence_internal.plain(ns, 64) || '/' || fence_internal.plain(key, 64) || '"', 'the key'),
-    coalesce('namespace "' || fence_internal.plain(ns, 64) || '"', 'the namespace'),
+    coalesce('key "' || fence_internal.plain(ns, @shown_name_bytes) || '/' || fence_internal.plain(key, @shown_name_bytes) || '"', 'the key'),
+    coalesce('namespace "' || fence_internal.plain(ns, @shown_name_bytes) || '"', 'the namespace'),
     facts->>'asserted_epoch', facts->>'stored_epoch', facts->>'stored_writer', facts->>'n', fence_internal.plain(facts->>'f', 512),
     '; for a migration, run fence_unprotect, the change and fence_protect in one transaction'];
   detail text COLLATE "C" := json_build_object('code', reason[1], 'namespace', ns, 'key', key,
@@ -110,8 +110,8 @@ END $$;
 -- The first arguments of most calls.
 CREATE FUNCTION fence_internal.arguments(ns text, key text, epoch bigint DEFAULT NULL, writer text DEFAULT NULL)
 RETURNS fence_internal.claimant LANGUAGE sql
-RETURN fence_internal.identify(fence_internal.checked(ns, 255, @bad_namespace),
-  fence_internal.checked(key, 1024, @bad_key, ns), epoch, writer);
+RETURN fence_internal.identify(fence_internal.checked(ns, @longest_name, @bad_namespace),
+  fence_internal.checked(key, @longest_key, @bad_key, ns), epoch, writer);
 
 -- Inside Fence's functions current_user is the installer, so privileges are those of the session's role.
 CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
@@ -133,7 +133,7 @@ BEGIN
   IF writes AND current_setting('transaction_read_only')::boolean OR purpose = 'check' AND pg_is_in_recovery() THEN
     RAISE read_only_sql_transaction USING MESSAGE = 'cannot use ownership in a read-only transaction or on a standby';
   ELSIF fence_internal.grantee(me.ns, writes) IS NULL THEN
-    RAISE insufficient_privilege USING MESSAGE = format('permission denied for namespace "%s"', fence_internal.plain(me.ns, 64)),
+    RAISE insufficient_privilege USING MESSAGE = format('permission denied for namespace "%s"', fence_internal.plain(me.ns, @shown_name_bytes)),
       HINT = 'ask the installer to call fence_grant_writer or fence_grant_reader for the role of this session';
   ELSIF me.epoch IS NULL AND purpose <> 'read' THEN
     PERFORM fence_internal.refuse(CASE

@@ -1,0 +1,174 @@
+# Expands a script of the extension or of the SQL edition. The input files are the extension's
+# sources, from which it takes messages, limits, signatures and comments.
+#
+#   \ir FILE            that file; paths are relative to the file that names them
+#   \changes OLD NEW    the CREATE and COMMENT statements of NEW that the released script OLD lacks
+#   \from_extension     a function that raises ZF012 for each one that no earlier line has created,
+#                       and the extension's comments for the others
+#   @name               the integer constant of that name; the Reason or ListRule, as
+#                       ARRAY[SQLSTATE, message, hint]; or the setting, as name, default, least, most
+#   @VERSION            the version
+
+BEGIN {
+  # The placeholders of core/base/refusal.h, in the order of the words in fence_internal.refuse.
+  placeholders = "kNeswnfu"
+  differences = " For how the SQL edition differs, see docs/operations/managed.md."
+}
+
+function fail(message) {
+  print "expand-sql: " message > "/dev/stderr"
+  exit 1
+}
+
+# The word after the first match of a pattern.
+function word_after(text, pattern) {
+  sub("^.*" pattern, "", text)
+  match(text, /^[a-z_]+/)
+  return substr(text, 1, RLENGTH)
+}
+
+# Adds lines to the current one until it matches.
+function read_until(pattern,    text) {
+  text = $0
+  while (text !~ pattern && (getline) > 0) text = text "\n" $0
+  return text
+}
+
+function define(name, text) {
+  repeated[name] = name in definition
+  definition[name] = text
+}
+
+/^ *\{Code::[a-z_]+, "ZF[0-9]+",/ { split($0, part, "\""); sqlstate[part[4]] = part[2] }
+
+/^const (Reason|ListRule) [a-z_]+ = / {
+  name = word_after($0, "const (Reason|ListRule) ")
+  define(name, read_until("[}];"))
+}
+
+/^(inline )?constexpr [a-z0-9_]+ [a-z_]+ = [0-9']+;/ {
+  split($0, part, / = |;/)
+  gsub(/'/, "", part[2])
+  define(word_after(part[1], " "), part[2])
+}
+
+/[{]"[a-z_]+", [0-9]+, [0-9]+, [0-9]+[}]/ {
+  split($0, part, /[{}]/)
+  gsub(/"/, "'", part[2])
+  define(word_after($0, "[{]\""), part[2])
+}
+
+/^CREATE FUNCTION fence\./ {
+  name = word_after($0, "FUNCTION fence[.]")
+  functions[++function_count] = name
+  signature[name] = read_until("RETURNS")
+  sub(/ (STABLE|IMMUTABLE|LANGUAGE).*/, "", signature[name])
+}
+
+/^COMMENT ON (FUNCTION|VIEW) fence\./ { comments[++comment_count] = read_until("';$") }
+
+function expand_name(name,    text, code, i, c, quoted, count, sql) {
+  if (name == "VERSION") return version
+  if (!(name in definition) || repeated[name]) fail("no single definition is named " name)
+  text = definition[name]
+  if (text !~ /Code::/) return text
+  text = substr(text, index(text, "Code::") + 6)
+  code = substr(text, 1, index(text, ",") - 1)
+  sql = "ARRAY['" sqlstate[code] "', '" code ": "
+  for (i = length(code) + 2; count < 2 && i <= length(text); i++) {
+    c = substr(text, i, 1)
+    if (c == "\"") quoted = !quoted
+    else if (!quoted) sql = sql (c ~ /[,}]/ && ++count == 1 ? "', '" : "")
+    else if (c == "\\") sql = sql substr(text, ++i, 1)
+    else if (c == "%") sql = sql "%" index(placeholders, substr(text, ++i, 1)) "$s"
+    else sql = sql (c == "'" ? "''" : c)
+  }
+  if (sql ~ /%0/) fail("Reason " name " has a placeholder that the SQL edition lacks")
+  return sql "']"
+}
+
+function from_extension(earlier,    i, name, refusal, result, query, lacking, text, sql) {
+  for (i = 1; i <= function_count; i++) {
+    name = functions[i]
+    if (index(earlier, "\nCREATE FUNCTION fence." name "(")) continue
+    refusal = "fence_internal.lacks('" name "')::text::"
+    result = substr(signature[name], index(signature[name], "RETURNS") + 8)
+    if (sub(/^TABLE/, "", result)) query = "* FROM jsonb_to_record(" refusal "jsonb) AS nothing" result
+    else query = refusal result
+    sql = sql signature[name] " LANGUAGE sql AS $$SELECT " query "$$;\n"
+    lacking[name] = 1
+  }
+  for (i = 1; i <= comment_count; i++) {
+    text = comments[i]
+    match(text, /fence\.[a-z_]+./)
+    if (index(earlier, substr(text, 1, RSTART + RLENGTH - 1))) continue
+    name = substr(text, RSTART + 6, RLENGTH - 7)
+    if (name in lacking) sub(/ IS[ \n]'.*/, " IS 'Requires the extension. The SQL edition raises ZF012.';", text)
+    else sub(/';$/, differences "';", text)
+    sql = sql text "\n"
+  }
+  return sql
+}
+
+# Finds the CREATE and COMMENT statements, which begin in the first column. Returns their number.
+function split_statements(sql, statements,    lines, total, i, line, open, quotes, atomic, count) {
+  total = split(sql, lines, "\n")
+  for (i = 1; i <= total; i++) {
+    line = lines[i]
+    if (!open && quotes % 2 == 0 && line ~ /^(CREATE|COMMENT) /) open = ++count
+    if (open) statements[open] = statements[open] line "\n"
+    quotes += gsub(/[$][$]/, "", line)
+    if (line ~ /^(BEGIN ATOMIC|END;)$/) atomic = line != "END;"
+    if (quotes % 2 == 0 && !atomic && line ~ /;( +--.*)?$/) open = 0
+  }
+  return count
+}
+
+# The words of a CREATE statement through the object's name.
+function object_of(statement) {
+  return match(statement, /^CREATE [A-Z ]+ [a-z_.0-9]+/) ? substr(statement, 1, RLENGTH) : ""
+}
+
+# A changed function or view is replaced, which keeps its privileges and what depends on it. Any
+# other changed object is left to an ALTER in the step.
+function changes(old_path, new_path,    old, new, count, i, released, object, sql) {
+  count = split_statements(expand(old_path), old)
+  for (i = 1; i <= count; i++) released[old[i]] = released[object_of(old[i])] = 1
+  count = split_statements(expand(new_path), new)
+  for (i = 1; i <= count; i++) {
+    if (new[i] in released) continue
+    object = object_of(new[i])
+    if (object == "" || !(object in released)) sql = sql new[i]
+    else if (object ~ /^CREATE (FUNCTION|VIEW) /) sql = sql "CREATE OR REPLACE" substr(new[i], 7)
+  }
+  return sql
+}
+
+function expand_line(line,    name, sql) {
+  while (match(line, /@(VERSION|[a-z_]+)/)) {
+    name = substr(line, RSTART + 1, RLENGTH - 1)
+    sql = sql substr(line, 1, RSTART - 1)
+    line = substr(line, RSTART + RLENGTH)
+    sql = sql expand_name(name)
+  }
+  return sql line "\n"
+}
+
+function expand(path,    folder, line, status, word, sql) {
+  folder = path
+  sub(/[^\/]*$/, "", folder)
+  while ((status = (getline line < path)) > 0) {
+    split(line, word, " ")
+    if (line ~ /^\\ir /) sql = sql expand(folder word[2])
+    else if (line ~ /^\\changes /) sql = sql changes(folder word[2], folder word[3])
+    else if (line == "\\from_extension") sql = sql from_extension(sql)
+    else if (line !~ /-- layer: [a-z_]+$/ || !index("," without ",", "," word_after(line, "-- layer: ") ",")) sql = sql expand_line(line)
+  }
+  if (status < 0) fail("cannot read " path)
+  close(path)
+  # Only a superuser may set a parameter that the server does not know.
+  if (folder ~ /portable\/$/) gsub(/ SET citus\.[a-z_]+ = off/, "", sql)
+  return sql
+}
+
+END { printf "%s", expand(script) }
