@@ -16,6 +16,9 @@ struct SettingRule {
   int64_t most;
 };
 
+// Only PostgreSQL has it, so it is not among setting_rules().
+inline constexpr SettingRule failover_wait_rule = {"failover_wait", 60000, 0, 86400000};
+
 // All settings, to be gone through with a for loop.
 struct SettingRules {
   const SettingRule* first;

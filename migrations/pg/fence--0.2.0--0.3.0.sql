@@ -1,10 +1,6 @@
 \echo Use "ALTER EXTENSION fence UPDATE TO '0.3.0'" to load this file. \quit
-
--- Each object here is a copy of the one in sql/pg/, where it is explained.
-
-ALTER FUNCTION fence.fence_key("any") PARALLEL SAFE;
-ALTER FUNCTION fence.fence_fingerprint(text) PARALLEL SAFE;
+\ir ../../sql/pg/admin/note-objects.sql
 ALTER FUNCTION fence.fence_fingerprint(uuid) PARALLEL SAFE;
-ALTER FUNCTION fence.fence_version() PARALLEL SAFE;
-
-COMMENT ON COLUMN fence_internal.life.control IS 'Birth time of the server''s control file, which differs in a copy';
+\changes fence--0.2.0.sql ../../sql/pg/install.sql
+\ir ../../sql/pg/finish.sql
+\ir ../../sql/pg/admin/grant-new-objects.sql

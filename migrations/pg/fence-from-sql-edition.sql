@@ -1,4 +1,4 @@
--- Replaces the SQL edition of Fence 0.3.0 with the extension, and keeps its data. A superuser runs
+-- Replaces the SQL edition of Fence, up to version @VERSION, with the extension, and keeps its data. A superuser runs
 --
 --   psql -v ON_ERROR_STOP=1 -f "$(pg_config --sharedir)/extension/fence-from-sql-edition.sql"
 --
@@ -11,7 +11,7 @@ DECLARE
   callers_messages pg_catalog.text := pg_catalog.current_setting('client_min_messages');
   callers_quoting pg_catalog.text := pg_catalog.current_setting('quote_all_identifiers');
   installer pg_catalog.name;
-  edition pg_catalog.text;
+  installed pg_catalog.text;
   here bigint;
   dependents pg_catalog.text;
   deadline pg_catalog.timestamptz;
@@ -45,11 +45,8 @@ BEGIN
   PERFORM set_config('quote_all_identifiers', 'off', true);  -- fence_protect stores the names of tables
   -- As the installer, because the site consists of what the server tells that role.
   PERFORM set_config('role', installer, true);
-  edition := fence.fence_version();
-  IF edition <> '0.3.0' THEN
-    RAISE 'configuration: this script replaces the SQL edition 0.3.0, but the database has version %', edition
-      USING ERRCODE = 'ZF012', HINT = 'run fence.sql of version 0.3.0 to upgrade an earlier one, or install the extension of a later one';
-  END IF;
+  installed := fence.fence_version();
+\ir ../../sql/portable/upgrade.sql
   PERFORM fence_internal.check_home(NULL);
   here := fence_internal.site();
   PERFORM set_config('role', callers_role, true);
@@ -57,7 +54,7 @@ BEGIN
   -- Other sessions see none of this before the commit, and go on writing.
   ALTER SCHEMA fence RENAME TO fence_replaced;
   ALTER SCHEMA fence_internal RENAME TO fence_internal_replaced;
-  CREATE EXTENSION fence VERSION '0.3.0';
+  CREATE EXTENSION fence VERSION '@VERSION';
 
   -- What DROP SCHEMA would take along although it is not Fence's.
   WITH RECURSIVE named(class, id, schema, name, kind) AS (

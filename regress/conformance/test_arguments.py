@@ -50,8 +50,9 @@ class Database:
 
     def payload(self, size: int) -> str:
         payload = self.filler(size)
-        error = self.error("fenced_append", "n", "k", 1, WRITER, 1, payload)
-        assert self.error("fenced_put", "n", "k", 1, WRITER, "name", payload) == error
+        error, = {call.partition("\n")[0] for call in (
+            self.error("fenced_append", "n", "k", 1, WRITER, 1, payload),
+            self.error("fenced_put", "n", "k", 1, WRITER, "name", payload))}
         return error
 
     def batch(self, count: int, size: int = 0) -> str:

@@ -1,12 +1,20 @@
 """A database of the SQL edition with every kind of state, and what must hold wherever it goes."""
+import itertools
 import subprocess
+import threading
+import time
+import uuid
+from collections import Counter
 from contextlib import contextmanager
 
 import release
 from copies import outcome
+from pgserver import TOP
 from release import A, B
-from sql_edition import APP, INSTALLER
+from scene import wait_until
+from sql_edition import APP, GRANTS, INSTALLER
 
+RELEASES = release.VERSIONS[1:]  # 0.1.0 had no SQL edition
 SUPERUSER = "postgres"
 AUDITOR = "DO $$BEGIN CREATE ROLE auditor LOGIN; EXCEPTION WHEN duplicate_object THEN END$$"
 
@@ -72,9 +80,14 @@ class Database:
 
 
 @contextmanager
-def new_database(server, install=True):
-    with server.database(install) as name:
-        yield Database(server, name)
+def new_database(server, install=True, version=None):
+    """version: of a release, instead of the present one."""
+    with server.database(install and not version) as name:
+        database = Database(server, name)
+        if version:
+            assert database.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
+            database.execute(INSTALLER, GRANTS)
+        yield database
 
 
 def claim(key, epoch, writer, namespace="orders"):
@@ -115,3 +128,62 @@ def assert_fenced(database, epoch=7, writer=A):
     assert database.ask("auditor", "SELECT count(*) FROM oplog_read('orders', 'o-1')") == 6
     assert database.ask("auditor", claim("k", 1, A)) == "42501"
     assert database.ask(INSTALLER, claim("old", 20, B, "purged")) == "ZF001"
+
+
+class Writer(threading.Thread):
+    """Takes the key o-1 from the others, and writes until it is refused."""
+    epochs = itertools.count(10)
+
+    def __init__(self, database, first):
+        super().__init__()
+        self.db, self.first, self.stop = database.connect(APP), first, False
+        self.acknowledged, self.errors = [], Counter()
+
+    def run(self):
+        me, epoch = str(uuid.uuid4()), None
+        while not self.stop:
+            try:
+                if epoch is None:
+                    wanted = next(self.epochs)
+                    last, = self.db.execute(claim("o-1", wanted, me)).fetchone()
+                    epoch = wanted
+                self.db.execute(f"{self.first} {append('o-1', epoch, me, last + 1)}")
+                last += 1
+                self.acknowledged.append((last, epoch))
+            except psycopg.Error as error:
+                self.errors[error.sqlstate] += 1
+                epoch = None
+                time.sleep(0.01)  # gives the others a turn
+        self.db.close()
+
+
+@contextmanager
+def writers_at_work(database):
+    """No write of theirs is lost or late. Yields their SQLSTATEs, which are counted in the end.
+
+    They lock Fence's tables and views and a protected table in different orders."""
+    writers = [Writer(database, first) for first in (
+        "", "", "SELECT FROM job;", "SELECT FROM part_1; SELECT FROM oplog_metadata;")]
+    errors = Counter()
+
+    def advance():
+        before = [len(one.acknowledged) for one in writers]
+        wait_until(lambda: all(len(one.acknowledged) > n + 5 for one, n in zip(writers, before)))
+
+    for one in writers:
+        one.start()
+    try:
+        advance()
+        yield errors
+        advance()
+    finally:
+        for one in writers:
+            one.stop = True
+            one.join()
+            errors += one.errors
+    stored = database.rows(
+        APP, "SELECT idx, epoch FROM oplog_read('orders', 'o-1', 13, max => 9999999)")
+    assert stored == sorted(sum((one.acknowledged for one in writers), []))
+    assert [idx for idx, _ in stored] == list(range(13, 13 + len(stored)))
+    assert [epoch for _, epoch in stored] == sorted(epoch for _, epoch in stored)
+    assert errors["ZF001"] > 0

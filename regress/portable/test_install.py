@@ -9,19 +9,27 @@ import release
 from commands import make_variable
 from pgserver import TOP
 from release import A, B
-from sample import AUDITOR, SUPERUSER, Database, append, assert_fenced, claim, new_database
+from sample import (AUDITOR, RELEASES, SUPERUSER, Database, append, assert_fenced, claim,
+                    new_database, writers_at_work)
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
 
 pytestmark = pytest.mark.slow
 
-each_release = pytest.mark.parametrize("version", release.VERSIONS[1:])  # 0.1.0 had no SQL edition
+each_release = pytest.mark.parametrize("version", RELEASES)
 
 
 @pytest.fixture
 def empty(sql_server):
     with new_database(sql_server, install=False) as database:
         yield database
+
+
+@pytest.fixture(params=RELEASES)
+def old(sql_server, request):
+    with new_database(sql_server, version=request.param) as database:
+        database.version = request.param
+        yield database.fill()
 
 
 def install(database, user=INSTALLER, **variables):
@@ -35,8 +43,8 @@ def assert_unchanged(database, words, user=INSTALLER):
     assert database.dump() == before
 
 
-def fence_objects(database):
-    return database.run(SUPERUSER, "pg_dump", "-s", "-n", "fence*")[1].partition("\nSET ")[2] \
+def fence_objects(database, schemas="fence*"):
+    return database.run(SUPERUSER, "pg_dump", "-s", "-n", schemas)[1].partition("\nSET ")[2] \
         .partition("\\unrestrict")[0]
 
 
@@ -55,9 +63,10 @@ def test_a_second_run_changes_nothing(empty):
     empty.fill()
     for user in (INSTALLER, APP, "auditor", SUPERUSER):
         assert_unchanged(empty, ["NOTICE", "is already installed"], user)
-    empty.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
-                             " LANGUAGE sql AS $$SELECT '0.10.0'$$")
-    assert_unchanged(empty, ["ZF012", "over version 0.10.0"])
+    for version, words in (("0.10.0", "NOTICE:  00000"), ("0.1.0", "ERROR:  ZF012")):
+        empty.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
+                                 f" LANGUAGE sql AS $$SELECT '{version}'$$")
+        assert_unchanged(empty, [words, version])
 
 
 @each_release
@@ -75,34 +84,74 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert_fenced(empty, 8, B)
 
 
-@each_release
 @pytest.mark.parametrize("user", [INSTALLER, SUPERUSER])
-def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(empty, version, user):
-    assert empty.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
-    empty.execute(INSTALLER, GRANTS)
-    empty.fill().execute(INSTALLER, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO {APP}")
-    assert_unchanged(empty, ["42501", f"connect as role {INSTALLER}"], APP)
-    with empty.connect(APP) as paused:
-        paused.execute("BEGIN;" + append("leased", 8, A, 1))
-        assert install(empty, user) == ""
-        assert empty.views() == release.recorded(release.PORTABLE, version)
+def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
+    old.execute(INSTALLER, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO {APP}")
+    assert_unchanged(old, ["42501", f"connect as role {INSTALLER}"], APP)
+    with old.connect(APP) as paused:
+        paused.execute("BEGIN; TABLE oplog_status; TABLE job;" + append("leased", 8, A, 1))
+        assert install(old, user, PGOPTIONS="-c lock_timeout=5s") == ""
+        assert old.views() == release.recorded(release.PORTABLE, old.version)
         paused.execute("COMMIT")
-    with new_database(empty.server) as new:
-        assert fence_objects(empty) == fence_objects(new.fill()) != ""
-    assert_unchanged(empty, ["NOTICE", "is already installed"])
-    assert_fenced(empty)
+    with new_database(old.server) as new:
+        assert fence_objects(old) == fence_objects(new.fill()) != ""
+    assert_unchanged(old, ["NOTICE", "is already installed"])
+    assert_fenced(old)
 
 
-def test_of_two_at_once_the_second_waits_and_finds_it_installed(empty):
-    with empty.connect(INSTALLER) as first:
+def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
+    own = f"""
+        CREATE VIEW report AS SELECT *, fence_version(), fence_fingerprint('{A}') FROM oplog_status;
+        CREATE INDEX by_key ON job(fence_key(id, v));
+        CREATE FUNCTION fence.tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+        CREATE TRIGGER tell AFTER INSERT ON fence_internal.entry EXECUTE FUNCTION tell();
+        CREATE TRIGGER tell BEFORE UPDATE ON job FOR EACH ROW
+          WHEN (fence_key(NEW.id) <> '') EXECUTE FUNCTION tell();
+        GRANT EXECUTE ON FUNCTION fence_version TO PUBLIC;
+        REVOKE EXECUTE ON FUNCTION fence_acquire(text, text, bigint, bigint) FROM {APP}"""
+    old.execute(INSTALLER, own)
+    assert install(old) == ""
+    with new_database(old.server) as new:
+        new.fill().execute(INSTALLER, own)
+        assert fence_objects(old, "(fence*|public)") == fence_objects(new, "(fence*|public)")
+    assert old.ask(INSTALLER, "SELECT fence_version FROM report") == make_variable("VERSION")[0]
+
+
+@pytest.mark.parametrize("level", ["read\\ committed", "serializable"])
+@pytest.mark.parametrize("version", [None, *RELEASES])
+def test_of_two_at_once_the_second_waits_and_finds_it_done(sql_server, version, level):
+    with new_database(sql_server, False, version) as database, database.connect(INSTALLER) as first:
         first.execute("BEGIN")
-        first.execute(empty.server.script.read_text())
+        first.execute(sql_server.script.read_text())
         assert first.execute("SHOW search_path").fetchone() == ("public,fence",)
-        second = Background(install, empty)
-        wait_until(lambda: empty.ask(SUPERUSER, "SELECT count(*) FROM pg_locks WHERE NOT granted"))
+        second = Background(
+            lambda: install(database, PGOPTIONS=f"-c default_transaction_isolation={level}"))
+        wait_until(lambda: sql_server.sql("SELECT 1 FROM pg_locks WHERE NOT granted"))
         first.execute("COMMIT")
-    assert "already installed" in second.get()
-    assert empty.ask(INSTALLER, claim("k", 1, A)) is None
+        assert "already installed" in second.get()
+        assert database.ask(INSTALLER, claim("k", 1, A)) is None
+
+
+def test_several_upgrade_at_once_and_writers_notice_nothing(old):
+    with writers_at_work(old) as errors:
+        printed = [one.get() for one in [Background(install, old) for _ in range(4)]]
+    assert printed.count("") == 1 and sum("already installed" in one for one in printed) == 3
+    assert set(errors) == {"ZF001"}
+
+
+@pytest.mark.expects_in_log("fence terminated process")
+def test_a_call_in_progress_ends_with_the_new_functions(old):
+    with old.connect(APP) as paused, old.connect(INSTALLER) as upgrade:
+        upgrade.execute("SELECT fence_config('evict_after', 3000)")
+        upgrade.execute("BEGIN;" + old.server.script.read_text())
+        paused.execute("BEGIN;" + append("o-1", 7, A, 13))
+        old.execute(APP, claim("o-1", 8, B))
+        evicting = Background(old.ask, APP, f"SELECT fence_evict('orders', 'o-1', 8, '{B}')")
+        wait_until(lambda: old.server.sql("SELECT 1 FROM pg_stat_activity"
+                                          " WHERE wait_event = 'PgSleep'"))
+        upgrade.execute("COMMIT")
+        assert evicting.get() == 1
+        paused.close()
 
 
 def test_refusals_change_nothing(empty, sql_server):

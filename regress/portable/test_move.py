@@ -1,16 +1,12 @@
 """From the SQL edition to the extension, by migrations/pg/fence-from-sql-edition.sql."""
-import itertools
-import threading
 import time
-import uuid
-from collections import Counter
 
-import psycopg
 import pytest
 from copies import outcome
 from release import A, B
 from replica import Replica
-from sample import AUDITOR, SUPERUSER, Database, acquire, append, assert_fenced, claim, new_database
+from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
+                    new_database, writers_at_work)
 from scene import Background, wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
@@ -18,6 +14,7 @@ pytestmark = pytest.mark.slow
 
 EDITION = "SELECT fence_capabilities()->>'edition'"
 WAITING = "SELECT pid FROM pg_stat_activity WHERE query ~ '^DO .fence' AND wait_event = '{}'"
+each_version = pytest.mark.parametrize("old", [None, *RELEASES], indirect=True)
 
 
 @pytest.fixture(scope="module")
@@ -29,8 +26,8 @@ def server():
 
 
 @pytest.fixture
-def old(server):
-    with new_database(server) as database:
+def old(server, request):
+    with new_database(server, version=getattr(request, "param", None)) as database:
         yield database.fill()
 
 
@@ -72,6 +69,7 @@ def assert_refused(database, words, **how):
     return printed
 
 
+@each_version
 def test_everything_is_kept_and_the_owners_go_on(old):
     with old.connect(APP) as db:
         check = "SELECT fence_check('orders', 'o-1', %s, %s)"
@@ -175,6 +173,7 @@ def test_objects_of_users_are_named_and_not_dropped(old):
     assert old.ask(SUPERUSER, "SELECT count(*) FROM public.report") == 8
 
 
+@each_version
 def test_a_refusal_changes_nothing(old, server):
     assert_refused(old, ["42501", "superuser"], user=INSTALLER)
     assert_refused(old, ["ZF012", "SERIALIZABLE"],
@@ -182,8 +181,8 @@ def test_a_refusal_changes_nothing(old, server):
     old.execute(INSTALLER, "ALTER TABLE part ALTER b DROP NOT NULL")
     assert_refused(old, ["ZF012", "cannot protect table public.part: key column b"])
     old.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
-                           " RETURN '0.2.0'")
-    assert_refused(old, ["ZF012", "version 0.2.0", "run fence.sql"])
+                           " RETURN '0.10.0'")
+    assert_refused(old, ["ZF012", "does not know version 0.10.0"])
     with new_database(server, install=False) as empty:
         assert_refused(empty, ["ZF012", "does not have the SQL edition"])
 
@@ -208,6 +207,7 @@ def test_a_killed_move_changes_nothing(old, server):
     assert_fenced(old)
 
 
+@each_version
 def test_open_transactions_end_before_the_move(old, server):
     with old.connect(APP) as owner, old.connect(APP) as superseded, old.connect(APP) as waiter:
         owner.execute("BEGIN;" + append("trimmed", 2, A, 4, "in time"))
@@ -242,59 +242,12 @@ def test_an_old_snapshot_gives_no_superseded_write(old):
         assert outcome(db, append("o-1", 7, A, 13)) == "ZF001"
 
 
-class Writer(threading.Thread):
-    """Takes the key o-1 from the others, and writes until it is refused."""
-    epochs = itertools.count(10)
-
-    def __init__(self, database, first):
-        super().__init__()
-        self.db, self.first, self.stop = database.connect(APP), first, False
-        self.acknowledged, self.errors = [], Counter()
-
-    def run(self):
-        me, epoch = str(uuid.uuid4()), None
-        while not self.stop:
-            try:
-                if epoch is None:
-                    wanted = next(self.epochs)
-                    last, = self.db.execute(claim("o-1", wanted, me)).fetchone()
-                    epoch = wanted
-                self.db.execute(f"{self.first} {append('o-1', epoch, me, last + 1)}")
-                last += 1
-                self.acknowledged.append((last, epoch))
-            except psycopg.Error as error:
-                self.errors[error.sqlstate] += 1
-                epoch = None
-                time.sleep(0.01)  # gives the others a turn
-        self.db.close()
-
-
+@each_version
 def test_under_traffic_no_write_is_lost_or_late(old):
-    """The writers lock Fence's tables and views and a protected table in different orders."""
-    writers = [Writer(old, first) for first in (
-        "", "", "SELECT FROM job;", "SELECT FROM part_1; SELECT FROM oplog_metadata;")]
-
-    def advance():
-        before = [len(one.acknowledged) for one in writers]
-        wait_until(lambda: all(len(one.acknowledged) > n + 5 for one, n in zip(writers, before)))
-
-    for one in writers:
-        one.start()
-    try:
-        advance()
+    with writers_at_work(old) as errors:
         assert "ERROR" not in attempt(old)
-        advance()
-    finally:
-        for one in writers:
-            one.stop = True
-            one.join()
     assert_moved(old)
-    stored = old.rows(APP, "SELECT idx, epoch FROM oplog_read('orders', 'o-1', 13, max => 9999999)")
-    assert stored == sorted(sum((one.acknowledged for one in writers), []))
-    assert [idx for idx, _ in stored] == list(range(13, 13 + len(stored)))
-    assert [epoch for _, epoch in stored] == sorted(epoch for _, epoch in stored)
-    errors = sum((one.errors for one in writers), Counter())
-    assert errors["ZF001"] > 0 and not {"ZF002", "ZF003", "ZF004", "ZF007", "ZF013"} & set(errors)
+    assert not {"ZF002", "ZF003", "ZF004", "ZF007", "ZF013"} & set(errors)
 
 
 @pytest.mark.parametrize("options", [[], ["--no-owner", "--no-acl"]], ids=["same_roles", "bare"])

@@ -33,9 +33,10 @@
 \ir diagnose/doctor-policy.sql
 \ir diagnose/doctor-roles.sql
 \ir diagnose/evidence.sql
+\ir admin/traits.sql
 \ir admin/distribution.sql
 \ir admin/install.sql
-\ir admin/overloads.sql
 \ir admin/begin-access.sql
 \ir admin/access.sql
+\ir finish.sql
 \ir admin/public.sql

@@ -1,11 +1,13 @@
 -- Fence @VERSION, SQL edition. Run this as a role that may create schemas in the database, and that
 -- the application does not use. See docs/operations/managed.md.
 --
+-- It installs, upgrades an earlier version, or leaves the same or a later one as it is.
 -- It is one statement, so it is atomic in psql, in a driver and in a migration tool's transaction.
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');
   callers_role pg_catalog.text := pg_catalog.current_setting('role');
+  version_function pg_catalog.oid;
   installed pg_catalog.text;
   installer pg_catalog.name;
 BEGIN
@@ -13,25 +15,26 @@ BEGIN
   -- Several instances of an application may migrate at once.
   PERFORM pg_advisory_xact_lock(hashtextextended('fence install', 0));
 
-  SELECT substring(p.prosrc FROM '[0-9][0-9.]+'), pg_get_userbyid(p.proowner) INTO installed, installer
-  FROM pg_namespace AS n JOIN pg_proc AS p ON p.pronamespace = n.oid
-  WHERE n.nspname = 'fence' AND p.proname = 'fence_version';
+  -- Above READ COMMITTED the snapshot is older than the lock, so the version is read from the catalog cache.
+  SELECT p.oid, pg_get_userbyid(p.proowner) INTO version_function, installer FROM pg_proc AS p
+  WHERE p.pronamespace = to_regnamespace('fence') AND p.proname = 'fence_version';
+  IF NOT FOUND AND has_schema_privilege(to_regnamespace('fence'), 'USAGE') THEN
+    version_function := to_regprocedure('fence.fence_version()');
+  END IF;
+  installed := substring(pg_get_functiondef(version_function) FROM 'SELECT ''([0-9]+[.][0-9]+[.][0-9]+)''');
   IF EXISTS (SELECT FROM pg_extension WHERE extname = 'fence') THEN
     RAISE 'configuration: cannot install the SQL edition because this database has the extension fence'
       USING ERRCODE = 'ZF012', HINT = 'keep using the extension, which has everything that the SQL edition has';
-  ELSIF installed = '@VERSION' THEN
+  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('@VERSION', '.')::integer[] THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
-  ELSIF installed = '0.2.0' THEN
+  ELSIF installed IS NOT NULL THEN
     IF NOT pg_has_role(installer, 'MEMBER') THEN
       RAISE 'permission denied to upgrade the SQL edition of Fence'
         USING ERRCODE = '42501', HINT = format('connect as role %I, which installed it', installer);
     END IF;
-    PERFORM set_config('role', installer, true);  -- so that it owns the new objects too
-\ir ../../migrations/portable/0.2.0--0.3.0.sql
+    PERFORM set_config('role', installer, true);
+\ir upgrade.sql
     PERFORM set_config('role', callers_role, true);
-  ELSIF installed IS NOT NULL THEN
-    RAISE 'configuration: cannot install the SQL edition of Fence @VERSION over version %', installed
-      USING ERRCODE = 'ZF012', HINT = 'run the script of that version or of a later one';
   ELSIF EXISTS (SELECT FROM pg_namespace WHERE nspname IN ('fence', 'fence_internal')) THEN
     RAISE 'configuration: cannot install Fence because schema fence or fence_internal already exists'
       USING ERRCODE = 'ZF012', HINT = 'rename or drop that schema, because its owner could replace Fence''s functions';
@@ -45,23 +48,10 @@ BEGIN
     RAISE 'permission denied to install Fence in this database'
       USING ERRCODE = '42501', HINT = 'connect as the owner of the database, or as a role with CREATE on it';
   ELSE
-\ir tables.sql
-\ir ../pg/state/messages.sql
-\ir refusals.sql
-\ir lineage.sql
-\ir locks.sql
-\ir ownership.sql
-\ir claims.sql
-\ir leases.sql
-\ir logs.sql
-\ir protect.sql
-\ir views.sql
-\ir admin.sql
-\ir lacking.sql
-\ir ../pg/admin/access.sql
-\from_extension
-\ir ../pg/admin/overloads.sql
-\ir privileges.sql
+\ir ../pg/admin/note-objects.sql
+\ir definitions.sql
+\ir finish.sql
+    PERFORM fence_internal.set_privileges(), fence.fence_install();
   END IF;
   PERFORM set_config('search_path', callers_path, true);
 END

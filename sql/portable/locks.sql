@@ -67,7 +67,7 @@ END $$;
 --
 -- For busy_ms it also waits for busy holders that may have locked the application's rows. They can still
 -- pause, and no function runs while the successor's UPDATE waits for such a row.
-CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint DEFAULT 0) RETURNS bigint LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   began timestamptz := clock_timestamp();
   last_busy timestamptz := began;

@@ -35,12 +35,19 @@ BEGIN
   RETURN stored;
 END $$;
 
+-- It takes the payload's size, because the planner copies each variable that a statement names, and
+-- could run out of memory before an oversized payload is refused.
+CREATE FUNCTION fence_internal.check_append(me fence_internal.claimant, idx bigint, size integer) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key),
+    fence_internal.require(size IS NOT NULL, @bad_payload, me.ns, me.key),
+    fence_internal.require(size <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload);
+END $$;
+
 CREATE FUNCTION fence_internal.append_one(me fence_internal.claimant, idx bigint,
   payload bytea) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require(idx >= 0, @bad_idx, me.ns, me.key),
-    fence_internal.require(payload IS NOT NULL, @bad_payload, me.ns, me.key),
-    fence_internal.require(octet_length(payload) <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload),
+  PERFORM fence_internal.check_append(me, idx, octet_length(payload)),
     fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
 END $$;
 
@@ -52,12 +59,15 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
 BEGIN
+  IF octet_length(payload) > @longest_pg_payload THEN
+    PERFORM fence_internal.check_append(fence_internal.arguments(namespace, key, epoch, writer), idx, @longest_pg_payload + 1);
+  END IF;
   INSERT INTO fence_internal.entry
   SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN now() END, CASE WHEN first_write THEN r.writer END
   FROM fence_internal.record AS r
   WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C", epoch, sha256(textsend(writer)),
     fence_internal.site())
-    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND octet_length(payload) <= @longest_pg_payload
+    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND payload IS NOT NULL
     AND idx > greatest(r.tail, r.trimmed, CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
     AND CASE WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE') OR fence_internal.grantee(namespace, true) IS NOT NULL
       THEN pg_try_advisory_xact_lock_shared(r.holder) END
@@ -201,10 +211,11 @@ CREATE FUNCTION fence.fenced_put(namespace text, key text, epoch bigint, writer 
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  size integer := octet_length(value);  -- see check_append
 BEGIN
   PERFORM fence_internal.checked(name, @longest_name, @bad_value_name, me.ns, me.key),
-    fence_internal.require(value IS NOT NULL, @bad_value, me.ns, me.key),
-    fence_internal.require(octet_length(value) <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload);
+    fence_internal.require(size IS NOT NULL, @bad_value, me.ns, me.key),
+    fence_internal.require(size <= @longest_pg_payload, @long_payload, me.ns, me.key, @longest_pg_payload);
   RETURN fence_internal.set_value(me, name, value);
 END $$;
 

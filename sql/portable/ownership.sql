@@ -217,7 +217,7 @@ DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
 BEGIN
   PERFORM fence_internal.admit(me, 'own'), fence_internal.check_owner(me), fence_internal.check_snapshot(me);
-  RETURN fence_internal.evict_holders(me);
+  RETURN fence_internal.evict_holders(me, 0);
 END $$;
 
 CREATE FUNCTION fence.fence_drain(namespace text, key text, epoch bigint, writer text, timeout_ms bigint) RETURNS boolean

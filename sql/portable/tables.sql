@@ -96,7 +96,7 @@ JOIN fence_internal.entry AS e ON (e.namespace, e.key) = (l.namespace, l.key) AN
 -- Only a superuser can give a custom parameter a lasting value, so the settings are in a table.
 CREATE VIEW fence_internal.config AS
 SELECT d.name, coalesce((SELECT s.value FROM fence_internal.setting AS s WHERE s.name = d.name), d.fallback) AS value, d.lowest, d.highest
-FROM (VALUES (@evict_after), (@commit_wait), ('failover_wait', 60000, 0, 86400000))
+FROM (VALUES (@evict_after), (@commit_wait), (@failover_wait))
   AS d(name, fallback, lowest, highest);
 CREATE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,24 +1,25 @@
 -- Who may use it. Nothing is PUBLIC's. Under Citus the rights are those of each node, and so are the
 -- GRANTs that go with them. The SQL edition includes this file.
 
+CREATE FUNCTION fence_internal.privileges(may_write boolean) RETURNS TABLE(privilege text, object text, acl aclitem[], owner oid)
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  WITH granted AS (SELECT * FROM fence_internal.traits() AS t WHERE t.access = 'read' OR t.access = 'write' AND may_write)
+  SELECT 'USAGE', 'SCHEMA fence', n.nspacl, n.nspowner FROM pg_namespace AS n WHERE n.nspname = 'fence'
+  UNION ALL
+  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure), p.proacl, p.proowner FROM granted AS g JOIN pg_proc AS p ON p.proname = g.name
+  WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
+  UNION ALL
+  -- SELECT on fenced_append is for RETURNING; it shows nothing.
+  SELECT w.privilege, format('TABLE %s', c.oid::regclass), c.relacl, c.relowner
+  FROM granted AS g JOIN pg_class AS c ON c.relname = g.name, unnest('{SELECT, INSERT}'::text[]) AS w(privilege)
+  WHERE c.relnamespace = 'fence'::regnamespace AND (w.privilege = 'SELECT' OR g.access = 'write')
+$$;
+COMMENT ON FUNCTION fence_internal.privileges(boolean) IS 'Returns the privileges that a reader or a writer is granted';
+
 CREATE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET citus.enable_ddl_propagation = off AS $$
 DECLARE
   grantee regrole := fence_internal.begin_access(role, namespace);
-  -- By name, with every overload.
-  reads name[] := '{oplog_read, fence_check, fence_fingerprint, fence_key, fence_version, fence_capabilities, oplog_keys,
-    may_read, shard_of, assignments, executors, entries, extent, values, refusals, stat, home_of, membership_current,
-    delegations}';
-  writes name[] := '{fence_acquire, try_fence_acquire, fence_renew, fence_release,
-    oplog_metadata_upsert, try_oplog_metadata_upsert, oplog_metadata_upsert_many,
-    fenced_append, fenced_append_text, fenced_append_many, fenced_drop_prefix, fenced_delete,
-    fenced_put, fenced_put_text, fenced_remove, fenced_publish, fence_drain, fence_evict,
-    fence_assert, fence_assert_many, fence_assert_keys, fence_assert_shard,
-    executor_register, executor_renew, executor_deregister, shard_release, shard_rebalance,
-    delegation_grant, delegation_renew, delegation_renew_all, delegation_release, delegation_release_all,
-    delegation_recall, delegation_assert, delegation_accept, delegation_pending}';
-  views name[] := '{oplog_metadata, oplog_entries, oplog_status, fenced_values, fence_namespaces, fence_protected,
-    fence_holders, fence_refusals, fence_stat, shard_assignments, executors, delegations, delegation_waiters, fence_leases}';
 BEGIN
   INSERT INTO fence_internal.access(role, namespace, may_write)
   SELECT grantee, grant_access.namespace, grant_access.may_write
@@ -27,18 +28,9 @@ BEGIN
     WHERE a.role = grantee AND a.may_write = grant_access.may_write
       AND (a.namespace = grant_access.namespace OR a.namespace IS NULL AND grant_access.namespace IS NULL));
   -- Only what is missing: each GRANT leaves a dead catalog row, which the next one has to pass.
-  EXECUTE coalesce((SELECT string_agg(format('GRANT %s ON %s TO %I', o.privilege, o.object, role), ';') FROM (
-    SELECT 'USAGE', 'SCHEMA fence', n.nspacl, n.nspowner FROM pg_namespace AS n WHERE n.nspname = 'fence'
-    UNION ALL
-    SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure), p.proacl, p.proowner FROM pg_proc AS p
-    WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
-      AND p.proname = ANY (CASE WHEN may_write THEN reads || writes ELSE reads END)
-    UNION ALL
-    -- SELECT on fenced_append is for RETURNING; it shows nothing.
-    SELECT w.privilege, c.oid::regclass::text, c.relacl, c.relowner FROM pg_class AS c, unnest('{SELECT, INSERT}'::text[]) AS w(privilege)
-    WHERE c.relnamespace = 'fence'::regnamespace
-      AND (c.relname = ANY (views) AND w.privilege = 'SELECT' OR c.relname = 'fenced_append' AND may_write)
-  ) AS o(privilege, object, acl, owner) WHERE (o.acl @> makeaclitem(grantee, o.owner, o.privilege, false)) IS NOT TRUE), '');
+  EXECUTE coalesce((SELECT string_agg(format('GRANT %s ON %s TO %I', o.privilege, o.object, role), ';')
+    FROM fence_internal.privileges(may_write) AS o
+    WHERE (o.acl @> makeaclitem(grantee, o.owner, o.privilege, false)) IS NOT TRUE), '');
 END
 $$;
 COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS 'Implements fence_grant_writer and fence_grant_reader';
@@ -96,8 +88,3 @@ CREATE VIEW fence.fence_grants AS
 SELECT pg_catalog.pg_get_userbyid(a.role) AS role, a.namespace, a.may_write FROM fence_internal.access AS a;
 COMMENT ON VIEW fence.fence_grants IS
 'Roles that may read or write each namespace (NULL means all). Superusers and the extension''s owner always may, and only they can read this view.';
-
--- Functions by default, the rest where ALTER DEFAULT PRIVILEGES gave it.
-REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
-REVOKE ALL ON ALL TABLES IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
-REVOKE ALL ON SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public

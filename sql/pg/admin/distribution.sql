@@ -51,24 +51,17 @@ $$;
 COMMENT ON FUNCTION fence_internal.check_unused() IS
 'Raises ZF012 if any node has committed data that prevents distributing the keys';
 
--- An assertion counts where it is made, and fence_verify reads all nodes.
+-- Not the overloads, which are inlined.
 CREATE FUNCTION fence_internal.key_functions() RETURNS SETOF regprocedure STABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT p.oid::regprocedure FROM pg_catalog.pg_proc AS p
-  WHERE p.pronamespace = 'fence'::regnamespace AND p.proargnames[1:2] = '{namespace,key}' AND p.probin IS NOT NULL
-    AND p.proname NOT IN ('fence_assert', 'fence_verify');
+  SELECT p.oid::regprocedure FROM fence_internal.traits() AS t JOIN pg_catalog.pg_proc AS p ON p.proname = t.name
+  WHERE t.routed AND p.pronamespace = 'fence'::regnamespace AND p.probin IS NOT NULL;
 END;
 COMMENT ON FUNCTION fence_internal.key_functions() IS 'Returns the functions that Citus routes to the node of their key';
 
 CREATE FUNCTION fence_internal.plan_key_call(internal)
 RETURNS internal STRICT LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_plan_key_call';
 COMMENT ON FUNCTION fence_internal.plan_key_call(internal) IS 'Planner support function that keeps Citus from routing a NULL key';
-DO $$
-BEGIN
-  EXECUTE (SELECT pg_catalog.string_agg(pg_catalog.format('ALTER FUNCTION %s SUPPORT fence_internal.plan_key_call', one), ';')
-    FROM fence_internal.key_functions() AS one);
-END
-$$;
 
 CREATE FUNCTION fence.fence_distribute() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

@@ -1,3 +1,8 @@
+-- Functions by default, the rest where ALTER DEFAULT PRIVILEGES gave it.
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+REVOKE ALL ON ALL TABLES IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+REVOKE ALL ON SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+
 -- The server clones this trigger onto a new partition with the rights of whoever makes it. Nobody
 -- can name the function without USAGE on its schema, and on a table that is not protected it
 -- refuses to work.

@@ -1,0 +1,15 @@
+-- What follows from the definitions. An upgrade runs it again.
+
+\ir ../pg/admin/overloads.sql
+
+-- A function whose body is parsed at run time must not resolve names by its caller's search_path.
+-- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
+-- Penalizing that scan would turn on JIT compilation where there is no other plan. An append has
+-- no such query, and would notice the cost of each setting.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s', p.oid::regprocedure,
+    CASE WHEN p.proname IN ('fenced_append', 'check_entry') THEN 'SET enable_seqscan = off'
+      WHEN p.prosecdef THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END), ';')
+  FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
+    AND p.xmin::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb->>format('%s/%s', p.tableoid, p.oid));
+
+\ir ../pg/admin/grant-new-objects.sql
