@@ -58,8 +58,8 @@ void define_settings() {
   DefineCustomIntVariable(
       "fence.failover_wait",
       "Sets how long leases that a failover or restore may have lost are waited out.", nullptr,
-      &settings.failover_wait, failover_wait_rule.fallback, failover_wait_rule.least, failover_wait_rule.most, PGC_SUSET, GUC_UNIT_MS, nullptr, nullptr,
-      nullptr);
+      &settings.failover_wait, failover_wait_rule.fallback, failover_wait_rule.least,
+      failover_wait_rule.most, PGC_SUSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
   DefineCustomBoolVariable("fence.log_refusals", "Logs each ownership refusal.", nullptr,
                            &settings.log_refusals, true, PGC_SUSET, 0, nullptr, nullptr, nullptr);
   static int entry_partitions = 1;  // read by sql/pg/state/entry-partitions.sql alone

@@ -60,6 +60,10 @@ def names_after(page: str, start: str) -> set[str]:
     return set(re.findall(r"`([\w*]+)`", found[1]))
 
 
+def marked(words: str) -> set[str]:
+    return set(re.findall(rf"^`(\w+)\(.* \({words}\)$", "\n".join(PAGES.values()), re.M))
+
+
 @pytest.fixture
 def pg(server: Server) -> Iterator[psycopg.Connection]:
     with server.connect() as db:
@@ -188,10 +192,10 @@ def test_readers_and_writers_have_these_privileges(page_server):
             (role, role))} for role in ("reader", "writer")}
     everything = {one.name for one in SIGNATURES if "PostgreSQL" in one.engines}
     on_the_page = {name for name, _, result, _ in SIGNATURE.findall(PAGES["admin"]) if result}
-    reserved = names_after("admin", "- Only administrators")
+    reserved = names_after("admin", "- Only administrators") | marked("administrators")
     assert usable["writer"] == everything - on_the_page - reserved
-    # The item names the views that readers may not use, and the functions that they may.
-    assert usable["reader"] == set(views("PostgreSQL")) ^ names_after("admin", "- Readers")
+    assert usable["reader"] == (set(views("PostgreSQL")) - names_after("admin", "- Readers")
+                                | marked("readers too"))
 
 
 # ---- settings, errors and commands -------------------------------------------------------

@@ -7,6 +7,7 @@ import uuid
 from collections import Counter
 from contextlib import contextmanager
 
+import psycopg
 import release
 from copies import outcome
 from pgserver import TOP

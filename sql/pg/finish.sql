@@ -19,7 +19,7 @@ BEGIN
 END
 $$;
 
--- CREATE OR REPLACE removes a function's SUPPORT.
+-- A function that an upgrade replaces loses its SUPPORT.
 DO $$
 BEGIN
   EXECUTE (SELECT pg_catalog.string_agg(pg_catalog.format('ALTER FUNCTION %s SUPPORT fence_internal.plan_key_call', one), ';')

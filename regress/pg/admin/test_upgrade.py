@@ -6,7 +6,6 @@ import shutil
 import subprocess
 import tarfile
 
-import psycopg
 import pytest
 import release
 import variant
@@ -66,8 +65,7 @@ def shared(version):
 
 
 def connect(server, database="fence"):
-    return psycopg.connect(server.dsn(dbname=database), autocommit=True,
-                           options="-c search_path=public,fence")
+    return server.connect(dbname=database, options="-c search_path=public,fence")
 
 
 def create(server, database, version="", partitions=1):

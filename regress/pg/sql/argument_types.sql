@@ -5,11 +5,12 @@
 \set VERBOSITY terse
 SET search_path = fence, public;
 
--- The types of key and writer that each function takes.
-SELECT proname, string_agg(array_to_string(ARRAY(
+-- The types of key and writer that the overloaded functions take.
+SELECT DISTINCT string_agg(array_to_string(ARRAY(
     SELECT t[1] FROM regexp_matches(pg_get_function_arguments(oid), '\m(?:keys?|writer|holder) ([^,]+)', 'g') AS t), '/') COLLATE "C", ' '
   ORDER BY pg_get_function_arguments(oid) COLLATE "C") AS types
-FROM pg_proc WHERE pronamespace = 'fence'::regnamespace GROUP BY proname HAVING count(*) > 1 ORDER BY proname COLLATE "C";
+FROM pg_proc JOIN fence_internal.traits() ON name = proname AND overloaded
+WHERE pronamespace = 'fence'::regnamespace GROUP BY proname ORDER BY 1;
 
 -- The key's text is that of a protected table's column, for a role with a writer's privileges.
 CREATE TABLE by_number(id smallint NOT NULL);

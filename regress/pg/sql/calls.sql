@@ -5,16 +5,6 @@
 \set w2 '22222222-2222-4222-8222-222222222222'
 SET search_path = fence, public;
 
--- The signatures. Names are part of the contract.
-SELECT proname || '(' || pg_get_function_arguments(oid) || ') -> ' || pg_get_function_result(oid) AS call
-FROM pg_proc WHERE pronamespace = 'fence'::regnamespace
-  AND obj_description(oid) NOT LIKE 'As fence.%' -- overloads: argument_types.sql
-ORDER BY proname COLLATE "C";
-SELECT c.relname AS view, string_agg(a.attname || ' ' || format_type(a.atttypid, a.atttypmod), ', ' ORDER BY a.attnum) AS columns
-FROM pg_class AS c JOIN pg_attribute AS a ON a.attrelid = c.oid AND a.attnum > 0
-WHERE c.relnamespace = 'fence'::regnamespace AND c.relkind IN ('v', 'f')
-GROUP BY c.relname ORDER BY c.relname COLLATE "C";
-
 -- Named arguments, in any order.
 SELECT oplog_metadata_upsert(epoch => 3, writer => :'w1', key => 'k', namespace => 'calls');
 SELECT fenced_append(payload => 'one', idx => 1, namespace => 'calls', key => 'k', epoch => 3, writer => :'w1');

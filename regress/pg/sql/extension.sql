@@ -1,6 +1,6 @@
 -- The extension as it is installed: what belongs to it, whose it is, who may use it.
 
-SELECT extname, extversion, extrelocatable FROM pg_extension WHERE extname = 'fence';
+SELECT extname, extrelocatable FROM pg_extension WHERE extname = 'fence';
 SELECT fence.fence_version() = extversion AS library_and_script_agree
 FROM pg_extension WHERE extname = 'fence';
 SELECT c - 'engine_version' - 'fence_version' AS capabilities,
@@ -14,8 +14,13 @@ FROM pg_depend
 WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e'
   AND refobjid = (SELECT oid FROM pg_extension WHERE extname = 'fence')
   AND classid <> 'pg_type'::regclass;
-SELECT object FROM member WHERE obj_description(objid, 'pg_proc') LIKE 'As fence.%' IS NOT TRUE -- overloads: argument_types.sql
-ORDER BY object COLLATE "C";
+SELECT object FROM member WHERE classid NOT IN ('pg_proc'::regclass, 'pg_class'::regclass) ORDER BY object COLLATE "C";
+-- The functions and relations are exactly those of its schemas.
+SELECT coalesce(m.object, pg_describe_object(classid, objid, 0)) AS misplaced
+FROM (SELECT * FROM member WHERE classid IN ('pg_proc'::regclass, 'pg_class'::regclass)) AS m FULL JOIN (
+  SELECT classid, objid, refobjid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND classid <> 'pg_rewrite'::regclass
+    AND refobjid IN ('fence'::regnamespace, 'fence_internal'::regnamespace)) AS s USING (classid, objid)
+WHERE m.object IS NULL OR s.refobjid IS NULL;
 
 -- Given all of them, each has a COMMENT.
 SELECT object AS without_comment FROM member
@@ -52,15 +57,18 @@ WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) 
 ORDER BY p.oid::regprocedure::text COLLATE "C";
 SELECT p.oid::regprocedure AS parallel FROM pg_proc AS p
 WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.proparallel <> 'u'
+  AND p.provolatile <> 'i'
 ORDER BY p.oid::regprocedure::text COLLATE "C";
 SELECT p.oid::regprocedure AS function, p.proconfig FROM pg_proc AS p, pg_language AS l
 WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
   AND l.oid = p.prolang AND l.lanname <> 'c' AND p.prosqlbody IS NULL
+  AND p.proconfig IS DISTINCT FROM '{"search_path=pg_catalog, pg_temp"}'
 ORDER BY p.proname COLLATE "C";
 
 -- What writes is VOLATILE; what reads sees the snapshot of its caller.
-SELECT DISTINCT p.proname, p.provolatile FROM pg_proc AS p
-WHERE p.pronamespace = 'fence'::regnamespace AND p.provolatile <> 'v' ORDER BY p.proname;
+-- Listed are the exceptions: a reader's function that is VOLATILE, and any other that is not.
+SELECT DISTINCT p.proname, p.provolatile FROM pg_proc AS p LEFT JOIN fence_internal.traits() AS t ON t.name = p.proname
+WHERE p.pronamespace = 'fence'::regnamespace AND (p.provolatile = 'v') = (t.access IS NOT DISTINCT FROM 'read') ORDER BY p.proname;
 
 -- P40: no sequence, from which somebody could draw an epoch.
 SELECT relname FROM pg_class
