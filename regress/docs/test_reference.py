@@ -61,7 +61,7 @@ def names_after(page: str, start: str) -> set[str]:
 
 
 def marked(words: str) -> set[str]:
-    return set(re.findall(rf"^`(\w+)\(.* \({words}\)$", "\n".join(PAGES.values()), re.M))
+    return set(re.findall(rf"^`(\w+)\(.*` \(.*\b{words}\b", "\n".join(PAGES.values()), re.M))
 
 
 @pytest.fixture
@@ -159,8 +159,7 @@ def test_sqlite_takes_no_other_names(lite):
 def test_sqlite_allows_these_functions_in_the_schema(lite):
     direct_only = 0x80000
     offered = added(lite, f"SELECT name FROM pragma_function_list WHERE flags & {direct_only} = 0")
-    assert (names_after("README", "database. Only")
-            == {name for name, in offered if not name.endswith("_v1")})
+    assert marked("pure") == {name for name, in offered if not name.endswith("_v1")}
 
 
 @pytest.mark.parametrize("engine", ENGINES)

@@ -18,7 +18,7 @@ ARGUMENTS = {
     "name": "'evict_after'", "mode": "'optional'", "policy": "'local'", "key_columns": """'["id"]'""",
     "token": f"'{1:016x}-{1:016x}-{1:016x}'", "idxs": "'[1]'", "payloads": "fence_blobs('new')",
     "claims": """'[{"key": "k", "epoch": 1}]'""", "keys": """'["k"]'""", "homes": """'["here"]'""",
-    "value": "1000", "staged_key": "'staged'", "jsonb": "'[]'", "bigint": "1000", "integer": "1",
+    "value": "'1000'", "staged_key": "'staged'", "jsonb": "'[]'", "bigint": "1000", "integer": "1",
 }
 # They say what the file is.
 ANSWERING = {"fence_capabilities", "fence_verify", "fence_doctor"}
