@@ -228,9 +228,10 @@ check-fuzz:
 	  EXTRA_CXXFLAGS='-fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all'
 	@$(call pytest,fuzz) --timeout=0 --dist load regress/stress/fuzz
 
+# What .ci/run leaves out comes early.
 check-all:  ## run every check, plus longer stress, fuzz and mutation tests
-	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check \
-	  $(addprefix check-,sanitize asserts tidy model slow majors long threads fuzz platforms ha mutations packages)
+	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check 'check-tidy&' \
+	  $(addprefix check-,mutations long packages platforms threads fuzz majors ha slow model sanitize asserts)
 
 # ---- by hand ---------------------------------------------------------------
 
