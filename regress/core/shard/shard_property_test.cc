@@ -1,4 +1,5 @@
 // Any sequence of calls, from a fixed seed: what must hold of the shards after each of them.
+// group: slow
 #include <algorithm>
 #include <map>
 #include <random>

@@ -7,6 +7,8 @@ from locks import Database, Lock
 from pgserver import Server
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 HOLDER = owner(1)
 GRANT = "SELECT fence.delegation_grant('n', 'hot', %s, 30000, 0)->>'token'"
 RELEASE = "SELECT fence.delegation_release('n', 'hot', %s, %s)"

@@ -5,6 +5,8 @@ from locks import Lock, outcome
 from scene import Background, owner, wait_until
 from wire import FLUSH, Wire, extended
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def soon(scene):

@@ -6,6 +6,8 @@ from pgserver import Server
 from pooler import Pooler
 from scene import Background, Scene, wait_until
 
+pytestmark = pytest.mark.slow
+
 LONG = 30_000  # ms: the most that a call waits
 PATIENT = "SET fence.recall_grace = '60s'"  # of a session that waits: nobody is revoked for it
 

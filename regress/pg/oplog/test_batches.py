@@ -5,6 +5,8 @@ import pytest
 from locks import outcome
 from scene import Background, owner, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(name="connect", params=["plain", "partitioned", "row security"])
 def table_of_a_kind(request, home):

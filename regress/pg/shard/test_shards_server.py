@@ -9,6 +9,8 @@ from pgserver import Server
 from replica import Replica
 from scene import owner
 
+pytestmark = pytest.mark.slow
+
 PORTS = itertools.count(5480)
 RESET = "SELECT fence.fence_version(), pg_stat_statements_reset()"
 

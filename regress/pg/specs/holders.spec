@@ -1,5 +1,6 @@
 # fence_holders names who has asserted a key, and whether it still owns it. fence_drain waits
 # for those that do not, and for no others.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

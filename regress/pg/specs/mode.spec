@@ -1,6 +1,7 @@
 # The mode of a namespace changes while writers run: what was written under another mode is
 # not committed. In mode optional, writers with and without an epoch do not overlook each
 # other.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

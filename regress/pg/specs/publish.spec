@@ -1,5 +1,6 @@
 # A publish does not wait for another session of the owner that is storing in the final
 # key: it holds the staged key, which somebody else may want to claim.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

@@ -1,5 +1,6 @@
 # M21: a statement that has appended and then waits for a row that somebody else holds. A
 # claim does not wait for it; it is refused when it commits. Alone or in a block.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

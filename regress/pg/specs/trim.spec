@@ -1,5 +1,6 @@
 # M24: no entry is acknowledged and then lies below a trim. One session of the owner trims
 # while another appends below what is trimmed.
+# group: slow
 setup
 {
   DROP EXTENSION IF EXISTS fence CASCADE;

@@ -110,6 +110,7 @@ const char* const refused_everywhere[] = {
 
 class Number : public OwnedLog {};
 
+// group: slow
 TEST_F(Number, that_is_not_whole_or_not_in_range_is_ZF010_wherever_it_stands) {
   for (const char* number : refused_everywhere) {
     for (const Hole& hole : holes) {

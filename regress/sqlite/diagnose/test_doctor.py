@@ -33,6 +33,8 @@ connection.execute("COMMIT")
 """
 LOCK_OF_AN_OPEN_FILE = f"""
 import fcntl, struct, sys
+
+pytestmark = pytest.mark.slow
 file = open(sys.argv[1] + "-shm", "r+b")
 lock = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, {SHARED_MEMORY_WRITER}, 1, 0)
 fcntl.fcntl(file, fcntl.F_OFD_SETLK, lock)

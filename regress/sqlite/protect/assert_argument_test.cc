@@ -1,5 +1,6 @@
 // The arguments of fence_assert and fence_assert_many as programs bind them. The cases that
 // PostgreSQL has as well are in conformance/protect_assert.sql.
+// group: slow
 #include <chrono>
 
 #include "regress/sqlite/failing_memory.h"

@@ -1,5 +1,6 @@
 // Odd input of protected tables: very long and very many names, JSON that is none, low limits of
 // the connection, and memory that runs out.
+// group: slow
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/protected_scene.h"
 

@@ -9,6 +9,8 @@ import sqlite3
 import pytest
 from fenced_file import OTHER, OWNER, claim, connect
 
+pytestmark = pytest.mark.slow
+
 STATEMENTS = 80
 VALUES = ["1", "2", "3", "4", "5", "0", "-2", "NULL", "'1'", "3.0"]
 OWNERS = ["'mine'"] * 5 + ["'theirs'"] * 2 + ["'MINE'"]
