@@ -16,7 +16,7 @@ SELECT name FROM kept ORDER BY CAST(token AS TEXT);
 SELECT delegation_grant('s', 'k', :w2, 30000, 0);
 SELECT delegation_renew('s', 'k', :w2, (SELECT token FROM kept WHERE name = 'last'), 30000);
 SELECT delegation_release('s', 'k', :w2, (SELECT token FROM kept WHERE name = 'last'));
--- Given back by the newest token only. What is wrong is an answer, not an error.
+-- R44, pains 43, 68: given back by the newest token only. What is wrong is an answer, not an error.
 SELECT delegation_release('s', 'k', :w1, (SELECT token FROM kept WHERE name = 'first'));
 SELECT delegation_release('s', 'k', :w1, 'no token');
 SELECT delegation_release('s', 'k', :w1, NULL);
@@ -137,3 +137,6 @@ SELECT delegation_renew('s', 'once', :w1, '', 30000);
 SELECT delegation_grant('s', 'ONCE', :w2, 30000, 0);
 SELECT delegation_grant('s', 'once ', :w2, 30000, 0);
 SELECT delegation_grant('S', 'once', :w2, 30000, 0);
+
+-- R11: the holder can ask again for a longer lease.
+SELECT delegation_grant('S', 'once', :w2, 60000, 0);

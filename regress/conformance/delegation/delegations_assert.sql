@@ -107,6 +107,7 @@ SELECT id, v FROM job;
 INSERT INTO kept SELECT 'b', token FROM delegations;
 SELECT delegation_release('s', 'a', :w2, (SELECT token FROM kept WHERE name = 'b'));
 SELECT delegation_grant('s', 'a', :w2, 30000, 0);
+SELECT delegation_release('s', 'a', :w2, (SELECT token FROM kept WHERE name = 'b'));
 BEGIN;
 SELECT delegation_assert('s', 'a', :w2, (SELECT token FROM kept WHERE name = 'b'));
 ROLLBACK;
@@ -117,6 +118,9 @@ BEGIN;
 SELECT delegation_assert('s', 'a', :w2, NULL);
 ROLLBACK;
 SELECT count(*) FROM fence_refusals WHERE code = 'ZF008' AND namespace = 's';
+-- M8: the fingerprint that the view shows is not accepted as the holder.
+SELECT delegation_release('s', 'a', (SELECT holder FROM delegations), (SELECT token FROM delegations));
+SELECT delegation_assert('s', 'a', (SELECT holder FROM delegations), (SELECT token FROM delegations));
 
 -- by: any accepts a delegation also in a namespace that is bound to a shard space.
 SELECT shard_space_create('fleet', 1);

@@ -36,8 +36,11 @@ SELECT delegation_renew('s', 'k3', :w1, 'any', 25000);
 SELECT membership_stage(5, '["local", "west"]');
 SELECT home_of('s', 'k1');
 SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
+SELECT delegation_recall('s', 'k1');
 SELECT membership_stage(5, '["local", "east"]');
+SELECT membership_stage(5, '["local", "east", "west"]');
 SELECT membership_activate(4);
+SELECT membership_activate(6);
 SELECT membership_activate(5);
 SELECT membership_activate(5);
 SELECT membership_current();
@@ -67,6 +70,9 @@ SELECT home_set_name('north');
 SELECT home_of('s', 'k1');
 SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
 SELECT membership_install(9, '["north"]');
+SELECT membership_stage(9, '["north"]');
+SELECT membership_activate(9);
+SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
 SELECT membership_install(10, '["north"]');
 SELECT delegation_grant('s', 'k1', :w1, 25000, 0);
 
@@ -86,6 +92,8 @@ COMMIT;
 
 -- What is no argument.
 SELECT membership_install(0, '["a"]');
+SELECT membership_stage(0, '["a"]');
+SELECT membership_stage(-1, '["a"]');
 SELECT membership_install(NULL, '["a"]');
 SELECT membership_install(11, NULL);
 SELECT membership_install(11, '["a", ""]');
@@ -122,4 +130,20 @@ ROLLBACK;
 SELECT delegation_release('s', 'held', :w2, (SELECT token FROM kept));
 SELECT membership_activate(15);
 SELECT delegation_renew('s', 'held', :w2, (SELECT token FROM kept), 25000);
+BEGIN;
+SELECT delegation_assert('s', 'held', :w2, (SELECT token FROM kept));
+ROLLBACK;
 SELECT delegation_grant('s', 'held', :w3, 25000, 0);
+SELECT count(*) FROM delegations, kept WHERE delegations.token > kept.token;
+
+-- R54, R56: a request under another epoch, a repeated change and the same name end no delegation.
+SELECT delegation_grant('s', 'held', :w2, 25000, 0, NULL, NULL, 16);
+SELECT delegation_grant('s', 'held', :w2, 25000, 0, NULL, NULL, 9223372036854775807);
+SELECT membership_stage(15, '["north"]');
+SELECT membership_install(15, '["north", "north"]');
+SELECT home_set_name('north');
+SELECT holder, recalled FROM delegations;
+BEGIN;
+SELECT delegation_assert('s', 'held', :w3, (SELECT token FROM delegations));
+COMMIT;
+SELECT membership_stage(9223372036854775807, '["north"]');

@@ -41,6 +41,7 @@ SELECT fenced_append_many('n', 'none', 0, :w1, '[ ]', fence_blobs());
 SELECT fenced_append_many('n', 'k', 8, :w2, '[]', fence_blobs('x'));
 SELECT fenced_append_many('n', 'k', 8, :w2, '[]', fence_blobs(), -2);
 SELECT fenced_append_many('n', 'k', NULL, :w2, '[]', fence_blobs());
+SELECT fenced_append_many('n', 'none', 0, NULL, '[]', fence_blobs());
 SELECT key FROM oplog_status;
 SELECT idx, epoch, payload FROM oplog_read('n', 'k');
 
@@ -62,3 +63,22 @@ SELECT fenced_append_many('n', 'e', 1, :w1, '[5]', fence_blobs('f'), NULL);
 SELECT fenced_drop_prefix('n', 'e', 1, :w1, 1);
 SELECT fenced_append_many('n', 'e', 1, :w1, '[6,1]', fence_blobs('g', 'b'));
 SELECT first_idx, last_idx, length FROM oplog_status WHERE key = 'e';
+
+-- A conflict is reported before expected_last, and a stale owner's stored batch in spite of it.
+SELECT fenced_append_many('n', 'e', 1, :w1, '[5]', fence_blobs('other'), 3);
+SELECT fenced_append_many('n', 'k', 7, :w1, '[3]', fence_blobs('three'), 77);
+-- The last idx can be a former owner's or the transaction's own. A late entry does not lower it.
+SELECT fenced_append_many('n', 'k', 8, :w2, '[1]', fence_blobs('one'), 10);
+SELECT fenced_append_many('n', 'k', 8, :w2, '[11]', fence_blobs('x'), 1);
+BEGIN;
+SELECT fenced_append_many('n', 'k', 8, :w2, '[11]', fence_blobs('x'), 10);
+SAVEPOINT s;
+SELECT fenced_append_many('n', 'k', 8, :w2, '[12]', fence_blobs('undone'), 11);
+ROLLBACK TO s;
+SELECT fenced_append_many('n', 'k', 8, :w2, '[13]', fence_blobs('x'), 12);
+ROLLBACK TO s;
+SELECT fenced_append_many('n', 'k', 8, :w2, '[9223372036854775807,9223372036854775806]', fence_blobs('a', 'b'), 11);
+COMMIT;
+SELECT fenced_append_many('n', 'k', 8, :w2, '[2]', fence_blobs('two'), 9223372036854775807);
+SELECT oplog_metadata_upsert('n', 'k', 8, :w2);
+SELECT idx, epoch FROM oplog_read('n', 'k', 10);

@@ -73,6 +73,19 @@ SELECT fence_assert('n', 'mine', 6, :w1);
 ROLLBACK TO s;
 COMMIT;
 SELECT t FROM note;
+-- Another writer at the epoch that is already asserted is refused in the same way.
+BEGIN;
+SELECT fence_assert('n', 'mine', 5, :w1);
+SAVEPOINT s;
+SELECT fence_assert('n', 'mine', 5, :w2);
+ROLLBACK TO s;
+COMMIT;
+BEGIN;
+SELECT fenced_append('n', 'mine', 5, :w1, 1, 'x');
+SAVEPOINT s;
+SELECT fenced_append('n', 'mine', 5, :w2, 2, 'x');
+ROLLBACK TO s;
+COMMIT;
 -- A write that was made before goes with it.
 BEGIN;
 SELECT fence_assert('n', 'mine', 5, :w1);

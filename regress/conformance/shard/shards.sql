@@ -19,7 +19,7 @@ SELECT shard_space_create('S', 2);
 SELECT shard_space_create('s ', 1);
 SELECT space, count(*) FROM shard_assignments GROUP BY space ORDER BY count(*);
 
--- The first owner of a shard has it at epoch 0.
+-- L47: the first owner of a shard has it at epoch 0.
 SELECT executor_register('s', :e1, :w1, 'host-1:80');
 SELECT shard, epoch, executor, writer, address, ownerless_ms, revoke_ms, next FROM shard_assignments WHERE space = 's' ORDER BY shard;
 SELECT CASE WHEN min(remaining_ms) > 50000 AND max(remaining_ms) <= 60000 THEN 'in time' END FROM shard_assignments WHERE space = 's';
@@ -55,12 +55,15 @@ SELECT shard_release('s', :e2, '[0]');
 SELECT executor_renew('s', :e2);
 SELECT shard_release('s', :e1, '["1", 3.0]');
 
--- A process that was started anew at the same address: a new UUID and a new writer. The old
+-- L48: a process that was started anew at the same address: a new UUID and a new writer. The old
 -- lease has ended, its shards move to the new one, each an epoch on. Others notice nothing.
 SELECT executor_renew('s', :e1);
 SELECT executor_register('s', :e3, :w3, 'host-1:80', '[{"shard": 0, "epoch": "2"}]');
 SELECT executor_renew('s', :e1);
 SELECT executor_register('s', :e1, :w1, 'host-1:80');
+SELECT executor_register('s', :e9, :w1, 'host-1:80');
+SELECT shard_release('s', :e1, '[0]');
+SELECT executor_deregister('s', :e1);
 SELECT executor_renew('s', :e2);
 SELECT executor, address, shards, replacements FROM executors ORDER BY address;
 -- Once more within a lease may be a restart; a third time is two processes.
@@ -91,10 +94,11 @@ SELECT shard, epoch, executor FROM shard_assignments WHERE space = 's' ORDER BY 
 -- What nobody owned is given out above the epochs that there were.
 SELECT executor_register('s', :e6, :w1, 'host-6:80');
 
--- Whose lease is unknown or over is told so, and nothing comes of it.
+-- L50, L52: whose lease is unknown or over is told so, and nothing comes of it.
 SELECT executor_renew('s', :e9);
 SELECT executor_renew('S', :e6);
 SELECT shard_release('s', :e9, '[0]');
+SELECT shard_release('s', :e9, '[]');
 SELECT shard_release('s', :e2, '[0]');
 SELECT executor_renew('s', :e2);
 SELECT address FROM executors;
@@ -154,7 +158,7 @@ SELECT shard_release('alone', :e1, '[0]');
 SELECT executor_renew('alone', :e1);
 SELECT executor_register('alone', :e1, :w1, 'host-1:80');
 
--- Times: a shorter lease never shortens one that was given, a longer one counts from the next
+-- L51: a shorter lease never shortens one that was given, a longer one counts from the next
 -- renewal on.
 SELECT shard_space_create('t', 1);
 SELECT executor_register('t', :e1, :w1, 'host-1:80');

@@ -39,6 +39,7 @@ SELECT executor_register('s', :e2, NULL, 'host-2:80');
 SELECT executor_register('s', :e2, 'me', 'host-2:80');
 SELECT executor_register('s', :e2, :w2, NULL);
 SELECT executor_register('s', :e2, :w2, '');
+SELECT executor_register('s', :e2, :w2, :k256);
 SELECT executor_register('nowhere', :e2, :w2, 'host-2:80');
 SELECT executor_renew(NULL, :e1);
 SELECT executor_renew('s', NULL);
@@ -81,6 +82,7 @@ SELECT executor_register('s', :e1, :w1, 'host-1:80', '[{"shard": 0, "epoch": "1"
 SELECT executor_renew('s', :e1, '{}');
 SELECT executor_renew('s', :e1, 'true');
 SELECT executor_renew('s', :e1, '[0]');
+SELECT executor_renew('s', :e1, '[{"shard": 0}]');
 SELECT executor_renew('s', :e1, '[{"shard": 1, "epoch": "3"}, {"shard": "x", "epoch": 1}]');
 SELECT executor_renew('s', :e1, '[]', '{}');
 SELECT executor_renew('s', :e1, '[]', '"x"');
@@ -101,6 +103,7 @@ SELECT shard_release('s', :e1, '[0, "x"]');
 SELECT shard_release('s', :e1, '[0, [1]]');
 SELECT shard_release('s', :e1, '[0, 1.5]');
 SELECT shard_release('s', :e1, '[true]');
+SELECT shard_release('s', :e1, '[{}]');
 SELECT shard_release('s', :e1, '[4, -1]');
 SELECT count(*) FROM shard_assignments WHERE space = 's' AND executor IS NOT NULL;
 

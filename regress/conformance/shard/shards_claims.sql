@@ -142,6 +142,9 @@ SELECT executor_register('later', :e4, :w4, 'host-4:80');
 SELECT fence_namespace_set('u', 'required', false, 'later');
 SELECT executor_renew('later', :e4);
 SELECT oplog_metadata_upsert('u', 'b', 2, :w4);
+-- A change of the mode alone raises no epoch.
+SELECT fence_namespace_set('u', 'optional', false, 'later');
+SELECT executor_renew('later', :e4);
 
 -- The last epoch there is, purged, would leave none to any shard.
 SELECT shard_space_create('top', 2);

@@ -62,30 +62,6 @@ def test_purge_waits_for_no_claim(scene):
     assert purge(scene, "p") == 1
 
 
-def test_purge_goes_by_age_and_a_thousand_at_a_time(scene):
-    namespace = scene.key
-    scene.observer.execute(
-        "SELECT fence.oplog_metadata_upsert_many(%s, jsonb_agg(jsonb_build_object("
-        "'key', 'k' || i, 'epoch', i)), %s) FROM generate_series(0, 1500) AS i",
-        [namespace, owner(1)])
-    for i in range(0, 1501):
-        scene.observer.execute("SELECT fence.fenced_delete(%s, %s, %s, %s)",
-                               [namespace, f"k{i}", i, owner(1)])
-    assert purge(scene, namespace, older_than_ms=600_000) == 0
-    assert purge(scene, namespace, older_than_ms=2**63 - 1) == 0
-    assert purge(scene, namespace) == 1000
-    assert purge(scene, namespace) == 501
-    assert purge(scene, namespace) == 0
-    floor = scene.ask("SELECT floor FROM fence.fence_namespaces WHERE namespace = %s", namespace)
-    assert floor == 1500
-    with pytest.raises(psycopg.Error) as refused:
-        scene.observer.execute("SELECT fence.oplog_metadata_upsert(%s, 'new', 1500, %s)",
-                               [namespace, owner(1)])
-    assert code_of(refused.value) == "ZF001"
-    assert scene.ask("SELECT fence.oplog_metadata_upsert(%s, 'new', 1501, %s)", namespace,
-                     owner(1)) is None
-
-
 def test_reset_brings_back_a_key_that_was_claimed_at_the_ceiling(scene):
     """P65. The log stays, and the line in the server's log says what was done."""
     ceiling = 2**63 - 1

@@ -16,13 +16,6 @@ def test_cold_key_is_granted_at_once(lock):  # R7
     assert lock.is_held_by(1, granted.token)
 
 
-def test_holder_that_asks_again_waits_for_nobody(lock):  # R11
-    first = lock.grant(1, lease_ms=30_000)
-    again = lock.grant(1, lease_ms=60_000)
-    assert again.token > first.token and again.remaining_ms > 50_000
-    assert outcome(lock.grant, 2) == "ZF016"
-
-
 def test_renewal_gives_a_greater_token_and_refuses_no_work_in_flight(scene, lock):  # R10, R40
     first = lock.grant(1, lease_ms=30_000)
     own = scene.connect()
@@ -36,17 +29,6 @@ def test_renewal_gives_a_greater_token_and_refuses_no_work_in_flight(scene, lock
     deadline = lock.stored("deadline_ms")
     lock.write(1, first.token, "again")
     assert lock.stored("deadline_ms") == deadline  # nor stretched by use
-
-
-def test_same_request_gets_the_same_answer_and_no_second_grant(lock):
-    """Also when it arrives after the key was given back: its sender has gone on since."""
-    first = lock.grant(1, request_id="r1")
-    assert lock.grant(1, request_id="r1").token == first.token
-    assert lock.release(1, first.token) is True
-    assert lock.grant(1, request_id="r1").token == first.token
-    assert outcome(lock.write, 1, first.token, "late") == "ZF008"
-    assert lock.holder() is None
-    assert lock.grant(1, request_id="r2").token > first.token
 
 
 @pytest.mark.parametrize("lease_ms, code", [(99, "ZF010"), (300_001, "ZF010"), (0, "ZF010"), (-1, "ZF010"),

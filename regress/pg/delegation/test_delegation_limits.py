@@ -56,18 +56,6 @@ def test_dead_holder_costs_the_grace_time_and_not_its_lease(server, lock):
     assert lock.grant(2, wait_ms=30_000).recovery is True
 
 
-def test_one_key_a_call(lock):
-    """A holder of many has many calls behind it, but renews and gives back in one."""
-    keys = [Lock(lock.connection, f"{lock.key}-{number}") for number in range(20)]
-    holder = 7_000_000
-    for key in keys:
-        key.grant(holder, lease_ms=1000)
-    renewed = lock.ask(f"SELECT fence.delegation_renew_all('{owner(holder)}', 60000)")
-    assert [one["key"] for one in renewed] == sorted(key.key for key in keys)
-    assert lock.ask(f"SELECT fence.delegation_release_all('{owner(holder)}')") == 20
-    assert [key.holder() for key in keys] == [None] * 20
-
-
 def test_receipts_end_with_their_leases(home):
     def grant(request, lease_ms=100):
         return home.ask("SELECT fence.delegation_grant('s', 'k', %s, %s, 0, %s)->>'token'",

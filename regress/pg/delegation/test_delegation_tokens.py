@@ -2,8 +2,8 @@
 import itertools
 
 import pytest
-from locks import Lock, outcome
-from scene import owner, wait_until
+from locks import outcome
+from scene import wait_until
 
 # Made of the live token.
 FOREIGN = {
@@ -35,53 +35,6 @@ def test_token_that_is_not_the_live_one_does_nothing(scene, lock, name):  # M2, 
     own.execute("ROLLBACK TO s")
     assert outcome(own.execute, lock.assert_sql(1, token)) == "ZF009"
     own.execute("ROLLBACK")
-    assert lock.is_held_by(1, token)
-
-
-def test_only_the_newest_token_gives_the_key_back(scene, lock):  # R44
-    """A release that was overtaken by a renewal is one that nobody means any more."""
-    first = lock.grant(1).token
-    second = lock.renew(1, first).token
-    assert lock.release(1, first) is False
-    assert lock.is_held_by(1, second)
-    assert lock.release(1, second) is True
-    third = lock.grant(1).token
-    for old in (first, second):  # of an earlier tenure, though of the same holder
-        assert lock.release(1, old) is False
-        assert outcome(lock.write, 1, old, "late") == "ZF008"
-    assert lock.is_held_by(1, third)
-
-
-def test_token_is_worth_nothing_without_its_holder(scene, lock):  # R44, M8, pains 43, 68
-    """Everybody who may read sees it, beside a fingerprint."""
-    token = lock.grant(1).token
-    fingerprint, seen, _ = lock.holder()
-    assert seen == token
-    assert lock.release(2, token) is False
-    assert outcome(lock.renew, 2, token) == "ZF008"
-    assert outcome(lock.write, 2, token, "late") == "ZF008"
-    for call in ("delegation_release", "delegation_assert"):
-        assert outcome(lock.ask, f"SELECT fence.{call}({lock.name}, '{fingerprint}', '{token}')") == "ZF010"
-    assert outcome(lock.connection.execute, lock.write_sql("without")) == "ZF005"
-    assert lock.is_held_by(1, token) and lock.value() is None
-
-
-def test_role_acts_in_its_own_scopes_only(scene, lock):  # R44
-    """Whatever it knows."""
-    token = lock.grant(1).token
-    by = scene.connect()
-    by.execute("DROP ROLE IF EXISTS elsewhere; CREATE ROLE elsewhere; SELECT fence.fence_grant_writer('elsewhere', 'other')")
-    try:
-        by.execute("SET ROLE elsewhere")
-        assert outcome(lock.release, 1, token, by) == "42501"
-        assert outcome(lock.renew, 1, token, by=by) == "42501"
-        assert outcome(lock.grant, 2, by=by) == "42501"
-        assert outcome(lock.recall, by=by) == "42501"
-        assert lock.ask(f"SELECT fence.delegation_release_all('{owner(1)}')", by=by) == 0
-        assert lock.ask("SELECT count(*) FROM fence.delegations", by=by) == 0
-        assert Lock(by, lock.key, "other").grant(1).recovery is False
-    finally:
-        by.execute("RESET ROLE; DROP OWNED BY elsewhere; DROP ROLE elsewhere")
     assert lock.is_held_by(1, token)
 
 

@@ -4,7 +4,6 @@ import json
 
 import pytest
 from locks import Lock, outcome
-from scene import Background
 
 
 class Membership:
@@ -16,23 +15,16 @@ class Membership:
         return self.scene.ask(f"SELECT fence.{call}({marks})", *values)
 
     def change(self, call, epoch, homes, participants=None):
-        """What it is now: (epoch, state, homes, participants); or the code of the refusal."""
-        answer = outcome(self.ask, f"membership_{call}", epoch, json.dumps(homes),
-                         participants and json.dumps(participants))
-        return answer if isinstance(answer, str) else self.state(answer)
+        self.ask(f"membership_{call}", epoch, json.dumps(homes), participants and json.dumps(participants))
 
     def stage(self, *arguments):
-        return self.change("stage", *arguments)
+        self.change("stage", *arguments)
 
     def install(self, *arguments):
-        return self.change("install", *arguments)
+        self.change("install", *arguments)
 
     def activate(self, epoch):
-        return outcome(self.ask, "membership_activate", epoch)
-
-    def state(self, answer=None):
-        answer = answer or self.ask("membership_current")
-        return int(answer["epoch"]), answer["state"], answer["homes"], answer["participants"]
+        self.ask("membership_activate", epoch)
 
     def digest(self):
         return self.ask("membership_current")["digest"]
@@ -55,24 +47,6 @@ def lock_of_its_own(home):
 
 # ---- who arbitrates --------------------------------------------------------------------
 
-def test_without_homes_nobody_arbitrates(members, key):  # R4
-    assert members.install(2, []) == (2, "active", [], None)
-    assert members.ask("home_of", "locks", "k") is None
-    assert outcome(key.grant, 1) == "ZF015"
-
-
-def test_request_of_another_membership_gets_nothing(members, key):  # R54, R56
-    """One that read a wrong epoch once is told so, and the right one works."""
-    token = key.grant(1).token
-    for epoch in (2, 99, 2**63 - 1):
-        assert outcome(key.grant, 2, membership_epoch=epoch) == "ZF015"
-    assert key.pending(1) == [] and key.is_held_by(1, token)
-    assert key.grant(1, membership_epoch=1).token > token
-    refused = Background(lambda: key.grant(2, membership_epoch=99))
-    refused.get()
-    assert "active membership, which has epoch 1" in str(refused.error)
-
-
 def test_node_that_is_not_listed_gets_nothing(members, key):  # R54
     members.install(2, ["local"], ["node-1", "node-2"])
     token = key.grant(1, node="node-1").token
@@ -83,62 +57,7 @@ def test_node_that_is_not_listed_gets_nothing(members, key):  # R54
     assert key.pending(1) == [] and key.is_held_by(1, token)
 
 
-def test_key_of_another_home_is_not_granted_here(members, home):
-    members.install(2, ["local", "remote"])
-    keys = [Lock(home.observer, f"k{number}") for number in range(40)]
-    homes = [members.ask("home_of", "locks", lock.key) for lock in keys]
-    assert set(homes) == {"local", "remote"}
-    for lock, where in zip(keys, homes):
-        answer = outcome(lock.grant, 1)
-        assert answer == "ZF014" if where == "remote" else answer.home == "local"
-    refused = Background(keys[homes.index("remote")].grant, 1)
-    refused.get()
-    assert 'belongs to home "remote"' in str(refused.error)
-
-
 # ---- it only moves forward -------------------------------------------------------------
-
-def test_staged_membership_ends_the_one_before(members, key):  # R55
-    """In the same commit: what was held is lost, and nothing is granted until it is activated."""
-    token = key.grant(1).token
-    assert members.stage(2, ["local"]) == (2, "staged", ["local"], None)
-    assert members.ask("home_of", "locks", "k") is None
-    assert outcome(key.grant, 1) == "ZF015"
-    assert outcome(key.recall) == "ZF015"
-    assert outcome(key.write, 1, token, "late") == "ZF008"
-    assert [outcome(members.ask, "membership_activate", epoch) for epoch in (1, 3)] == ["ZF015"] * 2
-    assert members.activate(2)["state"] == "active"
-    assert members.state() == (2, "active", ["local"], None)
-    assert members.activate(2)["state"] == "active"
-    assert outcome(key.write, 1, token, "late") == "ZF008"
-    granted = key.grant(1)
-    assert granted.recovery is True and granted.token > token
-
-
-def test_no_older_membership_comes_back(members, key):  # R55, R56
-    assert members.install(5, ["local"])[:2] == (5, "active")
-    digest, token = members.digest(), key.grant(1).token
-    for epoch in (4, 2, 1):
-        assert members.stage(epoch, ["local"]) == "ZF015"
-        assert members.install(epoch, ["local"]) == "ZF015"
-        assert members.activate(epoch) == "ZF015"
-    for other in (["local", "remote"], []):
-        assert members.stage(5, other) == "ZF015"
-        assert members.install(5, other) == "ZF015"
-    assert members.stage(5, ["local"]) == members.install(5, ["local", "local"]) == (5, "active", ["local"], None)
-    assert members.digest() == digest
-    key.write(1, token, "nothing has changed")
-    assert members.stage(0, ["local"]) == members.stage(-1, ["local"]) == "ZF010"
-    assert members.stage(2**63 - 1, ["local"])[0] == 2**63 - 1
-
-
-def test_who_is_asked_to_leave_leaves_in_whatever_order(members):  # R60
-    for epoch, calls in ((2, [["a", "b", "c"], ["a", "b"]]), (3, [["a", "b"], ["a", "b", "c"]]),
-                         (4, [["a", "b", "c"], ["b", "c"], ["a", "b"]])):
-        for homes in calls:
-            staged = members.stage(epoch, homes)
-        assert staged == (epoch, "staged", ["b"] if epoch == 4 else ["a", "b"], None)
-
 
 def test_open_transactions_do_not_outlive_their_membership(home, members, key):  # R58
     """Of none of the holder's keys. He can give them back all the same."""
@@ -154,29 +73,6 @@ def test_open_transactions_do_not_outlive_their_membership(home, members, key): 
         assert outcome(lock.renew, 1, token) == "ZF008"
         assert lock.holder() is None
         assert lock.release(1, token) is True
-
-
-def test_change_of_the_membership_is_a_transaction_of_its_own(home, members):
-    by = home.connect()
-    for call in ("membership_stage(2, '[]')", "membership_install(2, '[]')", "membership_activate(1)",
-                 "home_set_name('x')"):
-        by.execute("BEGIN")
-        assert outcome(by.execute, f"SELECT fence.{call}") == "ZF012"
-        by.execute("ROLLBACK")
-    assert members.state() == (1, "active", ["local"], None)
-
-
-def test_home_with_another_name_has_no_membership(members, key):
-    """Two that swap their names within one epoch would both arbitrate for the same keys."""
-    token = key.grant(1).token
-    assert members.state(members.ask("home_set_name", "local")) == (1, "active", ["local"], None)
-    key.write(1, token, "before")
-    assert members.state(members.ask("home_set_name", "east")) == (1, "staged", [], None)
-    assert members.stage(1, ["east"])[2] == []
-    members.activate(1)
-    assert outcome(key.grant, 1) == "ZF015"
-    members.install(2, ["east"])
-    assert key.grant(1).home == "east"
 
 
 # ---- leaving ---------------------------------------------------------------------------

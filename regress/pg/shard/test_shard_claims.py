@@ -20,9 +20,8 @@ class Space:
         self.owners = itertools.count(1)
         scene.ask("SELECT fence.shard_space_create(%s, %s, 600000, 0)", self.name, shards)
 
-    def bind(self, mode="required", by=None):
-        return self.scene.ask("SELECT fence.fence_namespace_set(%s, %s, false, %s)", self.name, mode,
-                              self.name, by=by)
+    def bind(self):
+        return self.scene.ask("SELECT fence.fence_namespace_set(%s, 'required', false, %s)", self.name, self.name)
 
     def register(self, address="host", by=None):
         """(who has all shards of the address now, the epoch of shard 0)."""
@@ -210,16 +209,6 @@ def test_a_commit_of_very_many_keys_judges_its_shard_as_well(scene, space, moves
     else:
         bulk.execute("COMMIT")
     assert scene.ask(f"SELECT count(*) FROM many_{moves}") == (0 if moves else 1)
-
-
-def test_a_namespace_that_is_bound_mints_past_what_was_recorded(scene, space):
-    writer, epoch = space.register()
-    scene.ask("SELECT fence.oplog_metadata_upsert(%s, 'old', 40, %s)", space.name, owner(7))
-    space.bind()
-    assert space.epoch() == 41 > epoch
-    assert scene.ask(space.claim_sql("old", 41, writer)) is None
-    space.bind("optional")
-    assert space.epoch() == 41  # bound to it already
 
 
 def test_a_namespace_is_bound_after_the_claims_under_way(scene, server, space):

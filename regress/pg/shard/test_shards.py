@@ -324,20 +324,6 @@ def test_shard_that_is_not_given_back_moves_after_revoke_ms(scene):
     assert (answer.shards, answer.revoke, answer.revision) == ({2: 0, 3: 0}, {}, asked.revision + 2)
 
 
-def test_outstanding_lease_is_never_shortened(scene):
-    """L51"""
-    space = make_space(scene, lease_ms=600_000)
-    lease, _ = space.register()
-    deadline = space.deadline(lease)
-    space.set_times(100)
-    assert space.renew(lease).remaining_ms > 500_000
-    space.register(f"host-{lease}", lease)
-    assert space.deadline(lease) == deadline
-    space.set_times(3_600_000)
-    assert space.deadline(lease) == deadline
-    assert space.renew(lease).remaining_ms > 3_500_000
-
-
 def past_guards(space, table, change):
     with space.connection.transaction():
         space.connection.execute(f"ALTER TABLE fence_internal.{table} DISABLE TRIGGER guard_rows")

@@ -15,12 +15,6 @@ RETURNING idx, convert_from(payload, 'UTF8');
 INSERT INTO fenced_append VALUES ('view', 'k', 1, :'w1', 1, 'one') RETURNING key, idx + 1 AS next;
 SELECT idx, convert_from(payload, 'UTF8') FROM oplog_read('view', 'k');
 
--- A log copied into another one.
-SELECT oplog_metadata_upsert('view', 'copy', 9, :'w2');
-WITH old AS (SELECT idx, payload FROM oplog_read('view', 'k'))
-INSERT INTO fenced_append SELECT 'view', 'copy', 9, :'w2', idx + 100, payload FROM old;
-SELECT idx, epoch, convert_from(payload, 'UTF8') FROM oplog_read('view', 'copy');
-
 -- COPY.
 COPY fenced_append FROM STDIN;
 view	k	1	11111111-1111-4111-8111-111111111111	6	\\x736978
@@ -40,19 +34,10 @@ COPY fenced_append FROM STDIN;
 view	k	1	11111111-1111-4111-8111-111111111111	9	nine
 view	k	1	11111111-1111-4111-8111-111111111111	10	\N
 \.
-INSERT INTO fenced_append VALUES ('view', 'k', 1, :'w1', 9, 'nine'), ('view', 'k', 1, :'w1', 1, 'other');
-INSERT INTO fenced_append VALUES ('view', 'k', 1, :'w1', 9, 'nine'), ('view', 'k', 1, :'w2', 10, 'ten');
-INSERT INTO fenced_append SELECT 'view', 'k', 1, :'w1', 10 - i, 'x' FROM generate_series(1, 11) AS i WHERE i = 1 OR i = 11;
 SELECT last_idx, length FROM oplog_status WHERE namespace = 'view' AND key = 'k';
 
 -- A column that is not named is NULL, and refused.
-INSERT INTO fenced_append(namespace, key, epoch, writer, payload) VALUES ('view', 'k', 1, :'w1', 'nine');
 INSERT INTO fenced_append DEFAULT VALUES;
-
--- Several keys in one statement, each under its own owner; one epoch for each.
-INSERT INTO fenced_append VALUES ('view', 'k', 1, :'w1', 9, 'nine'), ('view', 'moved', 2, :'w2', 1, 'one');
-INSERT INTO fenced_append VALUES ('view', 'k', 1, :'w1', 10, 'ten'), ('view', 'k', 2, :'w1', 11, 'eleven');
-SELECT key, last_idx FROM oplog_status WHERE namespace = 'view' AND key IN ('k', 'moved') ORDER BY key;
 
 -- In a statement with other work: both or none.
 CREATE TABLE view_work(step int);

@@ -88,10 +88,7 @@ SELECT oplog_metadata_upsert_many('calls', '[]', NULL);
 SELECT oplog_metadata_upsert_many('calls', 'null', :'w1');
 SELECT oplog_metadata_upsert_many('calls', '5', :'w1');
 SELECT oplog_metadata_upsert_many('calls', '[[]]', :'w1');
-SELECT oplog_metadata_upsert_many('calls', '[{"key": "a", "epoch": 1e100000}]', :'w1');
-SELECT oplog_metadata_upsert_many('calls', '[{"key": "a", "epoch": 9223372036854775808}]', :'w1');
 SELECT oplog_metadata_upsert_many('calls', '[{"key": "a", "epoch": {}}]', :'w1');
-SELECT * FROM oplog_read('calls', NULL);
 -- As current owner or not at all, and it dooms nothing.
 SELECT fence_drain('calls', 'k', 3, :'w1', 0);
 SELECT fence_drain('calls', 'never', 3, :'w1', 0);

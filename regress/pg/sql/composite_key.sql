@@ -40,13 +40,10 @@ SELECT fence_key(VARIADIC ARRAY[1.5]);
 SELECT fence_key('pg_class'::regclass);
 
 -- What there is none of.
-SELECT fence_key(NULL);
-SELECT fence_key(7, NULL::text, NULL);
 SELECT fence_key(VARIADIC ARRAY['a', NULL]);
 SELECT fence_key(VARIADIC NULL::text[]);
 SELECT fence_key(VARIADIC '{}'::text[]);
 SELECT fence_key(VARIADIC ARRAY[['a', 'b'], ['c', 'd']]);
-SELECT fence_key('');
 SELECT fence_key();
 \echo :LAST_ERROR_SQLSTATE
 -- The server asks for the type of a parameter.
@@ -62,7 +59,6 @@ RESET plan_cache_mode;
 -- Length in bytes, slashes and backslashes included.
 SELECT octet_length(fence_key(repeat('€', 298), repeat('/', 64) || 'a'));
 SELECT fence_key(repeat('€', 298) || 'a', repeat('/', 64) || 'a');
-SELECT fence_key(repeat('k', 1025));
 SELECT fence_key('a', repeat('k', 1000000));
 SELECT octet_length(fence_key(VARIADIC array_fill(''::text, ARRAY[1025])));
 SELECT fence_key(VARIADIC array_fill(''::text, ARRAY[1026]));

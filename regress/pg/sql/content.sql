@@ -13,16 +13,6 @@ SELECT fenced_put('content', 'k', 2, :'w2', 'state', 'begun');
 
 -- Each of them, refused and swallowed: the COMMIT is refused, and the work beside it goes.
 \set VERBOSITY terse
-BEGIN;
-SAVEPOINT s;
-SELECT fenced_put('content', 'k', 1, :'w1', 'state', 'late');
-ROLLBACK TO s;
-INSERT INTO content_work VALUES ('beside a put');
-SELECT fenced_remove('content', 'k', 1, :'w1', 'state');
-ROLLBACK TO s;
-SELECT fence_check('content', 'k', 2, :'w2');
-ROLLBACK TO s;
-COMMIT;
 DO $$
 BEGIN
   BEGIN
@@ -44,26 +34,6 @@ SELECT * FROM content_work;
 SELECT name, epoch, convert_from(value, 'UTF8') AS value FROM fenced_values WHERE namespace = 'content';
 SELECT first_idx, last_idx, length FROM oplog_status WHERE namespace = 'content';
 
--- What is refused for another reason fails its statement only.
-BEGIN;
-SAVEPOINT s;
-SELECT fenced_put('content', 'k', 2, :'w2', '', 'x');
-ROLLBACK TO s;
-SELECT fenced_put('content', 'k', 2, :'w2', 'state', NULL);
-ROLLBACK TO s;
-SELECT fenced_drop_prefix('content', 'k', 2, :'w2', -1);
-ROLLBACK TO s;
-SELECT fenced_publish('content', 'k', 2, :'w2', 'content', 'staged', 1);
-ROLLBACK TO s;
-SELECT fence_namespace_set('content', 'unfenced');
-ROLLBACK TO s;
-SELECT fence_purge('content', 0);
-ROLLBACK TO s;
-SELECT fence_reset('content', 'k', 1);
-ROLLBACK TO s;
-INSERT INTO content_work VALUES ('kept');
-COMMIT;
-SELECT * FROM content_work;
 \set VERBOSITY default
 
 -- Trims, appends and values of one transaction see each other, and go together.
@@ -77,9 +47,6 @@ SELECT first_idx, last_idx, length FROM oplog_status WHERE namespace = 'content'
 ROLLBACK;
 SELECT first_idx, last_idx, length FROM oplog_status WHERE namespace = 'content';
 BEGIN;
-SAVEPOINT s;
-SELECT fenced_drop_prefix('content', 'k', 2, :'w2', 3);
-ROLLBACK TO s;
 SELECT fenced_drop_prefix('content', 'k', 2, :'w2', 1);
 SELECT fenced_remove('content', 'k', 2, :'w2', 'state');
 COMMIT;

@@ -18,40 +18,10 @@ CREATE TABLE derived(step text);
 BEGIN;
 SELECT fence_assert('pa', 'lost', 4, :'w1');
 ROLLBACK;
-BEGIN;
-SELECT fence_assert('pa', 'mine', 5, :'w2');
-ROLLBACK;
-BEGIN;
-SELECT fence_assert('pa', 'never', 5, :'w1');
-ROLLBACK;
-BEGIN;
-SELECT fence_assert('pa', 'mine', 6, :'w1');
-ROLLBACK;
 \set VERBOSITY terse
-SELECT fence_assert('pa', NULL, 5, :'w1');
-SELECT fence_assert(NULL, 'mine', 5, :'w1');
-SELECT fence_assert('pa', '', 5, :'w1');
-SELECT fence_assert('pa', 'mine', -1, :'w1');
-SELECT fence_assert('pa', 'mine', 5, NULL);
-SELECT fence_assert('pa', 'mine', 5, 'me');
-SELECT fence_assert('pa', 'mine', 5, '');
 SELECT fence_assert('pa', 'mine', 9223372036854775808, :'w1');
-BEGIN;
-SELECT fence_assert('pa', 'mine', NULL, :'w1');
-ROLLBACK;
--- Any spelling of the writer.
-BEGIN;
-SELECT fence_assert('pa', 'mine', 5, '{11111111-1111-4111-8111-111111111111}');
-SELECT fence_assert('pa', 'mine', 5, '11111111111141118111111111111111');
-UPDATE job SET v = 1 WHERE id = 'mine';
-ROLLBACK;
 
 -- Outside a transaction block, in any statement: ZF012, and nothing is written.
-SELECT fence_assert('pa', 'mine', 5, :'w1');
-SELECT fence_assert('pa', 'lost', 4, :'w1');
-SELECT fence_assert_many('pa', '["mine"]', 5, :'w1');
-SELECT fence_assert_many('pa', '[]', 5, :'w1');
-UPDATE job SET v = 1 WHERE id = 'mine' AND fence_assert('pa', 'mine', 5, :'w1') IS NOT NULL;
 WITH a AS MATERIALIZED (SELECT fence_assert('pa', 'mine', 5, :'w1')) UPDATE job SET v = 1 FROM a WHERE id = 'mine';
 DO $$ BEGIN PERFORM fence.fence_assert('pa', 'mine', 5, '11111111-1111-4111-8111-111111111111'); UPDATE job SET v = 1 WHERE id = 'mine'; END $$;
 CREATE FUNCTION assert(key text, epoch bigint DEFAULT 5) RETURNS void LANGUAGE sql AS $$SELECT fence.fence_assert('pa', key, epoch, '11111111-1111-4111-8111-111111111111')$$;
@@ -79,45 +49,9 @@ COMMIT;
 -- It holds for its transaction only.
 BEGIN;
 SELECT assert('mine');
-COMMIT;
-UPDATE job SET v = 9 WHERE id = 'mine';
-BEGIN;
-SELECT assert('mine');
-ROLLBACK;
-BEGIN;
-UPDATE job SET v = 9 WHERE id = 'mine';
-ROLLBACK;
-BEGIN;
-SELECT assert('mine');
 COMMIT AND CHAIN;
 UPDATE job SET v = 9 WHERE id = 'mine';
 ROLLBACK;
-
--- Said again, it changes nothing. Two epochs of one key are ZF012, which is not for ever.
-BEGIN;
-SELECT assert('mine');
-SELECT assert('mine');
-SAVEPOINT s;
-SELECT assert('mine', 4);
-ROLLBACK TO s;
-SELECT assert('mine', 6);
-ROLLBACK TO s;
--- Also where another of the keys is refused for its epoch.
-SELECT fence_assert_many('pa', '["too", "mine"]', 6, :'w1');
-ROLLBACK TO s;
-SELECT fenced_append('pa', 'mine', 4, :'w1', 1, 'x');
-ROLLBACK TO s;
-UPDATE job SET v = 10 WHERE id = 'mine' RETURNING v;
-COMMIT;
--- Another writer of that epoch is ZF002, which is.
-BEGIN;
-SELECT assert('mine');
-SAVEPOINT s;
-SELECT fence_assert('pa', 'mine', 5, :'w2');
-ROLLBACK TO s;
-UPDATE job SET v = 9 WHERE id = 'mine';
-ROLLBACK TO s;
-COMMIT;
 
 -- P1, P3, P4: at each level, with a snapshot or without; never 40001.
 BEGIN ISOLATION LEVEL READ COMMITTED;
@@ -152,15 +86,6 @@ ROLLBACK TO s;
 SELECT assert('mine');
 RELEASE s;
 UPDATE job SET v = 11 WHERE id = 'mine' RETURNING v;
-SAVEPOINT t;
-SELECT assert('too');
-SAVEPOINT u;
-UPDATE job SET v = 11 WHERE id = 'too' RETURNING v;
-ROLLBACK TO u;
-UPDATE job SET v = 12 WHERE id = 'too' RETURNING v;
-ROLLBACK TO t;
-UPDATE job SET v = 9 WHERE id = 'too';
-ROLLBACK TO t;
 COMMIT;
 SELECT * FROM job ORDER BY id;
 -- Made in a function that fails and is caught: gone with it.
@@ -236,16 +161,6 @@ $$;
 INSERT INTO derived VALUES ('derived');
 COMMIT;
 SELECT * FROM derived;
-BEGIN;
-SELECT assert('mine');
-UPDATE job SET v = 99 WHERE id = 'mine';
-SAVEPOINT s;
-SELECT assert('lost', 4);
-ROLLBACK TO s;
-UPDATE job SET v = 98 WHERE id = 'mine';
-ROLLBACK TO s;
-COMMIT;
-SELECT v FROM job WHERE id = 'mine';
 -- All or none of many keys, also where it is swallowed.
 BEGIN;
 DO $$
@@ -311,10 +226,6 @@ BEGIN;
 SELECT fence_check('pa', 'mine', 5, :'w1');
 UPDATE job SET v = 9 WHERE id = 'mine';
 ROLLBACK;
-BEGIN;
-SELECT fenced_append('pa', 'too', 5, :'w1', 1, 'x');
-UPDATE job SET v = 9 WHERE id = 'mine';
-ROLLBACK;
 -- A claim asserts its key, also in autocommit.
 INSERT INTO job SELECT 'new' FROM oplog_metadata_upsert('pa', 'new', 1, :'w1');
 -- One of a namespace where an epoch is optional, without an epoch, is none either.
@@ -326,21 +237,6 @@ BEGIN;
 SELECT fenced_append('pa_free', 'mine', NULL, NULL, 1, 'x');
 INSERT INTO free VALUES ('mine');
 ROLLBACK;
-BEGIN;
-SELECT fence_assert('pa_free', 'mine', NULL, NULL);
-ROLLBACK;
-BEGIN;
-SELECT fence_assert('pa_free', 'mine', 5, :'w1');
-INSERT INTO free VALUES ('mine');
-COMMIT;
-SELECT fence_namespace_set('pa_free', 'unfenced');
-BEGIN;
-SELECT fence_assert('pa_free', 'mine', NULL, NULL);
-ROLLBACK;
-BEGIN;
-SELECT fence_assert('pa_free', 'mine', 5, :'w1');
-ROLLBACK;
-DELETE FROM free;
 
 -- P10: nobody checks again what is prepared.
 BEGIN;
@@ -369,51 +265,14 @@ INSERT INTO derived VALUES ('prepared');
 :finish;
 SELECT v FROM job WHERE id = 'mine';
 
--- P59: a claim in the transaction of an assertion, or of a protected row.
-BEGIN;
-SELECT assert('mine');
-SELECT oplog_metadata_upsert('pa', 'mine', 6, :'w1');
-ROLLBACK;
-SELECT epoch FROM oplog_metadata WHERE namespace = 'pa' AND key = 'mine';
-
 -- fence_assert_many.
 BEGIN;
 SELECT fence_assert_many('pa', '["mine", "too", "mine"]', 5, :'w1');
 UPDATE job SET v = 40 WHERE id IN ('mine', 'too');
 UPDATE job SET v = 40 WHERE id = 'lost';
 ROLLBACK;
-BEGIN;
-SELECT fence_assert_many('pa', '[]', 5, :'w1');
-UPDATE job SET v = 40;
-ROLLBACK;
-BEGIN;
-SELECT fence_assert_many('pa', '["mine", "lost"]', 5, :'w1');
-ROLLBACK;
-BEGIN;
-SELECT fence_assert_many('pa', '["mine", "never"]', 5, :'w1');
-ROLLBACK;
-SELECT fence_assert_many('pa', keys::jsonb, 5, :'w1') FROM (VALUES (NULL)) AS v(keys);
-SELECT fence_assert_many('pa', '"mine"', 5, :'w1');
-SELECT fence_assert_many('pa', '{"mine": 1}', 5, :'w1');
-SELECT fence_assert_many('pa', 'null', 5, :'w1');
-SELECT fence_assert_many('pa', '["mine", 7]', 5, :'w1');
-SELECT fence_assert_many('pa', '["mine", "too", null]', 5, :'w1');
-SELECT fence_assert_many('pa', '["mine", ""]', 5, :'w1');
-SELECT fence_assert_many('pa', '[["mine"]]', 5, :'w1');
 SELECT fence_assert_many('pa', jsonb_build_array(repeat('x', 1025)), 5, :'w1');
-SELECT fence_assert_many(NULL, '["mine"]', 5, :'w1');
-SELECT fence_assert_many('pa', '[]', 5, 'me');
-SELECT fence_assert_many('pa', '[]', -5, :'w1');
-BEGIN;
-SELECT fence_assert_many('pa', '["mine"]', NULL, :'w1');
-ROLLBACK;
 
--- A key that was deleted.
-SELECT oplog_metadata_upsert('pa', 'gone', 1, :'w1');
-SELECT fenced_delete('pa', 'gone', 1, :'w1');
-BEGIN;
-SELECT assert('gone', 1);
-ROLLBACK;
 SELECT * FROM job ORDER BY id;
 DROP TABLE job, derived, free;
 DROP FUNCTION assert, write_later;

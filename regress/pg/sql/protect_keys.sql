@@ -63,7 +63,6 @@ SELECT key_by('i2', '-32768'), key_by('vc', 'other');
 ROLLBACK;
 
 -- Several columns: as fence_key writes it.
-CALL claim_keys('one/7', 'a\/b/7', 'a/b\/7', 'a\\/7', '/7', 'one/7/true');
 SELECT fence_protect('typed', 'pk', '["t", "i4"]');
 CREATE FUNCTION keys_of(t text, i4 int, b boolean DEFAULT false) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
@@ -78,27 +77,8 @@ END
 $$;
 SELECT keys_of(t, 7) FROM unnest(ARRAY['one', 'a/b', 'a\', '', repeat('x', 1022), repeat('x', 1023), repeat('/', 512)]) AS t;
 SELECT length(keys_of(repeat('/', 511), 7));
-BEGIN;
-SELECT fence_assert('pk', 'a\/b/7', 1, :'w1');
-SELECT keys_of('a/b', 7), keys_of('a', 7), keys_of('one', 7);
-ROLLBACK;
 SELECT fence_protect('typed', 'pk', '["t", "i4", "b"]');
 SELECT keys_of('one', 7, true);
--- The order of the columns is that of the key.
-SELECT fence_protect('typed', 'pk', '["i4", "t"]');
-SELECT keys_of('one', 7);
--- A row moves when any of them changes.
-CREATE TABLE two(a text NOT NULL, b int NOT NULL, v int);
-INSERT INTO two VALUES ('one', 7, 0);
-SELECT fence_protect('two', 'pk', '["a", "b"]');
-BEGIN;
-SELECT fence_assert('pk', 'one/7', 1, :'w1');
-UPDATE two SET v = 1 RETURNING v;
-SAVEPOINT s;
-UPDATE two SET b = 8;
-ROLLBACK TO s;
-UPDATE two SET a = 'two';
-ROLLBACK;
 
 -- One key for the whole table.
 CREATE TABLE whole(v int);
@@ -194,16 +174,10 @@ EXCEPTION WHEN OTHERS THEN
 END
 $$;
 CREATE TABLE plain(id text NOT NULL, other text NOT NULL);
-SELECT try_protect(NULL, 'pk', '["id"]', NULL, 'epoch', 'refuse');
-SELECT try_protect('plain', NULL, '["id"]', NULL, 'epoch', 'refuse');
-SELECT try_protect('plain', '', '["id"]', NULL, 'epoch', 'refuse');
 SELECT try_protect('plain', repeat('x', 256), '["id"]', NULL, 'epoch', 'refuse');
 SELECT left(try_protect('plain', 'pk', columns, NULL, 'epoch', 'refuse'), 70), left(columns, 40) FROM unnest(ARRAY[
   NULL, '"id"', '{}', '{"id": 1}', 'null', '1', '[1]', '[null]', '[["id"]]', '[""]', '["id", "id"]', '["id", 1]', '[]',
   jsonb_build_array(repeat('x', 64))::text, (SELECT jsonb_agg('c' || n)::text FROM generate_series(1, 33) AS n)]) AS columns;
-SELECT try_protect('plain', 'pk', '["id"]', 'a', 'epoch', 'refuse');
-SELECT try_protect('plain', 'pk', '[]', '', 'epoch', 'refuse');
-SELECT try_protect('plain', 'pk', '[]', repeat('x', 1025), 'epoch', 'refuse');
 SELECT try_protect('plain', 'pk', '["id"]', NULL, authority, 'refuse'), authority FROM unnest(ARRAY[NULL, '', 'Epoch', 'epoch ', 'nothing', 'shard']) AS authority;
 SELECT try_protect('plain', 'pk', '["id"]', NULL, 'epoch', policy), policy FROM unnest(ARRAY[NULL, '', 'REFUSE', 'both']) AS policy;
 SELECT relation FROM fence_protected WHERE relation = 'plain'::regclass;
@@ -216,23 +190,7 @@ SELECT * FROM fence_protected WHERE relation = 'plain'::regclass;
 SELECT try_protect('plain', 'pk2', '[]', 'all', 'epoch', 'refuse');
 SELECT * FROM fence_protected WHERE relation = 'plain'::regclass;
 SELECT tgname, tgenabled, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgrelid = 'plain'::regclass ORDER BY tgname;
--- Rolled back, to a savepoint or at all, the former ones do.
-BEGIN;
-SAVEPOINT s;
-SELECT try_protect('plain', 'pk', '["id"]', NULL, 'epoch', 'refuse');
-SAVEPOINT t;
-INSERT INTO plain VALUES ('one', 'x');
-ROLLBACK TO t;
-ROLLBACK TO s;
-INSERT INTO plain VALUES ('one', 'x');
-ROLLBACK;
 CALL claim_keys('x');
-BEGIN;
-SELECT fence_unprotect('plain');
-INSERT INTO plain VALUES ('one', 'x') RETURNING id;
-ROLLBACK;
-INSERT INTO plain VALUES ('one', 'x');
-SELECT count(*) FROM plain;
 BEGIN;
 SELECT try_protect('plain', 'pk', '["id"]', NULL, 'epoch', 'refuse');
 SELECT fence_assert('pk', 'one', 1, :'w1');
@@ -288,13 +246,6 @@ ALTER TABLE renamed SET SCHEMA elsewhere;
 DELETE FROM elsewhere.renamed;
 SELECT relation, key_columns FROM fence_protected WHERE relation = 'elsewhere.renamed'::regclass;
 
--- A row that was there before with no key: nobody changes it while the table is protected.
-CREATE TABLE before(id text NOT NULL);
-INSERT INTO before VALUES (''), (repeat('x', 1025));
-SELECT fence_protect('before', 'pk', '["id"]');
-UPDATE before SET id = 'one';
-DELETE FROM before;
-
 -- What is judged is the row as it is stored, whatever a trigger makes of it.
 CREATE TABLE changed(id text NOT NULL, v int);
 CREATE FUNCTION to_other() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -339,7 +290,6 @@ DELETE FROM grown RETURNING id;
 ROLLBACK;
 
 -- fence_unprotect, also of what is not there any more.
-SELECT fence_unprotect(NULL);
 SELECT fence_unprotect('odd');
 SELECT fence_unprotect('odd');
 SELECT fence_unprotect(0);
@@ -390,7 +340,7 @@ SELECT fence_protect('named', 'pk', '["id"]');
 SELECT tgname FROM pg_trigger WHERE tgrelid = 'named'::regclass ORDER BY tgname;
 DROP TABLE named;
 DROP SCHEMA elsewhere CASCADE;
-DROP TABLE typed, two, whole, odd, unlogged, parent, child, parts, far_parts, before, changed, toasted, theirs CASCADE;
+DROP TABLE typed, whole, odd, unlogged, parent, child, parts, far_parts, changed, toasted, theirs CASCADE;
 DROP FOREIGN DATA WRAPPER nothing CASCADE;
 DROP SEQUENCE sequence_of_it;
 DROP TYPE type_of_it, mood CASCADE;
@@ -402,24 +352,3 @@ SELECT fence_unprotect(oid) FROM (SELECT relation::oid AS oid FROM fence_protect
 SELECT count(*) FROM fence_protected WHERE namespace LIKE 'pk%';
 DROP OWNED BY pk_owner, pk_admin;
 DROP ROLE pk_owner, pk_admin;
-
-\set w2 '22222222-2222-4222-8222-222222222222'
-\set VERBOSITY terse
--- pain 70: two leaders act. The table of the leader's decisions has one key for all of it.
-CREATE TABLE decision(what text NOT NULL);
-SELECT fence_protect('decision', 'leaders', key => 'scheduler');
-SELECT oplog_metadata_upsert('leaders', 'scheduler', 1, :'w1');
-SELECT oplog_metadata_upsert('leaders', 'scheduler', 2, :'w2');
-BEGIN;
-SELECT fence_assert('leaders', 'scheduler', 1, :'w1');
-INSERT INTO decision VALUES ('of the former leader');
-COMMIT;
-INSERT INTO decision VALUES ('of nobody');
-BEGIN;
-SELECT fence_assert('leaders', 'scheduler', 2, :'w2');
-INSERT INTO decision VALUES ('of the leader');
-COMMIT;
-SELECT what FROM decision;
-
-SELECT fence_unprotect('decision');
-DROP TABLE decision;

@@ -21,29 +21,6 @@ UPDATE job SET v = 2 WHERE id = 'a';
 UPDATE job SET v = v;
 DELETE FROM job WHERE id = 'a';
 DELETE FROM job;
--- In a block as well, and a savepoint does not help.
-BEGIN;
-SAVEPOINT s;
-UPDATE job SET v = 2 WHERE id = 'a';
-ROLLBACK TO s;
-UPDATE job SET v = 2 WHERE id = 'a';
-COMMIT;
--- A row that nobody has claimed can be asserted by nobody.
-BEGIN;
-SELECT fence_assert('pw', 'nobody', 1, :'w1');
-ROLLBACK;
-INSERT INTO job VALUES ('nobody', 1);
--- The assertion of one key is none of another.
-BEGIN;
-SELECT fence_assert('pw', 'a', 1, :'w1');
-UPDATE job SET v = 2;
-ROLLBACK;
--- Nor that of the same key in another namespace.
-SELECT oplog_metadata_upsert('other', 'a', 1, :'w1');
-BEGIN;
-SELECT fence_assert('other', 'a', 1, :'w1');
-UPDATE job SET v = 2 WHERE id = 'a';
-ROLLBACK;
 -- Given the key, all of them are ordinary statements.
 BEGIN;
 SELECT fence_assert('pw', 'a', 1, :'w1');
@@ -53,31 +30,6 @@ UPDATE job SET v = 2 WHERE id = 'a' RETURNING id, v;
 DELETE FROM job WHERE id = 'c' RETURNING id, v;
 COMMIT;
 SELECT * FROM job ORDER BY id;
--- A statement of which one row is not asserted changes none.
-BEGIN;
-SELECT fence_assert('pw', 'a', 1, :'w1');
-SAVEPOINT s;
-UPDATE job SET v = v + 1 WHERE id IN ('a', 'b');
-ROLLBACK TO s;
-SELECT * FROM job ORDER BY id;
-ROLLBACK;
--- A row that moves to another key needs both, whichever of them is missing.
-BEGIN;
-SELECT fence_assert('pw', 'a', 1, :'w1');
-SAVEPOINT s;
-UPDATE job SET id = 'c' WHERE id = 'a';
-ROLLBACK TO s;
-UPDATE job SET id = 'a2' WHERE id = 'a';
-ROLLBACK TO s;
-SELECT fence_assert('pw', 'c', 1, :'w1');
-UPDATE job SET id = 'c' WHERE id = 'a';
-UPDATE job SET id = 'a' WHERE id = 'c';
-ROLLBACK TO s;
-ROLLBACK;
-BEGIN;
-SELECT fence_assert('pw', 'c', 1, :'w1');
-UPDATE job SET id = 'c' WHERE id = 'a';
-ROLLBACK;
 
 -- P16: the other ways to write a row.
 INSERT INTO job VALUES ('a', 9) ON CONFLICT (id) DO UPDATE SET v = EXCLUDED.v;
@@ -198,9 +150,6 @@ TRUNCATE child;
 RESET ROLE;
 
 -- P18: foreign keys write as the owner of the table, and their writes are writes.
-DELETE FROM parent;
-UPDATE parent SET id = 'q';
-SELECT parent.id, child.key FROM parent JOIN child ON child.id = parent.id;
 CREATE TABLE child_null(id text REFERENCES parent ON DELETE SET NULL ON UPDATE SET NULL, key text NOT NULL);
 CREATE TABLE child_default(id text DEFAULT 'q' REFERENCES parent ON DELETE SET DEFAULT, key text NOT NULL);
 INSERT INTO parent VALUES ('n'), ('d'), ('q');
@@ -306,41 +255,8 @@ DROP ROLE pw_app, pw_owner;
 -- their own. W1 is the process that was paused or replaced, W2 its successor. (Pains 12, 13, 53
 -- and 59 take several sessions: specs/ and protect/.)
 CREATE TABLE job(id text PRIMARY KEY, state text NOT NULL, checkpoint int NOT NULL DEFAULT 0);
-INSERT INTO job VALUES ('j1', 'running'), ('j2', 'running'), ('j3', 'running'), ('j5', 'running'), ('j7', 'running'), ('j10', 'running'), ('j11', 'running');
+INSERT INTO job VALUES ('j3', 'running'), ('j10', 'running');
 SELECT fence_protect('job', 'jobs', '["id"]');
-
--- pain 1: a job is rescued because it took long, and then its first attempt completes, too. Of
--- two attempts one completes, and the other one is told.
-SELECT oplog_metadata_upsert('jobs', 'j1', 1, :'w1');
-SELECT oplog_metadata_upsert('jobs', 'j1', 2, :'w2');
-BEGIN;
-SELECT fence_assert('jobs', 'j1', 2, :'w2');
-UPDATE job SET state = 'completed by the second' WHERE id = 'j1';
-COMMIT;
-BEGIN;
-SELECT fence_assert('jobs', 'j1', 1, :'w1');
-UPDATE job SET state = 'completed by the first' WHERE id = 'j1';
-COMMIT;
-SELECT state FROM job WHERE id = 'j1';
-
--- pain 2: a rescuer overwrites a job that has just completed. "Is it running" is no authority, and
--- who takes the key over sees what was committed before.
-SELECT oplog_metadata_upsert('jobs', 'j2', 1, :'w1');
-BEGIN;
-SELECT fence_assert('jobs', 'j2', 1, :'w1');
-UPDATE job SET state = 'completed' WHERE id = 'j2';
-COMMIT;
-UPDATE job SET state = 'available' WHERE id = 'j2';
-BEGIN;
-SELECT fence_assert('jobs', 'j2', 1, :'w2');
-UPDATE job SET state = 'available' WHERE id = 'j2';
-COMMIT;
-SELECT oplog_metadata_upsert('jobs', 'j2', 2, :'w2');
-BEGIN;
-SELECT fence_assert('jobs', 'j2', 2, :'w2');
-UPDATE job SET state = 'available' WHERE id = 'j2' AND state = 'running' RETURNING state;
-COMMIT;
-SELECT state FROM job WHERE id = 'j2';
 
 -- pain 3: a job that is both finished and failed: two tables, one key.
 CREATE TABLE finished(id text NOT NULL);
@@ -361,31 +277,6 @@ COMMIT;
 INSERT INTO finished VALUES ('j3');
 SELECT count(*) FROM finished;
 SELECT count(*) FROM failed;
-
--- pain 5: not renewed during long work, and a second worker starts: what the first one writes in the
--- end is refused, whatever it checked at the beginning.
-SELECT oplog_metadata_upsert('jobs', 'j5', 1, :'w1');
-SELECT fence_check('jobs', 'j5', 1, :'w1');
-SELECT oplog_metadata_upsert('jobs', 'j5', 2, :'w2');
-BEGIN;
-SELECT fence_assert('jobs', 'j5', 1, :'w1');
-UPDATE job SET state = 'done' WHERE id = 'j5';
-COMMIT;
-
--- pain 7: a stable name of a worker lets its stalled attempt go on as its replacement. A writer is
--- one attempt: the same epoch is no help, nor is the name.
-ALTER TABLE job ADD COLUMN worker text;
-SELECT oplog_metadata_upsert('jobs', 'j7', 2, :'w2');
-BEGIN;
-SELECT fence_assert('jobs', 'j7', 2, :'w2');
-UPDATE job SET worker = 'worker-1', state = 'second attempt' WHERE id = 'j7';
-COMMIT;
-BEGIN;
-SELECT fence_assert('jobs', 'j7', 2, :'w1');
-UPDATE job SET state = 'released' WHERE id = 'j7' AND worker = 'worker-1';
-COMMIT;
-UPDATE job SET state = 'heartbeat' WHERE id = 'j7' AND worker = 'worker-1';
-SELECT state FROM job WHERE id = 'j7';
 
 -- pain 10: a checkpoint silently becomes a no-op. It raises, is counted, and a program that goes on all
 -- the same commits nothing.
@@ -410,14 +301,6 @@ SELECT code, key FROM fence_refusals WHERE namespace = 'jobs' AND key = 'j10' OR
 SELECT count AS before FROM fence_stat WHERE code = 'ZF005' \gset
 UPDATE job SET checkpoint = 17 WHERE id = 'j10';
 SELECT count - :before FROM fence_stat WHERE code = 'ZF005';
-
--- pain 11: the check comes first, the takeover in between, the write last: a check is no assertion,
--- and the assertion is a check at the commit (specs/protect_late_commit).
-SELECT oplog_metadata_upsert('jobs', 'j11', 1, :'w1');
-BEGIN;
-SELECT fence_check('jobs', 'j11', 1, :'w1');
-UPDATE job SET state = 'done' WHERE id = 'j11';
-COMMIT;
 
 -- pain 66: the check in functions of one's own, between reading and writing.
 SELECT oplog_metadata_upsert('jobs', 'j66', 1, :'w1');

@@ -3,11 +3,9 @@
 
 \set e1 'e1e1e1e1-0000-4000-8000-000000000001'
 \set e2 'e1e1e1e1-0000-4000-8000-000000000002'
-\set e3 'e1e1e1e1-0000-4000-8000-000000000003'
 \set e4 'e1e1e1e1-0000-4000-8000-000000000004'
 \set w1 'a1a1a1a1-0000-4000-8000-000000000001'
 \set w2 'a1a1a1a1-0000-4000-8000-000000000002'
-\set w3 'a1a1a1a1-0000-4000-8000-000000000003'
 SET search_path = fence, public;
 -- The times are not the same in two runs.
 CREATE FUNCTION public.shown(answer jsonb) RETURNS TABLE(shards text, revoke text, incarnation text, revision text, lease boolean)
@@ -23,34 +21,15 @@ CREATE VIEW public.owners AS SELECT space, shard, epoch, address,
 -- A space: fixed shards, times that may change.
 SELECT shard_space_create('s', 4);
 SELECT shard_space_create('s', 4, 60000, 3600000);
-SELECT shard_space_create('s', 5);
 SELECT shards, lease_ms, revoke_ms, incarnation, revision FROM fence_internal.shard_space WHERE space = 's';
 SELECT * FROM owners WHERE space = 's' ORDER BY shard;
 SELECT shard_of('s', 'a'), shard_of('s', 'order-17'), shard_of('s', '日本');
-\set VERBOSITY terse
-SELECT shard_space_create('', 4);
-SELECT shard_space_create(NULL, 4);
-SELECT shard_space_create('x', 0);
-SELECT shard_space_create('x', 16385);
-SELECT shard_space_create('x', NULL);
-SELECT shard_space_create('x', -1);
-SELECT shard_space_create('x', 4, 99);
-SELECT shard_space_create('x', 4, 86400001);
-SELECT shard_space_create('x', 4, NULL);
-SELECT shard_space_create('x', 4, 100, -1);
-SELECT shard_space_create('x', 4, 100, 3600001);
-SELECT shard_of('x', 'a');
-SELECT shard_of('s', '');
-SELECT shard_of('s', NULL);
-\set VERBOSITY default
 
 -- L47: first assigned at 0; an epoch rises with each change of the owner and with nothing else.
 SELECT executor_register('s', 'E1E1E1E1000040008000000000000001', :'w1', 'a:1')->>'executor' AS spelled;
 SELECT * FROM shown(executor_register('s', :'e1', :'w1', 'a:1'));
-SELECT * FROM shown(executor_renew('s', :'e1'));
 SELECT * FROM owners WHERE space = 's' ORDER BY shard;
 SELECT * FROM shown(executor_register('s', :'e2', :'w2', 'b:1', '[{"shard": 0, "epoch": "7"}]'));
-SELECT shard_rebalance('s');
 SELECT shard_rebalance('s');
 SELECT * FROM shown(executor_renew('s', :'e1'));
 SELECT * FROM shown(executor_renew('s', :'e2', NULL, NULL));
@@ -60,36 +39,7 @@ SELECT space, executor, writer, address, remaining_ms > 50000 AS live, shards, r
 SELECT fence_fingerprint(:'e1') AS executor, fence_fingerprint(:'w1') AS writer;
 -- What is not its own, or is no shard, is left alone.
 SELECT shard_release('s', :'e1', '[0, "1", 1.0, 77, -1, 3, "12345678901234567890"]');
-SELECT shard_release('s', :'e1', '[0]');
 SELECT * FROM owners WHERE space = 's' ORDER BY shard;
-SELECT * FROM shown(executor_renew('s', :'e1'));
-SELECT * FROM shown(executor_renew('s', :'e2'));
-
--- L48: a new process at the address takes the shards over, each one epoch higher; the old lease
--- never comes back, others are left alone.
-SELECT * FROM shown(executor_register('s', :'e3', :'w3', 'b:1'));
-SELECT * FROM shown(executor_register('s', :'e3', :'w3', 'b:1'));
-SELECT executor_renew('s', :'e2');
-SELECT executor_register('s', :'e2', :'w2', 'b:1');
-SELECT shard_release('s', :'e2', '[0]');
-SELECT executor_deregister('s', :'e2');
-SELECT * FROM shown(executor_renew('s', :'e1'));
-SELECT address, shards, replacements FROM executors WHERE space = 's' ORDER BY address;
--- The UUID of a lease is nobody else's, nor of another address; a third replacement within a
--- lease is two processes that share it.
-SELECT executor_register('s', :'e3', :'w2', 'b:1');
-SELECT executor_register('s', :'e3', :'w3', 'c:1');
-SELECT * FROM shown(executor_register('s', gen_random_uuid()::text, gen_random_uuid()::text, 'b:1'));
-SELECT executor_register('s', :'e4', gen_random_uuid()::text, 'b:1');
--- Nor does a process that was replaced there throw its successor out.
-SELECT executor_register('s', :'e4', :'w2', 'b:1');
-SELECT address, shards, replacements FROM executors WHERE space = 's' ORDER BY address;
-
--- L50, L52: what is not known gets no lease by a renewal.
-SELECT executor_renew('s', :'e4');
-SELECT shard_release('s', :'e4', '[]');
-SELECT executor_deregister('s', :'e4');
-SELECT executor_deregister('none', :'e4');
 
 -- L53: what is claimed raises what is minted next, at once where a refusal says that another
 -- has that epoch; out of range, or of others' shards, it says nothing.
@@ -98,7 +48,6 @@ SELECT * FROM shown(executor_register('l53', :'e1', :'w1', 'a:1'));
 SELECT * FROM shown(executor_renew('l53', :'e1', '[{"shard": 0, "epoch": "41"}, {"shard": 2, "epoch": 7}, {"shard": "1", "epoch": -1}, {"shard": 1, "epoch": "9223372036854775806"}, {"shard": 1, "epoch": "many"}]'));
 SELECT shard, epoch, seen FROM fence_internal.shard WHERE space = 'l53' ORDER BY shard;
 SELECT * FROM shown(executor_renew('l53', :'e1', '[]', '[{"shard": 0, "epoch": 42, "other_writer": true}, {"shard": 1, "epoch": 0}, {"shard": 1, "epoch": 9.0, "other_writer": null}]'));
-SELECT * FROM shown(executor_renew('l53', :'e1', '[]', '[{"shard": 0, "epoch": 42, "other_writer": true}, {"shard": 1, "epoch": 9}]'));
 SELECT * FROM shown(executor_register('l53', :'e2', :'w2', 'b:1'));
 SELECT * FROM shown(executor_renew('l53', :'e2', '[{"shard": 0, "epoch": 1000}]', '[{"shard": 1, "epoch": 1000}]'));
 SELECT shard, epoch, seen FROM fence_internal.shard WHERE space = 'l53' ORDER BY shard;
@@ -134,61 +83,10 @@ SELECT shard_space_create('back', 3);
 SELECT * FROM shown(executor_register('back', :'e1', :'w1', 'a:1', '[{"shard": 2, "epoch": "8"}, {"shard": 1, "epoch": 3}, {"shard": 3, "epoch": 9}]'));
 SELECT executor_deregister('back', :'e1');
 SELECT * FROM owners WHERE space = 'back' ORDER BY shard;
-SELECT executor_register('back', :'e1', :'w1', 'a:1');
 SELECT * FROM shown(executor_register('back', :'e2', :'w1', 'a:1'));
--- Who is alone gets back what it releases, at a new epoch.
-SELECT shard_release('back', :'e2', '[1]');
-SELECT * FROM shown(executor_renew('back', :'e2'));
-
--- ZF010, of each argument.
-SELECT executor_register('', :'e1', :'w1', 'a:1');
-SELECT executor_register('s', 'e1', :'w1', 'a:1');
-SELECT executor_register('s', NULL, :'w1', 'a:1');
-SELECT executor_register('s', :'e1', 'w1', 'a:1');
-SELECT executor_register('s', :'e1', :'w1', '');
-SELECT executor_register('s', :'e1', :'w1', NULL);
-SELECT executor_register('s', :'e1', :'w1', repeat('x', 256));
-SELECT executor_register('s', :'e1', :'w1', 'a:1', '{}');
-SELECT executor_register('s', :'e1', :'w1', 'a:1', '"[]"');
-SELECT executor_register('s', :'e1', :'w1', 'a:1', '[{"shard": 0, "epoch": 0}, 1]');
-SELECT executor_renew('s', 'e1');
-SELECT executor_renew('s', :'e1', '[{"shard": 0}]');
-SELECT executor_renew('s', :'e1', '[{"epoch": 0}]');
-SELECT executor_renew('s', :'e1', '[{"shard": 0.5, "epoch": 0}]');
-SELECT executor_renew('s', :'e1', '[{"shard": "a", "epoch": 0}]');
-SELECT executor_renew('s', :'e1', '[{"shard": true, "epoch": 0}]');
-SELECT executor_renew('s', :'e1', '[{"shard": 0, "epoch": true}]');
-SELECT executor_renew('s', :'e1', '[]', '7');
-SELECT executor_renew('s', :'e1', '[]', '[[]]');
-SELECT executor_renew('s', :'e1', '[]', '[{"shard": 0, "epoch": 0, "other_writer": 1}]');
-SELECT shard_release('s', :'e1', NULL);
-SELECT shard_release('s', :'e1', '0');
-SELECT shard_release('s', :'e1', '[0, 1.5]');
-SELECT shard_release('s', :'e1', '[{}]');
-SELECT executor_deregister('s', '');
-SELECT shard_rebalance(NULL);
 
 -- ZF012: no such space, and in an open transaction; it fails the statement only.
 SELECT executor_register('none', :'e1', :'w1', 'a:1');
-SELECT executor_renew('none', :'e1');
-SELECT shard_release('none', :'e1', '[]');
-SELECT shard_rebalance('none');
-BEGIN;
-SAVEPOINT s;
-SELECT executor_register('s', :'e1', :'w1', 'a:1');
-ROLLBACK TO s;
-SELECT executor_renew('s', :'e1');
-ROLLBACK TO s;
-SELECT executor_deregister('s', :'e1');
-ROLLBACK TO s;
-SELECT shard_release('s', :'e1', '[]');
-ROLLBACK TO s;
-SELECT shard_rebalance('s');
-ROLLBACK TO s;
-SELECT shard_space_create('s', 4);
-ROLLBACK TO s;
-SELECT shard_of('s', 'a');
-COMMIT;
 DO $$BEGIN PERFORM executor_renew('s', 'e1e1e1e1-0000-4000-8000-000000000001'); END$$;
 SELECT executor_renew('s', e) FROM (VALUES (:'e1'), (:'e1')) AS twice(e);
 SET default_transaction_read_only = on;

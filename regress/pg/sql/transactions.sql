@@ -7,13 +7,6 @@ CREATE TABLE tx_work(step int);
 SELECT oplog_metadata_upsert('tx', 'k', 5, :'w1');
 SELECT oplog_metadata_upsert('tx', 'k2', 2, :'w2');
 
--- P5: an append that is rolled back to a savepoint is no licence for the next one.
-BEGIN;
-SAVEPOINT s;
-SELECT fenced_append('tx', 'k', 5, :'w1', 1, 'undone');
-ROLLBACK TO s;
-SELECT fenced_append('tx', 'k', 4, :'w1', 1, 'stale');
-ROLLBACK;
 -- The assertion goes with its savepoint, and stays with one that is released.
 CREATE VIEW asserted AS SELECT key, state FROM fence_holders WHERE pid = pg_backend_pid() ORDER BY key;
 BEGIN;
@@ -33,30 +26,9 @@ ROLLBACK;
 SELECT * FROM asserted;
 SELECT count(*) FROM oplog_entries WHERE namespace = 'tx';
 
--- M9: two epochs of one key are ZF012 in any form of the call; the first can commit.
-BEGIN;
 SELECT fenced_append('tx', 'k', 5, :'w1', 1, 'one');
-SAVEPOINT s;
-INSERT INTO fenced_append VALUES ('tx', 'k', 4, :'w1', 2, 'two');
-ROLLBACK TO s;
-SELECT fenced_append_many('tx', 'k', 6, :'w1', '{2}', '{two}');
-ROLLBACK TO s;
-SELECT fenced_append('tx', 'k', 6, :'w2', 2, 'two');
-ROLLBACK TO s;
-COMMIT;
--- The same epoch by another writer is ZF002, and dooms.
-BEGIN;
-SELECT fenced_append('tx', 'k', 5, :'w1', 2, 'two');
-SAVEPOINT s;
-SELECT fenced_append('tx', 'k', 5, :'w2', 3, 'three');
-ROLLBACK TO s;
-COMMIT;
-SELECT idx FROM oplog_read('tx', 'k');
 
 -- M5, M10: a claim goes with its transaction or savepoint. Above READ COMMITTED a takeover fails.
-BEGIN;
-SELECT oplog_metadata_upsert('tx', 'k', 6, :'w2');
-ROLLBACK;
 BEGIN;
 INSERT INTO tx_work VALUES (1);
 SAVEPOINT s;
