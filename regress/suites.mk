@@ -183,7 +183,8 @@ check-sanitize: built  ## run the C++ tests under AddressSanitizer and UBSan
 	  $(call pytest,asan) --programs=$(ASAN) -m gtest $(NOT_SCALE) --deselect sqlite/base/host_test.cc \
 	    regress/sqlite regress/client regress/core
 	@export BUILD=$(BUILD)/ubsan FENCE_COMMAND=$(ASAN)/client/fence; \
-	  $(call pytest,ubsan) -k 'not specs' regress/pg/test_installcheck.py regress/client/test_cli.py
+	  $(call pytest,ubsan) -k 'not (specs or test_conformance and not [postgresql-)' \
+	    regress/pg/test_installcheck.py regress/conformance/test_conformance.py regress/client/test_cli.py
 
 # Its run time is linked into the program and serves the library that this loads: clang 14's
 # does not start as a library.
