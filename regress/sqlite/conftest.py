@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 from fenced_file import EPOCH, FORMS, claim, connect
+from fenced_process import Process
 
 
 @pytest.fixture(name="template", scope="session")
@@ -36,6 +37,19 @@ def opener(path):
         yield lambda **arguments: opened.enter_context(
             contextlib.closing(connect(path, **arguments))
         )
+
+
+@pytest.fixture(name="start")
+def starter(path):
+    """Starts processes on the file; they end with the test, stopped ones too."""
+    with contextlib.ExitStack() as started:
+
+        def start(*arguments):
+            process = started.enter_context(contextlib.closing(Process(path, *arguments)))
+            assert process.answer() == "ok ready"
+            return process
+
+        yield start
 
 
 @pytest.fixture(name="append", params=FORMS)

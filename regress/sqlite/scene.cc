@@ -144,6 +144,36 @@ void Attack::expect_plain_refusal(Database& db, const std::string& sql) {
   expect_untouched();
 }
 
+void Attack::expect_writes_refused(const std::vector<std::string>& writes,
+                                   const std::vector<std::string>& needing_guard) {
+  std::vector<std::string> all = writes;
+  all.insert(all.end(), needing_guard.begin(), needing_guard.end());
+  Database plain(path, Setup::plain);
+  for (const std::string& sql : all) expect_no_guard(plain, sql);
+  for (const Switches switches : {Switches::usual, Switches::authorizer, Switches::not_defensive,
+                                  Switches::authorizer_alone}) {
+    Database thief(path, Setup::loaded);
+    set_switches(thief, switches);
+    for (const std::string& sql : all) EXPECT_NE(attempt(thief, sql).result.rc, SQLITE_OK) << sql;
+    expect_untouched();
+  }
+  for (const bool any_arity : {false, true}) {
+    Database thief(path, Setup::plain);
+    stub_guard(thief, any_arity);
+    for (const std::string& sql : writes) expect_plain_refusal(thief, sql);
+  }
+}
+
+void Attack::expect_no_blob(const char* table, const char* column) {
+  for (const auto setup : {test::Setup::plain, test::Setup::loaded}) {
+    Database thief(path, setup);
+    sqlite3_blob* blob = nullptr;
+    EXPECT_EQ(sqlite3_blob_open(thief.get(), "main", table, column, 1, 1, &blob), SQLITE_ERROR)
+        << table << "." << column;
+    sqlite3_blob_close(blob);
+  }
+}
+
 void Attack::expect_zombie_refused(Database& db) {
   EXPECT_REFUSED(db, append("k", 1, w1, next_idx, "late"), "ZF001", auth);
   EXPECT_REFUSED(db, insert("k", 1, w1, next_idx, "late"), "ZF001", auth);

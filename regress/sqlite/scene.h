@@ -68,6 +68,13 @@ class Attack : public FileTest {
   // ZF005 by the plain half of a trigger, which cannot set the result code.
   void expect_plain_refusal(Database& db, const std::string& sql);
 
+  // Direct writes are refused without the extension and under each of the switches. With a stub
+  // of the guard the plain half of the triggers still refuses all but those of needing_guard.
+  void expect_writes_refused(const std::vector<std::string>& writes,
+                             const std::vector<std::string>& needing_guard);
+  // The first row's column cannot be opened as a blob for writing, with or without the extension.
+  void expect_no_blob(const char* table, const char* column);
+
   // The zombie's calls, in both forms: ZF001, nothing stored.
   void expect_zombie_refused(Database& db);
   // The owner's appends, in both forms, on db or on a new connection.

@@ -33,6 +33,16 @@ inline Rows sorted(Rows rows) {
   return rows;
 }
 
+inline const std::string entry_seal =
+    "keyed checksum does not match, so this entry or the one before it was modified, added or "
+    "removed outside Fence";
+inline const std::string own_seal =
+    "keyed checksum does not match, so the row was modified outside Fence";
+// A finding about an entry of the namespace n.
+inline std::string of_entry(const std::string& problem, int idx, const std::string& key = "k") {
+  return "error|entry|" + problem + "|n|" + key + "|" + std::to_string(idx);
+}
+
 // Writes without the extension and with triggers switched off: no object of the schema
 // is touched.
 inline void edit(const std::string& path, const std::string& sql) {

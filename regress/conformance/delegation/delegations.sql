@@ -19,6 +19,8 @@ SELECT delegation_release('s', 'k', :w2, (SELECT token FROM kept WHERE name = 'l
 -- R44, pains 43, 68: given back by the newest token only. What is wrong is an answer, not an error.
 SELECT delegation_release('s', 'k', :w1, (SELECT token FROM kept WHERE name = 'first'));
 SELECT delegation_release('s', 'k', :w1, 'no token');
+SELECT delegation_release('s', 'k', :w1, '');
+SELECT delegation_release('s', 'k', :w1, (SELECT 'ffffffffffffffff' || substr(token, 17) FROM delegations));
 SELECT delegation_release('s', 'k', :w1, NULL);
 SELECT delegation_release('s', 'none', :w1, (SELECT token FROM kept WHERE name = 'last'));
 SELECT delegation_release('s', 'k', :w1, (SELECT token FROM kept WHERE name = 'last'));

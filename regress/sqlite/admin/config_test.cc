@@ -175,28 +175,5 @@ TEST(Version, is_three_numbers_and_needs_no_installed_file) {
   EXPECT_EQ(db.value("SELECT fence_version() GLOB '[0-9]*.[0-9]*.[0-9]*'"), "1");
 }
 
-TEST(InstallCall, returns_the_format_and_is_harmless_when_repeated_by_anybody) {
-  TemporaryDirectory directory;
-  Database db(directory.file("fence.db"), Setup::loaded);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
-  ASSERT_OK(db, claim("k", 7, w1));
-  const std::vector<std::string> before = contents(db);
-  EXPECT_EQ(db.value("SELECT fence_install()"), "5");
-  Database other(directory.file("fence.db"), Setup::loaded);
-  EXPECT_EQ(other.value("SELECT fence_install()"), "5");
-  EXPECT_EQ(contents(db), before);
-}
-
-TEST(Fingerprint, is_8_hex_digits_that_the_views_show_as_well) {
-  Database db;
-  EXPECT_EQ(db.value("SELECT fence_fingerprint(" + quoted(w1) + ")"), w1_fingerprint);
-  EXPECT_EQ(db.value("SELECT fence_fingerprint(" + quoted(w2) + ")"), w2_fingerprint);
-  ASSERT_OK(db, claim("k", 1, w1));
-  EXPECT_EQ(db.value("SELECT count(*) FROM oplog_metadata WHERE writer = fence_fingerprint(" +
-                     quoted(w1) + ")"),
-            "1");
-  EXPECT_EQ(db.value("SELECT typeof(fence_fingerprint(" + quoted(w1) + "))"), "text");
-}
-
 }  // namespace
 }  // namespace fence::test

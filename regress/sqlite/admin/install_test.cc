@@ -1,5 +1,5 @@
 // fence_install(), and what the installed file survives.
-#include "regress/sqlite/harness.h"
+#include "regress/sqlite/owned_log.h"
 
 namespace fence::test {
 namespace {
@@ -38,10 +38,11 @@ TEST_F(Install, answers_the_format_and_is_harmless_when_repeated) {
   EXPECT_EQ(db.value("SELECT fence_install()"), "5");
   make_log(db);
   const std::vector<std::string> before = db.rows(schema);
-  const std::string seal_key = db.value("SELECT seal_key FROM fence_control_v1");
+  const std::vector<std::string> rows = contents(db);
   EXPECT_EQ(db.value("SELECT fence_install()"), "5");
+  EXPECT_EQ(Database(path, Setup::loaded).value("SELECT fence_install()"), "5");
   EXPECT_EQ(db.rows(schema), before);
-  EXPECT_EQ(db.value("SELECT seal_key FROM fence_control_v1"), seal_key);
+  EXPECT_EQ(contents(db), rows);
   expect_whole(db);
 }
 

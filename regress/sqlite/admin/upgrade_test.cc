@@ -52,18 +52,10 @@ class Upgrade : public OldFile {
   const Rows rows = old_rows(std::string("regress/sqlite/fixtures/format-1.db"));
 };
 
-TEST_F(Upgrade, keeps_every_row_and_makes_the_schema_of_a_new_file) {
-  {
-    Database db(path, Setup::loaded);
-    EXPECT_EQ(db.value(upgrade), "5");
-    EXPECT_TRUE(db.autocommit());
-  }
-  expect_upgraded();
-}
-
-TEST_F(Upgrade, repeated_changes_nothing) {
+TEST_F(Upgrade, keeps_every_row_and_makes_the_schema_of_a_new_file_once) {
   Database db(path, Setup::loaded);
   ASSERT_EQ(db.value(upgrade), "5");
+  EXPECT_TRUE(db.autocommit());
   const Rows schema = schema_of(path);
   const std::string version = db.value("PRAGMA schema_version");
   EXPECT_EQ(db.value(upgrade), "5");

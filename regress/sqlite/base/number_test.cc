@@ -66,6 +66,7 @@ const char* const refused_everywhere[] = {
     "9223372036854775807 + 1",
     "18446744073709551615",
     "-9223372036854775809",
+    "1e19",
     "1e308",
     "1e999",
     "-1e999",
@@ -130,7 +131,10 @@ TEST_F(Number, that_is_not_whole_or_not_in_range_is_ZF010_wherever_it_stands) {
 TEST_F(Number, NULL_is_ZF010_and_ZF012_for_an_epoch_that_the_mode_needs) {
   for (const Hole& hole : holes) {
     SCOPED_TRACE(hole.what);
-    expect_clean_refusal(db, filled(hole.sql, "NULL"), hole.is_epoch ? "ZF012" : "ZF010");
+    const char* code = hole.is_epoch ? "ZF012" : "ZF010";
+    expect_clean_refusal(db, filled(hole.sql, "NULL"), code);
+    // SQLite turns a bound NaN into NULL before anybody sees it.
+    expect_clean_refusal(db, filled(hole.sql, "?1"), {Value::real(std::nan(""))}, code);
   }
 }
 
@@ -255,15 +259,6 @@ TEST_F(Number, bound_by_a_driver_follows_the_same_rules) {
         expect_clean_refusal(db, sql, {c.value}, "ZF010");
       }
     }
-  }
-}
-
-// SQLite turns a bound NaN into NULL before anybody sees it.
-TEST_F(Number, NaN_arrives_as_NULL) {
-  const Value nan = Value::real(std::numeric_limits<double>::quiet_NaN());
-  for (const Hole& hole : holes) {
-    SCOPED_TRACE(hole.what);
-    expect_clean_refusal(db, filled(hole.sql, "?1"), {nan}, hole.is_epoch ? "ZF012" : "ZF010");
   }
 }
 

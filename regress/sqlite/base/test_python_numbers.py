@@ -64,13 +64,6 @@ NOT_BOUND = [
 ]
 
 
-@pytest.mark.parametrize("given, kept", ACCEPTED)
-def test_idx_is_kept_exactly(open_file, append, given, kept):
-    connection = open_file(isolation_level=None)
-    append(connection, EPOCH, given)
-    assert stored(connection) == [kept]
-
-
 def test_idx_comes_back_exactly(open_file):
     connection = open_file(isolation_level=None)
     sql = "SELECT fenced_append('n', 'k', ?, ?, ?, 'x')"
@@ -81,30 +74,20 @@ def test_idx_comes_back_exactly(open_file):
 
 
 @pytest.mark.parametrize("given, kept", ACCEPTED)
-def test_epoch_is_kept_exactly(open_file, append, given, kept):
+def test_epoch_and_idx_are_kept_exactly(open_file, append, given, kept):
     connection = open_file(isolation_level=None)
     claim(connection, given, key="new")
-    append(connection, given, 1, key="new")
+    append(connection, given, given, key="new")
     append(connection, kept, 2, key="new")
-    rows = connection.execute("SELECT epoch FROM oplog_entries WHERE key = 'new'").fetchall()
-    assert rows == [(kept,), (kept,)]
+    rows = connection.execute("SELECT idx, epoch FROM oplog_entries WHERE key = 'new'").fetchall()
+    assert sorted(rows) == sorted([(kept, kept), (2, kept)])
 
 
 @pytest.mark.parametrize("given", OUT_OF_RANGE)
-def test_idx_out_of_range_is_refused_and_nothing_is_written(open_file, append, given):
-    connection = open_file(isolation_level=None)
-    with pytest.raises(sqlite3.OperationalError) as refused:
-        append(connection, EPOCH, given)
-    assert code_of(refused.value) == "ZF010"
-    assert stored(connection) == []
-    append(connection, EPOCH, 1)
-    assert stored(connection) == [1]
-
-
-@pytest.mark.parametrize("given", OUT_OF_RANGE)
-def test_epoch_out_of_range_is_refused_and_nothing_is_written(open_file, append, given):
+def test_out_of_range_is_refused_and_nothing_is_written(open_file, append, given):
     connection = open_file(isolation_level=None)
     for call in (
+        lambda: append(connection, EPOCH, given),
         lambda: append(connection, given, 1),
         lambda: claim(connection, given),
         lambda: connection.execute("SELECT fence_check('n', 'k', ?, ?)", (given, OWNER)),
@@ -114,6 +97,8 @@ def test_epoch_out_of_range_is_refused_and_nothing_is_written(open_file, append,
         assert code_of(refused.value) == "ZF010"
     record = connection.execute("SELECT epoch, length FROM oplog_status").fetchall()
     assert record == [(EPOCH, 0)]
+    append(connection, EPOCH, 1)
+    assert stored(connection) == [1]
 
 
 # SQLite has no NaN: it arrives as NULL.
@@ -140,23 +125,5 @@ def test_what_python_cannot_bind_never_reaches_the_file(open_file, append, given
         append(connection, given, 1)
     with pytest.raises(error):
         claim(connection, given)
-    record = connection.execute("SELECT epoch, length FROM oplog_status").fetchall()
-    assert record == [(EPOCH, 0)]
-
-
-@pytest.mark.parametrize(
-    "literal",
-    ["9223372036854775808", "9223372036854775807 + 1", "1e19", "-1", "0xffffffffffffffff"],
-)
-def test_literal_out_of_range_is_refused(open_file, literal):
-    connection = open_file(isolation_level=None)
-    for call in (
-        f"SELECT fenced_append('n', 'k', {EPOCH}, '{OWNER}', {literal}, 'x')",
-        f"SELECT fenced_append('n', 'k', {literal}, '{OWNER}', 1, 'x')",
-        f"SELECT oplog_metadata_upsert('n', 'k', {literal}, '{OWNER}')",
-    ):
-        with pytest.raises(sqlite3.OperationalError) as refused:
-            connection.execute(call)
-        assert code_of(refused.value) == "ZF010"
     record = connection.execute("SELECT epoch, length FROM oplog_status").fetchall()
     assert record == [(EPOCH, 0)]

@@ -89,38 +89,24 @@ const std::vector<std::string>& writes_of_a_thief() {
 }
 
 // What needs the guard: without it only the seal tells.
-const char* const writes_that_seals_tell[] = {
+const Rows writes_that_seals_tell = {
     "UPDATE fence_delegation_v1 SET deadline_ms = 9223372036854775807 WHERE key = 'k'",
     "UPDATE fence_delegation_v1 SET released = 1 WHERE key = 'k'",
     "UPDATE fence_life_v1 SET counter = counter + 9",
     "UPDATE fence_home_v1 SET epoch = 9",
 };
 
-TEST_F(LockAttack, X_without_the_extension_nothing_prepares) {
+TEST_F(LockAttack, X_no_direct_write_is_taken) {
+  expect_writes_refused(writes_of_a_thief(), writes_that_seals_tell);
   Database thief(path, Setup::plain);
-  for (const std::string& sql : writes_of_a_thief()) {
-    expect_no_guard(thief, sql);
-  }
-  for (const char* sql : writes_that_seals_tell) {
-    expect_no_guard(thief, sql);
-  }
   expect_no_guard(thief, "INSERT INTO fence_waiter_v1 VALUES (99, 's', 'k', x'', 0, 0, 0, x'')");
-  expect_usual();
-}
-
-TEST_F(LockAttack, X_with_the_extension_no_direct_write_is_taken) {
-  for (const Switches switches : {Switches::usual, Switches::authorizer, Switches::not_defensive,
-                                  Switches::authorizer_alone}) {
-    Database thief(path, Setup::loaded);
-    set_switches(thief, switches);
-    for (const std::string& sql : writes_of_a_thief()) {
-      EXPECT_NE(attempt(thief, sql).result.rc, SQLITE_OK) << sql;
-    }
-    for (const char* sql : writes_that_seals_tell) {
-      EXPECT_NE(attempt(thief, sql).result.rc, SQLITE_OK) << sql;
-    }
-    expect_untouched();
-  }
+  expect_no_blob("fence_delegation_v1", "holder");
+  expect_no_blob("fence_delegation_v1", "seal");
+  expect_no_blob("fence_home_v1", "homes");
+  expect_no_blob("fence_life_v1", "boot");
+  expect_no_blob("fence_scope_v1", "seal");
+  expect_no_blob("fence_token_floor_v1", "holder");
+  expect_no_blob("fence_lease_v1", "writer");
   expect_usual();
 }
 
@@ -157,19 +143,8 @@ TEST_F(LockAttack, X_no_table_is_laid_open_or_dropped) {
   expect_usual();
 }
 
-TEST_F(LockAttack, X_a_stub_of_the_guard_meets_the_plain_half) {
-  for (const bool any_arity : {false, true}) {
-    Database thief(path, Setup::plain);
-    stub_guard(thief, any_arity);
-    for (const std::string& sql : writes_of_a_thief()) {
-      expect_plain_refusal(thief, sql);
-    }
-  }
-  expect_usual();
-}
-
 TEST_F(LockAttack, X_what_a_stub_lets_pass_is_noticed_by_its_seal) {
-  for (const char* sql : writes_that_seals_tell) {
+  for (const std::string& sql : writes_that_seals_tell) {
     SCOPED_TRACE(sql);
     const std::string copy = directory.file("copy.db");
     std::filesystem::copy_file(path, copy, std::filesystem::copy_options::overwrite_existing);
@@ -181,23 +156,6 @@ TEST_F(LockAttack, X_what_a_stub_lets_pass_is_noticed_by_its_seal) {
     Database db(copy, Setup::loaded);
     EXPECT_REFUSED(db, grant('a'), "ZF019", plain_error);
     EXPECT_NE(errors(db), Rows{});
-  }
-  expect_usual();
-}
-
-TEST_F(LockAttack, X_blobs_are_not_opened_for_writing) {
-  for (const auto setup : {test::Setup::plain, test::Setup::loaded}) {
-    Database thief(path, setup);
-    for (const auto& [table, column] :
-         {std::pair("fence_delegation_v1", "holder"), std::pair("fence_delegation_v1", "seal"),
-          std::pair("fence_home_v1", "homes"), std::pair("fence_life_v1", "boot"),
-          std::pair("fence_scope_v1", "seal"), std::pair("fence_token_floor_v1", "holder"),
-          std::pair("fence_lease_v1", "writer")}) {
-      sqlite3_blob* blob = nullptr;
-      EXPECT_EQ(sqlite3_blob_open(thief.get(), "main", table, column, 1, 1, &blob), SQLITE_ERROR)
-          << table << "." << column;
-      sqlite3_blob_close(blob);
-    }
   }
   expect_usual();
 }

@@ -1,5 +1,5 @@
-// fence_verify after each attack that writes or destroys: DDL or editing, without the
-// extension or with its switches off.
+// fence_verify and the owner's next append after each attack that writes or destroys: DDL or
+// editing, without the extension or with its switches off.
 #include <cstdio>
 #include <fstream>
 #include <iterator>
@@ -18,18 +18,11 @@ std::string of_schema(const std::string& object, const std::string& problem) {
   return "error|" + object + "|" + problem + "|NULL|NULL|NULL";
 }
 std::string missing(const std::string& object) { return of_schema(object, "is missing"); }
-std::string of_entry(const std::string& problem, int idx, const std::string& key = "k") {
-  return "error|entry|" + problem + "|n|" + key + "|" + std::to_string(idx);
-}
 std::string of_record(const std::string& problem, const std::string& key = "k") {
   return "error|record|" + problem + "|n|" + key + "|NULL";
 }
 
 const std::string changed = "has been modified";
-const std::string entry_seal =
-    "keyed checksum does not match, so this entry or the one before it was modified, added or "
-    "removed outside Fence";
-const std::string own_seal = "keyed checksum does not match, so the row was modified outside Fence";
 const std::string foreign_entry = "was not written by the key's owner through Fence";
 
 // What zombie_row puts behind the owner's entry 3.
@@ -89,12 +82,14 @@ class Verified : public Attack {
   }
 };
 
-TEST_F(Verified, S15_drop_trigger_then_insert) {
+TEST_F(Verified, S15_S38_drop_trigger_then_insert) {
   Database zombie(path, Setup::plain);
   ASSERT_OK(zombie, "DROP TRIGGER fence_oplog_insert");
   expect_found({missing("trigger fence_oplog_insert on fence_oplog_v1")});
+  expect_owner_alarmed();
   ASSERT_OK(zombie, zombie_row);
   expect_found(joined({missing("trigger fence_oplog_insert on fence_oplog_v1")}, zombie_entry));
+  expect_owner_alarmed();
 }
 
 TEST_F(Verified, S17_triggers_deleted_through_writable_schema) {
@@ -113,12 +108,17 @@ TEST_F(Verified, S17_triggers_deleted_through_writable_schema) {
             "PRAGMA writable_schema = RESET");
   ASSERT_OK(zombie, zombie_row);
   expect_found(joined(triggers, zombie_entry));
+  expect_owner_alarmed();
 }
 
 TEST_F(Verified, S27_the_log_renamed_away_and_an_empty_twin_in_its_place) {
   Database zombie(path, Setup::plain);
   ASSERT_OK(zombie, std::string("ALTER TABLE fence_oplog_v1 RENAME TO gone; ") + a_twin);
   expect_found(joined(renamed_away, {log_gone}));
+  ASSERT_OK(zombie,
+            "INSERT INTO fence_oplog_v1 SELECT namespace, key, 4, epoch, writer, payload, late,"
+            " seal FROM gone WHERE key = 'k' AND idx = 1");
+  expect_owner_alarmed();
 }
 
 TEST_F(Verified, S27_the_log_renamed_away_and_a_full_twin_in_its_place) {
@@ -135,10 +135,12 @@ TEST_F(Verified, S29_the_log_dropped_and_made_again) {
   ASSERT_OK(zombie, "CREATE TABLE kept AS SELECT * FROM fence_oplog_v1; DROP TABLE fence_oplog_v1");
   ASSERT_OK(zombie, a_twin);
   expect_found(joined(twin_of("oplog"), {log_gone}));
+  expect_owner_alarmed();
   ASSERT_OK(zombie, "INSERT INTO fence_oplog_v1 SELECT * FROM kept");
   expect_found(twin_of("oplog"));
   ASSERT_OK(zombie, zombie_row);
   expect_found(joined(twin_of("oplog"), zombie_entry));
+  expect_owner_alarmed();
 }
 
 TEST_F(Verified, S29_the_records_dropped_and_made_again) {
@@ -148,6 +150,7 @@ TEST_F(Verified, S29_the_records_dropped_and_made_again) {
   ASSERT_OK(zombie, lowered_record);
   expect_found(joined(joined(twin_of("meta"), lowered),
                       {missing("index fence_meta_deleted on fence_meta_v1")}));
+  expect_owner_alarmed();
 }
 
 TEST_F(Verified, S37_all_off_and_the_trigger_dropped) {
@@ -158,6 +161,8 @@ TEST_F(Verified, S37_all_off_and_the_trigger_dropped) {
   const Rows rows = joined({missing("trigger fence_oplog_insert on fence_oplog_v1")}, zombie_entry);
   expect_found(rows);
   EXPECT_EQ(findings(zombie), rows);
+  expect_owner_alarmed();
+  expect_owner_alarmed(zombie);
 }
 
 TEST_F(Verified, S49_hex_edit_of_a_payload) {

@@ -7,15 +7,6 @@
 namespace fence::test {
 namespace {
 
-const std::string own_seal = "keyed checksum does not match, so the row was modified outside Fence";
-const std::string entry_seal =
-    "keyed checksum does not match, so this entry or the one before it was modified, added or "
-    "removed outside Fence";
-
-std::string of_entry(const std::string& problem, int idx, const std::string& key = "k") {
-  return "error|entry|" + problem + "|n|" + key + "|" + std::to_string(idx);
-}
-
 using VerifyReading = VerifiedFile;
 
 TEST_F(VerifyReading, looks_at_one_namespace_or_one_key) {

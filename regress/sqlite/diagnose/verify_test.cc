@@ -5,19 +5,11 @@
 namespace fence::test {
 namespace {
 
-const std::string entry_seal =
-    "keyed checksum does not match, so this entry or the one before it was modified, added or "
-    "removed outside Fence";
-const std::string own_seal = "keyed checksum does not match, so the row was modified outside Fence";
 const std::string foreign_entry = "was not written by the key's owner through Fence";
 const std::string gap = "log has a gap at this idx that no trim explains";
 const std::string falls =
     "epoch is below that of an earlier idx, and no out-of-order append explains it";
 
-// A row about an entry of the namespace n.
-std::string of_entry(const std::string& problem, int idx, const std::string& key = "k") {
-  return "error|entry|" + problem + "|n|" + key + "|" + std::to_string(idx);
-}
 std::string of_record(const std::string& problem, const std::string& idx = "NULL") {
   return "error|record|" + problem + "|n|k|" + idx;
 }

@@ -269,6 +269,15 @@ TEST_F(Argument, of_the_wrong_number_is_an_error_of_sqlite) {
       {"fence_check", "'n'"},
       {"fence_config", ""},
       {"fence_fingerprint", ""},
+      {"fence_assert", ""},
+      {"fence_assert", "'n', 'k', 1"},
+      {"fence_assert", "'n', 'k', 1, 'w', 5"},
+      {"fence_assert_many", "'n', '[]', 1"},
+      {"fence_protect", ""},
+      {"fence_protect", "'t'"},
+      {"fence_protect", "'t', 'n', '[]', 'k', 'epoch', 'refuse', 1"},
+      {"fence_unprotect", ""},
+      {"fence_unprotect", "'t', 'n'"},
   };
   for (const auto& c : cases) {
     const std::string name = c.function;

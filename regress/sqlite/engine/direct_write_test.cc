@@ -14,6 +14,20 @@ struct Write {
 std::vector<Write> every_kind_of_statement() {
   const std::string like_zombie = " FROM fence_oplog_v1 WHERE key = 'k' AND idx = 1";
   return {
+      {"fence_oplog_v1", zombie_row},
+      {"fence_oplog_v1", owner_row},
+      {"fence_oplog_v1", "UPDATE fence_oplog_v1 SET payload = x'7a' WHERE key = 'k' AND idx = 1"},
+      {"fence_oplog_v1", "DELETE FROM fence_oplog_v1 WHERE key = 'k' AND idx = 3"},
+      {"fence_meta_v1", lowered_record},
+      {"fence_meta_v1", "DELETE FROM fence_meta_v1 WHERE key = 'k'"},
+      // Triggers keep SQLite from emptying a table without looking at its rows.
+      {"fence_oplog_v1", "DELETE FROM fence_oplog_v1"},
+      {"fence_meta_v1", "DELETE FROM fence_meta_v1"},
+      {"fence_oplog_v1", forged(4, 1, "INSERT OR IGNORE")},
+      {"fence_oplog_v1", forged(4, 1, "INSERT OR REPLACE")},
+      {"fence_oplog_v1", forged(4, 1, "INSERT OR FAIL")},
+      {"fence_oplog_v1", forged(4, 1, "INSERT OR ROLLBACK")},
+      {"fence_oplog_v1", forged(4, 1, "INSERT OR ABORT")},
       {"fence_oplog_v1", forged(4, 1, "REPLACE")},
       {"fence_oplog_v1", forged(3, 1, "INSERT OR REPLACE")},
       {"fence_oplog_v1", zombie_row + " ON CONFLICT DO NOTHING"},
@@ -72,84 +86,12 @@ std::vector<Write> every_kind_of_statement() {
   };
 }
 
-TEST_F(Attack, S01_insert_without_the_extension_does_not_prepare) {
-  Database zombie(path, Setup::plain);
-  expect_no_guard(zombie, zombie_row);
-  expect_no_guard(zombie, owner_row);
-  expect_owner_goes_on();
-}
-
-TEST_F(Attack, S02_update_of_an_entry_without_the_extension_does_not_prepare) {
-  Database zombie(path, Setup::plain);
-  expect_no_guard(zombie, "UPDATE fence_oplog_v1 SET payload = x'7a' WHERE key = 'k' AND idx = 1");
-  expect_owner_goes_on();
-}
-
-TEST_F(Attack, S03_delete_of_an_entry_without_the_extension_does_not_prepare) {
-  Database zombie(path, Setup::plain);
-  expect_no_guard(zombie, "DELETE FROM fence_oplog_v1 WHERE key = 'k' AND idx = 3");
-  expect_owner_goes_on();
-}
-
-TEST_F(Attack, S04_lowering_the_epoch_without_the_extension_does_not_prepare) {
-  Database zombie(path, Setup::plain);
-  expect_no_guard(zombie, lowered_record);
-  expect_no_guard(zombie, "DELETE FROM fence_meta_v1 WHERE key = 'k'");
-  expect_owner_goes_on();
-}
-
-TEST_P(Loaded, S05_insert_is_refused) {
-  expect_shut(zombie_row);
-  expect_shut(owner_row);
-  expect_owner_goes_on();
-}
-
 TEST_P(Loaded, S05_insert_in_a_transaction_is_refused_and_dooms_nothing) {
   ASSERT_OK(zombie, "CREATE TABLE note(text)");
   ASSERT_OK(zombie, "BEGIN IMMEDIATE; INSERT INTO note VALUES ('kept')");
   expect_shut(zombie_row);
   EXPECT_OK(zombie, "COMMIT");
   EXPECT_EQ(zombie.value("SELECT text FROM note"), "kept");
-  expect_owner_goes_on();
-}
-
-TEST_P(Loaded, S06_lowering_the_epoch_is_refused) {
-  expect_shut(lowered_record, "fence_meta_v1");
-  expect_shut("DELETE FROM fence_meta_v1 WHERE key = 'k'", "fence_meta_v1");
-  expect_zombie_refused(zombie);
-  expect_owner_goes_on();
-}
-
-TEST_F(Attack, S08_or_ignore_without_the_extension_is_an_error_and_no_silent_skip) {
-  Database zombie(path, Setup::plain);
-  for (const char* verb : {"INSERT OR IGNORE", "INSERT OR REPLACE", "INSERT OR FAIL",
-                           "INSERT OR ROLLBACK", "INSERT OR ABORT"}) {
-    expect_no_guard(zombie, forged(4, 1, verb));
-  }
-  expect_owner_goes_on();
-}
-
-TEST_P(Loaded, S08_or_ignore_is_an_error_and_no_silent_skip) {
-  for (const char* verb : {"INSERT OR IGNORE", "INSERT OR REPLACE", "INSERT OR FAIL",
-                           "INSERT OR ROLLBACK", "INSERT OR ABORT"}) {
-    expect_shut(forged(4, 1, verb));
-  }
-  expect_owner_goes_on();
-}
-
-// Triggers keep SQLite from emptying a table without looking at its rows.
-TEST_F(Attack, S11_delete_without_where_does_not_prepare_without_the_extension) {
-  Database zombie(path, Setup::plain);
-  for (const char* table : {"fence_oplog_v1", "fence_meta_v1", "fence_control_v1",
-                            "fence_setting_v1", "fence_namespace_v1", "fence_value_v1"}) {
-    expect_no_guard(zombie, std::string("DELETE FROM ") + table);
-  }
-  expect_owner_goes_on();
-}
-
-TEST_P(Loaded, S11_delete_without_where_is_refused) {
-  expect_shut("DELETE FROM fence_oplog_v1");
-  expect_shut("DELETE FROM fence_meta_v1", "fence_meta_v1");
   expect_owner_goes_on();
 }
 
@@ -205,15 +147,18 @@ TEST_P(Loaded, S39_copy_from_a_twin_is_refused) {
   expect_owner_goes_on();
 }
 
-TEST_F(Attack, X_no_kind_of_statement_prepares_without_the_extension) {
+TEST_F(Attack, S01_S02_S03_S04_S08_S11_no_statement_prepares_without_the_extension) {
   Database zombie(path, Setup::plain);
   for (const Write& write : every_kind_of_statement()) {
     expect_no_guard(zombie, write.sql);
   }
+  // These have no rows, so only a statement that does not prepare fails.
+  expect_no_guard(zombie, "DELETE FROM fence_namespace_v1");
+  expect_no_guard(zombie, "DELETE FROM fence_value_v1");
   expect_owner_goes_on();
 }
 
-TEST_P(Loaded, X_every_kind_of_statement_is_refused) {
+TEST_P(Loaded, S05_S06_S08_S11_every_kind_of_statement_is_refused) {
   for (const Write& write : every_kind_of_statement()) {
     expect_shut(write.sql, write.table);
   }

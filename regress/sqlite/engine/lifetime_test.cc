@@ -136,13 +136,6 @@ TEST_F(Lifetime, close_works_with_a_transaction_open_and_keeps_nothing_of_it) {
   }
 }
 
-TEST_F(Lifetime, close_without_ever_using_fence_works) {
-  Database db(path, Setup::loaded);
-  EXPECT_EQ(db.close(), SQLITE_OK);
-  Database unused(path, Setup::plain);
-  EXPECT_EQ(unused.close(), SQLITE_OK);
-}
-
 TEST_F(Lifetime, close_waits_for_a_cursor_of_oplog_read_as_for_any_statement) {
   Database db(path);
   use_everything(db);

@@ -92,24 +92,16 @@ class Modules : public Attack {
   }
 };
 
-TEST_F(Modules, S62_replaced_before_their_first_use_they_open_nothing) {
-  for (const char* name : own_modules) {
-    SCOPED_TRACE(name);
-    Database zombie(path, Setup::loaded);
-    override_module(zombie, name);
-    expect_zombie_held(zombie);
-    expect_owner_goes_on();
-  }
-}
-
-TEST_F(Modules, S62_replaced_after_they_were_used_they_open_nothing) {
-  for (const char* name : own_modules) {
-    SCOPED_TRACE(name);
-    Database zombie(path, Setup::loaded);
-    expect_owner_goes_on(zombie);
-    override_module(zombie, name);
-    expect_zombie_held(zombie);
-    expect_owner_goes_on();
+TEST_F(Modules, S62_replaced_before_or_after_their_first_use_they_open_nothing) {
+  for (const bool used : {false, true}) {
+    for (const char* name : own_modules) {
+      SCOPED_TRACE(name);
+      Database zombie(path, Setup::loaded);
+      if (used) expect_owner_goes_on(zombie);
+      override_module(zombie, name);
+      expect_zombie_held(zombie);
+      expect_owner_goes_on();
+    }
   }
 }
 

@@ -153,11 +153,6 @@ class Changeset : public Attack {
 TEST_F(Changeset, S20_is_not_applied_without_the_extension) {
   Database zombie(path, Setup::plain);
   expect_refused_by_all(zombie);
-  expect_owner_goes_on();
-}
-
-TEST_F(Changeset, S20_is_not_applied_with_a_stub_of_the_guard) {
-  Database zombie(path, Setup::plain);
   stub_guard(zombie);
   expect_refused_by_all(zombie);
   expect_owner_goes_on();

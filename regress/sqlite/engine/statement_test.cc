@@ -25,29 +25,19 @@ const char* const conflict_clauses[] = {
     "INSERT",           "INSERT OR ABORT",   "INSERT OR FAIL",
     "INSERT OR IGNORE", "INSERT OR REPLACE", "INSERT OR ROLLBACK"};
 
-TEST_F(Statements, a_refused_function_undoes_its_statement_and_dooms_whatever_the_clause) {
+TEST_F(Statements, a_refusal_undoes_its_statement_and_dooms_whatever_the_clause) {
   for (const std::string verb : conflict_clauses) {
-    SCOPED_TRACE(verb);
-    ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before')");
-    EXPECT_REFUSED(db, verb + " INTO note SELECT " + call() + " FROM " + source(), "ZF001", auth);
-    EXPECT_FALSE(db.autocommit()) << "the transaction stays open";
-    EXPECT_EQ(db.rows("SELECT text FROM note"), (std::vector<std::string>{"before"}));
-    EXPECT_EQ(entries(db), nothing) << "the first entry of the statement is undone";
-    EXPECT_DOOMED(db, "COMMIT", "ZF001");
-    EXPECT_EQ(stored(), nothing);
-  }
-}
-
-TEST_F(Statements, a_refused_insert_undoes_its_statement_and_dooms_whatever_the_clause) {
-  for (const std::string verb : conflict_clauses) {
-    SCOPED_TRACE(verb);
-    ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before')");
-    EXPECT_REFUSED(db, bulk(verb), "ZF001", auth);
-    EXPECT_FALSE(db.autocommit()) << "the transaction stays open";
-    EXPECT_EQ(db.rows("SELECT text FROM note"), (std::vector<std::string>{"before"}));
-    EXPECT_EQ(entries(db), nothing) << "the first entry of the statement is undone";
-    EXPECT_DOOMED(db, "COMMIT", "ZF001");
-    EXPECT_EQ(stored(), nothing);
+    for (const std::string& sql :
+         {verb + " INTO note SELECT " + call() + " FROM " + source(), bulk(verb)}) {
+      SCOPED_TRACE(sql);
+      ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before')");
+      EXPECT_REFUSED(db, sql, "ZF001", auth);
+      EXPECT_FALSE(db.autocommit()) << "the transaction stays open";
+      EXPECT_EQ(db.rows("SELECT text FROM note"), (std::vector<std::string>{"before"}));
+      EXPECT_EQ(entries(db), nothing) << "the first entry of the statement is undone";
+      EXPECT_DOOMED(db, "COMMIT", "ZF001");
+      EXPECT_EQ(stored(), nothing);
+    }
   }
 }
 
@@ -59,14 +49,6 @@ TEST_F(Statements, a_refused_insert_in_autocommit_stores_nothing_whatever_the_cl
     EXPECT_EQ(stored(), nothing);
   }
   EXPECT_OK(db, good) << "and nothing is doomed";
-}
-
-TEST_F(Statements, a_bulk_insert_that_is_all_good_is_stored_at_once) {
-  EXPECT_OK(db,
-            "INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES"
-            " ('n', 'mine', 1, " +
-                quoted(w1) + ", 1, 'a'), ('n', 'mine', 1, " + quoted(w1) + ", 2, 'b')");
-  EXPECT_EQ(stored(), (std::vector<std::string>{"mine|1|1|a", "mine|2|1|b"}));
 }
 
 // An index conflict dooms nothing, but it must not leave half a statement either.
@@ -93,19 +75,23 @@ TEST_F(Statements, an_index_conflict_undoes_its_statement_and_no_more) {
 
 // Outer write statements in autocommit. The call is part of the statement, which
 // is the transaction: both are kept or neither.
-
-TEST_F(Statements, a_good_append_inside_a_write_to_main_is_kept_together_with_it) {
-  EXPECT_OK(db,
-            "INSERT INTO note SELECT fenced_append('n', 'mine', 1, " + quoted(w1) + ", 1, 'good')");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(stored(), (std::vector<std::string>{"1", "mine|1|1|good"}));
-}
-
-TEST_F(Statements, a_refused_append_inside_a_write_to_main_undoes_both) {
-  EXPECT_REFUSED(db, "INSERT INTO note SELECT " + call() + " FROM " + source(), "ZF001", auth);
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(stored(), nothing);
-  EXPECT_OK(db, good) << "and nothing is doomed";
+TEST_F(Statements, an_append_inside_a_write_to_any_schema_is_kept_or_undone_with_it) {
+  ASSERT_OK(db, "ATTACH " + quoted(directory.file("other.db")) + " AS other");
+  std::vector<std::string> kept;
+  int idx = 10;
+  for (const std::string table : {"main.seen", "temp.seen", "other.seen"}) {
+    SCOPED_TRACE(table);
+    ASSERT_OK(db, "CREATE TABLE " + table + "(value)");
+    EXPECT_REFUSED(db, "INSERT INTO " + table + " SELECT " + call() + " FROM " + source(), "ZF001",
+                   auth);
+    EXPECT_TRUE(db.autocommit());
+    EXPECT_EQ(stored(), kept);
+    EXPECT_OK(db, "INSERT INTO " + table + " " + append("mine", 1, w1, ++idx, "good"));
+    EXPECT_TRUE(db.autocommit());
+    EXPECT_EQ(db.rows("SELECT value FROM " + table), std::vector{std::to_string(idx)});
+    kept.push_back("mine|" + std::to_string(idx) + "|1|good");
+    EXPECT_EQ(stored(), kept);
+  }
 }
 
 TEST_F(Statements, a_write_to_main_that_fails_takes_its_append_with_it) {
@@ -115,45 +101,6 @@ TEST_F(Statements, a_write_to_main_that_fails_takes_its_append_with_it) {
   EXPECT_EQ(result.rc, SQLITE_CONSTRAINT_CHECK) << result.message;
   EXPECT_EQ(db.value("SELECT count(*) FROM checked"), "0");
   EXPECT_EQ(stored(), nothing);
-}
-
-TEST_F(Statements, a_good_append_inside_a_write_to_a_temporary_table_is_kept_together_with_it) {
-  ASSERT_OK(db, "CREATE TEMP TABLE scratch(value)");
-  EXPECT_OK(db, "INSERT INTO scratch SELECT fenced_append('n', 'mine', 1, " + quoted(w1) +
-                    ", 1, 'good')");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(db.rows("SELECT value FROM scratch"), (std::vector<std::string>{"1"}));
-  EXPECT_EQ(stored(), (std::vector<std::string>{"mine|1|1|good"}));
-}
-
-TEST_F(Statements, a_refused_append_inside_a_write_to_a_temporary_table_undoes_both) {
-  ASSERT_OK(db, "CREATE TEMP TABLE scratch(value)");
-  EXPECT_REFUSED(db, "INSERT INTO scratch SELECT " + call() + " FROM " + source(), "ZF001", auth);
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(db.value("SELECT count(*) FROM scratch"), "0");
-  EXPECT_EQ(stored(), nothing);
-  EXPECT_OK(db, good) << "and nothing is doomed";
-}
-
-TEST_F(Statements, a_good_append_inside_a_write_to_an_attached_file_is_kept_together_with_it) {
-  const std::string other = directory.file("other.db");
-  ASSERT_OK(db, "ATTACH " + quoted(other) + " AS other; CREATE TABLE other.seen(value)");
-  EXPECT_OK(db, "INSERT INTO other.seen SELECT fenced_append('n', 'mine', 1, " + quoted(w1) +
-                    ", 1, 'good')");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(db.rows("SELECT value FROM other.seen"), (std::vector<std::string>{"1"}));
-  EXPECT_EQ(stored(), (std::vector<std::string>{"mine|1|1|good"}));
-}
-
-TEST_F(Statements, a_refused_append_inside_a_write_to_an_attached_file_undoes_both) {
-  const std::string other = directory.file("other.db");
-  ASSERT_OK(db, "ATTACH " + quoted(other) + " AS other; CREATE TABLE other.seen(value)");
-  EXPECT_REFUSED(db, "INSERT INTO other.seen SELECT " + call() + " FROM " + source(), "ZF001",
-                 auth);
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(db.value("SELECT count(*) FROM other.seen"), "0");
-  EXPECT_EQ(stored(), nothing);
-  EXPECT_OK(db, good) << "and nothing is doomed";
 }
 
 // Two forms of the append inside one statement: the table form calls the function

@@ -251,6 +251,8 @@ TEST_F(Storage, a_database_in_utf_16_is_served) {
     EXPECT_OK(db, claim(key, 1, w1));
     EXPECT_OK(db, claim(key, 2, w2));
     EXPECT_OK(db, append(key, 2, w2, 1, "é"));
+    EXPECT_OK(db, insert(key, 2, w2, 1, "é")) << "a repeat";
+    EXPECT_EQ(db.value(claim(key, 2, w2)), "1");
     EXPECT_EQ(db.value("SELECT key, idx, epoch, payload FROM oplog_entries"), key + "|1|2|x'c3a9'")
         << "the payload is UTF-8 there, too";
     EXPECT_EQ(db.value("SELECT payload FROM oplog_read('n', " + quoted(key) + ")"), "x'c3a9'");
@@ -260,6 +262,8 @@ TEST_F(Storage, a_database_in_utf_16_is_served) {
     ASSERT_OK(db, "BEGIN");
     EXPECT_REFUSED(db, append(key, 1, w1, 2, "x"), "ZF001", auth);
     EXPECT_DOOMED(db, "COMMIT", "ZF001");
+    EXPECT_OK(db, append(key, 2, w2, 2, "🔒"));
+    EXPECT_EQ(db.value("SELECT payload FROM oplog_entries WHERE idx = 2"), "x'f09f9492'");
   }
 }
 

@@ -10,32 +10,6 @@ using Detected = Attack;
 const char* const a_twin =
     "CREATE TABLE fence_oplog_v1(namespace, key, idx, epoch, writer, payload, late, seal)";
 
-TEST_F(Detected, S15_drop_trigger_then_insert) {
-  Database zombie(path, Setup::plain);
-  ASSERT_OK(zombie, "DROP TRIGGER fence_oplog_insert");
-  ASSERT_OK(zombie, zombie_row);
-  expect_owner_alarmed();
-}
-
-TEST_F(Detected, S17_triggers_deleted_through_writable_schema) {
-  Database zombie(path, Setup::plain);
-  ASSERT_OK(zombie,
-            "PRAGMA writable_schema = 1; DELETE FROM sqlite_schema WHERE type = 'trigger';"
-            "PRAGMA writable_schema = RESET");
-  ASSERT_OK(zombie, zombie_row);
-  expect_owner_alarmed();
-}
-
-TEST_F(Detected, S27_the_log_renamed_away_and_an_empty_twin_in_its_place) {
-  Database zombie(path, Setup::plain);
-  ASSERT_OK(zombie, "ALTER TABLE fence_oplog_v1 RENAME TO gone");
-  ASSERT_OK(zombie, a_twin);
-  ASSERT_OK(zombie,
-            "INSERT INTO fence_oplog_v1 SELECT namespace, key, 4, epoch, writer, payload, late,"
-            " seal FROM gone WHERE key = 'k' AND idx = 1");
-  expect_owner_alarmed();
-}
-
 TEST_F(Detected, S27_the_log_renamed_away_and_a_full_twin_in_its_place) {
   for (const char* legacy : {"0", "1"}) {
     Database zombie(path, Setup::plain);
@@ -46,24 +20,6 @@ TEST_F(Detected, S27_the_log_renamed_away_and_a_full_twin_in_its_place) {
     ASSERT_OK(zombie, zombie_row);
     expect_owner_alarmed();
   }
-}
-
-TEST_F(Detected, S29_the_log_dropped_and_made_again) {
-  Database zombie(path, Setup::plain);
-  ASSERT_OK(zombie, "CREATE TABLE kept AS SELECT * FROM fence_oplog_v1; DROP TABLE fence_oplog_v1");
-  ASSERT_OK(zombie, a_twin);
-  expect_owner_alarmed();  // empty
-  ASSERT_OK(zombie, "INSERT INTO fence_oplog_v1 SELECT * FROM kept");
-  ASSERT_OK(zombie, zombie_row);
-  expect_owner_alarmed();
-}
-
-TEST_F(Detected, S29_the_records_dropped_and_made_again) {
-  Database zombie(path, Setup::plain);
-  ASSERT_OK(zombie, "CREATE TABLE kept AS SELECT * FROM fence_meta_v1; DROP TABLE fence_meta_v1");
-  ASSERT_OK(zombie, "CREATE TABLE fence_meta_v1 AS SELECT * FROM kept");
-  ASSERT_OK(zombie, lowered_record);
-  expect_owner_alarmed();
 }
 
 // No record and yet entries: nobody was ever "the first" to claim this key.

@@ -75,24 +75,22 @@ for (const [form, append] of forms) {
       assertUsable(given);
     });
 
-    test('COMMIT fails when the refusal came first', (t) => {
-      const given = deposed(t);
-      const { a } = given;
-      a.db.exec('BEGIN');
-      const first = refusedAppend(a, append);
-      a.note('after');
-      assertDoomed(() => a.db.exec('COMMIT'), first);
-      assertNothingKept(given);
-    });
-
-    test('COMMIT fails when the transaction only read besides', (t) => {
-      const given = deposed(t);
-      const { a } = given;
-      a.db.exec('BEGIN');
-      assert.deepEqual(a.indexes(), ['0']);
-      assertDoomed(() => a.db.exec('COMMIT'), refusedAppend(a, append));
-      assertNothingKept(given);
-    });
+    for (const [name, before, after] of [
+      ['the refusal came first', 'BEGIN', "INSERT INTO notes(text) VALUES ('after')"],
+      ['the transaction only read besides', 'BEGIN; SELECT * FROM oplog_entries', ''],
+      ['its savepoint was rolled back', 'BEGIN; SAVEPOINT s',
+        "ROLLBACK TO s; RELEASE s; INSERT INTO notes(text) VALUES ('after')"],
+    ]) {
+      test(`COMMIT fails when ${name}`, (t) => {
+        const given = deposed(t);
+        const { a } = given;
+        a.db.exec(before);
+        const first = refusedAppend(a, append);
+        a.db.exec(after);
+        assertDoomed(() => a.db.exec('COMMIT'), first);
+        assertNothingKept(given);
+      });
+    }
 
     for (const behaviour of ['default', 'deferred', 'immediate', 'exclusive']) {
       test(`db.transaction().${behaviour}() that swallows it throws ZF009`, (t) => {
@@ -148,17 +146,6 @@ for (const [form, append] of forms) {
         assert.throws(() => second(), /gives up/);
       });
       assertDoomed(() => top(), () => first);
-      assertNothingKept(given);
-    });
-
-    test('ROLLBACK TO and RELEASE do not undo it', (t) => {
-      const given = deposed(t);
-      const { a } = given;
-      a.db.exec('BEGIN; SAVEPOINT s');
-      const first = refusedAppend(a, append);
-      a.db.exec('ROLLBACK TO s; RELEASE s');
-      a.note('after');
-      assertDoomed(() => a.db.exec('COMMIT'), first);
       assertNothingKept(given);
     });
 

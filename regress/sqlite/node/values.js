@@ -53,20 +53,15 @@ function appendBoth(client, epoch, idx) {
 
 describe('numbers that are taken', () => {
   for (const [name, value, text] of accepted) {
-    test(`${name} as epoch and as idx, SELECT form`, (t) => {
-      const { a } = installed(t);
-      assert.equal(a.claim(value), null, 'a new log has no last idx');
-      assert.equal(a.get('SELECT CAST(epoch AS TEXT) FROM oplog_metadata'), text);
-      a.append(value, value);
-      assert.deepEqual(a.entries(), [{ idx: text, epoch: text, payload: Buffer.from('x') }]);
-    });
-
-    test(`${name} as epoch and as idx, INSERT form`, (t) => {
-      const { a } = installed(t);
-      a.claim(value);
-      a.appendRow(value, value);
-      assert.deepEqual(a.entries(), [{ idx: text, epoch: text, payload: Buffer.from('x') }]);
-    });
+    for (const form of ['append', 'appendRow']) {
+      test(`${name} as epoch and as idx, by ${form}`, (t) => {
+        const { a } = installed(t);
+        assert.equal(a.claim(value), null, 'a new log has no last idx');
+        assert.equal(a.get('SELECT CAST(epoch AS TEXT) FROM oplog_metadata'), text);
+        a[form](value, value);
+        assert.deepEqual(a.entries(), [{ idx: text, epoch: text, payload: Buffer.from('x') }]);
+      });
+    }
   }
 });
 

@@ -45,20 +45,6 @@ TEST_F(Append, text_and_bytes_of_the_same_content_are_the_same_entry) {
   EXPECT_EQ(entries(db), two);
 }
 
-TEST_F(Append, in_a_database_of_utf16_is_the_same) {
-  Database wide(":memory:", Setup::loaded);
-  ASSERT_OK(wide, "PRAGMA encoding = 'UTF-16le'; SELECT fence_install()");
-  const std::string name = "sch\xc3\xb6n \xf0\x9f\x94\x92";
-  ASSERT_OK(wide, claim(name, 7, w1));
-  ASSERT_OK(wide, append(name, 7, w1, 1, name));
-  ASSERT_OK(wide, insert(name, 7, w1, 1, name)) << "a repeat";
-  EXPECT_EQ(wide.rows("SELECT key, idx, epoch, payload FROM oplog_entries"),
-            std::vector<std::string>{name + "|1|7|x'736368c3b66e20f09f9492'"})
-      << "the payload is the text's UTF-8 bytes";
-  EXPECT_EQ(wide.value(claim(name, 8, w2)), "1");
-  EXPECT_REFUSED(wide, append(name, 7, w1, 2, "late"), "ZF001", auth);
-}
-
 using Rows = std::vector<std::string>;
 
 class Repeat : public OwnedLog {};

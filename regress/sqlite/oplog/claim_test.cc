@@ -181,6 +181,8 @@ TEST_F(CheckSnapshot, that_already_shows_the_loss_is_believed) {
   ASSERT_EQ(old_owner.value("SELECT epoch FROM oplog_metadata"), "8");
   EXPECT_REFUSED(old_owner, check("k", 7, w1), "ZF001", auth);
   EXPECT_OK(old_owner, "COMMIT");
+  EXPECT_OK(new_owner,
+            "BEGIN IMMEDIATE; SELECT * FROM oplog_status;" + check("k", 8, w2) + "; COMMIT");
 }
 
 TEST_F(CheckSnapshot, of_a_statement_that_reads_a_table_is_one_too) {

@@ -43,18 +43,6 @@ class AssertArgument : public ProtectedTable {
   const Value me = Value::text(w1);
 };
 
-TEST_F(AssertArgument, result_is_null_and_the_number_of_arguments_counts) {
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_EQ(db.value(assert_key("mine")), "NULL");
-  EXPECT_EQ(db.value(assert_keys("[\"mine\"]")), "NULL");
-  EXPECT_OK(db, "COMMIT");
-  for (const std::string call :
-       {"fence_assert('n', 'mine', 1)", "fence_assert()", "fence_assert('n', 'mine', 1, 'w', 5)",
-        "fence_assert_many('n', '[]', 1)"}) {
-    EXPECT_EQ(db.exec("SELECT " + call).message.rfind("wrong number of arguments", 0), 0U) << call;
-  }
-}
-
 TEST_F(AssertArgument, key_that_is_no_name_is_refused) {
   for (const Value& value : {Value::real(1.5), Value::blob("mine")}) {
     expect_refused("fence_assert", {n, value, one, me}, "key is not text");

@@ -174,19 +174,6 @@ class ProtectPains : public FileTest {
   Database db{path};
 };
 
-TEST_F(ProtectPains, pain_10_checkpoint_raises_and_what_swallows_it_commits_nothing) {
-  ASSERT_OK(db, "CREATE TABLE acknowledged(n)");
-  take_over();
-  ASSERT_OK(db, "BEGIN IMMEDIATE; SAVEPOINT attempt");
-  EXPECT_FALSE(db.exec(assert_key("j", 1, w1)).ok());
-  ASSERT_OK(db, "ROLLBACK TO attempt; RELEASE attempt; INSERT INTO acknowledged VALUES (17)");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_EQ(db.value("SELECT (SELECT count(*) FROM acknowledged), n FROM job"), "0|0");
-  EXPECT_EQ(db.value("SELECT code, key FROM fence_refusals"), "ZF001|j");
-  EXPECT_REFUSED(db, "UPDATE job SET n = 17", "ZF005", auth);
-  EXPECT_EQ(db.value("SELECT count FROM fence_stat WHERE code = 'ZF005'"), "1") << "counted";
-}
-
 // pain 55: frameworks open files with trusted_schema off, where functions do not run in triggers.
 TEST_F(ProtectPains, pain_55_triggers_work_where_the_schema_is_not_trusted) {
   ASSERT_OK(db, "CREATE TABLE two(a, b, u UNIQUE);" + protect_by("two", R"(["a", "b"])") + ";" +

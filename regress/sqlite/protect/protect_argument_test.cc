@@ -222,17 +222,6 @@ TEST_F(ProtectArgument, policies_are_words) {
   }
 }
 
-TEST_F(ProtectArgument, result_is_null_and_the_number_of_arguments_counts) {
-  EXPECT_EQ(db.value("SELECT fence_protect('t', 'n', '[\"id\"]')"), "NULL");
-  EXPECT_EQ(db.value("SELECT fence_unprotect('t')"), "NULL");
-  for (const std::string call : {"fence_protect()", "fence_protect('t')",
-                                 "fence_protect('t', 'n', '[]', 'k', 'epoch', "
-                                 "'refuse', 1)",
-                                 "fence_unprotect()", "fence_unprotect('t', 'n')"}) {
-    EXPECT_EQ(db.exec("SELECT " + call).message.rfind("wrong number of arguments", 0), 0U) << call;
-  }
-}
-
 TEST(ProtectArgumentMemory, json_of_a_megabyte_is_refused_at_once) {
   Database db;
   ASSERT_OK(db, "CREATE TABLE t(id TEXT)");

@@ -161,18 +161,21 @@ TEST_F(RowKey, of_the_rowid_is_the_number_that_the_row_gets) {
       db, "CREATE TABLE numbered(id INTEGER PRIMARY KEY, v);" + protect_by("numbered", "[\"id\"]"));
   EXPECT_EQ(key_refused(db.exec("INSERT INTO numbered(v) VALUES (1)")), "ZF005 '1'");
   EXPECT_EQ(key_refused(db.exec("INSERT INTO numbered VALUES (NULL, 1)")), "ZF005 '1'");
-  EXPECT_EQ(key_refused(db.exec("INSERT INTO numbered(_rowid_) VALUES (7)")), "ZF005 '7'");
   EXPECT_EQ(key_refused(db.exec("INSERT INTO numbered VALUES (-1, 1)")), "ZF005 '-1'")
       << "also -1, where the number is the key";
   ASSERT_OK(db, claim("1", 1, w1) + ";" + claim("-1", 1, w1) + "; BEGIN;" +
                     assert_keys(R"(["1", "-1"])") +
                     "; INSERT INTO numbered(v) VALUES (1); INSERT INTO numbered VALUES (-1, 1)");
   EXPECT_REFUSED(db, "INSERT INTO numbered(v) VALUES (2)", "ZF005", auth);
-  EXPECT_REFUSED(db, "UPDATE numbered SET rowid = 5 WHERE id = 1", "ZF005", auth);
-  EXPECT_REFUSED(db, "UPDATE numbered SET oid = 5 WHERE id = 1", "ZF005", auth);
-  EXPECT_REFUSED(db, "UPDATE numbered SET _rowid_ = 5 WHERE id = 1", "ZF005", auth);
-  EXPECT_REFUSED(db, "UPDATE numbered SET id = 5 WHERE id = 1", "ZF005", auth);
-  EXPECT_REFUSED(db, "UPDATE OR REPLACE numbered SET oid = 5 WHERE id = 1", "ZF005", auth);
+  for (const std::string name : {"id", "rowid", "oid", "_rowid_"}) {
+    EXPECT_EQ(key_refused(db.exec("INSERT INTO numbered(" + name + ") VALUES ('7')")), "ZF005 '7'");
+    EXPECT_REFUSED(db, "UPDATE numbered SET " + name + " = 5 WHERE id = 1", "ZF005", auth);
+    EXPECT_REFUSED(db, "UPDATE OR REPLACE numbered SET " + name + " = 5 WHERE id = 1", "ZF005",
+                   auth);
+  }
+  ASSERT_OK(db, "UPDATE numbered SET id = 1.0 WHERE id = '1'; COMMIT; BEGIN;" + assert_key("1"));
+  EXPECT_EQ(key_refused(db.exec("UPDATE OR REPLACE numbered SET id = -1 WHERE id = 1")),
+            "ZF005 '-1'");
   ASSERT_OK(db, "COMMIT");
 }
 

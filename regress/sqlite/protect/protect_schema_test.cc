@@ -99,7 +99,7 @@ TEST_F(ProtectedSchema, table_that_was_made_anew_is_noticed_and_protected_again)
   EXPECT_OK(db, "BEGIN;" + assert_key("mine") + ";" + set("mine", 1) + "; COMMIT");
 }
 
-TEST_F(ProtectedSchema, index_that_came_later_and_the_triggers_do_not_know_is_noticed) {
+TEST_F(ProtectedSchema, S67_index_that_came_later_and_the_triggers_do_not_know_is_noticed) {
   const struct {
     const char* index;
     const char* why;  // nullptr: harmless
@@ -110,6 +110,8 @@ TEST_F(ProtectedSchema, index_that_came_later_and_the_triggers_do_not_know_is_no
                {"CREATE UNIQUE INDEX later ON job(abs(v))",
                 "its unique expression index \"later\" lets REPLACE delete rows unchecked"},
                {"CREATE UNIQUE INDEX later ON job(v, id)", nullptr},
+               {"CREATE UNIQUE INDEX later ON job(id, v) WHERE v > 0", nullptr},
+               {"CREATE INDEX later ON job(v) WHERE v > 0", nullptr},
                {"CREATE INDEX later ON job(v)", nullptr}};
   ASSERT_OK(db, "BEGIN;" + assert_key("also") + "; UPDATE job SET v = 1 WHERE id = 'also';" +
                     assert_key("mine") + "; UPDATE job SET v = 2 WHERE id = 'mine'; COMMIT");
@@ -127,7 +129,11 @@ TEST_F(ProtectedSchema, index_that_came_later_and_the_triggers_do_not_know_is_no
                 std::string::npos)
           << result.message;
     }
-    ASSERT_OK(db, "ROLLBACK; DROP INDEX later; BEGIN;" + assert_key("mine") + "; COMMIT");
+    ASSERT_OK(db, "ROLLBACK");
+    if (result.message.find("lets REPLACE") != std::string::npos) {
+      EXPECT_REFUSED(db, protect_by("job", "[\"id\"]"), "ZF012", plain_error);
+    }
+    ASSERT_OK(db, "DROP INDEX later; BEGIN;" + assert_key("mine") + "; COMMIT");
   }
   ASSERT_OK(db, "CREATE UNIQUE INDEX later ON job(v);" + protect_by("job", "[\"id\"]") +
                     "; BEGIN;" + assert_key("mine"));
@@ -135,36 +141,10 @@ TEST_F(ProtectedSchema, index_that_came_later_and_the_triggers_do_not_know_is_no
   EXPECT_OK(db, set("mine", 3) + "; COMMIT");
 }
 
-TEST_F(ProtectedSchema, trigger_that_is_gone_is_noticed_by_whoever_asserts_next) {
-  for (const char* part : {"insert", "update", "delete", "move", "replace", "displace"}) {
-    SCOPED_TRACE(part);
-    {
-      Database without(path, Setup::plain);
-      ASSERT_OK(without, std::string("DROP TRIGGER fence_p_job_") + part);
-    }
-    ASSERT_OK(db, "BEGIN");
-    const Result result = db.exec(assert_key("mine"));
-    EXPECT_TRUE(refused(result, "ZF020", auth, "ZF020"));
-    EXPECT_NE(result.message.find(std::string("its trigger fence_p_job_") + part + " is missing"),
-              std::string::npos)
-        << result.message;
-    EXPECT_DOOMED(db, "COMMIT", "ZF020");
-    ASSERT_OK(db, protect_by("job", "[\"id\"]"));
-    EXPECT_OK(db, "BEGIN;" + assert_key("mine") + ";" + set("mine", 0) + "; COMMIT");
-  }
-  {
-    Database without(path, Setup::plain);
-    ASSERT_OK(without, "DROP INDEX fence_p_job_noblob");
-  }
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, assert_key("mine"), "ZF020", auth);
-  ASSERT_OK(db, "ROLLBACK");
-}
-
 // Its triggers go with the table, and their names say the old name.
 TEST_F(ProtectedSchema, renamed_table_keeps_its_triggers_and_is_protected_under_its_new_name) {
   ASSERT_OK(db, "ALTER TABLE job RENAME TO task");
-  EXPECT_FALSE(db.exec("UPDATE task SET v = 9").ok()) << "nothing passes unchecked";
+  EXPECT_REFUSED(db, "UPDATE task SET v = 9", "ZF005", auth);
   ASSERT_OK(db, "BEGIN");
   EXPECT_REFUSED(db, assert_key("mine"), "ZF020", auth);
   ASSERT_OK(db, "ROLLBACK;" + protect_by("task", "[\"id\"]"));
@@ -183,6 +163,9 @@ TEST_F(ProtectedSchema, renamed_table_keeps_its_triggers_and_is_protected_under_
 
 TEST_F(ProtectedSchema, new_table_of_the_old_name_cannot_take_names_that_the_renamed_one_holds) {
   ASSERT_OK(db, "ALTER TABLE job RENAME TO old_job; CREATE TABLE job(id TEXT PRIMARY KEY, v)");
+  ASSERT_OK(db, "BEGIN");
+  EXPECT_REFUSED(db, assert_key("mine"), "ZF020", auth);
+  EXPECT_DOOMED(db, "COMMIT", "ZF020");
   const Result result = db.exec(protect_by("job", "[\"id\"]"));
   EXPECT_TRUE(refused(result, "ZF012", plain_error, "ZF012"));
   EXPECT_NE(result.message.find("fence_p_job_insert already exists on table \"old_job\" (protect "
@@ -206,7 +189,8 @@ TEST_F(ProtectedSchema, renamed_key_column_is_noticed_and_named_anew) {
             std::string::npos)
       << result.message;
   EXPECT_DOOMED(db, "COMMIT", "ZF020");
-  EXPECT_FALSE(db.exec("ALTER TABLE job DROP COLUMN key").ok());
+  EXPECT_REFUSED(db, "DELETE FROM job", "ZF005", auth) << "the triggers know the new name";
+  EXPECT_EQ(db.exec("ALTER TABLE job DROP COLUMN key").rc, SQLITE_ERROR);
   ASSERT_OK(db, protect_by("job", "[\"key\"]"));
   EXPECT_OK(db,
             "BEGIN;" + assert_key("mine") + "; UPDATE job SET v = 1 WHERE key = 'mine'; COMMIT");

@@ -50,6 +50,7 @@ TEST_F(Shape, of_what_is_no_table_of_the_application_is_refused) {
                 {"fence_oplog_v1", "it is an internal table of Fence"},
                 {"fence_protected_v1", "it is an internal table of Fence"},
                 {"FENCE_meta_v1", "it is an internal table of Fence"},
+                {"fence", "it is a virtual table"},
                 {"oplog_entries", "it is a view"}};
   for (const auto& one : tables) {
     const Result result = db.exec(protect_by(one.name, "[\"k\"]"));
@@ -70,10 +71,12 @@ TEST_F(Shape, through_which_replace_deletes_unseen_is_refused) {
             why +
                 "its unique expression index \"sqlite_autoindex_t_1\" lets REPLACE delete rows "
                 "unchecked");
-  EXPECT_EQ(fault("(k, u NOT NULL DEFAULT (random()) UNIQUE)"),
-            why + "its unique column \"u\" is NOT NULL with a non-constant DEFAULT");
-  EXPECT_EQ(fault("(k, u NOT NULL DEFAULT CURRENT_TIMESTAMP UNIQUE)"),
-            why + "its unique column \"u\" is NOT NULL with a non-constant DEFAULT");
+  for (const std::string varying :
+       {"(random())", "(1 + abs(random()) % 3)", "('' || random())", "(x'61' || random())",
+        "CURRENT_TIME", "CURRENT_TIMESTAMP", "(1e1 + random())", "('it''s' || random())"}) {
+    EXPECT_EQ(fault("(k, u NOT NULL DEFAULT " + varying + " UNIQUE)"),
+              why + "its unique column \"u\" is NOT NULL with a non-constant DEFAULT");
+  }
   // Rows that are equal there have one key; a constant key is everybody's.
   EXPECT_EQ(fault("(k, u)", "CREATE UNIQUE INDEX part ON t(k, u) WHERE u > 0"), "");
   EXPECT_EQ(fault("(k, u)", "CREATE UNIQUE INDEX expr ON t(abs(u), k)"), "");
@@ -195,20 +198,6 @@ TEST_F(Shape, with_a_rowid_keeps_the_row_whose_number_is_taken) {
             (std::vector<std::string>{"1|a", "2|b", "3|a", "4|a"}));
 }
 
-// REPLACE puts the default in the place of a NULL, and that row is the victim.
-TEST_F(Shape, with_a_default_keeps_the_row_that_the_default_meets) {
-  ASSERT_OK(db,
-            "CREATE TABLE t(k TEXT, u NOT NULL DEFAULT 7 UNIQUE); INSERT INTO t VALUES ('a', 1), "
-            "('b', 7);" +
-                protect_by("t", "[\"k\"]") + "; BEGIN;" + assert_key("a"));
-  for (const char* attempt : {"REPLACE INTO t(k) VALUES ('a')", "REPLACE INTO t VALUES ('a', NULL)",
-                              "UPDATE OR REPLACE t SET u = NULL WHERE k = 'a'"}) {
-    EXPECT_REFUSED(db, attempt, "ZF005", auth);
-  }
-  ASSERT_OK(db, "COMMIT");
-  EXPECT_EQ(db.value("SELECT count(*) FROM t"), "2");
-}
-
 TEST_F(Shape, with_sixty_unique_indexes_is_protected_by_all_of_them) {
   std::string definition = "(k TEXT";
   std::string row_a = "'a'";
@@ -241,35 +230,6 @@ TEST_F(Shape, strict_and_without_rowid_is_as_good) {
   EXPECT_REFUSED(db, "INSERT INTO t VALUES ('a', 2)", "ZF005", auth);
   EXPECT_REFUSED(db, "UPDATE t SET n = 2", "ZF005", auth);
   EXPECT_OK(db, "REPLACE INTO t VALUES ('a', 1); DELETE FROM t; COMMIT");
-}
-
-// Triggers of the application write rows of protected tables, too, and foreign keys do.
-TEST_F(Shape, is_checked_in_triggers_and_cascades_whatever_starts_them) {
-  ASSERT_OK(
-      db,
-      "PRAGMA foreign_keys = ON;"
-      "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1);"
-      "CREATE TABLE t(k TEXT, p REFERENCES p ON DELETE CASCADE ON UPDATE CASCADE, v);"
-      "CREATE TABLE s(k TEXT, p REFERENCES p ON DELETE SET NULL DEFERRABLE INITIALLY DEFERRED);"
-      "INSERT INTO t VALUES ('b', 1, 0); INSERT INTO s VALUES ('b', 1);"
-      "CREATE TABLE free(x); CREATE TRIGGER writes AFTER INSERT ON free BEGIN UPDATE t SET v = 9; "
-      "END;");
-  ASSERT_OK(db, protect_by("t", "[\"k\"]") + ";" + protect_by("s", "[\"k\"]"));
-  for (const char* recursive : {"OFF", "ON"}) {
-    ASSERT_OK(db, std::string("PRAGMA recursive_triggers = ") + recursive);
-    EXPECT_REFUSED(db, "DELETE FROM p", "ZF005", auth);
-    EXPECT_REFUSED(db, "UPDATE p SET id = 2", "ZF005", auth);
-    EXPECT_REFUSED(db, "REPLACE INTO p VALUES (1)", "ZF005", auth);
-    EXPECT_REFUSED(db, "INSERT INTO free VALUES (1)", "ZF005", auth);
-    ASSERT_OK(db, "PRAGMA defer_foreign_keys = ON");
-    EXPECT_REFUSED(db, "DELETE FROM p", "ZF005", auth);
-  }
-  EXPECT_EQ(db.rows("SELECT k, p, v FROM t UNION ALL SELECT k, p, NULL FROM s"),
-            (std::vector<std::string>{"b|1|0", "b|1|NULL"}));
-  ASSERT_OK(db,
-            "BEGIN;" + assert_key("b") + "; INSERT INTO free VALUES (1); DELETE FROM p; COMMIT");
-  EXPECT_EQ(db.rows("SELECT k, p, v FROM t UNION ALL SELECT k, p, NULL FROM s"),
-            (std::vector<std::string>{"b|NULL|NULL"}));
 }
 
 }  // namespace

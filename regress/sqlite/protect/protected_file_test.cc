@@ -73,15 +73,6 @@ TEST_F(ProtectedFile, X_nor_does_the_file_itself_under_a_second_name) {
   ASSERT_OK(db, "ROLLBACK");
 }
 
-TEST_F(ProtectedFile, X_a_claim_between_assertion_and_write_lets_nothing_through) {
-  Database db(path, Setup::loaded);
-  ASSERT_OK(db, "BEGIN;" + assert_mine);
-  ASSERT_OK(Database(path), claim("mine", 2, w2));
-  EXPECT_EQ(db.exec("UPDATE t SET state = 'b' WHERE id = 2").rc, SQLITE_BUSY_SNAPSHOT);
-  EXPECT_OK(db, "COMMIT");
-  EXPECT_EQ(rows()[1], "2|mine|a|y");
-}
-
 TEST_F(ProtectedFile, S57_connections_that_share_a_cache_share_no_assertion) {
   const std::string uri = "file:" + path + "?cache=shared";
   Database owner(uri, Setup::loaded);

@@ -38,13 +38,15 @@ INSTANTIATE_TEST_SUITE_P(Attack, ProtectedChild,
                          });
 
 TEST_P(ProtectedChild, X_an_action_of_an_unprotected_parent_needs_the_keys_of_the_children) {
-  for (const char* deferred : {"0", "1"}) {
+  for (const char* pragma :
+       {"defer_foreign_keys = 0", "defer_foreign_keys = 1", "recursive_triggers = 1",
+        "recursive_triggers = 1; PRAGMA defer_foreign_keys = 1"}) {
     for (const char* write :
          {"DELETE FROM parent WHERE id = 1", "DELETE FROM parent",
           "UPDATE parent SET code = 'r' WHERE id = 1", "REPLACE INTO parent VALUES (1, 'r')",
           "REPLACE INTO parent VALUES (3, 'p')",
           "UPDATE OR REPLACE parent SET code = 'p' WHERE id = 2"}) {
-      ASSERT_OK(db, std::string("PRAGMA defer_foreign_keys = ") + deferred);
+      ASSERT_OK(db, std::string("PRAGMA ") + pragma);
       expect_guarded(db, write);
     }
     expect_refused(db, "DROP TABLE parent");

@@ -10,9 +10,11 @@ class ProtectedSchemaAttack : public ProtectedScene {
     ProtectedScene::SetUp();
     make_usual();
   }
-  void expect_alarmed(Database& any) {
+  void expect_alarmed(Database& any, const std::string& words = "") {
     ASSERT_OK(any, "BEGIN");
-    EXPECT_REFUSED(any, assert_mine, "ZF020", auth);
+    const Result result = any.exec(assert_mine);
+    EXPECT_TRUE(refused(result, "ZF020", auth, "ZF020"));
+    EXPECT_NE(result.message.find(words), std::string::npos) << result.message;
     EXPECT_DOOMED(any, "COMMIT", "ZF020");
   }
   void expect_whole(Database& any) {
@@ -25,7 +27,7 @@ class ProtectedSchemaAttack : public ProtectedScene {
 };
 
 TEST_F(ProtectedSchemaAttack, S66_each_trigger_that_is_dropped_is_noticed_and_made_again) {
-  for (const char* part :
+  for (const std::string part :
        {"TRIGGER fence_p_t_insert", "TRIGGER fence_p_t_number", "TRIGGER fence_p_t_replace",
         "TRIGGER fence_p_t_update", "TRIGGER fence_p_t_move", "TRIGGER fence_p_t_displace",
         "TRIGGER fence_p_t_delete", "INDEX fence_p_t_noblob"}) {
@@ -33,8 +35,8 @@ TEST_F(ProtectedSchemaAttack, S66_each_trigger_that_is_dropped_is_noticed_and_ma
       SCOPED_TRACE(part);
       expect_whole(db);
       Database vandal(path, setup);
-      ASSERT_OK(vandal, std::string("DROP ") + part);
-      expect_alarmed(db);
+      ASSERT_OK(vandal, "DROP " + part);
+      expect_alarmed(db, part[0] == 'T' ? "its trigger " + part.substr(8) + " is missing" : "");
       if (setup == test::Setup::loaded) {
         expect_alarmed(vandal);
       }
@@ -81,29 +83,6 @@ TEST_F(ProtectedSchemaAttack, X_a_migration_that_ends_with_fence_protect_leaves_
   expect_whole(db);
 }
 
-TEST_F(ProtectedSchemaAttack, X_a_renamed_table_keeps_its_triggers_and_is_noticed) {
-  ASSERT_OK(db, "ALTER TABLE t RENAME TO u");
-  EXPECT_REFUSED(db, "DELETE FROM u", "ZF005", auth);
-  expect_alarmed(db);
-  ASSERT_OK(db, "CREATE TABLE t(owner TEXT)");
-  expect_alarmed(db);
-  EXPECT_REFUSED(db, protect, "ZF012", plain_error) << "its names are taken";
-  ASSERT_OK(db, "DROP TABLE t; SELECT fence_protect('u', 'n', '[\"owner\"]')");
-  EXPECT_OK(db, "BEGIN;" + assert_mine + "UPDATE u SET state = 'z' WHERE id = 2; ROLLBACK");
-  EXPECT_REFUSED(db, "DELETE FROM u", "ZF005", auth);
-}
-
-TEST_F(ProtectedSchemaAttack, X_renamed_and_dropped_columns_are_noticed) {
-  ASSERT_OK(db, "ALTER TABLE t RENAME COLUMN owner TO holder");
-  expect_alarmed(db);
-  EXPECT_REFUSED(db, "DELETE FROM t", "ZF005", auth) << "the triggers know the new name";
-  ASSERT_OK(db, "SELECT fence_protect('t', 'n', '[\"holder\"]')");
-  expect_whole(db);
-  EXPECT_EQ(db.exec("ALTER TABLE t DROP COLUMN holder").rc & 0xff, SQLITE_ERROR);
-  ASSERT_OK(db, "ALTER TABLE t ADD COLUMN note DEFAULT 'n'");
-  expect_whole(db);
-}
-
 // A column that takes the rowid's name away from the triggers.
 TEST_F(ProtectedSchemaAttack, X_a_new_column_with_a_name_of_the_rowid_is_noticed) {
   const Result added = db.exec("ALTER TABLE t ADD COLUMN rowid INTEGER");
@@ -116,33 +95,6 @@ TEST_F(ProtectedSchemaAttack, X_a_new_column_with_a_name_of_the_rowid_is_noticed
   ASSERT_OK(db, protect);
   expect_whole(db);
   expect_guarded(db, "UPDATE OR REPLACE t SET id = 1 WHERE id = 2");
-}
-
-TEST_F(ProtectedSchemaAttack, S67_a_unique_index_made_later_is_noticed) {
-  ASSERT_OK(db, "UPDATE t SET state = NULL WHERE 0; CREATE UNIQUE INDEX late ON t(state, id)");
-  expect_alarmed(db);
-  ASSERT_OK(db, protect);
-  expect_whole(db);
-  for (const char* index : {"late2 ON t(state) WHERE state > 'b'", "late3 ON t(id + 1)"}) {
-    ASSERT_OK(db, std::string("CREATE UNIQUE INDEX ") + index);
-    expect_alarmed(db);
-    EXPECT_REFUSED(db, protect, "ZF012", plain_error);
-    ASSERT_OK(db, "DROP INDEX IF EXISTS late2; DROP INDEX IF EXISTS late3");
-    expect_whole(db);
-  }
-  // One that holds the key, and one that is not unique, change nothing.
-  ASSERT_OK(db,
-            "CREATE UNIQUE INDEX harmless ON t(owner, id) WHERE id > 0;"
-            "CREATE INDEX usual ON t(state) WHERE state > 'b'");
-  expect_whole(db);
-}
-
-TEST_F(ProtectedSchemaAttack,
-       X_a_table_that_is_dropped_is_noticed_until_its_protection_is_taken_back) {
-  ASSERT_OK(db, "DROP TABLE t");
-  expect_alarmed(db);
-  ASSERT_OK(db, "SELECT fence_unprotect('t')");
-  EXPECT_OK(db, "BEGIN;" + assert_mine + "COMMIT");
 }
 
 // Tables of other namespaces go on.

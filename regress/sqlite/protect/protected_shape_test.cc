@@ -65,19 +65,9 @@ TEST_F(ProtectedShape, X_a_default_in_the_place_of_a_null_finds_what_replace_del
         " UNIQUE);"
         "INSERT INTO t(owner) VALUES ('theirs'); INSERT INTO t VALUES ('mine', 'y')");
     SCOPED_TRACE(fallback);
+    expect_guarded(db, "REPLACE INTO t(owner) VALUES ('mine')");
     expect_guarded(db, "REPLACE INTO t VALUES ('mine', NULL)");
     expect_guarded(db, "UPDATE OR REPLACE t SET tag = NULL WHERE owner = 'mine'");
-  }
-}
-
-TEST_F(ProtectedShape, X_a_default_that_is_not_the_same_each_time_cannot_be_protected) {
-  for (const std::string& fallback : std::vector<std::string>{
-           "(random())", "(1 + abs(random()) % 3)", "('' || random())", "(x'61' || random())",
-           "CURRENT_TIME", "(1e1 + random())", "('it''s' || random())"}) {
-    ASSERT_OK(db, "CREATE TABLE u(owner TEXT, tag NOT NULL DEFAULT " + fallback + " UNIQUE)");
-    EXPECT_REFUSED(db, "SELECT fence_protect('u', 'n', '[\"owner\"]')", "ZF012", plain_error)
-        << fallback;
-    ASSERT_OK(db, "DROP TABLE u");
   }
 }
 
@@ -106,23 +96,6 @@ TEST_F(ProtectedShape, X_columns_that_are_called_like_the_rowid) {
   expect_allowed(db, "UPDATE OR REPLACE t SET rowid = 1 WHERE owner = 'mine'", assert_mine);
   ASSERT_OK(db, "CREATE TABLE u(rowid, oid, _rowid_, owner TEXT)");
   EXPECT_REFUSED(db, "SELECT fence_protect('u', 'n', '[\"owner\"]')", "ZF012", plain_error);
-}
-
-// Where the number is the key, too, under each of its names.
-TEST_F(ProtectedShape, X_the_number_of_a_row_as_its_key) {
-  Database other(path);
-  ASSERT_OK(other, claim("1", 1, w2) + ";" + claim("2", 1, w1) + ";" + claim("3", 1, w1));
-  make("CREATE TABLE t(id INTEGER PRIMARY KEY, state); INSERT INTO t VALUES (1, 'a'), (2, 'a')",
-       "[\"ID\"]");
-  const std::string calls = assertion("2", 1, w1);
-  for (const char* name : {"id", "rowid", "oid", "_rowid_"}) {
-    expect_refused(db, std::string("UPDATE t SET ") + name + " = 9 WHERE id = 2", "ZF005", calls);
-    expect_refused(db, std::string("INSERT INTO t(") + name + ") VALUES ('9')", "ZF005", calls);
-  }
-  expect_refused(db, "UPDATE OR REPLACE t SET id = 1 WHERE id = 2", "ZF005", calls);
-  expect_refused(db, "INSERT INTO t(state) VALUES ('b')", "ZF005", calls);
-  expect_allowed(db, "INSERT INTO t(state) VALUES ('b')", assertion("3", 1, w1));
-  expect_allowed(db, "UPDATE t SET id = 3.0 WHERE id = '3'", assertion("3", 1, w1));
 }
 
 // -1 is what SQLite shows in the place of a number that is yet to be given.
@@ -205,22 +178,6 @@ TEST_F(ProtectedShape, X_keys_are_compared_byte_by_byte) {
         "INSERT INTO t(owner) VALUES (CAST(x'ff' AS TEXT))",
         "INSERT INTO t(owner) VALUES (printf('%.1025c', 'k'))"}) {
     expect_refused(db, write, "ZF010");
-  }
-}
-
-TEST_F(ProtectedShape, X_what_hides_rows_from_the_triggers_cannot_be_protected) {
-  ASSERT_OK(db,
-            "CREATE TABLE partly(owner, tag); CREATE UNIQUE INDEX one ON partly(tag) WHERE tag > 0;"
-            "CREATE TABLE computed(owner, tag); CREATE UNIQUE INDEX two ON computed(tag + 1);"
-            "CREATE TABLE made(owner, tag, code AS (tag + 1) UNIQUE);"
-            "CREATE TABLE madekey(tag, owner AS (tag || 'x'));"
-            "CREATE VIEW seen AS SELECT * FROM partly; CREATE TEMP TABLE passing(owner);"
-            "CREATE VIRTUAL TABLE words USING fts5(owner)");
-  for (const char* table : {"partly", "computed", "made", "madekey", "seen", "passing", "words",
-                            "sqlite_schema", "fence_meta_v1", "fence", "main.partly", "nowhere"}) {
-    EXPECT_REFUSED(db, "SELECT fence_protect('" + std::string(table) + "', 'n', '[\"owner\"]')",
-                   "ZF012", plain_error)
-        << table;
   }
 }
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from fenced_file import OTHER, OWNER, connect
-from fenced_process import IMPATIENT, Process
+from fenced_process import IMPATIENT
 
 ASSERT = "sql SELECT fence_assert('n', 'k', {}, '{}')"
 A_ASSERTS = ASSERT.format(5, OWNER)
@@ -24,19 +24,6 @@ def job_file(path):
         connection.execute("INSERT INTO job VALUES ('k', 'new')")
         connection.execute("SELECT fence_protect('job', 'n', '[\"id\"]')")
     return path
-
-
-@pytest.fixture(name="start")
-def starter(job):
-    """Starts processes on the file; they end with the test, stopped ones too."""
-    with contextlib.ExitStack() as started:
-
-        def start(*arguments):
-            process = started.enter_context(contextlib.closing(Process(job, *arguments)))
-            assert process.answer() == "ok ready"
-            return process
-
-        yield start
 
 
 def state_of(path):

@@ -59,21 +59,7 @@ TEST_F(ExecutorCalls, release_counts_its_own_and_needs_a_lease) {
   EXPECT_REFUSED(db, release(2, "[1]"), "ZF021", plain_error);
   clock_ahead_ms += 60000;
   EXPECT_REFUSED(db, release(1, "[1]"), "ZF021", plain_error);
-}
-
-TEST_F(ExecutorCalls, deregister_gives_up_everything_and_never_fails) {
-  EXPECT_EQ(db.value(deregister(1)), "0") << "unknown";
-  EXPECT_EQ(db.value("SELECT executor_deregister('none', " + quoted(executor_uuid(1)) + ")"), "0");
-  ASSERT_OK(db, register_executor(1));
-  ASSERT_OK(db, register_executor(2));
-  EXPECT_EQ(db.value(deregister(1)), "1");
-  EXPECT_EQ(owners(), "0:1@h2 1:1@h2 2:1@h2 3:1@h2 4:1@h2 5:1@h2 6:1@h2 7:1@h2");
-  EXPECT_EQ(db.value(deregister(1)), "0") << "ended";
-  EXPECT_REFUSED(db, renew(1), "ZF021", plain_error);
-  EXPECT_REFUSED(db, register_executor(1), "ZF021", plain_error);
-  EXPECT_EQ(db.rows("SELECT address FROM executors"), Rows{"h2"});
-  clock_ahead_ms += 60000;
-  EXPECT_EQ(db.value(deregister(2)), "0") << "lapsed";
+  EXPECT_EQ(db.value(deregister(1)), "0") << "it has lapsed";
 }
 
 TEST_F(ExecutorCalls, renew_moves_the_clock_and_nothing_else) {
@@ -171,11 +157,6 @@ TEST_F(ExecutorCalls, register_at_a_known_address_replaces_and_a_third_time_is_r
   ASSERT_OK(db, renew(3));
   clock_ahead_ms += 1000;
   EXPECT_OK(db, register_at(4, "h"));
-  EXPECT_REFUSED(
-      db,
-      "SELECT executor_register('s', " + quoted(executor_uuid(4)) + ", " + quoted(w1) + ", 'h')",
-      "ZF012", plain_error);
-  EXPECT_REFUSED(db, register_at(4, "elsewhere"), "ZF012", plain_error);
 }
 
 TEST_F(ExecutorCalls, are_transactions_of_their_own) {

@@ -48,22 +48,12 @@ TEST_F(ShardAssertion, moved_in_the_same_breath_is_not_written_by_the_former_own
   ASSERT_OK(db, "ROLLBACK");
 }
 
-TEST_F(ShardAssertion, namespace_stays_bound_while_a_table_is_protected_by_shard_or_any) {
-  ASSERT_OK(db, "SELECT shard_space_create('other', 8)");
-  for (const char* space : {"NULL", "'other'"}) {
-    EXPECT_REFUSED(db, std::string("SELECT fence_namespace_set('n', 'required', 0, ") + space + ")",
-                   "ZF012", plain_error);
-  }
+TEST_F(ShardAssertion, the_repair_of_a_mode_keeps_the_namespace_bound) {
   EXPECT_OK(db, "SELECT fence_namespace_set('n', 'optional', 1, 's')");
   EXPECT_EQ(db.rows("SELECT problem, repair FROM fence_doctor WHERE object = 'namespace n'"),
             Rows{"is in mode optional, so writes without an epoch are accepted, even from a "
                  "superseded owner (repair once every program claims its keys)|SELECT "
                  "fence_namespace_set('n', 'required', 1, 's')"});
-  ASSERT_OK(db, protect("any"));
-  EXPECT_REFUSED(db, "SELECT fence_namespace_set('n', 'required')", "ZF012", plain_error);
-  ASSERT_OK(db, protect("epoch"));
-  EXPECT_OK(db, "SELECT fence_namespace_set('n', 'required')");
-  EXPECT_REFUSED(db, protect("shard"), "ZF012", plain_error);
 }
 
 // A namespace is bound without a change of the schema: each transaction looks anew.

@@ -71,53 +71,24 @@ const std::vector<std::string>& writes_of_a_thief() {
 }
 
 // What needs the guard: without it only the seal tells.
-const char* const writes_that_seals_tell[] = {
+const Rows writes_that_seals_tell = {
     "UPDATE fence_executor_v1 SET deadline_ms = 9223372036854775807",
     "UPDATE fence_shard_space_v1 SET lease_ms = 86400000",
     "UPDATE fence_shard_space_v1 SET due_ms = 9223372036854775807",
     "UPDATE fence_shard_v1 SET next = randomblob(16)",
 };
 
-TEST_F(ShardAttack, X_without_the_extension_nothing_prepares) {
-  Database thief(path, Setup::plain);
-  for (const std::string& sql : writes_of_a_thief()) {
-    expect_no_guard(thief, sql);
-  }
-  for (const char* sql : writes_that_seals_tell) {
-    expect_no_guard(thief, sql);
-  }
-  expect_usual();
-}
-
-TEST_F(ShardAttack, X_with_the_extension_no_direct_write_is_taken) {
-  for (const Switches switches : {Switches::usual, Switches::authorizer, Switches::not_defensive,
-                                  Switches::authorizer_alone}) {
-    Database thief(path, Setup::loaded);
-    set_switches(thief, switches);
-    for (const std::string& sql : writes_of_a_thief()) {
-      EXPECT_NE(attempt(thief, sql).result.rc, SQLITE_OK) << sql;
-    }
-    for (const char* sql : writes_that_seals_tell) {
-      EXPECT_NE(attempt(thief, sql).result.rc, SQLITE_OK) << sql;
-    }
-    expect_untouched();
-  }
-  expect_usual();
-}
-
-TEST_F(ShardAttack, X_a_stub_of_the_guard_meets_the_plain_half) {
-  for (const bool any_arity : {false, true}) {
-    Database thief(path, Setup::plain);
-    stub_guard(thief, any_arity);
-    for (const std::string& sql : writes_of_a_thief()) {
-      expect_plain_refusal(thief, sql);
-    }
-  }
+TEST_F(ShardAttack, X_no_direct_write_is_taken) {
+  expect_writes_refused(writes_of_a_thief(), writes_that_seals_tell);
+  expect_no_blob("fence_shard_v1", "writer");
+  expect_no_blob("fence_shard_v1", "owner");
+  expect_no_blob("fence_executor_v1", "writer");
+  expect_no_blob("fence_shard_space_v1", "boot");
   expect_usual();
 }
 
 TEST_F(ShardAttack, X_what_a_stub_lets_pass_is_noticed_by_its_seal) {
-  for (const char* sql : writes_that_seals_tell) {
+  for (const std::string& sql : writes_that_seals_tell) {
     SCOPED_TRACE(sql);
     const std::string copy = directory.file("copy.db");
     std::filesystem::copy_file(path, copy, std::filesystem::copy_options::overwrite_existing);
@@ -130,21 +101,6 @@ TEST_F(ShardAttack, X_what_a_stub_lets_pass_is_noticed_by_its_seal) {
     EXPECT_REFUSED(db, renew(1), "ZF019", plain_error);
     EXPECT_REFUSED(db, register_executor(3), "ZF019", plain_error);
     EXPECT_NE(errors(db), Rows{});
-  }
-  expect_usual();
-}
-
-TEST_F(ShardAttack, X_blobs_are_not_opened_for_writing) {
-  for (const auto setup : {test::Setup::plain, test::Setup::loaded}) {
-    Database thief(path, setup);
-    for (const auto& [table, column] :
-         {std::pair("fence_shard_v1", "writer"), std::pair("fence_shard_v1", "owner"),
-          std::pair("fence_executor_v1", "writer"), std::pair("fence_shard_space_v1", "boot")}) {
-      sqlite3_blob* blob = nullptr;
-      EXPECT_EQ(sqlite3_blob_open(thief.get(), "main", table, column, 1, 1, &blob), SQLITE_ERROR)
-          << table << "." << column;
-      sqlite3_blob_close(blob);
-    }
   }
   expect_usual();
 }

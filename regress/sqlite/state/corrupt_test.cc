@@ -73,11 +73,6 @@ void expect_corrupt(Database& db) {
   EXPECT_OK(db, check("whole", 7, w1)) << "other keys are served";
 }
 
-TEST_F(Corrupt, L17_negative_epoch_is_corruption_for_every_call_and_changes_nothing) {
-  Database db(with_record("epoch = -5"), Setup::loaded);
-  expect_corrupt(db);
-}
-
 TEST_F(Corrupt, L17_dooms_nothing_since_it_says_nothing_about_the_owner) {
   Database db(with_record("epoch = -1"), Setup::loaded);
   ASSERT_OK(db, "CREATE TABLE t(x); BEGIN; INSERT INTO t VALUES (1)");
@@ -96,6 +91,7 @@ TEST_F(Corrupt, L17_can_still_be_looked_at) {
 
 TEST_F(Corrupt, record_of_any_impossible_value_is_ZF019) {
   for (const char* assignment : {
+           "epoch = -5",
            "epoch = -9223372036854775808",
            "epoch = 'seven'",
            "epoch = 7.5",

@@ -140,17 +140,6 @@ TEST_F(SchemaChange, X_loading_inside_a_transaction_and_a_query_marks_the_tables
   expect_owner_goes_on(zombie);
 }
 
-// DEFENSIVE and the authorizer off, and the trigger dropped: the application has
-// taken three fences down. The next append tells.
-TEST_F(SchemaChange, S37_all_off_and_the_trigger_dropped_writes_and_is_noticed) {
-  Database zombie(path, Setup::loaded);
-  set_switches(zombie, Switches::not_defensive);
-  ASSERT_OK(zombie, "DROP TRIGGER fence_oplog_insert");
-  ASSERT_OK(zombie, zombie_row);
-  expect_owner_alarmed();
-  expect_owner_alarmed(zombie);
-}
-
 TEST_F(SchemaChange, S26_S28_all_off_a_twin_takes_the_place_of_the_log_and_is_noticed) {
   Database zombie(path, Setup::loaded);
   set_switches(zombie, Switches::not_defensive);
@@ -159,14 +148,6 @@ TEST_F(SchemaChange, S26_S28_all_off_a_twin_takes_the_place_of_the_log_and_is_no
   ASSERT_OK(zombie, zombie_row);
   expect_owner_alarmed();
   expect_owner_alarmed(zombie);
-}
-
-TEST_F(SchemaChange, S38_an_append_without_its_trigger_leaves_nothing_behind) {
-  {
-    Database vandal(path, Setup::plain);
-    ASSERT_OK(vandal, "DROP TRIGGER fence_oplog_insert");
-  }
-  expect_owner_alarmed();
 }
 
 TEST_F(SchemaChange, S38_a_claim_without_its_trigger_leaves_nothing_behind) {

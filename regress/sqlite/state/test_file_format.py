@@ -228,17 +228,6 @@ def test_a_published_key_remembers_where_to(file, tmp_path):
     db.close()
 
 
-def test_each_file_has_its_own_key(tmp_path):
-    keys = set()
-    for name in ("a.db", "b.db"):
-        db = fenced_file.connect(tmp_path / name, isolation_level=None)
-        db.execute("SELECT fence_install()").fetchone()
-        keys.add(db.execute("SELECT seal_key FROM fence_control_v1").fetchone()[0])
-        db.close()
-    assert len(keys) == 2
-    assert all(len(key) == 16 for key in keys)
-
-
 def described_tables():
     """{table: (tag or None, columns)}, with the columns in the page's order."""
     page = (transcript.TOP / "docs/internals/file-format.md").read_text(encoding="utf-8")

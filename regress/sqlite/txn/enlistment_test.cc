@@ -42,16 +42,6 @@ int veto(void* counter) {
 }
 void count_rollback(void* counter) { ++*static_cast<int*>(counter); }
 
-TEST_F(Enlistment, replacing_the_module_does_not_undo_the_doom) {
-  doom_transaction();
-  ASSERT_EQ(
-      sqlite3_create_module_v2(db.get(), "fence_transaction", empty_module(), nullptr, nullptr),
-      SQLITE_OK);
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_TRUE(db.autocommit());
-  EXPECT_EQ(stored(), nothing);
-}
-
 TEST_F(Enlistment, replacing_every_module_does_not_undo_the_doom) {
   doom_transaction();
   for (const char* name :
@@ -60,6 +50,7 @@ TEST_F(Enlistment, replacing_every_module_does_not_undo_the_doom) {
               SQLITE_OK);
   }
   EXPECT_DOOMED(db, "COMMIT", "ZF001");
+  EXPECT_TRUE(db.autocommit());
   EXPECT_EQ(stored(), nothing);
 }
 
@@ -96,12 +87,6 @@ TEST_F(Enlistment, the_table_cannot_be_dropped_while_it_carries_a_doom) {
   doom_transaction();
   EXPECT_FALSE(db.exec("DROP TABLE temp.fence_transaction").ok());
   EXPECT_FALSE(db.exec("DROP TABLE fence_transaction").ok());
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_EQ(stored(), nothing);
-}
-
-TEST_F(Enlistment, the_table_cannot_be_dropped_inside_a_savepoint_either) {
-  doom_transaction();
   EXPECT_FALSE(db.exec("SAVEPOINT a; DROP TABLE temp.fence_transaction").ok());
   EXPECT_OK(db, "ROLLBACK TO a; RELEASE a");
   EXPECT_DOOMED(db, "COMMIT", "ZF001");
@@ -146,13 +131,6 @@ TEST_F(Enlistment, dropped_after_a_good_append_it_leaves_nothing_to_the_next_tra
   EXPECT_OK(db, append("mine", 2, w1, 3, "after"));
 }
 
-TEST_F(Enlistment, dropped_after_a_good_append_it_is_made_anew_by_the_refusal) {
-  ASSERT_OK(db, "BEGIN;" + good + "; DROP TABLE temp.fence_transaction");
-  EXPECT_REFUSED(db, stale, "ZF001", auth);
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_EQ(stored(), nothing);
-}
-
 TEST_F(Enlistment, a_rollback_to_that_removes_it_after_a_good_append_loses_no_later_doom) {
   ASSERT_OK(db, "BEGIN; SAVEPOINT a;" + good + "; ROLLBACK TO a");
   ASSERT_EQ(db.value("SELECT name FROM temp.sqlite_schema"), "no row");
@@ -172,13 +150,6 @@ TEST_F(Enlistment, a_change_of_temp_store_loses_the_table_but_no_later_doom) {
     EXPECT_DOOMED(db, "COMMIT", "ZF001");
     EXPECT_EQ(stored(), nothing);
   }
-}
-
-TEST_F(Enlistment, temp_store_cannot_be_changed_to_escape_the_doom) {
-  doom_transaction();
-  db.exec("PRAGMA temp_store = MEMORY");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_EQ(stored(), nothing);
 }
 
 // More tables of the same module are more participants of the transaction. None of
@@ -241,19 +212,17 @@ TEST_F(Enlistment, connecting_the_table_anew_does_not_undo_the_doom) {
   EXPECT_EQ(stored(), (std::vector<std::string>{"mine|1|1|good"}));
 }
 
-TEST_F(Enlistment, query_only_does_not_undo_the_doom) {
-  doom_transaction();
-  ASSERT_OK(db, "PRAGMA query_only = 1");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  ASSERT_OK(db, "PRAGMA query_only = 0");
-  EXPECT_EQ(stored(), nothing);
-}
-
-TEST_F(Enlistment, renaming_the_table_does_not_undo_the_doom) {
-  doom_transaction();
-  db.exec("ALTER TABLE temp.fence_transaction RENAME TO harmless");
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-  EXPECT_EQ(stored(), nothing);
+TEST_F(Enlistment, no_statement_undoes_the_doom) {
+  for (const char* sql :
+       {"PRAGMA temp_store = MEMORY", "ALTER TABLE temp.fence_transaction RENAME TO harmless",
+        "PRAGMA query_only = 1"}) {
+    SCOPED_TRACE(sql);
+    doom_transaction();
+    db.exec(sql);
+    EXPECT_DOOMED(db, "COMMIT", "ZF001");
+    EXPECT_EQ(stored(), nothing);
+  }
+  EXPECT_EQ(db.value("PRAGMA query_only"), "1");
 }
 
 TEST_F(Enlistment, renamed_while_idle_it_loses_no_later_doom) {

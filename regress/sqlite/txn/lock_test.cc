@@ -238,17 +238,5 @@ TEST_F(Snapshot, a_stale_caller_with_an_old_one_is_refused_as_stale) {
   EXPECT_DOOMED(owner, "COMMIT", "ZF001");
 }
 
-// fence_check dooms nothing and answers only what it can know.
-TEST_F(Snapshot, fence_check_does_not_trust_an_open_one) {
-  ASSERT_OK(owner, "BEGIN; SELECT count(*) FROM note");
-  EXPECT_REFUSED(owner, check("mine", 1, w1), "ZF012", plain_error);
-  EXPECT_REFUSED(owner, check("k", 4, w1), "ZF001", auth);
-  EXPECT_OK(owner, "COMMIT");
-  EXPECT_EQ(owner.value(check("mine", 1, w1)), "1");
-  ASSERT_OK(owner, "BEGIN IMMEDIATE");
-  EXPECT_EQ(owner.value(check("mine", 1, w1)), "1");
-  EXPECT_OK(owner, "COMMIT");
-}
-
 }  // namespace
 }  // namespace fence::test

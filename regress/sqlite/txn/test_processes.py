@@ -5,20 +5,7 @@ import uuid
 
 import pytest
 from fenced_file import EPOCH, OTHER, OWNER, connect
-from fenced_process import IMPATIENT, Process, assert_superseded
-
-
-@pytest.fixture(name="start")
-def starter(path):
-    """Starts processes on the file; they end with the test, stopped ones too."""
-    with contextlib.ExitStack() as started:
-
-        def start(*arguments):
-            process = started.enter_context(contextlib.closing(Process(path, *arguments)))
-            assert process.answer() == "ok ready"
-            return process
-
-        yield start
+from fenced_process import IMPATIENT, assert_superseded
 
 
 @pytest.fixture(name="wal")

@@ -59,8 +59,9 @@ def assert_refused_and_over(connection, failed):
 
 
 @pytest.mark.parametrize("commit", COMMITS)
-def test_swallowed_refusal_fails_the_commit(open_file, append, commit):
-    connection = open_file()
+@pytest.mark.parametrize("isolation_level", ["", "IMMEDIATE"])
+def test_swallowed_refusal_fails_the_commit(open_file, append, commit, isolation_level):
+    connection = open_file(isolation_level=isolation_level)
     connection.execute("INSERT INTO work VALUES (1)")
     assert swallow(append, connection) == "ZF001"
     assert connection.in_transaction
@@ -214,17 +215,6 @@ def test_explicit_transaction_is_doomed_too(open_file, append, begin):
 
     with pytest.raises(sqlite3.DatabaseError) as failed:
         connection.execute("COMMIT")
-
-    assert_refused_and_over(connection, failed)
-
-
-def test_transaction_that_python_begins_immediately_is_doomed_too(open_file, append):
-    connection = open_file(isolation_level="IMMEDIATE")
-    connection.execute("INSERT INTO work VALUES (1)")
-    swallow(append, connection)
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.commit()
 
     assert_refused_and_over(connection, failed)
 
