@@ -157,8 +157,8 @@ BEGIN
       ' fence.fence_adopt, fence.fence_lineage_accept, fence.fence_doctor TO %I', installer);
     RAISE NOTICE 'role % may still write in all namespaces, but only a superuser can now grant that to others', quote_ident(installer);
   END IF;
-  -- What plain GRANT and REVOKE have changed, matched by name. PUBLIC gets nothing, because a restore
-  -- without privileges leaves every function open to it.
+  -- What plain GRANT and REVOKE have changed, matched by name, and a REVOKE by signature if both editions
+  -- have it. PUBLIC gets nothing, because a restore without privileges leaves every function open to it.
   FOR statement IN
     WITH object(schema, kind, name, identity, owner, acl) AS (
       SELECT pronamespace, 'FUNCTION', proname, oid::regprocedure::text, proowner, proacl FROM pg_proc
@@ -173,8 +173,14 @@ BEGIN
       AND a.grantee NOT IN (0, earlier.owner) AND a.privilege_type IN ('USAGE', 'EXECUTE', 'SELECT', 'INSERT')
     UNION ALL
     SELECT format('REVOKE ALL ON FUNCTION %s FROM %s', later.identity, a.grantee::regrole) FROM object AS later, aclexplode(later.acl) AS a
-    WHERE later.schema = 'fence'::regnamespace AND later.kind = 'FUNCTION' AND NOT (SELECT bool_or(has_function_privilege(a.grantee, p.oid, 'EXECUTE'))
-      FROM pg_proc AS p WHERE p.pronamespace = 'fence_replaced'::regnamespace AND p.proname = later.name)
+    WHERE later.schema = 'fence'::regnamespace AND later.kind = 'FUNCTION' AND a.grantee <> 0 AND NOT coalesce(
+      has_function_privilege(a.grantee, to_regprocedure('fence_replaced' || substr(later.identity, 6)), 'EXECUTE'),
+      (SELECT bool_or(has_function_privilege(a.grantee, p.oid, 'EXECUTE'))
+        FROM pg_proc AS p WHERE p.pronamespace = 'fence_replaced'::regnamespace AND p.proname = later.name))
+    UNION ALL
+    SELECT format('REVOKE %s ON %s FROM %s', a.privilege_type, later.identity, a.grantee::regrole) FROM object AS later, aclexplode(later.acl) AS a
+    WHERE later.schema = 'fence'::regnamespace AND later.kind = 'TABLE' AND a.grantee NOT IN (0, later.owner)
+      AND NOT has_table_privilege(a.grantee, to_regclass(format('fence_replaced.%I', later.name)), a.privilege_type)
   LOOP
     EXECUTE statement;
   END LOOP;

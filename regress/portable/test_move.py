@@ -105,6 +105,8 @@ def test_what_was_changed_after_the_setup_is_kept(old):
           fence_evict(text, text, bigint, uuid), fence_evict(text, bigint, bigint, text),
           fence_evict(text, bigint, bigint, uuid), fence_evict(text, uuid, bigint, text),
           fence_evict(text, uuid, bigint, uuid) FROM {APP};
+        REVOKE EXECUTE ON FUNCTION fenced_remove(text, text, bigint, text, text) FROM {APP};
+        REVOKE SELECT ON fenced_values FROM auditor;
         GRANT SELECT ON fence_grants TO auditor""")
     assert "ERROR" not in attempt(old, PGOPTIONS="-c fence.entry_partitions=3"
                                                  " -c standard_conforming_strings=off"
@@ -116,6 +118,8 @@ def test_what_was_changed_after_the_setup_is_kept(old):
     assert old.ask(INSTALLER, "TRUNCATE part_2") == "ZF005"
     assert old.ask(APP, "SELECT count(*) FROM oplog_read('orders', 17)") == 0  # an overload
     assert old.ask(APP, f"SELECT fence_evict('orders', 'o-1', 7, '{A}')") == "42501"
+    assert old.ask(APP, f"SELECT fenced_remove('orders', 'o-1', 7, '{A}', 'kept')") == "42501"
+    assert old.ask("auditor", "SELECT count(*) FROM fenced_values") == "42501"
     assert old.ask("auditor", "SELECT count(*) FROM fence_grants") == 3
 
 

@@ -26,7 +26,7 @@ WHERE m.object IS NULL OR s.refobjid IS NULL;
 SELECT object AS without_comment FROM member
 WHERE obj_description(objid, classid::regclass::name) IS NULL;
 
--- Nothing is PUBLIC's but the trigger function that the server clones onto partitions, and
+-- Nothing is PUBLIC's but the trigger function that the server clones onto partitions, fence_key and
 -- lock_names: no other function, no table or view, no schema, no type that one could be made of.
 SELECT p.oid::regprocedure AS function_of_public
 FROM pg_proc AS p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) AS a

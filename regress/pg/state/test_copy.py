@@ -135,6 +135,15 @@ def test_restore_by_an_owner_who_is_no_superuser_fails_loudly(server, databases,
         assert not any(found[table] for table in TABLES)
 
 
+def test_a_restore_keeps_a_writers_index_on_fence_key(server, databases):
+    source, target = databases
+    server.sql("CREATE TABLE t(a int, b int); CREATE UNIQUE INDEX ON t(fence.fence_key(a, b));"
+               " INSERT INTO t VALUES (1, 2); ALTER TABLE t OWNER TO lineage_writer", source)
+    assert run(server, "pg_restore", "-d", target, dump(server, source, "-Fc")) == (0, "")
+    with server.connect(dbname=target) as connection:
+        assert outcome(connection, "INSERT INTO t VALUES (1, 2)") == "23505"
+
+
 @pytest.mark.parametrize("order", [("lineage", "record"), ("record", "lineage")])
 def test_rows_of_another_database_in_any_order(server, databases, order):
     """Given a database with a state of its own, and a session that writes."""

@@ -10,3 +10,5 @@ GRANT EXECUTE ON FUNCTION fence_internal.check_row() TO PUBLIC;
 -- Nor can anybody name this one, and it returns only what the caller may read. Two views call it,
 -- also for the roles of a restored dump of 0.1.0, which does not grant it.
 GRANT EXECUTE ON FUNCTION fence_internal.lock_names(bigint[], boolean) TO PUBLIC;
+-- A restore builds an index on this one as the table's owner, before it restores any grant.
+GRANT EXECUTE ON FUNCTION fence.fence_key("any") TO PUBLIC;
