@@ -13,6 +13,8 @@ import pytest
 from fenced_file import connect
 from program import freeze
 
+pytestmark = pytest.mark.slow
+
 BOUND = 60  # seconds after which a wait has failed
 SHARED_MEMORY_WRITER = 120  # the byte of the -shm file that a writer locks in WAL mode
 
@@ -33,8 +35,6 @@ connection.execute("COMMIT")
 """
 LOCK_OF_AN_OPEN_FILE = f"""
 import fcntl, struct, sys
-
-pytestmark = pytest.mark.slow
 file = open(sys.argv[1] + "-shm", "r+b")
 lock = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, {SHARED_MEMORY_WRITER}, 1, 0)
 fcntl.fcntl(file, fcntl.F_OFD_SETLK, lock)
