@@ -81,14 +81,16 @@ def test_a_waiter_whose_client_has_gone_does_not_get_the_key(scene, wire, first)
 def test_a_takeover_ends_the_frozen_transaction_that_holds_its_rows(scene, server):
     make_table(server)
     upsert = "INSERT INTO job VALUES (%s, 1, %s) ON CONFLICT (id, part) DO UPDATE SET v = 'again'"
-    frozen, new = scene.connect(), scene.connect(options="-c fence.evict_after=200")
+    frozen, new = scene.connect(), scene.connect(options="-c fence.evict_after=800")
     owned = acquire(scene, lease_ms=100)
     frozen.execute("BEGIN")
     as_owner(scene, "fence_assert", owned, by=frozen)
     frozen.execute(upsert, (scene.key, "old"))
     with new.transaction():
         acquire(scene, new, wait_ms=30_000)
-        new.execute("SET LOCAL lock_timeout = '1s'")
+        # At once, because the watchdog would evict it later.
+        assert scene.ask("SELECT count(*) FROM fence.fence_holders WHERE pid = %s",
+                         frozen.info.backend_pid) == 0
         new.execute(upsert, (scene.key, "new"))
     wait_until(lambda: not scene.is_alive(frozen.info.backend_pid))
 
