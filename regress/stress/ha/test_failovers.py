@@ -11,7 +11,11 @@ import variant
 from history import LOST, SUPERSEDED
 from soak import is_unexpected
 
-pytestmark = [pytest.mark.ha, pytest.mark.skipif(
+# PostgreSQL logs this as XX000 when a node that is ahead of the new primary asks it for WAL.
+DIVERGED = ("requested starting point .* is not in this server's history",
+            "This server's history forked from timeline", "STATEMENT:  START_REPLICATION")
+
+pytestmark = [pytest.mark.ha, pytest.mark.expects_in_log(*DIVERGED), pytest.mark.skipif(
     not (shutil.which("patroni") and shutil.which("etcd") and pooler.PROGRAM),
     reason="Patroni, etcd or pgbouncer is not installed; run scripts/deps ha")]
 
