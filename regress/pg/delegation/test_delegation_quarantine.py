@@ -167,7 +167,7 @@ def test_another_crash_begins_anew(outside):
 
 def test_lease_is_known_to_the_next_life_however_the_server_ends(outside):
     """Granted to a session whose commits wait for no disk."""
-    outside.reconnect(options="'-c synchronous_commit=off'")
+    outside.reconnect(options="-c synchronous_commit=off")
     token = outside.grant("a", lease_ms=1000).token
     outside.lock("a").renew(1, token, LEASE)
     outside.server.kill9()
