@@ -50,8 +50,8 @@ def test_no_source_folder_has_more_than_40_files():
 @pytest.mark.parametrize("tree", ["sql/pg", "sql/sqlite", "client/src", "regress/core",
                                   "regress/conformance", "regress/pg", "regress/sqlite"])
 def test_sql_and_tests_use_the_folder_names_of_the_sources(tree):
-    others = {"citus", "differential", "expected", "fixtures", "matrix", "newest", "node", "specs",
-              "sql", "tools", "vectors", "__pycache__"}
+    others = {"citus", "differential", "expected", "fixtures", "newest", "node", "specs", "sql",
+              "tools", "vectors", "__pycache__"}
     assert {path.name for path in (TOP / tree).iterdir() if path.is_dir()} - others <= set(ORDER)
 
 
