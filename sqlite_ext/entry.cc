@@ -32,7 +32,7 @@ SqlFunction membership_install, membership_stage, membership_activate, membershi
 SqlFunction fence_acquire, try_fence_acquire, fence_renew, fence_release;
 // protect/
 SqlFunction fence_key, fence_protect, fence_unprotect, fence_assert, fence_assert_many,
-    fence_assert_keys, fence_assert_shard;
+    fence_assert_shard;
 // admin/
 SqlFunction fence_install, fence_repair, fence_version, fence_capabilities, fence_config,
     fence_namespace_set, fence_policy_set, fence_purge, fence_reset, fence_anchor;
@@ -91,7 +91,7 @@ constexpr struct {
     {"fence_unprotect", 1, 1, direct, fence_unprotect},
     {"fence_assert", 4, 4, direct, fence_assert},
     {"fence_assert_many", 4, 4, direct, fence_assert_many},
-    {"fence_assert_keys", 4, 4, direct, fence_assert_keys},
+    {"fence_assert_keys", 4, 4, direct, fence_assert_many},
     {"fence_assert_shard", 4, 4, direct, fence_assert_shard},
     {"shard_space_create", 2, 4, direct, shard_space_create},
     {"shard_of", 2, 2, direct, shard_of_key},

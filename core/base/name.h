@@ -11,6 +11,8 @@ namespace fence {
 inline constexpr size_t longest_name = 255;
 // Keys may be longer: applications compose them from several identifiers.
 inline constexpr size_t longest_key = 1024;
+// Holds the decimal text of an integer key.
+using KeyDigits = char[sizeof "-9223372036854775808"];
 
 // Why a text is no name (ZF010), in the order in which faults are looked for.
 enum class NameFault { none, empty, too_long, key_too_long, nul, not_utf8 };

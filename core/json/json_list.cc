@@ -18,8 +18,7 @@ const ListRule idxs = {"idxs",
 const ListRule keys = {
     "keys",
     most_asserted_keys,
-    {Code::out_of_range, "%f",
-     "pass an array of strings of 1 to 1024 bytes (fence_assert_keys also accepts integers)"}};
+    {Code::out_of_range, "%f", "pass an array of integers or strings of 1 to 1024 bytes"}};
 const ListRule key_columns = {
     "key_columns",
     most_key_columns,
@@ -95,20 +94,30 @@ Maybe<int64_t> epoch_of(const JsonValue& value) noexcept {
   return number.ok ? Maybe<int64_t>(number.value) : Maybe<int64_t>();
 }
 
-Taken take_key(const JsonElement& element, std::string_view* key) noexcept {
-  return take_text(element.value, check_key, key);
+Taken take_key(const JsonValue& value, KeyDigits& digits, std::string_view* key) noexcept {
+  if (value.kind == Kind::text) {
+    return take_text(value, check_key, key);
+  }
+  if (!value.integer.known) {
+    return {"is not a string or a 64-bit integer"};
+  }
+  TextSink sink(digits, sizeof digits);
+  sink.put_number(value.integer.value);
+  *key = {digits, sink.size()};
+  return {};
 }
 
 Taken take_name(const JsonElement& element, std::string_view* name) noexcept {
   return take_text(element.value, check_name, name);
 }
 
-Taken take_claim(const JsonElement& element, std::string_view* key, int64_t* epoch) noexcept {
+Taken take_claim(const JsonElement& element, KeyDigits& digits, std::string_view* key,
+                 int64_t* epoch) noexcept {
   if (element.value.kind != Kind::object) {
     return {"is not an object"};
   }
-  if (take_text(element.members[0], check_key, key).fault != nullptr) {
-    return {"has no key that is a string of 1 to 1024 bytes"};
+  if (take_key(element.members[0], digits, key).fault != nullptr) {
+    return {"has no key that is a string of 1 to 1024 bytes or a 64-bit integer"};
   }
   const Maybe<int64_t> given = epoch_of(element.members[1]);
   *epoch = given.value;

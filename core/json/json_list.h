@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/base/name.h"
 #include "core/base/refusal.h"
 
 namespace fence {
@@ -72,9 +73,11 @@ struct Taken {
 // An epoch: 0..2^63-1, as a number or as decimal text.
 Maybe<int64_t> epoch_of(const JsonValue& value) noexcept;
 
-Taken take_key(const JsonElement& element, std::string_view* key) noexcept;
+// An integer is the key with its decimal text, which is written to `digits`.
+Taken take_key(const JsonValue& value, KeyDigits& digits, std::string_view* key) noexcept;
 Taken take_name(const JsonElement& element, std::string_view* name) noexcept;
-Taken take_claim(const JsonElement& element, std::string_view* key, int64_t* epoch) noexcept;
+Taken take_claim(const JsonElement& element, KeyDigits& digits, std::string_view* key,
+                 int64_t* epoch) noexcept;
 
 }  // namespace fence
 

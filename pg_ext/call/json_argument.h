@@ -11,6 +11,8 @@ extern "C" {
 
 namespace fence {
 
+inline KeyDigits& new_key_digits() { return *static_cast<KeyDigits*>(palloc(sizeof(KeyDigits))); }
+
 // Strings live as long as the argument.
 class JsonList {
  public:

@@ -304,7 +304,7 @@ struct ClaimList {
 ClaimList read_claims(const Arguments& arguments, const OwnerCall& common) {
   const auto take = [&](const JsonElement& element, OwnerCall* call) {
     *call = common;
-    return take_claim(element, &call->name.key, &call->claimant.epoch);
+    return take_claim(element, new_key_digits(), &call->name.key, &call->claimant.epoch);
   };
   ClaimList list;
   list.calls = JsonList(arguments, 1, lists::claims).read<OwnerCall>(take, &list.count);

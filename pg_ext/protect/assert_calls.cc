@@ -44,7 +44,7 @@ struct KeyList {
 
 KeyList read_keys(const Arguments& arguments, std::string_view ns) {
   const auto take = [&](const JsonElement& element, RecordName* name) {
-    const Taken taken = take_key(element, &name->key);
+    const Taken taken = take_key(element.value, new_key_digits(), &name->key);
     name->ns = ns;
     name->hash = taken.fault == nullptr ? record_hash(ns, name->key) : 0;
     return taken;

@@ -131,20 +131,23 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(fence_internal.checked(namespace, @longest_name, @bad_namespace), NULL, NULL, NULL);
   claimants fence_internal.claimant[];
+  keys text[];
   repeated bigint;
 BEGIN
   PERFORM fence_internal.check_list(claims, 'claims', @most_claims, ARRAY(SELECT CASE
     WHEN jsonb_typeof(c.element) <> 'object' THEN 'is not an object'
-    WHEN fence_internal.string_fault(c.element->'key', @longest_key) IS NOT NULL THEN 'has no key that is a string of 1 to @longest_key bytes'
+    WHEN fence_internal.string_fault(c.element->'key', @longest_key) IS NOT NULL THEN 'has no key that is a string of 1 to @longest_key bytes or a 64-bit integer'
     WHEN fence_internal.json_epoch(c.element->'epoch') IS NULL THEN 'has no epoch that is an integer from 0 to 9223372036854775807' END
     FROM fence_internal.elements(claims) AS c), @claims, me.ns);
-  repeated := (SELECT min(second) FROM (SELECT (array_agg(c.place ORDER BY c.place))[2]
-    FROM fence_internal.elements(claims) AS c GROUP BY c.element->>'key') AS places(second));
+  keys := ARRAY(SELECT CASE jsonb_typeof(c.element->'key') WHEN 'number' THEN (c.element->'key')::bigint::text ELSE c.element->>'key' END
+    FROM fence_internal.elements(claims) AS c);
+  repeated := (SELECT min(second) FROM (SELECT (array_agg(k.place ORDER BY k.place))[2]
+    FROM unnest(keys) WITH ORDINALITY AS k(key, place) GROUP BY k.key) AS places(second));
   PERFORM fence_internal.require(repeated IS NULL, @repeated_claim, me.ns, NULL, repeated);
   me := fence_internal.identify(me.ns, NULL, 0, writer);
   PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
-  claimants := ARRAY(SELECT ROW(me.ns, c.element->>'key', fence_internal.json_epoch(c.element->'epoch'), me.writer)::fence_internal.claimant
-    FROM fence_internal.elements(claims) AS c);
+  claimants := ARRAY(SELECT ROW(me.ns, c.key, fence_internal.json_epoch(c.element->'epoch'), me.writer)::fence_internal.claimant
+    FROM ROWS FROM (unnest(keys), jsonb_array_elements(claims)) AS c(key, element));
   PERFORM fence_internal.judge_claim(c) FROM unnest(claimants) AS c;
   RETURN (SELECT coalesce(jsonb_agg(jsonb_build_object('key', t.key, 'last', t.last::text) ORDER BY t.ordinality), '[]') FROM (
     SELECT c.key, c.ordinality, fence_internal.claim(ROW(c.ns, c.key, c.epoch, c.writer), $3) AS last

@@ -189,14 +189,17 @@ CREATE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(fence_internal.checked(namespace, @longest_name, @bad_namespace), NULL, NULL, NULL);
+  names text[];
 BEGIN
   PERFORM fence_internal.check_list(keys, 'keys', @most_asserted_keys,
     ARRAY(SELECT fence_internal.string_fault(k.element, @longest_key) FROM fence_internal.elements(keys) AS k), @keys, me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
   PERFORM fence_internal.admit(me, 'own');
-  PERFORM fence_internal.check_epoch(ROW(me.ns, k.element #>> '{}', me.epoch, me.writer)) FROM fence_internal.elements(keys) AS k;
-  PERFORM fence_internal.own(ROW(me.ns, k.element #>> '{}', me.epoch, me.writer), findable => k.place <= 64)
-  FROM fence_internal.elements(keys) AS k;
+  names := ARRAY(SELECT CASE jsonb_typeof(k.element) WHEN 'number' THEN k.element::bigint::text ELSE k.element #>> '{}' END
+    FROM fence_internal.elements(keys) AS k);
+  PERFORM fence_internal.check_epoch(ROW(me.ns, k.key, me.epoch, me.writer)) FROM unnest(names) AS k(key);
+  PERFORM fence_internal.own(ROW(me.ns, k.key, me.epoch, me.writer), findable => k.place <= 64)
+  FROM unnest(names) WITH ORDINALITY AS k(key, place);
 END $$;
 
 CREATE FUNCTION fence.fence_assert_keys(namespace text, keys text[], epoch bigint, writer text) RETURNS void LANGUAGE sql

@@ -75,8 +75,12 @@ CREATE FUNCTION fence_internal.elements(list jsonb) RETURNS TABLE(element jsonb,
   SELECT * FROM jsonb_array_elements(CASE jsonb_typeof(list) WHEN 'array' THEN list END) WITH ORDINALITY
 $$;
 
+-- A key, known by its limit, may also be an integer.
 CREATE FUNCTION fence_internal.string_fault(element jsonb, longest integer) RETURNS text LANGUAGE sql
-RETURN CASE jsonb_typeof(element) WHEN 'string' THEN fence_internal.name_fault(element #>> '{}', longest) ELSE 'is not a string' END;
+RETURN CASE WHEN jsonb_typeof(element) = 'string' THEN fence_internal.name_fault(element #>> '{}', longest)
+  WHEN longest <> @longest_key THEN 'is not a string'
+  WHEN (CASE jsonb_typeof(element) WHEN 'number' THEN element::numeric = trunc(element::numeric)
+    AND element::numeric BETWEEN -9223372036854775808 AND 9223372036854775807 END) IS NOT TRUE THEN 'is not a string or a 64-bit integer' END;
 
 -- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret.
 CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE plpgsql AS $$

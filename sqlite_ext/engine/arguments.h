@@ -43,8 +43,6 @@ bool read_name(sqlite3_value* value, const Reason& fault, std::string_view* name
 bool read_text_key(sqlite3_value* value, const Reason& fault, std::string_view* key,
                    Failure* failure) noexcept;
 
-using KeyDigits = char[sizeof "-9223372036854775808"];
-
 // A key given as TEXT or as a whole number (JavaScript drivers bind those as REAL). A number's
 // text, the one that a protected row has, is written to `digits`.
 bool read_key(sqlite3_value* value, KeyDigits& digits, std::string_view* key,

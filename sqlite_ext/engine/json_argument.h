@@ -19,8 +19,11 @@ struct ItemList {
 
 using TextList = ItemList<std::string_view>;
 
-// What is not TEXT becomes the empty text, which is no array either.
+// A BLOB counts as UTF-8 text. Other types become the empty text, which is no array either.
 bool read_json(sqlite3_value* value, std::string_view* json, Failure* failure) noexcept;
+
+// For take_key. If the arena has no memory, read_list fails and the result is not used.
+KeyDigits& new_key_digits(Connection* connection, Arena* arena) noexcept;
 
 // Refuses with a copy of the refusal's words. Returns false.
 bool refuse_list(Refusal refusal, Arena* arena, Failure* failure) noexcept;

@@ -192,7 +192,8 @@ bool read_claims(Connection* connection, sqlite3_value* value, const OwnerCall& 
                  ClaimList* list, Failure* failure) noexcept {
   const auto take = [&](const JsonElement& element, OwnerCall* call) {
     *call = common;
-    return take_claim(element, &call->name.key, &call->claimant.epoch);
+    return take_claim(element, new_key_digits(connection, &list->arena), &call->name.key,
+                      &call->claimant.epoch);
   };
   if (!read_list(connection, value, lists::claims, take, &list->arena, &list->calls, failure)) {
     return false;

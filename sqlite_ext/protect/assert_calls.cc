@@ -81,23 +81,6 @@ bool assert_key(Connection* connection, const OwnerCall& call, Failure* failure)
          remember_epoch(connection, call, failure);
 }
 
-// An integer is the key with its decimal text.
-Taken take_key_or_integer(const JsonElement& element, Arena* arena,
-                          std::string_view* key) noexcept {
-  if (element.value.kind == JsonValue::Kind::text) {
-    return take_key(element, key);
-  }
-  if (!element.value.integer.known) {
-    return {"is not a string or a 64-bit integer"};
-  }
-  KeyDigits digits;
-  TextSink sink(digits, sizeof digits);
-  sink.put_number(element.value.integer.value);
-  const char* copy = arena->copy({digits, sink.size()});
-  *key = {copy, copy == nullptr ? 0 : sink.size()};
-  return {};
-}
-
 // Named by the call where no key is to blame.
 bool assert_many(Connection* connection, OwnerCall* call, const TextList& keys,
                  Failure* failure) noexcept {
@@ -217,10 +200,8 @@ void fence_assert(sqlite3_context* context, int, sqlite3_value** values) {
   }
 }
 
-namespace {
-
 // (namespace, keys, epoch, writer): all of them or none.
-void assert_array(sqlite3_context* context, sqlite3_value** values, bool with_integers) noexcept {
+void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
   Connection* connection = connection_of(context);
   Arena arena;
   TextList keys;
@@ -228,7 +209,7 @@ void assert_array(sqlite3_context* context, sqlite3_value** values, bool with_in
   Failure failure;
   const CallScope scope(connection, &failure);
   const auto take = [&](const JsonElement& element, std::string_view* key) {
-    return with_integers ? take_key_or_integer(element, &arena, key) : take_key(element, key);
+    return take_key(element.value, new_key_digits(connection, &arena), key);
   };
   const auto read = [&] {
     return read_name(values[0], reasons::bad_namespace, &call.name.ns, &failure) &&
@@ -239,16 +220,6 @@ void assert_array(sqlite3_context* context, sqlite3_value** values, bool with_in
     failure.name_key(call.name.ns, call.name.key);
     fail_assertion(context, connection, failure);
   }
-}
-
-}  // namespace
-
-void fence_assert_many(sqlite3_context* context, int, sqlite3_value** values) {
-  assert_array(context, values, false);
-}
-
-void fence_assert_keys(sqlite3_context* context, int, sqlite3_value** values) {
-  assert_array(context, values, true);
 }
 
 // fence_key: the text of a key of several columns.

@@ -27,12 +27,21 @@ SELECT oplog_metadata_upsert_many('max', '[{"key": "s", "epoch": "92233720368547
 SELECT oplog_metadata_upsert_many('odd', '[{"key": "s", "epoch": "9007199254740993"}, {"key": "i", "epoch": 9007199254740993}]', :w1);
 SELECT namespace, key, epoch FROM oplog_metadata WHERE namespace <> 'n' ORDER BY namespace, key;
 
+-- An integer is the key with its decimal text, however it is spelled.
+SELECT oplog_metadata_upsert_many('n', '[{"key": 42, "epoch": 1}, {"key": 0.70e1, "epoch": 1}, {"key": -0.0, "epoch": 1}, {"key": -9223372036854775808, "epoch": 1}]', :w1);
+SELECT oplog_metadata_upsert_many('n', '[{"key": "42", "epoch": 1}, {"key": 42.0, "epoch": 1}]', :w1);
+BEGIN;
+SELECT fence_assert_many('n', '[42, "42", 7.0, 0, -9223372036854775808]', 1, :w1);
+SELECT fence_assert_many('n', '[42, 43]', 1, :w1);
+ROLLBACK;
+
 -- What is no array of claims is refused as a whole, before any key is looked at.
 SELECT oplog_metadata_upsert_many('bad', NULL, :w1);
 SELECT oplog_metadata_upsert_many('bad', '{"key": "a", "epoch": "1"}', :w1);
 SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, 2]', :w1);
 SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"key": "", "epoch": "1"}]', :w1);
-SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"key": 2, "epoch": "1"}]', :w1);
+SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"key": 2.5, "epoch": "1"}]', :w1);
+SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"key": 9223372036854775808, "epoch": "1"}]', :w1);
 SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"key": ["b"], "epoch": "1"}]', :w1);
 SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"key": {"b": "c"}, "epoch": "1"}]', :w1);
 SELECT oplog_metadata_upsert_many('bad', '[{"key": "a", "epoch": "1"}, {"epoch": "1"}]', :w1);

@@ -77,7 +77,7 @@ TEST_F(AppendMany, refuses_idxs_that_are_no_array_of_idx) {
            "NULL",
            "3",
            "1.5",
-           "x'5b335d'",
+           "x'00'",
            "CAST(x'5b335d00' AS TEXT)",
        }) {
     expect_clean_refusal(db, filled(with_idxs(), idxs), "ZF010");
@@ -89,7 +89,7 @@ TEST_F(AppendMany, says_which_element_is_no_idx_or_that_there_is_no_array) {
     const std::string message = db.exec(filled(with_idxs(), idxs)).message;
     return message.substr(0, message.find(';'));
   };
-  for (const char* none : {"''", "'abc'", "'{}'", "'7'", "7", "NULL", "x'5b335d'"}) {
+  for (const char* none : {"''", "'abc'", "'{}'", "'7'", "7", "NULL", "x'00'"}) {
     EXPECT_EQ(said(none), "ZF010 out_of_range: idxs is not a JSON array") << none;
   }
   EXPECT_EQ(said("'[-1]'"), "ZF010 out_of_range: element 1 of idxs is not a valid idx");

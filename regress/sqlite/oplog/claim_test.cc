@@ -29,7 +29,7 @@ TEST(ClaimMany, refuses_an_element_that_is_no_claim) {
            R"({"key":"k"})",
            R"({"epoch":1})",
            R"({"key":null,"epoch":1})",
-           R"({"key":5,"epoch":1})",
+           R"({"key":5.5,"epoch":1})",
            R"({"key":true,"epoch":1})",
            R"({"key":["k"],"epoch":1})",
            R"({"key":{"k":1},"epoch":1})",
@@ -94,7 +94,7 @@ TEST(ClaimMany, refuses_what_is_not_one_json_array) {
   }
   const std::string with_writer = "SELECT oplog_metadata_upsert_many('n', @, " + quoted(w1) + ")";
   for (const char* value :
-       {"NULL", "5", "1.5", "x'5b5d'", "CAST(x'5b5d00' AS TEXT)", "CAST(x'5b005d' AS TEXT)"}) {
+       {"NULL", "5", "1.5", "x'00'", "CAST(x'5b5d00' AS TEXT)", "CAST(x'5b005d' AS TEXT)"}) {
     expect_clean_refusal(db, filled(with_writer, value), "ZF010");
   }
 }

@@ -95,10 +95,10 @@ TEST_F(AssertArgument, M8_writer_is_the_writer_and_nothing_that_can_be_read) {
 }
 
 TEST_F(AssertArgument, keys_are_a_json_array_of_keys) {
-  for (const Value& value :
-       {Value::null(), Value::integer(1), Value::real(1.5), Value::blob("[\"mine\"]")}) {
+  for (const Value& value : {Value::null(), Value::integer(1), Value::real(1.5), Value::blob("")}) {
     expect_refused("fence_assert_many", {n, value, one, me}, "keys is not a JSON array");
   }
+  expect_asserts("fence_assert_many", {n, Value::blob("[\"mine\"]"), one, me});
   for (const std::string json : {"", " ", "{}", "\"mine\"", "null", "7", "mine"}) {
     expect_keys_refused(json, "keys is not a JSON array");
   }
@@ -112,15 +112,16 @@ TEST_F(AssertArgument, keys_are_a_json_array_of_keys) {
   expect_keys_refused("[\"mine\", \"\xff\"]", "keys is not valid UTF-8 at byte 11");
   expect_keys_refused(R"(["mine", "\ud800"])", "keys has an unpaired surrogate at byte 11");
   expect_keys_refused(R"(["mine", "\x41"])", "keys has an invalid escape at byte 11");
-  for (const std::string element : {"7", "null", "true, 7", R"(["mine"])", R"({"a": "mine"}, 7)"}) {
-    expect_keys_refused("[\"mine\", " + element + "]", "element 2 of keys is not a string");
+  for (const std::string element :
+       {"7.5", "null", "true, 7", R"(["mine"])", R"({"a": "mine"}, 7)"}) {
+    expect_keys_refused("[\"mine\", " + element + "]",
+                        "element 2 of keys is not a string or a 64-bit integer");
   }
-  expect_keys_refused(R"([7, "mine"])", "element 1 of keys is not a string");
   expect_keys_refused(R"(["mine", "", 7])", "element 2 of keys is empty");
   expect_keys_refused("[\"mine\", \"" + std::string(1025, 'k') + "\"]",
                       "element 2 of keys is longer than 1024 bytes");
   expect_keys_refused(std::string(900, '[') + std::string(900, ']'),
-                      "element 1 of keys is not a string");
+                      "element 1 of keys is not a string or a 64-bit integer");
 }
 
 TEST_F(AssertArgument, fence_assert_keys_takes_texts_and_integers) {

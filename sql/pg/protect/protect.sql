@@ -27,7 +27,7 @@ COMMENT ON FUNCTION fence.fence_assert(text, text, bigint, text) IS
 CREATE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint, writer text)
 RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assert_many';
 COMMENT ON FUNCTION fence.fence_assert_many(text, jsonb, bigint, text) IS
-'Asserts several keys like fence_assert, all or none. keys is a JSON array of strings, all owned at the same epoch by the same writer.';
+'Asserts several keys like fence_assert, all or none. keys is a JSON array of strings or integers, all owned at the same epoch by the same writer.';
 
 CREATE FUNCTION fence.fence_assert_keys(namespace text, keys text[], epoch bigint, writer text)
 RETURNS void LANGUAGE sql RETURN fence.fence_assert_many(namespace, pg_catalog.to_jsonb(keys), epoch, writer);
