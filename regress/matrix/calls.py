@@ -1,8 +1,10 @@
 """Every public call, written so that each repetition has new work to do.
 
 In a row, $1 is the number of the repetition, counted from 1, $ns is the row's name, which serves as
-its namespace, and $a and $b are two writers. The rows share a database and run in this order."""
+its namespace, and $a and $b are two writers. The rows share a database and run in this order.
+They are written for PostgreSQL, and serve all three implementations."""
 import enum
+import re
 from typing import NamedTuple
 
 # A cell warms up, and then runs in rounds. The server settles on a plan after five executions.
@@ -16,6 +18,11 @@ A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-00000000
 # other statements or a subtransaction without BEGIN, or the rest of a transaction block.
 Scope = enum.Flag("Scope", "ALONE STATEMENT IMPLICIT BLOCK")
 ALONE, STATEMENT, IMPLICIT, BLOCK = Scope.__members__.values()
+ANYWHERE = ~Scope(0)
+
+Implementation = enum.Flag("Implementation", "EXTENSION SQL_EDITION SQLITE")
+EXTENSION, SQL_EDITION, SQLITE = Implementation.__members__.values()
+PG = EXTENSION | SQL_EDITION
 
 
 class Call(NamedTuple):
@@ -23,12 +30,20 @@ class Call(NamedTuple):
     returns: str = ""  # a regular expression for the result as text
     setup: str = ""  # statements that run beforehand, each in its own transaction
     each: str = ""  # the same, once for each repetition
-    stored: str = ""  # a FROM clause that has a row for each committed repetition
+    stored: str = ""  # a query, without its SELECT, for the number of committed repetitions
     beside: str = ""  # what another session is in the middle of
-    needs: Scope = ~Scope(0)  # anywhere else, the call raises ZF012
+    needs: Scope = ANYWHERE  # anywhere else, the call raises ZF012
     error: str = ""  # the SQLSTATE of a call that is always refused
+    refused: dict = {}  # on SQLite: the error in a context that has a certain trait
     keeps: int = 0  # see KEEPS
+    caches: int = 0  # the bytes that a repetition adds to a cache that has a limit
     line: str = ""  # where a client can, it sends this line to COPY fenced_append instead
+    sqlite: dict = {}  # the fields that differ there, beyond what sqlite_calls.py translates
+    only: Implementation = PG | SQLITE
+
+    @property
+    def is_insert(self):
+        return self.sql.startswith("INSERT")
 
 
 SCHEMA = """
@@ -61,11 +76,11 @@ TAKE_OVER = "SELECT oplog_metadata_upsert($ns, 'k', 2, $b)"
 APPEND = f"SELECT fenced_append({OWNER}, $1, 'p')"
 ONE_ENTRY = f"{CLAIM}; SELECT fenced_append({OWNER}, 1, 'p')"
 PUT = f"SELECT fenced_put({OWNER}, 'name' || $1, 'v')"
-ENTRIES = "oplog_entries WHERE namespace = $ns"
-VALUES = "fenced_values WHERE namespace = $ns"
-OWNED = "oplog_metadata WHERE namespace = $ns"
-DELETED = "oplog_status WHERE namespace = $ns AND deleted"
-RAISED = "oplog_metadata, generate_series(1, epoch) WHERE namespace = $ns AND key = 'k'"
+ENTRIES = "count(*) FROM oplog_entries WHERE namespace = $ns"
+VALUES = "count(*) FROM fenced_values WHERE namespace = $ns"
+OWNED = "count(*) FROM oplog_metadata WHERE namespace = $ns"
+DELETED = "count(*) FROM oplog_status WHERE namespace = $ns AND deleted"
+RAISED = "epoch FROM oplog_metadata WHERE namespace = $ns AND key = 'k'"
 TRUE = "t|true"
 
 LOGS = {
@@ -76,7 +91,7 @@ LOGS = {
     "claim many": Call("""oplog_metadata_upsert_many($ns, ('[{"key": "k", "epoch": ' || $1
                        || '}, {"key": "l", "epoch": ' || $1 || '}]')::jsonb, $a)""",
                        '.*"k".*"l".*', stored=RAISED),
-    "check": Call(f"fence_check({OWNER})", TRUE, CLAIM),
+    "check": Call(f"fence_check({OWNER})", TRUE, CLAIM, refused={"snapshot": "ZF012"}),
     "append": Call(f"fenced_append({OWNER}, $1, 'p')", "$1", CLAIM, stored=ENTRIES),
     "append again": Call(f"fenced_append({OWNER}, 1, 'p')", "1", ONE_ENTRY),
     "append text": Call(f"fenced_append_text({OWNER}, $1, 'p')", "$1", CLAIM, stored=ENTRIES),
@@ -86,37 +101,39 @@ LOGS = {
                                  "SELECT fence_namespace_set($ns, 'optional')", stored=ENTRIES),
     "append many": Call(f"fenced_append_many({OWNER}, ARRAY[2 * $1 - 2, 2 * $1 - 1], '{{p,q}}',"
                         " 2 * $1 - 3)", "2", CLAIM,
-                        stored=f"{ENTRIES} AND payload = 'q'"),
+                        stored=f"{ENTRIES} AND idx % 2 = 1",
+                        sqlite={"sql": f"fenced_append_many({OWNER}, json_array(2 * $1 - 2,"
+                                       " 2 * $1 - 1), fence_blobs('p', 'q'), 2 * $1 - 3)"}),
     "insert": Call(f"INSERT INTO fenced_append VALUES ({OWNER}, $1, 'p') RETURNING idx", "$1",
                    CLAIM, stored=ENTRIES),
     "copy": Call(f"copy_entry({OWNER}, $1)", "", CLAIM, stored=ENTRIES,
-                 line=f"copy\tk\t1\t{A}\t$1\tp\n"),
+                 line=f"copy\tk\t1\t{A}\t$1\tp\n", only=PG),
     "read": Call("(SELECT idx FROM oplog_read($ns, 'k', $1, NULL, 1))", "$1", CLAIM, APPEND),
     "keys": Call(rows_of("oplog_keys($ns, 'k', NULL, sign($1)::int)"), "1", CLAIM),
     "put": Call(f"fenced_put({OWNER}, 'name' || $1, 'v')", TRUE, CLAIM, stored=VALUES),
     "put text": Call(f"fenced_put_text({OWNER}, 'name', 'v' || $1)", TRUE, CLAIM),
     "remove": Call(f"fenced_remove({OWNER}, 'name' || $1)", TRUE, CLAIM, PUT),
     "trim": Call(f"fenced_drop_prefix({OWNER}, $1)", "1", CLAIM, APPEND,
-                 "oplog_status, generate_series(1, last_idx - length) WHERE namespace = $ns"),
+                 "last_idx - length FROM oplog_status WHERE namespace = $ns"),
     "delete": Call(f"fenced_delete({EACH_OWNER})", "1", stored=DELETED,
                    each=f"{CLAIM_EACH}; SELECT fenced_append({EACH_OWNER}, 1, 'p')"),
     "publish": Call(f"fenced_publish({EACH_OWNER}, $ns, 's' || $1, 1)", TRUE, needs=ALONE,
                     each=f"{CLAIM_EACH}; SELECT oplog_metadata_upsert($ns, 's' || $1, 1, $a);"
                          " SELECT fenced_append($ns, 's' || $1, 1, $a, 1, 'p')", stored=DELETED),
-    "drain": Call("fence_drain($ns, 'k', 2, $b, 0)", TRUE, TAKE_OVER),
-    "evict": Call("fence_evict($ns, 'k', 2, $b)", "0", TAKE_OVER),
+    "drain": Call("fence_drain($ns, 'k', 2, $b, 0)", TRUE, TAKE_OVER, only=PG),
+    "evict": Call("fence_evict($ns, 'k', 2, $b)", "0", TAKE_OVER, only=PG),
 }
 
 LEASED = "SELECT fence_acquire($ns, 'k', 3600000)"
 LEASES = {
     "acquire": Call("fence_acquire($ns, 'k', 0)", '.*"epoch": "$1".*', stored=RAISED),
     "try acquire": Call("try_fence_acquire($ns, 'k' || $1, 3600000)", '.*"owned": true.*',
-                        stored="fence_leases WHERE namespace = $ns"),
+                        stored="count(*) FROM fence_leases WHERE namespace = $ns"),
     # A lease that is longer than the last one has to be stored.
     "renew": Call(f"fence_renew({OWNER}, 60000 * $1)", '.*"remaining_ms": [1-9].*', CLAIM),
     "release": Call(f"fence_release({EACH_OWNER})", TRUE,
                     each=f"{CLAIM_EACH}; SELECT fence_renew({EACH_OWNER})",
-                    stored="oplog_status WHERE namespace = $ns AND writer IS NULL"),
+                    stored="count(*) - count(writer) FROM oplog_status WHERE namespace = $ns"),
 }
 
 
@@ -135,10 +152,15 @@ PROTECTION = {
     "assert keys": Call("fence_assert_keys($ns, ARRAY['k'], 1, $a)", "", CLAIM, needs=BLOCK),
     "protected write": Call(f"INSERT INTO kept SELECT 'k' FROM fence_assert({OWNER}) RETURNING k",
                             "k", f"{CLAIM}; {table('kept')}; SELECT {protect('kept')}",
-                            stored="kept", needs=BLOCK),
+                            stored="count(*) FROM kept", needs=BLOCK,
+                            sqlite={"sql": f"SELECT fence_assert({OWNER});"
+                                           " INSERT INTO kept VALUES ('k') RETURNING k"}),
     "key": Call("fence_key($1, 'a'::text)", "$1/a"),
-    "protect": Call(by_turns(protect("turns"), "fence_unprotect('turns')"), "", table("turns")),
-    "guard": Call("fence_guard_ddl($1 % 2 = 1)"),
+    # SQLite drops no index beside an open statement, and shared caches lock the schema.
+    "protect": Call(by_turns("fence_unprotect('turns')", protect("turns")), "",
+                    f"{table('turns')}; SELECT {protect('turns')}",
+                    refused={"open": "ZF012", "shared": "database table is locked"}),
+    "guard": Call("fence_guard_ddl($1 % 2 = 1)", only=PG),
 }
 
 SPACE = "SELECT shard_space_create($ns, 2, 3600000)"
@@ -146,7 +168,7 @@ REGISTERED = f"{SPACE}; SELECT executor_register($ns, $b, $a, 'host')"
 EXECUTOR = "md5($1::text)"  # a UUID without hyphens
 SHARDS = {
     "create space": Call("shard_space_create($ns || $1, 1)", needs=ALONE,
-                         stored="shard_assignments WHERE starts_with(space, $ns)"),
+                         stored="count(*) FROM shard_assignments WHERE space LIKE $ns || '%'"),
     "shard of": Call("shard_of($ns, 'k' || $1)", "0|1", SPACE),
     "register": Call(by_turns("executor_register($ns, md5(($1 + 1)::text), $a, 'host' || $1)",
                               f"executor_deregister($ns, {EXECUTOR})"),
@@ -171,7 +193,7 @@ TOKEN = "(SELECT token FROM delegations WHERE scope = $ns AND key = 'k')"
 EACH_TOKEN = "(SELECT token FROM delegations WHERE scope = $ns AND key = 'k' || $1)"
 RECORD_LOCKS = {
     "grant": Call(f"delegation_grant($ns, 'k' || $1, {HOLDER}, 300000, 0)", '.*"token".*',
-                  stored="delegations WHERE scope = $ns", needs=ALONE),
+                  stored="count(*) FROM delegations WHERE scope = $ns", needs=ALONE),
     "renew lock": Call(f"delegation_renew($ns, 'k', $a, {TOKEN}, 300000)", '.*"token".*', GRANT,
                        needs=ALONE),
     "renew locks": Call(f"delegation_renew_all({HOLDER}, 300000)", '.*"key": "k$1".*',
@@ -190,27 +212,31 @@ RECORD_LOCKS = {
 
 ADMINISTRATION = {
     "set namespace": Call("fence_namespace_set($ns || $1, 'optional')", needs=ALONE,
-                          stored="fence_namespaces WHERE starts_with(namespace, $ns)"),
+                          stored="count(*) FROM fence_namespaces WHERE namespace LIKE $ns || '%'"),
     "set policy": Call("fence_policy_set('local')", needs=ALONE),
     "reset": Call("fence_reset($ns, 'k', 1000 - $1)", r"\d+",
                   "SELECT oplog_metadata_upsert($ns, 'k', 1000, $a)", needs=ALONE,
-                  stored="oplog_status, generate_series(epoch, 999) WHERE namespace = $ns"),
+                  stored="1000 - epoch FROM oplog_status WHERE namespace = $ns"),
     "purge": Call("fence_purge($ns || $1, 0)", "1", needs=ALONE,
                   each=f"{CLAIM}; SELECT fenced_delete({OWNER})".replace("$ns", "$ns || $1")),
     # These three have work to do only in a copy of a database.
-    "install": Call("fence_install()", r"\d+"),
-    "adopt": Call("fence_adopt()", r"\d+", needs=ALONE | STATEMENT),
-    "accept lineage": Call("fence_lineage_accept()", r"\d+", needs=ALONE | STATEMENT),
+    "install": Call("fence_install()", r"\d+", sqlite={"needs": ~IMPLICIT}),
+    "adopt": Call("fence_adopt()", r"\d+", needs=ALONE | STATEMENT, only=PG),
+    "accept lineage": Call("fence_lineage_accept()", r"\d+", needs=ALONE | STATEMENT, only=PG),
     "writer": Call(by_turns("fence_grant_writer('app', $ns)", "fence_revoke_writer('app', $ns)"),
-                   "|NULL"),
-    "reader": Call(by_turns("fence_grant_reader('app')", "fence_revoke_reader('app')"), "|NULL"),
+                   "|NULL", only=PG),
+    "reader": Call(by_turns("fence_grant_reader('app')", "fence_revoke_reader('app')"), "|NULL",
+                   only=PG),
+    "repair": Call("fence_repair()", "0", needs=~IMPLICIT, only=SQLITE),
+    "anchor": Call("fence_anchor()", "$1", needs=ALONE, only=SQLITE),
+    "config": Call("fence_config('evict_after', 1000 + $1)", r"1\d+", only=~EXTENSION),
 }
 
 DOCTOR = Call(f"{rows_of('fence_doctor()')} > 0", TRUE)
 DIAGNOSIS = {
     # It takes a tenth of a second, so it runs only in the repetitions that are probed.
     "doctor": Call(f"CASE WHEN $1 % {REPETITIONS} IN {PROBED} THEN {DOCTOR.sql} ELSE true END",
-                   TRUE),
+                   TRUE, sqlite={"sql": f"CASE $1 % 8 WHEN 0 THEN {DOCTOR.sql} ELSE true END"}),
     "verify": Call(rows_of("fence_verify($ns, CASE WHEN $1 > 0 THEN 'k' END)"), "1",
                    f"{ONE_ENTRY}; SELECT fenced_append({OWNER}, 3, 'after a gap')"),
     "capabilities": Call("fence_capabilities()", '.*"fencing": true.*'),
@@ -221,7 +247,7 @@ DIAGNOSIS = {
 REFUSALS = {
     "stale append": Call(f"fenced_append({OWNER}, $1, 'p')", setup=TAKE_OVER, error="ZF001"),
     "stale claim": Call(f"oplog_metadata_upsert({OWNER})", setup=TAKE_OVER, error="ZF001"),
-    "caught claim": Call(f"code_of($sql${CLAIM}$sql$)", "ZF001", TAKE_OVER),
+    "caught claim": Call(f"code_of($sql${CLAIM}$sql$)", "ZF001", TAKE_OVER, only=PG),
     "try stale claim": Call(f"try_oplog_metadata_upsert({OWNER})", '.*"ZF001".*', TAKE_OVER),
     "other writer": Call("INSERT INTO fenced_append VALUES ($ns, 'k', 1, $b, $1, 'p')"
                          " RETURNING idx", setup=CLAIM, error="ZF002"),
@@ -229,7 +255,7 @@ REFUSALS = {
     "unasserted write": Call("INSERT INTO shut VALUES ('k') RETURNING k", error="ZF005",
                              setup=f"{table('shut')}; SELECT {protect('shut')}"),
     "negative idx": Call(f"fenced_append({OWNER}, 0 - $1, 'p')", setup=CLAIM, error="ZF010"),
-    "no citus": Call("fence_distribute()", error="ZF012"),
+    "no citus": Call("fence_distribute()", error="ZF012", only=PG),
     "other bytes": Call(f"fenced_append({OWNER}, 1, 'q')", setup=ONE_ENTRY, error="ZF013"),
     "leased": Call("fence_acquire($ns, 'k')", setup=LEASED, error="ZF016"),
 }
@@ -241,24 +267,30 @@ def view(name, condition, setup="", **more):
 
 OURS = "namespace = $ns"
 REFUSED = f"{TAKE_OVER}; SELECT try_oplog_metadata_upsert({OWNER})"
+# On SQLite, a connection sees only its own refusals.
+OWN_REFUSAL = (f"CASE WHEN try_oplog_metadata_upsert({OWNER}) IS NOT NULL"
+               f" THEN {rows_of(f'fence_refusals WHERE {OURS}')} > 0 END")
 VIEWS = {
     **view("oplog_metadata", OURS, CLAIM),
     **view("oplog_status", OURS, ONE_ENTRY),
     **view("oplog_entries", OURS, ONE_ENTRY),
     **view("fenced_values", OURS, f"{CLAIM}; SELECT fenced_put({OWNER}, 'name', 'v')"),
     **view("fence_leases", OURS, LEASED),
-    **view("fence_namespaces", OURS, "SELECT fence_namespace_set($ns, 'optional')"),
+    **view("fence_namespaces", OURS,
+           f"{CLAIM}; SELECT fenced_delete({OWNER}); SELECT fence_purge($ns, 0)"),
     **view("fence_protected", OURS, f"{table('listed')}; SELECT {protect('listed')}"),
-    **view("fence_grants", OURS, "SELECT fence_grant_writer('app', $ns)"),
-    **view("fence_refusals", OURS, REFUSED),
-    **view("fence_stat", "code = 'ZF003' AND count > 0", beside=f"SELECT fence_check({OWNER})"),
-    **view("fence_holders", OURS, CLAIM, beside=f"BEGIN; SELECT fence_assert({OWNER})"),
+    **view("fence_grants", OURS, "SELECT fence_grant_writer('app', $ns)", only=PG),
+    **view("fence_refusals", OURS, REFUSED, sqlite={"sql": OWN_REFUSAL}),
+    **view("fence_stat", "code = 'ZF003' AND count > 0", beside=f"SELECT fence_check({OWNER})",
+           sqlite={"sql": rows_of("fence_stat WHERE code = 'ZF003'")}),
+    **view("fence_holders", OURS, CLAIM, beside=f"BEGIN; SELECT fence_assert({OWNER})", only=PG),
     **view("shard_assignments", "space = $ns AND shard = 0", REGISTERED),
     **view("executors", "space = $ns", REGISTERED),
     **view("delegations", "scope = $ns", GRANT),
     **view("delegation_waiters", "scope = $ns",
            f"SELECT delegation_scope_set($ns, 'external'); {GRANT}",
-           beside="SELECT delegation_grant($ns, 'k', $b, 300000, 30000)"),
+           beside="SELECT delegation_grant($ns, 'k', $b, 300000, 30000)",
+           sqlite={"returns": "0"}),  # a waiter would write to the file and outdate snapshots
 }
 
 # The epochs rise from row to row.
@@ -284,7 +316,7 @@ CALLBACK = 60  # for each statement that could reach another server: pg_ext/txn/
 EPOCH, KEY = 650, 1400  # the locks and the assertion of one more
 KEEPS = {
     **dict.fromkeys(["append again", "append without epoch", "put text", "trim", "adopt",
-                     "accept lineage", "install", "writer", "reader"], ROW),
+                     "accept lineage", "install", "writer", "reader", "config"], ROW),
     **dict.fromkeys(["takeover", "try takeover", "acquire", "renew", "assert many", "release lock",
                      "release locks"], EPOCH),
     **dict.fromkeys(["claim", "delete", "try acquire", "release"], KEY),
@@ -296,11 +328,23 @@ KEEPS = {
 def filled_in(name, call):
     def fill(text):
         return text.replace("$ns", f"'{name}'").replace("$a", f"'{A}'").replace("$b", f"'{B}'")
-    parts = (fill(part) if isinstance(part, str) else part for part in call)
-    return Call(*parts)._replace(keeps=KEEPS.get(name, 0))
+    return Call(*(fill(part) if isinstance(part, str) else part for part in call))
+
+
+def words(sql):
+    return set(re.findall(r"\w+", sql))
+
+
+def names_in(table):
+    return words(" ".join(call.sql for call in table.values()))
 
 
 # The doctor is quickest in an empty database, and a membership ends the granting of locks.
-CALLS = {name: filled_in(name, call)
+CALLS = {name: call._replace(keeps=KEEPS.get(name, 0))
          for rows in (DIAGNOSIS, VIEWS, LOGS, LEASES, PROTECTION, REFUSALS, SHARDS, RECORD_LOCKS,
                       ADMINISTRATION, MEMBERSHIP) for name, call in rows.items()}
+
+
+def table_of(implementation, adapted=lambda name, call: call):
+    return {name: filled_in(name, adapted(name, call))
+            for name, call in CALLS.items() if implementation in call.only}

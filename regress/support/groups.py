@@ -37,6 +37,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
 def pytest_runtest_makereport() -> Generator[None, Any, None]:
     report = (yield).get_result()
-    reason = report.longrepr[2] if report.skipped else ""
+    reason = report.longrepr[2] if report.skipped and not hasattr(report, "wasxfail") else ""
     if reason and os.environ.get("CI") and not any(words in reason for words in MAY_SKIP):
         report.outcome, report.longrepr = "failed", f"must not skip in CI: {reason}"

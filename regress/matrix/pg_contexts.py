@@ -1,4 +1,4 @@
-"""Every place from which a call can be made.
+"""Every place from which a call can be made on PostgreSQL.
 
 A context turns a call and the numbers of some repetitions into protocol messages. Each result comes
 back as a row, a line of COPY or a notice. Where repetitions share a transaction, the context also
@@ -39,17 +39,13 @@ class Context(NamedTuple):
 
 # ---- the forms of a call -------------------------------------------------------------------------
 
-def is_insert(call):
-    return call.sql.startswith("INSERT")
-
-
 def statement(call, number="i"):
-    return ("" if is_insert(call) else "SELECT ") + call.sql.replace("$1", str(number))
+    return ("" if call.is_insert else "SELECT ") + call.sql.replace("$1", str(number))
 
 
 def value(call):
     """As an expression of i. An INSERT is not one, so it needs sql_function."""
-    return "called(i)" if is_insert(call) else call.sql.replace("$1", "i")
+    return "called(i)" if call.is_insert else call.sql.replace("$1", "i")
 
 
 def series(numbers):

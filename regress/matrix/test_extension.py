@@ -1,19 +1,17 @@
-"""Every public call (calls.py) in every calling context (contexts.py), at both levels of WAL."""
-import contextlib
-import re
+"""Every public call in every calling context on the extension, at both levels of WAL."""
+import functools
 
 import calls
-import contexts
+import pg_cell
+import pg_contexts
 import pytest
-from calls import BLOCK, CALLS, Call
-from cell import Cell, Session
-from contexts import CONTEXTS
+from calls import BLOCK, Call
+from pg_cell import SCHEMA, SETTINGS
+from pg_contexts import CONTEXTS
 from pgserver import DATABASE, Server
-from scene import wait_until
 
+CALLS = calls.table_of(calls.EXTENSION)
 LOGICAL = pytest.mark.parametrize("host", ["logical"], indirect=True)
-# Autovacuum would empty the caches of a session whose memory is being measured.
-SETTINGS = {"autovacuum": "off", "jit": "off", "search_path": "public, fence"}
 # PostgreSQL 15 fails an assertion of its own if PL/pgSQL catches any error during a COMMIT.
 TRIPS_THE_SERVER = {"deferred_to_commit": ["caught claim"], "in_held_cursor": ["caught claim"]}
 
@@ -27,30 +25,9 @@ def server_at_wal_level(request):
 
 @pytest.fixture(name="failures")
 def run_in_new_database(host):
-    """Runs calls in a context, and returns a line for each cell that fails."""
-    def connect():
-        def attempt():  # the server may be recovering from a crash in the previous cell
-            with contextlib.suppress(AssertionError, OSError):
-                return Session(host)
-        return wait_until(attempt)
-
-    def run(context, table):
-        failed, sessions = [], [connect(), connect()]
-        for name, call in table.items():
-            try:
-                Cell(call, context, *sessions).check(connect)
-            except (AssertionError, OSError) as error:
-                failed.append(f"{name}: {error}")
-                for session in sessions:
-                    session.close()
-                sessions = [connect(), connect()]
-        for session in sessions:
-            session.close()
-        return "\n".join(failed)
-
     # With a grant that stays, the rows that grant and revoke need not rewrite the catalog.
-    host.sql(f"SELECT fence_grant_writer('app', 'stays'); {calls.SCHEMA}; {contexts.SCHEMA}")
-    yield run
+    host.sql(f"SELECT fence_grant_writer('app', 'stays'); {SCHEMA}")
+    yield functools.partial(pg_cell.failures, host)
     host.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
     host.create_database()
 
@@ -86,8 +63,8 @@ def test_pure_functions_run_in_a_parallel_worker(host):
     """So the context `parallel` does make its plans parallel, where the call allows it."""
     for name in ("key", "fingerprint", "version"):
         # A constant would be computed by the planner.
-        plan = host.sql(f"{contexts.FORCE_PARALLEL.format(local='false')};"
-                        f" EXPLAIN ANALYZE {contexts.statement(CALLS[name], 'relpages')}"
+        plan = host.sql(f"{pg_contexts.FORCE_PARALLEL.format(local='false')};"
+                        f" EXPLAIN ANALYZE {pg_contexts.statement(CALLS[name], 'relpages')}"
                         " FROM pg_class")
         assert "Workers Launched: 1" in plan, name
 
@@ -108,9 +85,6 @@ def test_a_cell_notices_a_fault(host, failures, context, sql, symptom):
 
 
 def test_the_table_has_every_public_function_and_view(server):
-    public = server.sql("SELECT proname FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
-                        " UNION SELECT relname FROM pg_class"
-                        " WHERE relnamespace = 'fence'::regnamespace").split()
-    called = {word for call in CALLS.values() for word in re.findall(r"\w+", call.sql)}
+    public = server.sql(pg_cell.PUBLIC).split()
     assert "fenced_append" in public
-    assert set(public) - called == set()
+    assert set(public) - calls.names_in(CALLS) == set()

@@ -1,0 +1,154 @@
+"""A cell on PostgreSQL, which also checks the session's locks."""
+import contextlib
+import struct
+from typing import NamedTuple
+
+import calls
+import pg_contexts
+from calls import ALONE, REPETITIONS, WARM_UP
+from cell import Cell
+from pgserver import USER
+from program import wait_until
+from wire import Wire, query
+
+# What a call takes and must unlock before it returns: Fence's locks by objsubid (see
+# pg_ext/lock/key_lock.h), and the server's by locktype.
+SHORT_TERM_LOCKS = {"4fe6", "4fe7", "extend", "page", "tuple", "spectoken"}
+# An error leaves its transaction aborted or doomed, so these may follow it.
+CONSEQUENCES = {"25P02", "ZF009"}
+# Autovacuum would empty the caches of a session whose memory is being measured.
+SETTINGS = {"autovacuum": "off", "jit": "off", "search_path": "public, fence"}
+SCHEMA = f"{calls.SCHEMA}; {pg_contexts.SCHEMA}"
+PUBLIC = """SELECT proname FROM pg_proc WHERE pronamespace = 'fence'::regnamespace
+            UNION SELECT relname FROM pg_class WHERE relnamespace = 'fence'::regnamespace"""
+
+
+class Probe(NamedTuple):
+    bytes: int
+    locks: set
+
+
+class Answers(NamedTuple):
+    results: list
+    errors: list  # (SQLSTATE, message)
+    probes: list
+
+
+class Session(Wire):
+    """Fails at a warning, and reads notices as answers."""
+
+    def run(self, messages):
+        self.send(*messages)
+        answers, status = Answers([], [], []), b"I"
+        for _ in range(sum(one[:1] in b"QS" for one in messages)):
+            status = self.read_into(answers)
+        if status == b"E":
+            self.ask("ROLLBACK")
+        return answers
+
+    def read_into(self, answers):
+        while True:
+            kind, body = self.receive()
+            assert kind != "end", f"the session ended: {answers.errors}"
+            if kind == "Z":
+                return body
+            if kind == "D" and len(body) > 2:
+                is_null = struct.unpack_from("!i", body, 2)[0] < 0
+                answers.results.append("NULL" if is_null else body[6:].decode())
+            elif kind == "d":
+                answers.results.append(body[:-1].decode())
+            elif kind in "EN":
+                fields = {field[:1]: field[1:] for field in body.decode().split("\0")}
+                assert fields["V"] != "WARNING", f"WARNING: {fields['M']}"
+                what, _, rest = fields["M"].partition(" ")
+                if kind == "E" or what == "error":
+                    answers.errors.append((fields["C"] if kind == "E" else rest, fields["M"]))
+                elif what == "row":
+                    answers.results.append(rest)
+                elif what == "probe":
+                    used, *locks = rest.split()
+                    answers.probes.append(Probe(int(used), set(locks)))
+
+    def succeed(self, *statements):
+        answers = self.run([query(one) for one in statements])
+        assert not answers.errors, f"{statements[0]}: {answers.errors[0]}"
+        return answers
+
+
+class PgCell(Cell):
+    warm_up, repetitions, noise_bytes = WARM_UP, REPETITIONS, 1000
+
+    def ask(self, *statements):
+        return self.helper.succeed(*statements).results
+
+    def used_bytes(self):
+        """Between transactions, where no lock may be left."""
+        [probe] = self.session.succeed("CALL probe()").probes
+        assert not probe.locks, f"locks after the transaction: {probe.locks}"
+        return probe.bytes
+
+    def check(self, connect):
+        call = self.call
+        self.ask(*call.setup.split(";"), self.context.defines(call),
+                 pg_contexts.sql_function(call) if call.is_insert else "")
+        if not call.beside:
+            return self.repeat()
+        other = connect()
+        try:
+            other.send(query(call.beside))
+            wait_until(lambda: self.ask(pg_contexts.statement(call, 1)) == ["1"])
+            self.repeat()
+        finally:
+            self.ask(f"SELECT pg_cancel_backend({other.pid})")
+            other.close()
+
+    def succeed(self, numbers):
+        call = self.call
+        self.prepare(numbers)
+        results, errors, probes = self.session.run(self.context.messages(call, numbers))
+        assert not errors, f"after {len(results)} results: {errors[0]}"
+        self.check_results(numbers, results)
+        for probe in probes:
+            assert not probe.locks & SHORT_TERM_LOCKS, f"locks after the call: {probe.locks}"
+        shared = self.context.scope != ALONE
+        if numbers[0] == 1 or not (probes or shared):
+            return 0
+        early, late = probes
+        keeps = self.context.keeps + (call.keeps if shared else 0)
+        return late.bytes - early.bytes - (REPETITIONS - WARM_UP) * keeps
+
+    def refuse(self, numbers):
+        """Where calls share a transaction, it may be the second that is not alone in it. Nothing is
+        stored, so the same two numbers serve every time."""
+        tries = range(1, 2 if self.context.scope == ALONE else 3)
+        if numbers[0] == 1:
+            self.prepare(tries)
+        messages = self.context.messages(self.call, tries)
+        for _ in numbers:
+            errors = self.session.run(messages).errors
+            codes = [code for code, _ in errors]
+            assert codes[:1] == [self.error] and set(codes) <= {self.error, *CONSEQUENCES}, \
+                f"{errors or 'success'} instead of {self.error}"
+        return 0
+
+
+def failures(host, context, table, user=USER, helper=USER):
+    """Runs calls in a context, and returns a line for each cell that fails."""
+    def connect(role=helper):
+        def attempt():  # the server may be recovering from a crash in the previous cell
+            with contextlib.suppress(AssertionError, OSError):
+                return Session(host, user=role)
+        return wait_until(attempt)
+
+    failed, sessions = [], [connect(user), connect()]
+    for name, call in table.items():
+        try:
+            PgCell(call, context, *sessions).check(connect)
+        except (AssertionError, OSError) as error:
+            failed.append(f"{name}: {error}")
+            for session in sessions:
+                session.close()
+            sessions = [connect(user), connect()]
+    for session in sessions:
+        session.close()
+    return "\n".join(failed)

@@ -1,0 +1,89 @@
+"""Every public call in every calling context on the SQL edition, by a role that is no superuser."""
+import calls
+import pg_cell
+import pg_contexts
+import pytest
+from calls import ANYWHERE, BLOCK, ROW
+from pg_cell import SCHEMA, SETTINGS
+from pgserver import DATABASE, USER
+from sql_edition import APP, INSTALLER, SqlServer
+from test_interface import LACKED
+
+# These two read or write what only a superuser may.
+HELPERS = "; ".join(f"ALTER ROUTINE {name} OWNER TO {USER}; ALTER ROUTINE {name} SECURITY DEFINER"
+                    for name in ("probe", "copy_entry"))
+ADMINISTRATIVE = f"""
+    SELECT proname FROM pg_proc WHERE pronamespace = 'fence'::regnamespace
+      AND NOT has_function_privilege('{APP}', oid, 'EXECUTE')
+    UNION SELECT relname FROM pg_class WHERE relnamespace = 'fence'::regnamespace
+      AND NOT has_table_privilege('{APP}', oid, 'SELECT, INSERT')"""
+DIFFERENCES = {
+    "doctor": {"setup": f"{calls.table('gone')}; SELECT {calls.protect('gone')}; DROP TABLE gone"},
+    "remove": {"keeps": ROW},
+    "protect": {"keeps": 10 * ROW},
+}
+# Until a procedure ends, the server keeps 300 bytes whenever its COMMIT fires a deferred trigger
+# that is SECURITY DEFINER.
+CONTEXTS = {**pg_contexts.CONTEXTS,
+            "procedure": pg_contexts.CONTEXTS["procedure"]._replace(keeps=1000)}
+RUN_IN_BLOCKS = "purge", "adopt", "accept lineage"
+SLOW = ("autocommit", "trigger", "deferred_trigger", "procedure", "pipeline", "loop",
+        "exception_handler", "block", "deferred_to_commit", "in_held_cursor")
+
+
+def adapted(name, call):
+    if call.needs == BLOCK:  # an assertion outside a block is no error
+        call = call._replace(needs=ANYWHERE)
+    return call._replace(**DIFFERENCES.get(name, {}))
+
+
+# test_interface.py shows that the others raise ZF012.
+CALLS = {name: call for name, call in calls.table_of(calls.SQL_EDITION, adapted).items()
+         if not any(map(LACKED.fullmatch, calls.words(f"{call.sql} {call.setup} {call.each}")))}
+
+
+@pytest.fixture(name="host", scope="module")
+def own_server():
+    with SqlServer(conf={"wal_level": "logical", **SETTINGS}) as host:
+        yield host
+
+
+@pytest.fixture(name="failures")
+def run_in_new_database(host):
+    def run(context, table):
+        administrative = set(host.sql(ADMINISTRATIVE).split())
+        tables = {INSTALLER: {}, APP: {}}
+        for name, call in table.items():
+            tables[INSTALLER if calls.words(call.sql) & administrative else APP][name] = call
+        return "\n".join(filter(None, (pg_cell.failures(host, context, rows, role, INSTALLER)
+                                       for role, rows in tables.items())))
+
+    host.sql_as(INSTALLER, SCHEMA)
+    host.sql(HELPERS)
+    yield run
+    host.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
+    host.create_database()
+
+
+@pytest.mark.parametrize("name", [
+    pytest.param(name, marks=pytest.mark.slow if name in SLOW else pytest.mark.long)
+    for name in CONTEXTS])
+def test_every_call(failures, name):
+    context = CONTEXTS[name]
+    table = {row: call for row, call in CALLS.items()
+             if row not in RUN_IN_BLOCKS or context.scope in call.needs}
+    if failed := failures(context, table):
+        pytest.fail(failed, pytrace=False)
+
+
+@pytest.mark.long
+@pytest.mark.xfail(strict=True, reason="it succeeds, but the manual says ZF012")
+@pytest.mark.parametrize("row", RUN_IN_BLOCKS)
+def test_a_call_that_must_be_alone_is_refused_in_a_block(failures, row):
+    assert failures(CONTEXTS["block"], {row: CALLS[row]}) == ""
+
+
+def test_the_table_has_every_public_function_and_view(sql_server):
+    public = {name for name in sql_server.sql(pg_cell.PUBLIC).split() if not LACKED.fullmatch(name)}
+    assert "fence_config" in public
+    assert public - calls.names_in(CALLS) == set()
