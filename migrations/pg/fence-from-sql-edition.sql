@@ -133,7 +133,8 @@ BEGIN
   -- Leases come first, because their owners cannot renew during the copy. No clock has run -1, so the
   -- extension counts what is left of each from its own start.
   INSERT INTO fence_internal.lease
-  SELECT namespace, key, epoch, writer, -1, 0, greatest(remaining_ms, 100) FROM fence_internal_replaced.running_lease WHERE remaining_ms > 0;
+  SELECT namespace, key, epoch, record.writer, -1, 0, greatest(remaining_ms, 100)
+  FROM fence_internal_replaced.record JOIN fence_replaced.fence_leases AS l USING (namespace, key, epoch);
   INSERT INTO fence_internal.record(namespace, key, hash, epoch, writer, deleted_at, tail_at_claim, trimmed, born, timeline, lineage)
   SELECT l.namespace, l.key, fence_internal.record_hash(l.namespace, l.key), l.epoch, coalesce(l.writer, decode(repeat('00', 16), 'hex')),
     l.deleted_at, l.tail, l.trimmed, -1, t.timeline, CASE l.site WHEN here THEN newest ELSE 1 END

@@ -12,10 +12,14 @@ RETURN fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
 CREATE FUNCTION fence_internal.replace_assertion(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
-  PERFORM fence_internal.check_owner(ROW(a.namespace, a.key, a.epoch, a.writer)) FROM fence_internal.assertion AS a  -- layer: claim_rechecks
-  WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key) AND NOT a.claimed;  -- layer: claim_rechecks
   INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, claimed) VALUES (me.ns, me.key, me.epoch, me.writer, true)
-  ON CONFLICT (xact, namespace, key) DO UPDATE SET epoch = me.epoch, writer = me.writer, claimed = true, released = false, lease_ms = 0;
+  ON CONFLICT DO NOTHING;
+  IF NOT FOUND THEN
+    PERFORM fence_internal.check_owner(ROW(a.namespace, a.key, a.epoch, a.writer)) FROM fence_internal.assertion AS a  -- layer: claim_rechecks
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND NOT a.claimed;  -- layer: claim_rechecks
+    UPDATE fence_internal.assertion AS a SET epoch = me.epoch, writer = me.writer, claimed = true, released = false, lease_ms = 0
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key);
+  END IF;
 END $$;
 
 -- The last idx ever stored, or -1.
@@ -28,18 +32,22 @@ END $$;
 CREATE FUNCTION fence_internal.take(me fence_internal.claimant, given_writer text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := fence_internal.last_idx(me);
+  spelling bytea := sha256(textsend(given_writer));
   -- With this lock, a revocation is either visible already or waits for the commit; see forget_grantee.
   role oid := CASE WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0)) THEN fence_internal.grantee(me.ns, true) END;
 BEGIN
   PERFORM fence_internal.replace_assertion(me);
-  INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, -1, me.epoch - 1, fence_internal.site(),
-    sha256(textsend(given_writer)), role, fence_internal.holder_lock(me.ns, me.key, me.epoch))
-  ON CONFLICT (namespace, key) DO UPDATE SET (epoch, writer, deleted_at, tail, site, spelled, grantee, holder)
-    = (me.epoch, me.writer, NULL, last, excluded.site, excluded.spelled, role, excluded.holder);
+  UPDATE fence_internal.record AS r SET (epoch, writer, deleted_at, tail, site, spelled, grantee, holder)
+    = (me.epoch, me.writer, NULL, last, fence_internal.site(), spelling, role, fence_internal.next_holder_lock(me, r.holder))
+  WHERE (r.namespace, r.key) = (me.ns, me.key);
+  IF NOT FOUND THEN
+    INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, -1, me.epoch - 1, fence_internal.site(),
+      spelling, role, fence_internal.next_holder_lock(me, NULL));
+  END IF;
   RETURN nullif(last, -1);
 END $$;
 
--- fenced_append trusts the role in the record, so a revocation must clear it. The lock waits for open
+-- An owner's calls trust the role in the record, so a revocation must clear it. The lock waits for open
 -- claims, whose records the UPDATE would not see.
 CREATE FUNCTION fence_internal.forget_grantee() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

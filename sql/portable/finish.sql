@@ -12,4 +12,9 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalo
   FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
     AND p.xmin::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb->>format('%s/%s', p.tableoid, p.oid));
 
+-- Only functions that have set the search_path call these, and setting it again would cost more than their work.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';') FROM unnest('{require, checked,
+  identify, writer_hash, grantee, admit, read_record, check_write, admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit,
+  next_holder_lock, last_idx, replace_assertion, take, lease_left_ms, extend_lease, check_home, missed_ms}'::text[]) AS name);
+
 \ir ../pg/admin/grant-new-objects.sql

@@ -6,16 +6,42 @@
 --   holder   shared     an assertion                  lets a successor find it, and blocks nothing
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
 --   ticket   shared     a waiter in fence_acquire     shows its place in the queue
+--   waiting  shared     the same                      shows that there is a queue
 --   revoke   shared     a claim                       keeps the grant that it stores in the record
 --            exclusive  a revocation                  waits for those claims
 
 CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
 
--- Its low 16 bits come from the epoch, and the others identify the key. The modulus is a prime, so that
--- epochs which differ only in their high bits get different locks.
+CREATE FUNCTION fence_internal.waiting_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN fence_internal.key_lock(ns, key) # 1;
+
+-- Whether no other session has the lock. Unlike pg_locks, this costs the same however many locks the server
+-- has. Only a session-level lock can be released at once, and no interrupt is served within one expression.
+CREATE FUNCTION fence_internal.is_free(id bigint) RETURNS boolean LANGUAGE sql
+RETURN CASE WHEN pg_try_advisory_lock(id) THEN pg_advisory_unlock(id) ELSE false END;
+
+-- The high 48 bits identify the key. The last argument numbers its holder locks.
 CREATE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN (~fence_internal.key_lock(ns, key) & ~65535) | (epoch % 65521);
+
+-- The owners of a key take turns with four holder locks, so that has_holders need test only a few. A claim
+-- skips those that earlier owners still hold, and goes beyond the four if it must.
+CREATE FUNCTION fence_internal.next_holder_lock(me fence_internal.claimant, last bigint) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  id bigint;
+BEGIN
+  FOR step IN 1..65520 LOOP
+    id := fence_internal.holder_lock(me.ns, me.key, CASE WHEN step < 4 THEN (coalesce(last & 3, 3) + step) & 3 ELSE step END);
+    EXIT WHEN id IS DISTINCT FROM last AND fence_internal.is_free(id);
+  END LOOP;
+  RETURN id;
+END $$;
+
+-- Whether another transaction may have asserted the key whose record names this holder lock.
+CREATE FUNCTION fence_internal.has_holders(id bigint) RETURNS boolean LANGUAGE sql
+RETURN NOT (fence_internal.is_free(id & ~65535) AND fence_internal.is_free(id & ~65535 | 1) AND fence_internal.is_free(id & ~65535 | 2)
+  AND fence_internal.is_free(id & ~65535 | 3) AND (id & 65535 < 4 OR fence_internal.is_free(id)));
 
 CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
 RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
@@ -24,12 +50,22 @@ RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key
 CREATE FUNCTION fence_internal.queue(ns text, key text) RETURNS integer IMMUTABLE LANGUAGE sql
 RETURN fence_internal.key_lock(ns, key) & 2147483647;
 
--- For a holder lock, held is that of epoch 0.
+-- For a holder lock, held is the key's first one.
 CREATE VIEW fence_internal.lock AS
 SELECT l.pid, l.objsubid = 2 AS is_ticket, l.classid::bigint AS queue, l.objid::bigint AS ticket,
   (l.classid::bigint << 32) | l.objid::bigint AS id, (l.classid::bigint << 32) | (l.objid::bigint & ~65535) AS held
 FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
 WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
+
+-- Not a view, because Azure does not upgrade a server on which an object depends on pg_stat_activity.
+CREATE FUNCTION fence_internal.sessions() RETURNS TABLE(pid integer, role name, application_name text, since timestamptz, idle_since timestamptz)
+STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT a.pid, a.usename, a.application_name, a.xact_start, CASE a.wait_event_type WHEN 'Client' THEN a.state_change END
+  FROM pg_stat_activity AS a;
+EXCEPTION WHEN insufficient_privilege THEN
+  RETURN;
+END $$;
 
 -- Terminates those sessions that have waited for their client for evict_after, as far as the installer
 -- may see and signal them. due_ms is the time until the next one is due, or NULL. spared are those that
@@ -60,6 +96,9 @@ BEGIN
         one.pid, one.idle_ms, pg_backend_pid(), fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
     END IF;
   END LOOP;
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  spared := NULL;
+  due_ms := NULL;
 END $$;
 
 -- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have

@@ -32,13 +32,31 @@ BEGIN
   SELECT * INTO r FROM fence_internal.record AS one WHERE (one.namespace, one.key) = (me.ns, me.key);
 END $$;
 
--- Raises 40001 if the record has changed since the transaction's snapshot. The row lock that finds this
--- out is rolled back, because it would block a successor.
+-- Whether the transaction that last updated or locked a row has committed, and may have done so after the snapshot.
+-- A multixact's number, which this takes for a transaction id, at worst gives a wrong true.
+CREATE FUNCTION fence_internal.committed_since_snapshot(id xid) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  oldest bigint := pg_snapshot_xmin(pg_current_snapshot());
+  later_by bigint := (id::text::bigint - oldest) & 4294967295;
+BEGIN
+  RETURN id <> 0 AND later_by < 2147483648 AND pg_xact_status((oldest + later_by)::text::xid8) = 'committed';
+EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that id yet
+  RETURN false;
+END $$;
+
+-- Raises 40001 if the record has changed since the transaction's snapshot. The row lock that finds this out is
+-- rolled back, because it would block a successor. A read-only transaction cannot lock, and reads xmax instead.
+-- Since no lock on a record is ever committed without an update, a committed xmax means a change.
 CREATE FUNCTION fence_internal.check_snapshot(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  IF NOT fence_internal.reads_latest() THEN
+  IF fence_internal.reads_latest() THEN
+    RETURN;
+  ELSIF NOT current_setting('transaction_read_only')::boolean THEN
     PERFORM FROM fence_internal.record AS r WHERE (r.namespace, r.key) = (me.ns, me.key) FOR SHARE SKIP LOCKED;
     RAISE transaction_rollback;
+  ELSIF EXISTS (SELECT FROM fence_internal.record AS r
+    WHERE (r.namespace, r.key) = (me.ns, me.key) AND r.xmax <> r.xmin AND fence_internal.committed_since_snapshot(r.xmax)) THEN
+    RAISE serialization_failure USING MESSAGE = 'could not serialize access due to concurrent update';
   END IF;
 EXCEPTION WHEN transaction_rollback THEN
   IF SQLSTATE <> '40000' THEN
@@ -72,21 +90,63 @@ BEGIN
   WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id_if_assigned(), me.ns, me.key) AND a.epoch <> me.epoch AND NOT a.claimed;
 END $$;
 
--- Asserts the key. The row of an earlier assertion stays, because the commit must check that one.
-CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL, payloads bytea[] DEFAULT NULL,
-  findable boolean DEFAULT true)
+-- Like check_owner, for a write. idxs and payloads are those of an append.
+CREATE FUNCTION fence_internal.check_write(me fence_internal.claimant, idxs bigint[] DEFAULT NULL, payloads bytea[] DEFAULT NULL)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
 DECLARE
   r fence_internal.record := fence_internal.read_record(me);
 BEGIN
-  IF fence_internal.judge_owner(r, me) IS NOT NULL THEN
-    PERFORM fence_internal.check_epoch(me);
-    r := fence_internal.check_owner(me, (SELECT bool_and(EXISTS (SELECT FROM fence_internal.log_entry AS e
-      WHERE (e.namespace, e.key, e.idx, e.epoch, e.payload) = (me.ns, me.key, b.idx, me.epoch, b.payload)))
-      FROM unnest(idxs, payloads) AS b(idx, payload)));
+  IF fence_internal.judge_owner(r, me) IS NULL THEN
+    RETURN r;
   END IF;
-  INSERT INTO fence_internal.assertion(namespace, key, epoch, writer) VALUES (me.ns, me.key, me.epoch, me.writer) ON CONFLICT DO NOTHING
-  RETURNING findable AND pg_try_advisory_xact_lock_shared(fence_internal.holder_lock(me.ns, me.key, me.epoch)) INTO findable;
+  PERFORM fence_internal.check_epoch(me);
+  RETURN fence_internal.check_owner(me, (SELECT bool_and(EXISTS (SELECT FROM fence_internal.log_entry AS e
+    WHERE (e.namespace, e.key, e.idx, e.epoch, e.payload) = (me.ns, me.key, b.idx, me.epoch, b.payload)))
+    FROM unnest(idxs, payloads) AS b(idx, payload)));
+END $$;
+
+-- Returns the record if the caller may write the key and owns it. The claim has checked the arguments and the
+-- grant that it stored, so a call that repeats them needs no other check.
+CREATE FUNCTION fence_internal.admit_owner(ns text, key text, epoch bigint, writer text) RETURNS fence_internal.record LANGUAGE plpgsql AS $$
+#variable_conflict use_variable
+DECLARE
+  r fence_internal.record;
+  me fence_internal.claimant;
+BEGIN
+  SELECT * INTO r FROM fence_internal.record AS one WHERE (one.namespace, one.key) = (ns COLLATE "C", key COLLATE "C");
+  IF r.epoch = epoch AND r.spelled = sha256(textsend(writer)) AND r.writer IS NOT NULL AND r.deleted_at IS NULL
+    AND r.site = fence_internal.site() AND pg_has_role(fence_internal.caller(), r.grantee, 'USAGE') THEN
+    RETURN r;
+  END IF;
+  me := fence_internal.arguments(ns, key, epoch, writer);
+  PERFORM fence_internal.admit(me, 'own');
+  RETURN fence_internal.check_write(me);
+END $$;
+
+-- Has the commit check the owner in the record r, and store a renewal or release. The row of an earlier assertion
+-- stays, because the commit must check that one. Returns true.
+CREATE FUNCTION fence_internal.add_assertion(r fence_internal.record, findable boolean, renewed_ms bigint DEFAULT 0, releases boolean DEFAULT false)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, released, lease_ms)
+  VALUES (r.namespace, r.key, r.epoch, r.writer, releases, renewed_ms) ON CONFLICT DO NOTHING;
+  IF FOUND THEN
+    RETURN NOT findable OR pg_advisory_xact_lock_shared(r.holder) IS NOT NULL;  -- only is_free can delay it
+  ELSIF releases OR renewed_ms > 0 THEN
+    UPDATE fence_internal.assertion AS a SET released = a.released OR releases, lease_ms = greatest(a.lease_ms, renewed_ms)
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), r.namespace, r.key) AND (releases OR a.lease_ms < renewed_ms);
+  END IF;
+  RETURN true;
+END $$;
+
+-- Asserts the key.
+CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL, payloads bytea[] DEFAULT NULL,
+  findable boolean DEFAULT true)
+RETURNS fence_internal.record LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.check_write(me, idxs, payloads);
+  added boolean := fence_internal.add_assertion(r, findable);
+BEGIN
   RETURN r;
 END $$;
 
@@ -100,6 +160,24 @@ BEGIN
   RETURN stack NOT LIKE E'%\n%\n%' AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
 END $$;
 
+-- The deciding check. Both triggers first try it in one statement, which is enough if the key's lock is free and
+-- the caller is the owner.
+CREATE FUNCTION fence_internal.confirm(me fence_internal.claimant, releases boolean) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := clock_timestamp();
+  locked boolean := false;
+BEGIN
+  WHILE NOT locked LOOP
+    locked := true
+      AND fence_internal.lock_key(me, CASE WHEN releases THEN 'release' ELSE 'commit' END, began)  -- layer: commit_lock
+    ;
+    PERFORM fence_internal.check_owner(me);  -- layer: commit_check
+    IF NOT fence_internal.reads_latest() THEN  -- an old snapshot still shows the superseded record
+      PERFORM fence_internal.check_snapshot(me);  -- layer: commit_snapshot
+    END IF;
+  END LOOP;
+END $$;
+
 -- An append that is its transaction's first write adds no row to the table assertion, which would be a
 -- quarter of its cost. Its entry has this deferred trigger instead. If the trigger cannot confirm the
 -- owner at once, it adds the row. Code that needs the row earlier fires the trigger with SET CONSTRAINTS.
@@ -110,7 +188,7 @@ BEGIN
     AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
   THEN
     PERFORM FROM fence_internal.record AS r WHERE r.namespace = NEW.namespace AND r.key = NEW.key
-      AND r.epoch = NEW.epoch AND r.writer IS NOT NULL AND r.deleted_at IS NULL  -- layer: commit_check
+      AND r.epoch = NEW.epoch AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND r.site = fence_internal.site()  -- layer: commit_check
     ;
     IF FOUND THEN
       RETURN NULL;
@@ -128,9 +206,7 @@ ALTER TABLE fence_internal.entry ENABLE ALWAYS TRIGGER check_entry;
 
 CREATE FUNCTION fence_internal.check_at_commit() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer);
-  began timestamptz := clock_timestamp();
-  locked boolean;
+  confirmed boolean := NEW.claimed;
 BEGIN
   -- Fired early, the trigger defers itself again. It does so once for each statement, or a commit would loop.
   IF NOT fence_internal.is_commit() THEN
@@ -146,28 +222,30 @@ BEGIN
   IF NOT FOUND THEN  -- the row was updated, and its new version has its own event
     RETURN NULL;
   END IF;
-  WHILE NOT NEW.claimed LOOP
-    locked := true
-      AND fence_internal.lock_key(me, CASE WHEN NEW.released THEN 'release' ELSE 'commit' END, began)  -- layer: commit_lock
+  IF NOT confirmed
+    AND fence_internal.reads_latest()  -- layer: commit_snapshot
+    AND NOT NEW.released AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
+  THEN
+    PERFORM FROM fence_internal.record AS r WHERE r.namespace = NEW.namespace AND r.key = NEW.key
+      AND r.epoch = NEW.epoch AND r.writer = NEW.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()  -- layer: commit_check
     ;
-    PERFORM fence_internal.check_owner(me);  -- layer: commit_check
-    EXIT WHEN locked;
-    PERFORM fence_internal.check_snapshot(me);
-  END LOOP;
-  -- An old snapshot still shows the superseded record, but locking that row raises 40001.
-  IF NOT fence_internal.reads_latest() THEN
-    PERFORM FROM fence_internal.record AS r WHERE (r.namespace, r.key) = (me.ns, me.key) FOR SHARE;  -- layer: commit_snapshot
+    confirmed := FOUND;
+  END IF;
+  IF NOT confirmed THEN
+    PERFORM fence_internal.confirm(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer), NEW.released);
   END IF;
 
   IF NEW.trimmed >= 0 THEN
-    UPDATE fence_internal.record AS r SET trimmed = greatest(r.trimmed, NEW.trimmed) WHERE (r.namespace, r.key) = (me.ns, me.key);
+    UPDATE fence_internal.record AS r SET trimmed = greatest(r.trimmed, NEW.trimmed) WHERE (r.namespace, r.key) = (NEW.namespace, NEW.key);
   END IF;
   IF NEW.released THEN
-    UPDATE fence_internal.record AS r SET writer = NULL WHERE (r.namespace, r.key) = (me.ns, me.key) AND r.deleted_at IS NULL;
+    UPDATE fence_internal.record AS r SET writer = NULL WHERE (r.namespace, r.key) = (NEW.namespace, NEW.key) AND r.deleted_at IS NULL;
   ELSIF NEW.lease_ms > 0 THEN
-    PERFORM fence_internal.extend_lease(me, NEW.lease_ms);
+    PERFORM fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer), NEW.lease_ms);
+  ELSIF NOT NEW.claimed THEN
+    RETURN NULL;
   END IF;
-  IF (NEW.claimed OR NEW.released OR NEW.lease_ms > 0) AND current_setting('synchronous_commit') = 'off' THEN
+  IF current_setting('synchronous_commit') = 'off' THEN
     PERFORM set_config('synchronous_commit', 'local', true);
   END IF;
   RETURN NULL;
@@ -179,9 +257,9 @@ ALTER TABLE fence_internal.assertion ENABLE ALWAYS TRIGGER check_at_commit;
 CREATE FUNCTION fence.fence_assert(namespace text, key text, epoch bigint, writer text) RETURNS void
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  added boolean;
 BEGIN
-  PERFORM fence_internal.admit(me, 'own'), fence_internal.own(me);
+  added := fence_internal.add_assertion(fence_internal.admit_owner(namespace, key, epoch, writer), true);
 END $$;
 
 -- Only the first 64 keys can be found for eviction, to leave room in the lock table for the commit.
@@ -228,11 +306,13 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
   began timestamptz := clock_timestamp();
+  r fence_internal.record;
 BEGIN
-  PERFORM fence_internal.require(timeout_ms >= 0, @bad_timeout, me.ns, me.key), fence_internal.admit(me, 'own'),
-    fence_internal.check_owner(me), fence_internal.check_snapshot(me);
+  PERFORM fence_internal.require(timeout_ms >= 0, @bad_timeout, me.ns, me.key), fence_internal.admit(me, 'own');
+  r := fence_internal.check_owner(me);
+  PERFORM fence_internal.check_snapshot(me);
   WHILE EXISTS (SELECT FROM fence_internal.lock AS l WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0)
-      AND l.id <> fence_internal.holder_lock(me.ns, me.key, me.epoch) AND l.pid <> pg_backend_pid()) LOOP
+      AND l.id <> r.holder AND l.pid <> pg_backend_pid()) LOOP
     IF fence_internal.ms_since(began) >= timeout_ms THEN
       RETURN false;
     END IF;

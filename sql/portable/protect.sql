@@ -109,9 +109,10 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Why rows of the table could change without a check or be lost, or NULL.
-CREATE FUNCTION fence_internal.table_fault(root regclass) RETURNS text STABLE LANGUAGE sql
-RETURN (SELECT fault FROM fence_internal.tree(root) AS c, LATERAL (SELECT CASE
+-- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list the columns
+-- of pg_class, and not restore into another major version.
+CREATE FUNCTION fence_internal.table_fault(root regclass) RETURNS text STABLE LANGUAGE sql AS $$
+SELECT fault FROM fence_internal.tree(root) AS c, LATERAL (SELECT CASE
   WHEN c.relkind = 'f' THEN 'it is or includes a foreign table, whose rows can be written without Fence''s checks'
   WHEN c.relkind NOT IN ('r', 'p') THEN 'it is not a table'
   WHEN c.relpersistence <> 'p' THEN 'it is temporary or unlogged'
@@ -121,7 +122,8 @@ RETURN (SELECT fault FROM fence_internal.tree(root) AS c, LATERAL (SELECT CASE
     THEN 'one of its partitions is protected separately (call fence_unprotect for the partition first)'
   WHEN c.oid = root AND c.relkind = 'r' AND EXISTS (SELECT FROM pg_inherits AS i WHERE c.oid IN (i.inhrelid, i.inhparent))
     THEN 'it uses inheritance'
-  END) AS f(fault) WHERE fault IS NOT NULL LIMIT 1);
+  END) AS f(fault) WHERE fault IS NOT NULL LIMIT 1
+$$;
 
 -- These two run as their caller, because only a table's owner can change its triggers.
 CREATE FUNCTION fence.fence_protect(relation regclass, namespace text, key_columns jsonb DEFAULT '[]', key text DEFAULT NULL,

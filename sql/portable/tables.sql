@@ -20,7 +20,7 @@ CREATE TABLE fence_internal.record(
   trimmed bigint NOT NULL, -- the highest trimmed idx, or -1
   buried bigint NOT NULL,  -- content up to this epoch was deleted, even if a locked row is left
   site bigint NOT NULL,    -- fence_internal.site() at the claim
-  -- What the claim has worked out for fenced_append, which could not afford to.
+  -- What the claim has worked out for the owner's calls, which could not afford to.
   spelled bytea NOT NULL,   -- the hash of the writer's text
   grantee oid,              -- a role whose members may write the key
   holder bigint NOT NULL,   -- the owner's holder lock
@@ -73,6 +73,11 @@ CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE
 CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
 ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
 
+-- The namespaces that current_user may read, with '' for all, as in the index of the grants.
+CREATE VIEW fence_internal.readable AS
+SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a WHERE pg_has_role(a.role, 'USAGE')
+UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT');
+
 -- A trim that this transaction has not yet committed. A view cannot read an unlogged table on a standby.
 CREATE FUNCTION fence_internal.pending_trim(ns text, key text) RETURNS bigint STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -104,4 +109,4 @@ BEGIN
 END $$;
 
 CREATE FUNCTION fence_internal.ms_since(moment timestamptz) RETURNS bigint LANGUAGE sql
-RETURN floor(extract(epoch FROM clock_timestamp() - moment) * 1000);
+RETURN floor(date_part('epoch', clock_timestamp() - moment) * 1000);

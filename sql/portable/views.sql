@@ -1,13 +1,10 @@
 -- Each view is a security barrier, or a cheap function in the caller's WHERE would see the rows of other namespaces.
-
--- The namespaces that current_user may read, with '' for all, as in the index of the grants.
-CREATE VIEW fence_internal.readable AS
-SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a WHERE pg_has_role(a.role, 'USAGE')
-UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT');
+-- An upgrade runs this again. It replaces only the views that differ, because it must wait for their readers.
 
 DO $$
 DECLARE
   one record;
+  query text;
 BEGIN
   FOR one IN SELECT * FROM (VALUES
     ('oplog_metadata', $v$SELECT namespace, key, epoch, fence_internal.fingerprint(writer) AS writer
@@ -25,22 +22,27 @@ BEGIN
       WHERE v.epoch > r.buried AND v.value IS NOT NULL AND NOT EXISTS (SELECT FROM fence_internal.value AS later
         WHERE (later.namespace, later.key, later.name) = (v.namespace, v.key, v.name) AND later.epoch > v.epoch)$v$),
     ('fence_leases', $v$WITH ticket AS MATERIALIZED (SELECT queue FROM fence_internal.lock WHERE is_ticket AND pid <> pg_backend_pid())
-      SELECT l.namespace, l.key, l.epoch, fence_internal.fingerprint(l.writer) AS writer, l.remaining_ms,
-        (SELECT count(*) FROM ticket WHERE queue = fence_internal.queue(l.namespace, l.key)) AS waiters
-      FROM fence_internal.running_lease AS l WHERE l.remaining_ms > 0$v$),
-    ('fence_holders', $v$SELECT l.pid, a.usename AS role, a.application_name, r.namespace, r.key,
+      SELECT r.namespace, r.key, r.epoch, fence_internal.fingerprint(r.writer) AS writer, t.remaining_ms,
+        (SELECT count(*) FROM ticket WHERE queue = fence_internal.queue(r.namespace, r.key)) AS waiters
+      FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch),
+        fence_internal.ms_left(l, (SELECT last_value FROM fence_internal.term_began)) AS t(remaining_ms)
+      WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND t.remaining_ms > 0$v$),
+    ('fence_holders', $v$SELECT l.pid, a.role, a.application_name, r.namespace, r.key,
         CASE WHEN l.id = r.holder AND r.writer IS NOT NULL AND r.deleted_at IS NULL
           THEN 'current' ELSE 'superseded' END AS state,
-        a.xact_start AS since, CASE a.wait_event_type WHEN 'Client'
-          THEN a.state_change END AS idle_since, NULL::text AS space, NULL::integer AS shard
+        a.since, a.idle_since, NULL::text AS space, NULL::integer AS shard
       FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = r.holder & ~65535
-      LEFT JOIN pg_stat_activity AS a ON a.pid = l.pid$v$),
+      LEFT JOIN fence_internal.sessions() AS a ON a.pid = l.pid$v$),
     ('fence_protected', $v$SELECT *, 'epoch' AS by, 'refuse' AS subscriber FROM fence_internal.protection$v$),
     ('fence_namespaces', $v$SELECT namespace, 'required' AS mode, false AS identical_repeat, NULL::text AS shard_space, floor
       FROM fence_internal.namespace$v$)) AS v(name, query)
   LOOP
-    EXECUTE format('CREATE VIEW fence.%I WITH (security_barrier) AS SELECT * FROM (%s) AS shown
-      WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '''')
-        OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace)', one.name, one.query);
+    query := format('SELECT * FROM (%s) AS shown WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '''')
+      OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace)', one.query);
+    EXECUTE 'CREATE VIEW fence_internal.draft AS ' || query;
+    IF pg_get_viewdef(to_regclass('fence_internal.draft')) IS DISTINCT FROM pg_get_viewdef(to_regclass('fence.' || one.name)) THEN
+      EXECUTE format('CREATE OR REPLACE VIEW fence.%I WITH (security_barrier) AS %s', one.name, query);
+    END IF;
+    DROP VIEW fence_internal.draft;
   END LOOP;
 END $$;
