@@ -138,7 +138,7 @@ ADMINISTRATION = [
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "tables", "sqlite"),
     admin("fence_install()", "tables"), admin("fence_repair()", "tables", "sqlite"),
     admin("fence_anchor(); fence_config('recall_grace', 300)", engine="sqlite"),
-    admin("fence_adopt(); fence_lineage_accept()", "tables", "pg"),
+    admin("fence_adopt(); fence_declare_restore(); fence_lineage_accept()", "tables", "pg"),
     admin("fence_guard_ddl(true); fence_guard_ddl(false)", engine="pg"),
     admin("fence_grant_writer('tenant', 'n'); fence_grant_reader('guest')", engine="pg"),
     # These remove the grants of all dropped roles.

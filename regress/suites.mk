@@ -109,7 +109,7 @@ MAJOR_TESTS := conformance/test_conformance.py portable/test_interface.py \
   $(addprefix pg/,test_installcheck.py txn/test_wire.py \
   txn/test_hanging_claim.py base/test_server.py protect/test_majors.py view/test_log_views.py \
   admin/test_upgrade.py::test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption) \
-  portable/test_scale.py portable/test_bypass.py portable/test_paused.py \
+  portable/test_other_server.py portable/test_scale.py portable/test_bypass.py portable/test_paused.py \
   portable/test_tables.py portable/test_move.py::test_everything_is_kept_and_the_owners_go_on \
   drivers/test_pg_start.py::test_a_running_server_keeps_the_pg_config_that_started_it
 check-majors:

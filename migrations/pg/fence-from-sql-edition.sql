@@ -66,7 +66,7 @@ BEGIN
     WHERE schema = 'fence_replaced'::regnamespace
         AND (name = 'fence_config' OR (kind, name) IN (SELECT kind, name FROM named WHERE schema = 'fence'::regnamespace))
       OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, value,
-        lease, assertion, namespace, setting, protected, access, lineage, timeline, term_began, wait_began, claimant}'))
+        lease, assertion, namespace, setting, protected, access, lineage, timeline, term_began, wait_began, upgraded_branch, claimant}'))
     UNION SELECT g.tableoid, g.oid FROM pg_trigger AS g JOIN pg_proc AS p ON p.oid = g.tgfoid
     WHERE p.pronamespace = 'fence_internal_replaced'::regnamespace
     UNION SELECT tableoid, oid FROM pg_namespace WHERE nspname IN ('fence_replaced', 'fence_internal_replaced')
@@ -155,7 +155,7 @@ BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = installer) THEN
     PERFORM fence.fence_grant_writer(installer);
     EXECUTE format('GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect, fence.fence_purge, fence.fence_install,'
-      ' fence.fence_adopt, fence.fence_lineage_accept, fence.fence_doctor TO %I', installer);
+      ' fence.fence_adopt, fence.fence_declare_restore, fence.fence_lineage_accept, fence.fence_doctor TO %I', installer);
     RAISE NOTICE 'role % may still write in all namespaces, but only a superuser can now grant that to others', quote_ident(installer);
   END IF;
   -- What plain GRANT and REVOKE have changed, matched by name, and a REVOKE by signature if both editions
@@ -188,15 +188,15 @@ BEGIN
 
   -- A schema-only copy may have tables that are not yet on the list.
   protections := (SELECT jsonb_agg(p) FROM (
-    SELECT relation, namespace, key_columns, key FROM fence_internal_replaced.declared
+    SELECT * FROM fence_internal_replaced.declared
     UNION ALL SELECT * FROM fence_internal_replaced.protected
     WHERE relation IN (SELECT oid FROM pg_class EXCEPT SELECT relation FROM fence_internal_replaced.declared)) AS p);
   PERFORM set_config('client_min_messages', 'warning', true);
   DROP SCHEMA fence_replaced, fence_internal_replaced CASCADE;
   PERFORM set_config('client_min_messages', callers_messages, true);
-  FOR one IN SELECT * FROM jsonb_to_recordset(protections) AS p(relation regclass, namespace text, key_columns jsonb, key text) LOOP
+  FOR one IN SELECT * FROM jsonb_to_recordset(protections) AS p(relation regclass, namespace text, key_columns jsonb, key text, subscriber text) LOOP
     BEGIN
-      PERFORM fence.fence_protect(one.relation, one.namespace, one.key_columns, one.key);
+      PERFORM fence.fence_protect(one.relation, one.namespace, one.key_columns, one.key, subscriber => one.subscriber);
     EXCEPTION WHEN SQLSTATE 'ZF012' THEN
       RAISE USING ERRCODE = 'ZF012', MESSAGE = replace(SQLERRM, 'this table', format('table %s', one.relation)),
         HINT = 'change the table or call fence_unprotect for it, and run this script again';

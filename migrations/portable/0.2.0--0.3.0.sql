@@ -1,7 +1,12 @@
 \ir ../../sql/pg/admin/note-objects.sql
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regprocedure), ';') FROM pg_proc AS p
   WHERE p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_fingerprint'));
+ALTER TABLE fence_internal.protected ADD COLUMN subscriber text NOT NULL DEFAULT 'refuse';
 \changes fence-0.2.0.sql ../../sql/portable/definitions.sql
+PERFORM setval('fence_internal.upgraded_branch', fence_internal.current_branch());
+ALTER TABLE fence_internal.protected ENABLE REPLICA TRIGGER replace_protected;
+ALTER TABLE fence_internal.setting ENABLE REPLICA TRIGGER replace_setting;
+ALTER TABLE fence_internal.access ENABLE REPLICA TRIGGER replace_access;
 \ir ../../sql/portable/views.sql
 \ir ../../sql/portable/finish.sql
-GRANT EXECUTE ON FUNCTION fence_internal.ms_left, fence_internal.sessions TO PUBLIC;
+GRANT EXECUTE ON FUNCTION fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate TO PUBLIC;

@@ -1,8 +1,9 @@
 // What an administrator says about the state: that it lives in this database from now
-// on (fence_adopt), or that a failover lost nothing (fence_lineage_accept).
+// on (fence_adopt, fence_declare_restore), or that a failover lost nothing (fence_lineage_accept).
 #include "pg_ext/base/compat.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/protect/protected_table.h"
+#include "pg_ext/state/life.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/protection_store.h"
 #include "pg_ext/state/record_store.h"
@@ -167,12 +168,8 @@ uint32_t parent_of(const Term& term) {
                      term.copies);
 }
 
-}  // namespace
-
-// () -> the generation that is in force
-FENCE_FUNCTION(fence_pg_adopt) {
-  static_cast<void>(fcinfo);
-  begin_call("fence_adopt()");
+// Returns the generation that is in force. declared: it is a copy, whatever Fence can see.
+int64_t adopt(bool declared) {
   check_subscription_complete();  // first: a worker that copies a table holds the lock below
   Relation table = lock_lineage();
   mend_triggers();
@@ -182,7 +179,7 @@ FENCE_FUNCTION(fence_pg_adopt) {
   const Whereabouts& here = whereabouts();
   check_entries_arrived(here.lineage);
   int64_t generation = here.lineage.generation;
-  if (here.away == nullptr) {
+  if (here.away == nullptr && !declared) {
     ereport(NOTICE, (errmsg("this database is the original or has already been adopted")));
   } else {
     LineageRow row;
@@ -194,6 +191,22 @@ FENCE_FUNCTION(fence_pg_adopt) {
   }
   adopt_protections();
   table_close(table, NoLock);
+  return generation;
+}
+
+}  // namespace
+
+FENCE_FUNCTION(fence_pg_adopt) {
+  static_cast<void>(fcinfo);
+  begin_call("fence_adopt()");
+  PG_RETURN_INT64(adopt(false));
+}
+
+FENCE_FUNCTION(fence_pg_declare_restore) {
+  static_cast<void>(fcinfo);
+  begin_call("fence_declare_restore()");
+  const int64_t generation = adopt(true);
+  end_incarnation();
   PG_RETURN_INT64(generation);
 }
 

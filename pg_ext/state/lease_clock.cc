@@ -62,6 +62,9 @@ int64_t note_start() {
   return now;
 }
 
+// No server's note has so few bits set.
+void forget_start() { set_last_value(relations().life_began, 1); }
+
 LeaseClock find_lease_clock() {
   const int64_t note = RecoveryInProgress() ? 0 : find_note();
   const int64_t now_ms = boottime_ms();

@@ -18,6 +18,8 @@ LeaseClock find_lease_clock();
 int64_t noted_start_ms();
 // The same, but notes the current time if there is none. The caller holds life_tag().
 int64_t note_start();
+// Removes the note, under the same lock.
+void forget_start();
 
 }  // namespace fence
 

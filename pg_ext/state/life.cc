@@ -171,6 +171,17 @@ Life begin_life_if_new() {
   return stored.life;
 }
 
+void end_incarnation() {
+  lock_lives();
+  forget_start();
+  const StoredLife stored = read_life();
+  if (ItemPointerIsValid(&stored.row)) {
+    RowWriter table(relations().life);
+    table.remove(stored.row);
+    table.end();
+  }
+}
+
 int64_t note_life_began() {
   StoredLife stored = read_life();
   if (stored.goes_on) {

@@ -20,6 +20,9 @@ Life find_stored_life();
 // Begins one where none goes on: then this transaction is flushed.
 Life begin_life_if_new();
 
+// Ends all delegations and restarts the lease clock, as a crash does.
+void end_incarnation();
+
 // Since when this home may have forgotten something, also where no grant has succeeded since.
 int64_t note_life_began();
 

@@ -2,7 +2,7 @@
 import subprocess
 
 from pg_calls import append_sql, claim_sql
-from scene import Background, owner
+from scene import Background, owner, wait_until
 
 TABLES = ("record", "entry", "trim_mark", "value", "namespace", "access")
 WEAK_GUARDS = ("SELECT count(*) FROM pg_trigger WHERE tgenabled <> 'A'"
@@ -91,3 +91,46 @@ def rows(server, database):
     """All rows of all dumped tables but lineage, as text."""
     return {table: server.sql(f"SELECT t.*::text FROM fence_internal.{table} AS t ORDER BY 1",
                               database=database) for table in TABLES}
+
+
+# ---- to another server ---------------------------------------------------------
+
+REPLICATION = {"wal_level": "logical", "wal_retrieve_retry_interval": "10ms",
+               "max_sync_workers_per_subscription": 3}
+
+
+def copy_schema(old, new):
+    file = old.folder / "schema.sql"
+    old.run("pg_dump", "--schema-only", "--no-publications", "-f", file)
+    new.run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", file)
+
+
+def subscribe(old, new, publication="everything", options="copy_data"):
+    new.sql(f"CREATE SUBSCRIPTION s CONNECTION '{old.dsn()}' PUBLICATION {publication}"
+            f" WITH ({options})")
+
+
+def catch_up(old, new):
+    copied = "SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel"
+    try:
+        wait_until(lambda: new.sql(copied) == "t", 60)
+    finally:
+        print(new.log()[-2000:])
+    end = old.sql("SELECT pg_current_wal_lsn()")
+    wait_until(lambda: old.sql(f"SELECT replay_lsn >= '{end}' FROM pg_stat_replication") == "t")
+
+
+def by_pg_upgrade(old, new):
+    if b"pg_attver" not in (new.bindir / "postgres").read_bytes():
+        # Recent minor releases add this option to every column, and earlier ones of any major
+        # cannot restore it. conda-forge's release may be earlier than Debian's.
+        old.sql("UPDATE pg_attribute SET attoptions = NULL"
+                " WHERE attoptions::text ~ '^{pg_attver=[0-9]+}$'")
+    new.sql("DROP DATABASE fence", database="postgres")
+    old.stop()
+    new.stop()
+    if "checksum version:           0" not in new.run("pg_controldata", new.data):
+        new.run("pg_checksums", "--disable", "--no-sync", new.data)  # on by default from 18
+    new.run("pg_upgrade", "--no-sync", "-b", old.bindir, "-B", new.bindir, "-d", old.data,
+            "-D", new.data, "-U", "postgres", "-s", new.folder)
+    new.start()

@@ -80,15 +80,18 @@ class Database:
         return self
 
 
+def install_release(database, version):
+    assert database.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
+    database.execute(INSTALLER, GRANTS)
+    return database
+
+
 @contextmanager
 def new_database(server, install=True, version=None):
     """version: of a release, instead of the present one."""
     with server.database(install and not version) as name:
         database = Database(server, name)
-        if version:
-            assert database.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
-            database.execute(INSTALLER, GRANTS)
-        yield database
+        yield install_release(database, version) if version else database
 
 
 def claim(key, epoch, writer, namespace="orders"):

@@ -126,13 +126,17 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
     assert scene.observer.execute("""
         SELECT proname FROM pg_proc WHERE pronamespace = 'fence_internal'::regnamespace
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
-        ORDER BY 1""").fetchall() == [("check_row",), ("pending_trim",), ("register",)]
+        ORDER BY 1""").fetchall() == [("check_row",), ("may_replicate",), ("pending_trim",),
+                                     ("register",)]
 
 
-def test_every_function_that_runs_as_the_installer_fixes_its_search_path(scene):
+def test_every_function_that_a_session_enters_fixes_its_search_path(scene):
     paths = scene.observer.execute("""
         SELECT proname, 'search_path=pg_catalog, pg_temp' = ANY (proconfig) FROM pg_proc
-        WHERE prosecdef AND pronamespace::regnamespace::text LIKE 'fence%'""").fetchall()
+        WHERE pronamespace::regnamespace::text LIKE 'fence%' AND prosqlbody IS NULL
+          AND (prosecdef OR pronamespace = 'fence'::regnamespace OR oid IN (SELECT refobjid
+            FROM pg_depend WHERE classid IN ('pg_rewrite'::regclass, 'pg_trigger'::regclass)))
+        """).fetchall()
     assert paths and [name for name, fixed in paths if not fixed] == []
 
 

@@ -9,7 +9,7 @@ import release
 from commands import make_variable
 from pgserver import TOP
 from release import A, B
-from sample import (AUDITOR, RELEASES, SUPERUSER, Database, append, assert_fenced, claim,
+from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
                     new_database, writers_at_work)
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
@@ -90,6 +90,9 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
     assert_unchanged(old, ["42501", f"connect as role {INSTALLER}"], APP)
     with old.connect(APP) as paused:
         paused.execute("BEGIN; TABLE oplog_status; TABLE job;" + append("leased", 8, A, 1))
+        assert paused.execute(acquire("leased")).fetchone()[0]["owned"] is False
+        paused.execute(f"SELECT fence_renew('orders', 'leased', 8, '{A}'),"
+                       " fence_evict('orders', 'leased', 8, %s)", [A])
         assert install(old, user, PGOPTIONS="-c lock_timeout=5s") == ""
         assert old.views() == release.recorded(release.PORTABLE, old.version)
         paused.execute("COMMIT")
@@ -152,6 +155,17 @@ def test_a_call_in_progress_ends_with_the_new_functions(old):
         upgrade.execute("COMMIT")
         assert evicting.get() == 1
         paused.close()
+
+
+def test_no_stored_definition_lists_a_catalogs_columns_or_needs_pg_stat_activity(old):
+    """Either would stop an upgrade to another major version, the second at Azure."""
+    found = """SELECT name FROM (
+        SELECT proname, pg_get_function_sqlbody(oid), pronamespace FROM pg_proc UNION ALL
+        SELECT relname, pg_get_viewdef(oid), relnamespace FROM pg_class) AS o(name, text, schema)
+        WHERE schema::regnamespace::text LIKE 'fence%' AND text ~ '[(]oid, |pg_stat_activity'"""
+    assert sorted(old.rows(INSTALLER, found)) == [("fence_holders",), ("table_fault",)]
+    assert install(old) == ""
+    assert old.rows(INSTALLER, found) == []
 
 
 def test_refusals_change_nothing(empty, sql_server):

@@ -1,12 +1,12 @@
 """Copies, promotions and restarts, handled by the installer, who is no superuser."""
-import time
-
+import psycopg
 import pytest
 import release
 from copies import outcome
 from release import A, B
 from replica import Replica
-from sample import SUPERUSER, Database, acquire, append, assert_fenced, claim, new_database
+from sample import (RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
+                    new_database)
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
@@ -100,7 +100,7 @@ def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
         assert [outcome(db, call) for call in calls] == ["ZF007"] * len(calls)
         assert outcome(db, "INSERT INTO part VALUES (1, 'z')") == "ZF005"
         assert target.ask(INSTALLER, "UPDATE job SET v = 3") == "ZF005"
-        assert target.ask(INSTALLER, "SELECT fence_install()") == 1
+        assert target.ask(INSTALLER, "SELECT fence_install()") == 2
         assert [one[:2] for one in target.findings()] == [("error", "database")]
 
         target.repair()
@@ -123,17 +123,20 @@ def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
     assert all(target.views().values())
 
 
-def test_a_schema_only_copy_is_a_new_database(source, target):
-    restore(source, target, ["--schema-only"])
-    assert target.ask(APP, "INSERT INTO job VALUES ('k')") == "ZF005"
-    assert [one[:2] for one in target.findings()] == [("error", "database")]
+@pytest.mark.parametrize("options", [[], ["--no-acl"]])
+def test_the_script_makes_a_schema_only_copy_a_new_database(source, target, options):
+    restore(source, target, ["--schema-only", *options])
+    assert target.ask(APP, "INSERT INTO job VALUES ('k')") == ("42501" if options else "ZF005")
+    assert ("error", "database") in [one[:2] for one in target.findings()]
     assert target.ask(INSTALLER, acquire("k")) == "ZF012"
-    assert target.ask(INSTALLER, "SELECT fence_install()") == 1
+    assert "completed" in target.psql(INSTALLER, source.server.script)
     protected = "SELECT relation::text, namespace, key_columns, key FROM fence_protected ORDER BY 1"
     assert target.rows(INSTALLER, protected) == source.rows(INSTALLER, protected)
-    assert target.findings() == []
+    [(_, role, problem)] = target.findings()
+    assert role == "role installer" and "only the installer may write, and it can bypass" in problem
     assert target.ask(INSTALLER, "INSERT INTO job VALUES ('k')") == "ZF005"
     target.execute(INSTALLER, "SELECT fence_grant_writer('app')")
+    assert target.findings() == []
     assert target.ask(APP, acquire("k"))["epoch"] == "1"
     with new_database(source.server, install=False) as second:
         restore(target, second)
@@ -171,6 +174,37 @@ def test_a_server_that_refuses_to_identify_itself(source, target):
     target.execute(INSTALLER, "SELECT fence_adopt()")
     assert target.findings() == []
     assert target.ask(APP, claim("o-1", 8, A)) == 13
+
+
+def test_a_declared_restore_ends_every_claim(sql_server):
+    with new_database(sql_server) as database, database.fill().connect(APP) as paused, \
+            database.connect(APP) as db:
+        paused.execute("BEGIN;" + append("o-1", 7, A, 13))
+        assert database.ask(INSTALLER, "SELECT fence_adopt()") == 1
+        assert [database.ask(user, "SELECT fence_declare_restore()")
+                for user in (APP, INSTALLER)] == ["42501", 2]
+        assert outcome(paused, "COMMIT") == "ZF007"
+        for _ in range(20):  # the message must not depend on when the clock is read
+            with pytest.raises(psycopg.Error, match="may have lost a lease") as refusal:
+                db.execute("SELECT fence_acquire('orders', 'released')")
+        assert "lower failover_wait" in refusal.value.diag.message_hint
+        database.execute(INSTALLER, "SELECT fence_lineage_accept()")
+        assert outcome(db, f"SELECT fence_renew('orders', 'o-1', 7, '{A}')") == "ZF007"
+        assert int(outcome(db, acquire("released"))["epoch"]) > 2**50
+        assert outcome(db, claim("o-1", 8, B)) == 12
+        assert_fenced(database, 8, B)
+
+
+@pytest.mark.parametrize("version", [None, *RELEASES])
+def test_another_branch_of_neon_is_a_copy(version):
+    with SqlServer(conf={"neon.timeline_id": "first"}) as server, \
+            new_database(server, version=version) as database:
+        database.fill().psql(INSTALLER, server.script)
+        assert database.ask(APP, append("o-1", 7, A, 13)) == 13
+        server.conf(neon__timeline_id="second")
+        assert database.ask(APP, append("o-1", 7, A, 14)) == "ZF007"
+        assert database.ask(INSTALLER, "SELECT fence_adopt()") == 2
+        assert database.ask(APP, claim("o-1", 8, A)) == 13
 
 
 @pytest.fixture(scope="module")
@@ -215,7 +249,7 @@ def test_a_promoted_standby(primary):
         replica.stop()
 
 
-def test_a_crash_keeps_every_change_of_ownership_and_restarts_leases(primary):
+def test_a_crash_keeps_every_change_of_ownership_and_each_lease(primary):
     server = primary.server
     primary.execute(INSTALLER, "CREATE TABLE control(n int); SELECT fence_purge('orders', 0)")
     server.sql("CHECKPOINT")
@@ -237,7 +271,9 @@ def test_a_crash_keeps_every_change_of_ownership_and_restarts_leases(primary):
 
     primary.execute(APP, f"SELECT fence_renew('orders', 'o-1', 7, '{A}', 1000)")
     wait_until(lambda: not primary.rows(APP, "SELECT FROM fence_leases WHERE key = 'o-1'"))
-    began = time.monotonic()
     server.restart()
-    assert primary.ask(APP, "SELECT fence_acquire('orders', 'o-1', 0, 30000)")["epoch"] == "8"
-    assert time.monotonic() - began >= 1
+    assert primary.ask(APP, acquire("o-1"))["epoch"] == "8"
+    primary.execute(APP, f"SELECT fence_renew('orders', 'leased', 8, '{A}', {10 * 60 * MINUTE})")
+    server.kill9()
+    server.start()
+    assert primary.ask(APP, acquire("leased"))["remaining_ms"] > 9 * 60 * MINUTE

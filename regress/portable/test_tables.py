@@ -152,7 +152,9 @@ def test_the_doctor_finds_other_changes(database):
     assert (severity, table) == ("error", "table public.t") and "unlogged" in problem
     database.execute(INSTALLER, "ALTER TABLE t_eu SET LOGGED; ALTER TABLE t ALTER n DROP NOT NULL")
     assert write(database, ["eu"], "INSERT INTO t VALUES ('eu', NULL)") == "ZF010"
-    database.execute(INSTALLER, "DROP TABLE t")
+    database.execute(SUPERUSER, f"ALTER TABLE t OWNER TO {APP}")
+    assert "can disable the triggers of protected table public.t" in str(database.findings())
+    database.execute(APP, "DROP TABLE t")
     database.execute(SUPERUSER, "CREATE ROLE gone; SELECT fence_grant_writer('gone');"
                                 "DROP OWNED BY gone; DROP ROLE gone")
     assert [one[2].partition(",")[0] for one in database.findings()] == [

@@ -102,6 +102,25 @@ def test_an_old_snapshot_gets_no_claim_and_no_yes_from_fence_check(scene, level)
         assert scene.run(old, call, epoch=epoch) == code, call
 
 
+@pytest.mark.parametrize("level", LEVELS[1:])
+def test_a_read_only_check_notices_each_change_since_its_snapshot(scene, level):
+    check = "SELECT fence.fence_check({owner})"
+    takeover = "SELECT fence.oplog_metadata_upsert('n', {key}, 2, {writer})"
+    for change, code in (
+            ([f"BEGIN ISOLATION LEVEL {level}", APPEND, "COMMIT"], None),
+            (["BEGIN", takeover, "ROLLBACK"], None),
+            ([takeover], "40001"),
+            (["BEGIN", "SAVEPOINT s", takeover, "RELEASE s", "COMMIT"], "40001"),
+            ([f"BEGIN ISOLATION LEVEL {level}", "SELECT fence.fence_release({owner})", "COMMIT"],
+             "40001")):
+        scene.key += "+"
+        scene.claim(1)
+        old = session(scene, f"BEGIN ISOLATION LEVEL {level} READ ONLY", check)
+        assert scene.run(scene.observer, *change) is None
+        assert scene.run(old, check) == code, change
+        old.close()
+
+
 @pytest.mark.parametrize("first", ["commit", "update"])
 def test_the_old_owner_loses_a_deadlock_with_an_open_claim(scene, first):
     scene.claim(1)
@@ -166,6 +185,70 @@ def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evic
         assert (scene.run(new, "COMMIT") is None) != evicts
     finally:
         sql_server.sql(f"REVOKE app FROM installer; GRANT {EVICTS} TO installer")
+
+
+def findings(scene, role):
+    return scene.installer.execute("SELECT problem, repair FROM fence.fence_doctor()"
+                                   " WHERE object = %s", [f"role {role}"]).fetchall()
+
+
+def test_the_doctor_says_what_evicts_a_member_of_the_writer(scene, sql_server):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    sql_server.sql(f"CREATE ROLE web LOGIN IN ROLE app; REVOKE {EVICTS} FROM installer;"
+                   " GRANT app TO installer")
+    try:
+        [(problem, repair)] = findings(scene, "web")
+        assert "cannot evict" in problem and findings(scene, "installer") == []
+        sql_server.sql(repair)
+        assert scene.run(scene.connect(user="web"), "BEGIN", ASSERT) is None
+        scene.claim(2)
+        assert evict(scene, 2, scene.connect()) == 1
+    finally:
+        sql_server.sql(f"REVOKE app FROM installer; GRANT {EVICTS} TO installer; DROP ROLE web")
+
+
+@pytest.mark.parametrize("privilege", ["SELECT ON pg_stat_activity",
+                                       "EXECUTE ON FUNCTION pg_terminate_backend(integer, bigint)"])
+def test_a_takeover_skips_an_eviction_that_the_server_refuses(scene, sql_server, privilege):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    old = session(scene, "BEGIN", ASSERT)
+    sql_server.sql(f"REVOKE {privilege} FROM PUBLIC")
+    try:
+        assert scene.run(scene.observer, "SELECT fence.fence_acquire('n', {key}, 0, 1000)",
+                         "TABLE fence.fence_holders") is None
+        assert scene.run(old, "COMMIT") == "ZF001"
+        [(problem, repair)] = findings(scene, "installer")
+        assert "cannot evict" in problem and repair == f"GRANT {privilege} TO installer"
+    finally:
+        sql_server.sql(f"GRANT {privilege} TO PUBLIC")
+
+
+def test_an_uncontended_acquire_does_not_read_the_servers_locks(scene, sql_server):
+    sql_server.sql("REVOKE SELECT ON pg_locks FROM PUBLIC")
+    try:
+        for _ in range(6):
+            owned = scene.ask("SELECT fence.fence_acquire('n', %s, 0)", scene.key)
+            scene.ask("SELECT fence.fenced_put('n', %s, %s, %s, 'v', 'x')", scene.key,
+                      int(owned["epoch"]), owned["writer"])
+        assert "pg_locks is refused" in str(findings(scene, "installer"))
+    finally:
+        sql_server.sql("GRANT SELECT ON pg_locks TO PUBLIC")
+
+
+@pytest.mark.parametrize("paused", [[1], [2], [3], [4], [1, 2, 3, 4, 5]], ids=str)
+def test_paused_owners_are_found_however_many_claims_have_followed(scene, paused):
+    scene.configure(evict_after=100)
+    pids = []
+    for epoch in range(1, 10):
+        scene.claim(epoch)
+        drained = scene.ask(scene.fill("SELECT fence.fence_drain({owner}, 0)", epoch))
+        assert drained == (not pids)
+        if epoch in paused:
+            pids.append(session(scene, "BEGIN", ASSERT, epoch=epoch).info.backend_pid)
+    assert scene.run(scene.observer, "SELECT fence.fence_acquire('n', {key})") is None
+    assert [advisory_locks(scene, pid) for pid in pids] == [0] * len(pids)
 
 
 def test_fence_evict_ends_only_the_idle_holders_of_its_key(scene):

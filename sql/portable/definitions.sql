@@ -2,6 +2,7 @@
 \ir ../pg/state/messages.sql
 \ir refusals.sql
 \ir lineage.sql
+\ir subscription.sql
 \ir locks.sql
 \ir ownership.sql
 \ir claims.sql
@@ -10,6 +11,7 @@
 \ir protect.sql
 \ir views.sql
 \ir admin.sql
+\ir doctor.sql
 \ir retired.sql
 \ir lacking.sql
 \ir ../pg/admin/traits.sql

@@ -1,7 +1,7 @@
 -- Fence @VERSION, SQL edition. Run this as a role that may create schemas in the database, and that
 -- the application does not use. See docs/operations/managed.md.
 --
--- It installs, upgrades an earlier version, or leaves the same or a later one as it is.
+-- It installs, upgrades an earlier version, completes a schema-only copy, or leaves the same or a later version as it is.
 -- It is one statement, so it is atomic in psql, in a driver and in a migration tool's transaction.
 DO $fence$
 DECLARE
@@ -52,6 +52,14 @@ BEGIN
 \ir definitions.sql
 \ir finish.sql
     PERFORM fence_internal.set_privileges(), fence.fence_install();
+  END IF;
+  IF installed = '@VERSION' AND pg_has_role(installer, 'MEMBER') THEN
+    PERFORM set_config('role', installer, true);
+    IF NOT EXISTS (TABLE fence_internal.lineage) THEN
+      PERFORM fence.fence_install(), CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE') THEN fence_internal.set_privileges() END;
+      RAISE NOTICE 'completed this schema-only copy of Fence, which has no grants; call fence_grant_writer again';
+    END IF;
+    PERFORM set_config('role', callers_role, true);
   END IF;
   PERFORM set_config('search_path', callers_path, true);
 END

@@ -23,10 +23,17 @@ BEGIN
   END;
 END $$;
 
+-- On Neon a branch or a restore changes only this parameter. Claims of 0.2.0 were made without it, so the branch on
+-- which that version was upgraded counts as none.
+CREATE SEQUENCE fence_internal.upgraded_branch MINVALUE -9223372036854775808;
+CREATE FUNCTION fence_internal.current_branch() RETURNS bigint STABLE LANGUAGE sql
+RETURN hashtextextended(nullif(current_setting('neon.timeline_id', true), ''), 0);
+
 CREATE FUNCTION fence_internal.current_home() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN hashtextextended(concat_ws('/', fence_internal.system_identifier(), 'fence_internal.record'::regclass::oid,
-    (SELECT d.oid FROM pg_database AS d WHERE d.datname = current_database())), 0);
+    (SELECT d.oid FROM pg_database AS d WHERE d.datname = current_database()),
+    nullif(fence_internal.current_branch(), pg_sequence_last_value('fence_internal.upgraded_branch'))), 0);
 END $$;
 
 CREATE FUNCTION fence_internal.site() RETURNS bigint IMMUTABLE LANGUAGE sql
@@ -50,11 +57,20 @@ CREATE FUNCTION fence_internal.begin_term() RETURNS void LANGUAGE sql AS $$
   SELECT setval('fence_internal.timeline', fence_internal.current_timeline())
 $$;
 
--- Precedes every change of ownership.
-CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
+-- Why nothing may be written in this database before an adoption, or NULL.
+CREATE FUNCTION fence_internal.judge_home() RETURNS text[] LANGUAGE plpgsql AS $$
 BEGIN
-  IF EXISTS (SELECT FROM fence_internal.not_adopted) THEN
-    PERFORM fence_internal.refuse(@foreign_database, ns);
+  RETURN CASE WHEN fence_internal.mirrored_subscription() IS NOT NULL THEN @subscriber
+    WHEN EXISTS (SELECT FROM fence_internal.not_adopted) THEN @foreign_database END;
+END $$;
+
+-- Precedes a change of ownership. A key that was claimed at this site has passed it.
+CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  reason text[] := fence_internal.judge_home();
+BEGIN
+  IF reason IS NOT NULL THEN
+    PERFORM fence_internal.refuse(reason, ns);
   ELSIF current_setting('transaction_read_only')::boolean THEN
     RETURN;
   ELSIF NOT EXISTS (SELECT FROM fence_internal.lineage) THEN
@@ -65,14 +81,32 @@ BEGIN
   END IF;
 END $$;
 
-CREATE FUNCTION fence.fence_adopt() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- Begins a generation if this database is a copy or is declared to be one, and returns the latest.
+CREATE FUNCTION fence_internal.adopt(declared boolean) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_subscription_complete();  -- first, because a worker that copies a table has a lock on lineage
   LOCK fence_internal.lineage IN EXCLUSIVE MODE;
-  IF EXISTS (SELECT FROM fence_internal.not_adopted) THEN
-    PERFORM fence_internal.begin_term();
-    INSERT INTO fence_internal.lineage SELECT max(l.generation) + 1, fence_internal.current_home() FROM fence_internal.lineage AS l;
+  IF declared OR fence_internal.judge_home() IS NOT NULL THEN
+    PERFORM fence_internal.begin_term(), fence_internal.end_mirroring();
+    INSERT INTO fence_internal.lineage SELECT coalesce(max(l.generation), 1) + 1, fence_internal.current_home() FROM fence_internal.lineage AS l;
+    -- A declared restore keeps its site, so each claim must lose it, including those that fence_lineage_accept would
+    -- revive. The lock waits for open claims, whose records the UPDATE would not see.
+    LOCK fence_internal.record IN SHARE ROW EXCLUSIVE MODE;
+    UPDATE fence_internal.record AS r SET site = 0
+    WHERE r.site IN (fence_internal.site(), fence_internal.current_home() # (fence_internal.current_timeline() - 1));
   END IF;
   RETURN (SELECT coalesce(max(l.generation), 1) FROM fence_internal.lineage AS l);
+END $$;
+
+CREATE FUNCTION fence.fence_adopt() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.adopt(false);
+END $$;
+
+CREATE FUNCTION fence.fence_declare_restore() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'declare a restore');
+  RETURN fence_internal.adopt(true);
 END $$;
 
 -- A timeline whose number is one less is the parent, or a sibling whose claims never got here.

@@ -47,6 +47,9 @@ BEGIN
     END IF;
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
   END LOOP;
+  IF fence_internal.may_replicate(relation) THEN
+    RETURN false;
+  END IF;
   -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
   IF NOT (inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
     AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE'))
@@ -60,21 +63,25 @@ END $$;
 -- The function of all these triggers. Only TRUNCATE gets this far.
 CREATE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.refuse(@no_truncate, TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
+  IF NOT fence_internal.may_replicate(coalesce(pg_partition_root(TG_RELID), TG_RELID)) THEN
+    PERFORM fence_internal.refuse(@no_truncate, TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
+  END IF;
+  RETURN NULL;
 END $$;
 
--- The arguments of the triggers are the namespace and the constant key or ''. The key columns are those
--- in the WHEN clause, under their present names.
+-- The arguments of the triggers are the namespace, the constant key or '', and 'apply' if a subscription may write
+-- the table. The key columns are those in the WHEN clause, under their present names.
 CREATE VIEW fence_internal.declared AS
 SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, ARRAY(SELECT (SELECT a.attname::text FROM pg_attribute AS a
   WHERE a.attrelid = g.tgrelid AND a.attnum = m[1]::integer)
-    FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key
+    FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key,
+  coalesce(t.args[3], 'refuse') AS subscriber
 FROM pg_trigger AS g, LATERAL (SELECT ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
   FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m)) AS t(args)
 WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgname = 'fence_insert' AND g.tgparentid = 0;
 
 CREATE VIEW fence_internal.protection AS
-SELECT p.relation, p.namespace, coalesce(d.key_columns, p.key_columns) AS key_columns, p.key
+SELECT p.relation, p.namespace, coalesce(d.key_columns, p.key_columns) AS key_columns, p.key, p.subscriber
 FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation);
 
 -- Makes the list agree with the table's triggers, and returns whether the table was on it.
@@ -149,8 +156,8 @@ BEGIN
     fence_internal.require((key IS NULL) <> (names = '{}'), CASE WHEN key IS NULL THEN @no_key ELSE @two_keys END, namespace),
     fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), @bad_authority, namespace),
     fence_internal.require(subscriber IN ('refuse', 'apply'), @bad_subscriber, namespace);
-  IF ($5, subscriber) <> ('epoch', 'refuse') THEN
-    PERFORM fence_internal.lacks(format('fence_protect with by => %L and subscriber => %L', $5, subscriber));
+  IF $5 <> 'epoch' THEN
+    PERFORM fence_internal.lacks(format('fence_protect with by => %L', $5));
   END IF;
 
   IF fence_internal.table_fault(relation) IS NULL THEN
@@ -186,8 +193,8 @@ BEGIN
     UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
       FROM fence_internal.tree(relation) AS c
   LOOP
-    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
-      one.definition, namespace, coalesce(key, ''), one.target, one.name);
+    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
+      one.definition, namespace, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END, one.target, one.name);
   END LOOP;
   -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
   FOR one IN SELECT c.oid::regclass AS target, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role

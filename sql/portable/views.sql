@@ -33,7 +33,7 @@ BEGIN
         a.since, a.idle_since, NULL::text AS space, NULL::integer AS shard
       FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = r.holder & ~65535
       LEFT JOIN fence_internal.sessions() AS a ON a.pid = l.pid$v$),
-    ('fence_protected', $v$SELECT *, 'epoch' AS by, 'refuse' AS subscriber FROM fence_internal.protection$v$),
+    ('fence_protected', $v$SELECT relation, namespace, key_columns, key, 'epoch' AS by, subscriber FROM fence_internal.protection$v$),
     ('fence_namespaces', $v$SELECT namespace, 'required' AS mode, false AS identical_repeat, NULL::text AS shard_space, floor
       FROM fence_internal.namespace$v$)) AS v(name, query)
   LOOP

@@ -9,7 +9,7 @@ import tarfile
 import pytest
 import release
 import variant
-from copies import load, outcome
+from copies import by_pg_upgrade, load, outcome
 from pgserver import Server
 from release import A, B
 
@@ -235,19 +235,7 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updat
             old.sql(UPDATE)
         with connect(old) as db:
             findings = db.execute(SERIOUS).fetchall()
-        if b"pg_attver" not in (new.bindir / "postgres").read_bytes():
-            # Recent minor releases add this option to every column, and earlier ones of any major
-            # cannot restore it. conda-forge's release may be earlier than Debian's.
-            old.sql("UPDATE pg_attribute SET attoptions = NULL"
-                    " WHERE attoptions::text ~ '^{pg_attver=[0-9]+}$'")
-        new.sql("DROP DATABASE fence", database="postgres")
-        old.stop()
-        new.stop()
-        if "checksum version:           0" not in new.run("pg_controldata", new.data):
-            new.run("pg_checksums", "--disable", "--no-sync", new.data)  # on by default from 18
-        new.run("pg_upgrade", "--no-sync", "-b", old.bindir, "-B", new.bindir, "-d", old.data,
-                "-D", new.data, "-U", "postgres", "-s", new.folder)
-        new.start()
+        by_pg_upgrade(old, new)
         with connect(new) as db:
             assert_same_answers(db, version)
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"

@@ -56,6 +56,13 @@ def test_copy_of_the_database(own, before, way):  # pain 41
     own.sql(f"DROP DATABASE {target}")
 
 
+def test_declared_restore(before):
+    with before.database.connect() as session:
+        Lock(session, "a").write(1, before.token, "before")
+        assert answer(session, "SELECT fence.fence_declare_restore()") == 2
+        check_forgotten(before, session)
+
+
 # ---- another server -----------------------------------------------------------------------
 
 @pytest.fixture(name="replica")

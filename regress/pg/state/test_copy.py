@@ -274,7 +274,7 @@ def test_adopt_by_two_sessions_at_once(server, template):
         assert outcome(one, "SELECT count(*) FROM fence_internal.lineage WHERE generation > 1") == 1
 
 
-@pytest.mark.parametrize("call", ["fence_adopt", "fence_lineage_accept"])
+@pytest.mark.parametrize("call", ["fence_adopt", "fence_declare_restore", "fence_lineage_accept"])
 def test_calls_of_administrators(server, template, call):
     sql = f"SELECT fence.{call}()"
     with server.connect(dbname=template) as connection:
@@ -289,7 +289,7 @@ def test_calls_of_administrators(server, template, call):
                f" GRANT EXECUTE ON FUNCTION fence.{call}() TO lineage_owner", database=template)
     server.sql("ALTER TABLE fence_internal.entry ENABLE TRIGGER guard_rows", database=template)
     with server.connect(dbname=template, user="lineage_owner") as admin:
-        assert outcome(admin, sql) == (2 if call == "fence_adopt" else "ZF007")
+        assert outcome(admin, sql) == ("ZF007" if call == "fence_lineage_accept" else 2)
 
 
 def test_sessions_that_are_open_notice_it(server, template):

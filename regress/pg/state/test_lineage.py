@@ -190,6 +190,25 @@ def test_restart_and_crash_keep_claims():
             assert len(notices) == 1
 
 
+def test_a_declared_restore_ends_every_claim_and_waits_for_lost_leases():
+    acquire = "SELECT fence.try_fence_acquire('n', 'free')"
+    with Server(conf={"fence.failover_wait": "1s"}) as server, server.connect() as connection, \
+            server.connect() as paused:
+        log = Log(connection, "k")
+        assert log.claim(1) is None
+        # The wait must not count from the start of the lease clock, which this lets pass.
+        connection.execute("SELECT fence.fence_acquire('n', 'other', 1100)")
+        connection.execute("SELECT fence.fence_acquire('n', 'other', 0, 30000)")
+        paused.execute("BEGIN")
+        assert Log(paused, "k").append(1, 1) == 1
+        assert outcome(connection, "SELECT fence.fence_declare_restore()") == 2
+        assert outcome(connection, acquire)["code"] == "ZF016"
+        assert outcome(paused, "COMMIT") == "ZF007"
+        connection.execute("SELECT fence.fence_lineage_accept()")
+        assert (log.append(1, 1), log.claim(2), log.append(2, 1)) == ("ZF007", None, 1)
+        assert int(outcome(connection, acquire)["epoch"]) > 2**50
+
+
 def test_upgraded_cluster():
     """pg_upgrade takes all tables along, and the cluster is another one."""
     with Server() as server, Server() as target:

@@ -2,7 +2,7 @@
 import psycopg
 import pytest
 import traffic
-from copies import outcome
+from copies import REPLICATION, catch_up, copy_schema, outcome, subscribe
 from pg_calls import claim_sql
 from pgserver import Server
 from scene import owner, wait_until
@@ -21,38 +21,15 @@ STATE = ("record", "entry", "trim_mark", "value", "namespace", "access", "shard_
 
 @pytest.fixture(name="pair")
 def two_servers():
-    conf = {"wal_level": "logical", "wal_retrieve_retry_interval": "10ms",
-            "max_sync_workers_per_subscription": 3}
-    with Server(conf=conf) as old, Server(conf=conf) as new:
+    with Server(conf=REPLICATION) as old, Server(conf=REPLICATION) as new:
         for sql in [*SET_UP, "CREATE PUBLICATION everything FOR ALL TABLES"]:
             old.sql(sql)
         yield old, new
 
 
-def copy_schema(old, new):
-    file = old.folder / "schema.sql"
-    old.run("pg_dump", "--schema-only", "--no-publications", "-f", file)
-    new.run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", file)
-
-
 def migrate(_old, new):
     for sql in SET_UP:
         new.sql(sql)
-
-
-def subscribe(old, new, publication="everything", options="copy_data"):
-    new.sql(f"CREATE SUBSCRIPTION s CONNECTION '{old.dsn()}' PUBLICATION {publication}"
-            f" WITH ({options})")
-
-
-def catch_up(old, new):
-    copied = "SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel"
-    try:
-        wait_until(lambda: new.sql(copied) == "t", 60)
-    finally:
-        print(new.log()[-2000:])
-    end = old.sql("SELECT pg_current_wal_lsn()")
-    wait_until(lambda: old.sql(f"SELECT replay_lsn >= '{end}' FROM pg_stat_replication") == "t")
 
 
 def ask(server, sql):

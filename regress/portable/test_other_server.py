@@ -1,0 +1,159 @@
+"""Moving to another server: by a subscription, and to a later major version in each way."""
+import os
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+import release
+from copies import REPLICATION, by_pg_upgrade, catch_up, subscribe
+from release import A, B
+from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
+                    install_release, writers_at_work)
+from scene import wait_until
+from sql_edition import APP, INSTALLER, SqlServer
+
+pytestmark = pytest.mark.slow
+
+# A published table needs a replica identity for UPDATE and DELETE.
+IDENTITIES = "".join(f"ALTER TABLE {table} REPLICA IDENTITY FULL;"
+                     for table in ("part", "part_1", '"Lea\'der"'))
+OWNERS_UPDATE = (f"BEGIN; SELECT fence_assert('orders', 'o-1', 7, '{A}');"
+                 " UPDATE job SET v = v + 1; COMMIT")
+
+
+@contextmanager
+def empty_database(**options):
+    with SqlServer(conf=REPLICATION, **options) as server:
+        server.sql("DROP DATABASE fence", database="postgres")
+        server.create_database(install=False)
+        server.sql(AUDITOR)
+        yield Database(server)
+
+
+@pytest.fixture(name="pair")
+def filled_and_empty():
+    with empty_database() as old, empty_database() as new:
+        old.server.install()
+        old.fill().execute(SUPERUSER, IDENTITIES + "CREATE PUBLICATION everything FOR ALL TABLES")
+        yield old, new
+
+
+def copy(old, new, *options):
+    """With the later pg_dump, as the manual of PostgreSQL advises."""
+    file = new.server.folder / "dump"
+    new.server.run("pg_dump", "--no-publications", *options, "-f", file, old.server.dsn())
+    assert new.psql(INSTALLER, file, "-o", "/dev/null") == ""
+
+
+def copy_schema(old, new):
+    copy(old, new, "--schema-only")
+
+
+def migrate(old, new):
+    """It then has a lineage, grants, settings and protected tables of its own."""
+    copy_schema(old, new)
+    assert "completed" in new.psql(INSTALLER, new.server.script)
+    new.execute(INSTALLER, "SELECT fence_grant_writer('app', 'orders'),"
+                           " fence_config('evict_after', 900)")
+
+
+def wait_for_log(database, words):
+    wait_until(lambda: words in database.server.log())
+
+
+@pytest.mark.parametrize("prepare", [copy_schema, migrate])
+def test_a_cutover_loses_nothing_and_ends_the_publishers_writes(pair, prepare):
+    old, new = pair
+    prepare(old, new)
+    with writers_at_work(old):
+        subscribe(old.server, new.server)
+        assert new.ask(INSTALLER, claim("early", 1, A)) == "ZF007"
+        catch_up(old.server, new.server)
+    old.execute(APP, claim("o-1", 10**6, A) + ";" + OWNERS_UPDATE.replace("7", "1000000", 1))
+    catch_up(old.server, new.server)
+    assert new.views() == old.views()
+    assert new.ask(APP, "SELECT v FROM job") == 2
+    assert new.ask(INSTALLER, "SELECT fence_config('evict_after')") == 700
+    assert new.ask(APP, "SELECT fence_capabilities()")["fencing"] is False
+    assert new.findings() == [("error", "database",
+                               "database is a subscriber and has not been adopted")]
+
+    assert new.ask(INSTALLER, "SELECT fence_adopt()") == 2
+    assert new.findings() == []
+    assert new.ask(APP, append("leased", 8, A, 1)) == "ZF007"
+    assert new.ask(APP, claim("leased", 9, B)) is None
+    old.execute(APP, append("leased", 8, A, 1, "late"))
+    wait_for_log(new, "cannot apply replicated changes to Fence's tables")
+    assert new.rows(APP, "SELECT FROM oplog_read('orders', 'leased')") == []
+
+
+def test_a_table_takes_the_publishers_rows_only_if_it_says_so(pair):
+    old, new = pair
+    migrate(old, new)
+    old.execute(SUPERUSER, "CREATE PUBLICATION own FOR TABLE job, part")
+    new.execute(INSTALLER, """
+        SELECT fence_protect('job', 'orders', '["id"]', subscriber => 'apply'),
+          fence_protect('part', 'orders', '["b", "a"]', subscriber => 'apply');
+        DROP TRIGGER fence_insert ON job""")
+    new.repair()
+    subscribe(old.server, new.server, "own")
+    catch_up(old.server, new.server)
+    old.execute(APP, OWNERS_UPDATE)
+    old.execute(INSTALLER, "SELECT fence_unprotect('part'); TRUNCATE part")
+    catch_up(old.server, new.server)
+    assert new.rows(APP, "SELECT v, (SELECT count(*) FROM part) FROM job") == [(2, 0)]
+    assert new.ask(APP, acquire("k"))["owned"] is True
+    with new.connect(SUPERUSER) as db, pytest.raises(psycopg.Error, match="not_asserted"):
+        db.execute("SET session_replication_role = replica; UPDATE job SET v = 9")
+
+    new.execute(INSTALLER, """SELECT fence_protect('job', 'orders', '["id"]')""")
+    before = new.server.log().count("ERROR:  not_asserted")
+    old.execute(APP, OWNERS_UPDATE)
+    wait_until(lambda: new.server.log().count("ERROR:  not_asserted") > before)
+    assert new.ask(APP, "SELECT v FROM job") == 2
+
+
+def test_an_incomplete_subscriber_is_not_adopted(pair):
+    old, new = pair
+    copy_schema(old, new)
+    old.execute(SUPERUSER, "CREATE PUBLICATION part FOR TABLE fence_internal.record")
+    for publication, cause in (("everything", "has not finished copying"),
+                               ("part", "some of Fence's tables, but not fence_internal.entry")):
+        subscribe(old.server, new.server, publication, "enabled = false")
+        with pytest.raises(psycopg.Error, match=cause):
+            new.execute(INSTALLER, "SELECT fence_adopt()")
+        assert new.ask(INSTALLER, claim("k", 1, A)) == "ZF007"
+        new.execute(SUPERUSER, "DROP SUBSCRIPTION s")
+
+
+def by_subscription(old, new):
+    old.execute(SUPERUSER, IDENTITIES + "CREATE PUBLICATION everything FOR ALL TABLES")
+    copy_schema(old, new)
+    subscribe(old.server, new.server)
+    catch_up(old.server, new.server)
+
+
+def by_upgrade(old, new):
+    new.server.sql("DROP DATABASE fence", database="postgres")
+    new.server.sql(f"DROP ROLE {INSTALLER}, {APP}, auditor", database="postgres")
+    new.server.sql("CREATE DATABASE fence", database="postgres")
+    by_pg_upgrade(old.server, new.server)
+
+
+@pytest.mark.majors
+@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.parametrize("move", [by_upgrade, copy, by_subscription])
+def test_an_upgraded_release_moves_to_a_later_major(version, move):
+    """`make check-majors` names the server of 15; PG_CONFIG is the later one."""
+    with empty_database(pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, \
+            empty_database() as new:
+        install_release(old, version).fill()
+        assert old.psql(INSTALLER, old.server.script) == ""
+        move(old, new)
+        assert new.views() == release.recorded(release.PORTABLE, version)
+        late = append("o-1", 7, A, 13)
+        assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007"] * 2
+        new.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
+        assert new.findings() == []
+        assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007", 12]
+        assert_fenced(new, 8, B)
