@@ -222,6 +222,7 @@ ADMINISTRATION = {
     # These three have work to do only in a copy of a database.
     "install": Call("fence_install()", r"\d+", sqlite={"needs": ~IMPLICIT}),
     "adopt": Call("fence_adopt()", r"\d+", needs=ALONE | STATEMENT, only=PG),
+    "declare restore": Call("fence_declare_restore()", r"\d+", needs=ALONE, only=PG),
     "accept lineage": Call("fence_lineage_accept()", r"\d+", needs=ALONE | STATEMENT, only=PG),
     "writer": Call(by_turns("fence_grant_writer('app', $ns)", "fence_revoke_writer('app', $ns)"),
                    "|NULL", only=PG),

@@ -76,9 +76,9 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert empty.psql(INSTALLER, release.PORTABLE / f"{version}.dump", "-o", "/dev/null") == ""
     if upgraded:
         assert install(empty) == ""
-    assert empty.views() == release.recorded(release.PORTABLE, version)
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
+    assert empty.views() == release.recorded(release.PORTABLE, version)
     assert empty.findings() == []
     assert empty.ask(APP, claim("o-1", 8, B)) == 12
     assert_fenced(empty, 8, B)

@@ -40,8 +40,8 @@ END $$;
 
 -- Whether another transaction may have asserted the key whose record names this holder lock.
 CREATE FUNCTION fence_internal.has_holders(id bigint) RETURNS boolean LANGUAGE sql
-RETURN NOT (fence_internal.is_free(id & ~65535) AND fence_internal.is_free(id & ~65535 | 1) AND fence_internal.is_free(id & ~65535 | 2)
-  AND fence_internal.is_free(id & ~65535 | 3) AND (id & 65535 < 4 OR fence_internal.is_free(id)));
+RETURN id IS NOT NULL AND NOT (fence_internal.is_free(id & ~65535) AND fence_internal.is_free(id & ~65535 | 1)
+  AND fence_internal.is_free(id & ~65535 | 2) AND fence_internal.is_free(id & ~65535 | 3) AND (id & 65535 < 4 OR fence_internal.is_free(id)));
 
 CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
 RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
