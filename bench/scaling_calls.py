@@ -17,7 +17,8 @@ ACQUIRED = "'n', 'lease', {epoch}, '{writer}'"
 KEYS = "keys namespaces held released"
 
 UNMEASURED = {"pg": {"fence_distribute": "needs Citus, and works once, before the first claim"},
-              "sqlite": dict.fromkeys(("fence", "fence_statements", "fence_transaction"),
+              "sqlite": dict.fromkeys(("fence", "fence_statements", "fence_transaction",
+                                       "fence_main_transaction"),
                                       "a module that only Fence itself uses")}
 
 

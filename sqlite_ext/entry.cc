@@ -244,6 +244,11 @@ int load_joined(sqlite3* db, char** message) noexcept {
   const bool read_again = rc == SQLITE_OK && read_schema_again(db);
   if (read_again) {
     begin_defensive(connection);
+    note_main_file(connection);
+    // Not in an empty file, whose PRAGMA encoding any CREATE would fix.
+    if (connection->defensive != Defensive::pending) {
+      prepare_transaction_table(connection);
+    }
   }
   release_connection(connection);
   if (rc != SQLITE_OK) {

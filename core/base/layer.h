@@ -100,6 +100,7 @@ enum class Layer {
   late_duplicate,      // a grant whose request was answered before changes nothing
   lease_holds,         // a key is not acquired while its owner's lease runs
   lease_restart,       // and a lease of before a restart runs its full length again
+  implied_check,       // SQLite: every call that asserts a key checks its namespace's tables
   claim_rechecks,      // PostgreSQL: an open claim checks the assertion that it replaces
   claim_restores,      // ROLLBACK TO of a claim brings that assertion back
   claim_dooms,         // a refusal on a claimed key dooms until the claim is rolled back

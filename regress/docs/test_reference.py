@@ -141,7 +141,8 @@ def test_sqlite_has_these_views_and_table_valued_functions(lite):
     tables = added(lite, "SELECT name FROM sqlite_schema WHERE type = 'view' UNION"
                          " SELECT name FROM pragma_module_list WHERE name NOT LIKE 'pragma%'")
     offered = {}
-    for name, in tables - {("fence",), ("fence_statements",), ("fence_transaction",)}:
+    for name, in tables - {("fence",), ("fence_statements",), ("fence_transaction",),
+                           ("fence_main_transaction",)}:
         columns = lite.execute("SELECT name, hidden FROM pragma_table_xinfo(?)", (name,)).fetchall()
         offered[name] = ([column for column, hidden in columns if not hidden],
                          sum(hidden for _, hidden in columns))

@@ -39,7 +39,10 @@ bool run_script(Connection* connection, const char* script, Failure* failure) no
 }
 
 bool check_may_change_schema(Connection* connection, Failure* failure) noexcept {
-  return sqlite3_get_autocommit(connection->db) == 0 || check_alone(connection, failure);
+  static const Reason in_write = {
+      Code::configuration, "cannot call this function while a statement writes in autocommit mode",
+      "call it in a separate SELECT"};
+  return sqlite3_get_autocommit(connection->db) == 0 || check_alone(connection, failure, in_write);
 }
 
 bool make_marker(Connection* connection, Failure* failure) noexcept {

@@ -19,11 +19,14 @@ bool CommitWatch::note(Failure* failure) noexcept {
   Use use(connection_, Sql::data_version);
   if (use.step()) {
     version_ = sqlite3_column_int64(use.get(), 0);
-  } else if ((use.rc() & 0xff) != SQLITE_BUSY) {  // busy: a commit is in progress
-    failure->pass_on(connection_->db, use.rc());
-    return false;
+    return true;
   }
-  return true;
+  Failure unread;
+  unread.pass_on(connection_->db, use.rc());
+  if (!unread.is_busy()) {  // busy: a commit is in progress
+    *failure = unread;
+  }
+  return unread.is_busy();
 }
 
 bool CommitWatch::wait(int64_t until_ms, bool first, Failure* failure) noexcept {

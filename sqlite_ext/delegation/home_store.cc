@@ -250,7 +250,7 @@ void note_life(Connection* connection, const Life& life) noexcept {
 bool is_current_life(Connection* connection, const Life& life, bool* current,
                      Failure* failure) noexcept {
   BootId here;
-  if (!read_boot_id(connection, &here, failure)) {
+  if (!read_boot_id(connection, &here, failure) || !check_file_known(connection, failure)) {
     return false;
   }
   *current = !is_restored(connection, life) && life.incarnation > 0 && life.boot == here &&
@@ -272,7 +272,7 @@ int64_t begin_of_life(const Life& before) noexcept {
 // Above the wall clock, too: in an older copy of the file the last life may be missing.
 bool take_next_life(Connection* connection, Life* life, Failure* failure) noexcept {
   BootId here;
-  if (!read_boot_id(connection, &here, failure)) {
+  if (!read_boot_id(connection, &here, failure) || !check_file_known(connection, failure)) {
     return false;
   }
   const int64_t last = std::max(life->incarnation, connection->incarnation_seen);

@@ -67,6 +67,15 @@ const Reason nested_call = {
     "do not call Fence from triggers, hooks or functions that run during a Fence call"};
 }  // namespace reasons
 
+void close_side(Connection* connection) noexcept {
+  if (Connection* side = connection->side) {
+    connection->side = nullptr;
+    sqlite3_close(side->db);
+    side->~Connection();
+    sqlite3_free(side);
+  }
+}
+
 void release_connection(void* connection) noexcept {
   auto* released = static_cast<Connection*>(connection);
   if (--released->references == 0) {
@@ -74,6 +83,7 @@ void release_connection(void* connection) noexcept {
       // Not at the end of the connection only: an application can delete functions.
       switch_authorizer(released, false);
     }
+    close_side(released);
     released->~Connection();
     sqlite3_free(released);
     leave_host();
@@ -95,6 +105,7 @@ CallScope::CallScope(Connection* connection, Failure* failure, WhenDoomed when_d
   connection->in_call = true;
   return_synchronous(connection);
   settle_defensive(connection);
+  prepare_transaction_table(connection);
   entered_ = when_doomed == WhenDoomed::answered || check_not_doomed(connection, failure);
 }
 

@@ -55,10 +55,12 @@ struct Connection {
 
   sqlite3_stmt* statements[static_cast<size_t>(Sql::count_)] = {};
   bool statements_owned = false;
+  Connection* side = nullptr;  // see txn/side_connection.h
 
   Ticket ticket;
   ProtectedTables protected_tables;
   Transaction transaction;
+  bool transaction_table_tried = false;
   bool own_transaction = false;  // between begin_own and end_own
   RecentWriters writers;
   CheckedStorage storage;
@@ -67,6 +69,8 @@ struct Connection {
   int64_t min_generation = 0;
   Evidence evidence;
   BootId boot;  // of this life of the machine; zeros: not yet read
+  FileStatus file_status;
+  bool file_noted = false;
   FileMark file;
   bool file_known = false;
   // The last token of record locks that was read or given out: a file that falls behind it was
@@ -90,6 +94,8 @@ struct Connection {
   // application in a trigger, a progress handler) would share its statements.
   bool in_call = false;
 };
+
+void close_side(Connection* connection) noexcept;
 
 // For the destructors of functions and modules: each holds one reference.
 void release_connection(void* connection) noexcept;

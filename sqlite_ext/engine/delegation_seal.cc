@@ -9,10 +9,13 @@ namespace fence {
 
 namespace {
 
-FileMark mark_of(sqlite3* db, const char* schema) noexcept {
-  FileMark mark;
+FileStatus status_of(sqlite3* db, const char* schema) noexcept {
   const char* name = sqlite3_db_filename(db, schema);
-  const FileStatus status = name == nullptr || *name == '\0' ? FileStatus() : status_of_file(name);
+  return name == nullptr || *name == '\0' ? FileStatus() : status_of_file(name);
+}
+
+FileMark mark_of(const FileStatus& status) noexcept {
+  FileMark mark;
   if (!status.known) {
     return mark;
   }
@@ -33,11 +36,37 @@ bool operator==(const FileMark& left, const FileMark& right) noexcept {
   return std::memcmp(left.bytes, right.bytes, sizeof left.bytes) == 0;
 }
 
+bool has_moved(sqlite3* db) noexcept {
+  int moved = 0;
+  sqlite3_file_control(db, "main", SQLITE_FCNTL_HAS_MOVED, &moved);
+  return moved != 0;
+}
+
+void note_main_file(Connection* connection) noexcept {
+  const FileStatus status = status_of(connection->db, "main");
+  if (!has_moved(connection->db)) {
+    connection->file_status = status;
+    connection->file_noted = true;
+  }
+}
+
+bool check_file_known(Connection* connection, Failure* failure) noexcept {
+  static const Reason moved = {Code::configuration,
+                               "database file was moved or deleted before Fence was loaded",
+                               "open a new connection to the file"};
+  mark_of_main(connection);
+  if (!connection->file_known) {
+    failure->refuse(moved);
+  }
+  return connection->file_known;
+}
+
 // Asked once: a connection never changes its file.
 const FileMark& mark_of_main(Connection* connection) noexcept {
   if (!connection->file_known) {
-    connection->file = mark_of(connection->db, "main");
-    connection->file_known = true;
+    note_main_file(connection);
+    connection->file = mark_of(connection->file_status);
+    connection->file_known = connection->file_noted;
   }
   return connection->file;
 }
@@ -52,7 +81,7 @@ bool is_open_here(Connection* connection, const FileMark& mark) noexcept {
   for (int i = first_attached; sqlite3_libversion_number() >= names_schemas &&
                                (schema = sqlite3_db_name(connection->db, i)) != nullptr;
        ++i) {
-    if (mark_of(connection->db, schema) == mark) {
+    if (mark_of(status_of(connection->db, schema)) == mark) {
       return true;
     }
   }

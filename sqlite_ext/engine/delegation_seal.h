@@ -6,6 +6,7 @@
 #include "core/delegation/membership.h"
 #include "core/lease/lease.h"
 #include "sqlite_ext/base/seal.h"
+#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 
@@ -20,6 +21,15 @@ struct FileMark {
 };
 
 bool operator==(const FileMark& left, const FileMark& right) noexcept;
+
+// Was main's file or one of its folders renamed or deleted since it was opened?
+bool has_moved(sqlite3* db) noexcept;
+
+// Reads main's identity while its name still leads to it. SQLite does not reveal the open file.
+void note_main_file(Connection* connection) noexcept;
+
+// ZF012 if that was too late. The file would pass for a copy, whose leases may have ended.
+bool check_file_known(Connection* connection, Failure* failure) noexcept;
 
 const FileMark& mark_of_main(Connection* connection) noexcept;
 

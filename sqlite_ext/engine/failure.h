@@ -30,7 +30,9 @@ class Failure {
   void name_key(std::string_view ns, std::string_view key) noexcept;
 
   bool failed() const noexcept { return rc_ != SQLITE_OK; }
-  bool is_busy() const noexcept { return (rc_ & 0xff) == SQLITE_BUSY; }
+  bool is_busy() const noexcept {
+    return (rc_ & 0xff) == SQLITE_BUSY || rc_ == SQLITE_LOCKED_SHAREDCACHE;
+  }
   const Refusal& refusal() const noexcept { return refusal_; }
   bool dooms() const noexcept { return refusal_.dooms(); }
   // Of the refusal, ZF009 included; none where it is an error of SQLite.

@@ -19,9 +19,17 @@ int register_functions(Connection* connection) noexcept;
 // delegation_pending(…), fence_doctor, fence_refusals, fence_stat, and the marker that makes
 // Fence's own tables shadow tables. Their names on the connection, which a table of the same name
 // would hide.
-constexpr const char* module_names[] = {
-    "fenced_append", "oplog_read",       "oplog_keys",        "fence_verify", "fence_refusals",
-    "fence_stat",    "fence_statements", "fence_transaction", "fence_doctor", "delegation_pending"};
+constexpr const char* module_names[] = {"fenced_append",
+                                        "oplog_read",
+                                        "oplog_keys",
+                                        "fence_verify",
+                                        "fence_refusals",
+                                        "fence_stat",
+                                        "fence_statements",
+                                        "fence_transaction",
+                                        "fence_doctor",
+                                        "delegation_pending",
+                                        "fence_main_transaction"};
 
 int register_append_table(Connection* connection) noexcept;
 int register_read_table(Connection* connection) noexcept;

@@ -33,6 +33,7 @@ static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 // that column's sake.
 constexpr const char* texts[] = {
     "BEGIN IMMEDIATE",
+    "BEGIN",
     "COMMIT",
     "ROLLBACK",
     "UPDATE main.fence_meta_v1 SET epoch = epoch WHERE 0",
@@ -40,6 +41,7 @@ constexpr const char* texts[] = {
     // parser gives up on a connection that was cancelled.
     "UPDATE\"main\".\"fenced_append\"SET\"idx\"=0;",
     "INSERT INTO temp.fence_transaction SELECT 1 WHERE 0",
+    "INSERT INTO main.fence_main_transaction SELECT 1 WHERE 0",
     "PRAGMA main.journal_mode",
     "PRAGMA main.encoding",
     "PRAGMA main.synchronous",
@@ -269,6 +271,8 @@ struct OwnerTable : VirtualTable {
   static void disconnected(Connection* connection) noexcept {
     connection->statements_owned = false;
     drop_statements(connection);
+    // Before the application's connection, whose settings then decide about the last checkpoint.
+    close_side(connection);
   }
 };
 

@@ -11,12 +11,14 @@ struct Connection;
 
 enum class Sql : unsigned char {
   begin,
+  begin_deferred,
   commit,
   rollback,
   lock,       // takes main's write lock and changes nothing
   any_write,  // would write, and changes nothing
   enlist,     // puts the TEMP table into the transaction, and opens a statement in
               // it, which tells the table how many savepoints are open
+  enlist_main,
   journal_mode,
   encoding,
   synchronous,

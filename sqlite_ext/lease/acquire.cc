@@ -28,6 +28,10 @@ constexpr int64_t turn_valid_ms = 100;
 // How long a wait on a side connection may miss sqlite3_interrupt on the caller's.
 constexpr int64_t interrupt_ms = 20;
 
+const Reason cannot_wait = {
+    Code::contended, "%k is not free, and the call could not wait because %f",
+    "call it outside a transaction, in a SELECT without FROM, after other SELECTs have finished"};
+
 bool passes(const Reason* reason, Failure* failure) noexcept {
   if (reason != nullptr) {
     failure->refuse(*reason);
@@ -51,6 +55,7 @@ class Acquire {
   LockName queue_name() const noexcept { return {call_.name.ns, call_.name.key}; }
   bool has_turn() const noexcept { return remaining_ms_ == 0 && ahead_ == 0; }
 
+  Connection* writing() noexcept;
   bool look(Connection* connection, Failure* failure) noexcept;
   bool check_turn(Failure* failure) const noexcept;
   bool take_locked(WriteProgress* progress, Failure* failure) noexcept;
@@ -65,6 +70,7 @@ class Acquire {
 
   Connection* caller_;
   Connection* waiting_;  // the caller's, or a side connection
+  bool pragmas_copied_ = false;
   OwnerCall call_;
   int64_t lease_ms_ = default_key_lease_ms;
   int64_t wait_ms_ = 0;
@@ -89,6 +95,15 @@ bool Acquire::read(int count, sqlite3_value** values, Failure* failure) noexcept
          (count < 3 || read_lease_ms(values[2], &lease_ms_, failure)) &&
          (count < 4 || (read_number(values[3], reasons::bad_lease_wait_ms, &wait_ms_, failure) &&
                         passes(judge_lease_wait_ms(wait_ms_), failure)));
+}
+
+// waiting_, ready to write. A call that only reads there saves the cost.
+Connection* Acquire::writing() noexcept {
+  if (waiting_ != caller_ && !pragmas_copied_) {
+    copy_pragmas(caller_, waiting_);
+    pragmas_copied_ = true;
+  }
+  return waiting_;
 }
 
 bool Acquire::look(Connection* connection, Failure* failure) noexcept {
@@ -157,7 +172,8 @@ bool Acquire::look_in_recorded_run(Failure* failure) noexcept {
   const auto record = [&](WriteProgress*, Failure* refused) {
     return look(waiting_, refused) && state_.begin_run(waiting_, refused);
   };
-  return look(waiting_, failure) && (state_.run_recorded() || run_alone(waiting_, record, failure));
+  return look(waiting_, failure) &&
+         (state_.run_recorded() || run_alone(writing(), record, failure));
 }
 
 bool Acquire::attempt(Failure* failure) noexcept {
@@ -200,7 +216,7 @@ bool Acquire::keep_place(Failure* failure) noexcept {
     return look(waiting_, refused) && write_place(refused);
   };
   waiting_->lock_watch.ask(boot_ms());
-  if (!run_quickly(waiting_, write, failure)) {
+  if (!run_quickly(writing(), write, failure)) {
     return false;
   }
   seq_ = queue_.own.seq;
@@ -259,25 +275,38 @@ void Acquire::leave() noexcept {
             leave_queue(waiting_, log_.seal_key, queue_name(), queue_.own, refused));
   };
   Failure unused;
-  run_quickly(waiting_, write, &unused);
+  run_quickly(writing(), write, &unused);
 }
 
 bool Acquire::run(Failure* failure) noexcept {
-  SideConnection side;
+  sqlite3* db = caller_->db;
   until_ms_ = boot_ms() + wait_ms_;
-  if (in_transaction(caller_->db) || sqlite3_txn_state(caller_->db, nullptr) != SQLITE_TXN_NONE) {
-    Connection* opened = side.open(caller_);
-    can_wait_ = opened != nullptr;
-    waiting_ = can_wait_ ? opened : caller_;
+  const bool has_snapshot = sqlite3_txn_state(db, "main") != SQLITE_TXN_NONE;
+  const bool needs_side = in_transaction(db) || sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE;
+  // A waiter's table locks in a shared cache would fail its neighbours' writes at once.
+  if (needs_side || (wait_ms_ > 0 && shares_cache(db))) {
+    Connection* side = side_connection(caller_);
+    can_wait_ = side != nullptr || !needs_side;
+    waiting_ = side != nullptr ? side : caller_;
   }
-  if (!can_wait_) {
-    return in_transaction(caller_->db) ? take(failure) : attempt(failure);
+  const bool taken = can_wait_            ? wait_and_take(failure)
+                     : in_transaction(db) ? take(failure)
+                                          : attempt(failure);
+  if (taken) {
+    return true;
   }
-  const bool taken = wait_and_take(failure);
-  if (!taken && seq_ != 0) {
+  if (failure->code() == Code::contended && boot_ms() < until_ms_) {
+    Refusal refusal = failure->refusal();
+    refusal.reason = &cannot_wait;
+    refusal.fault = has_snapshot || can_wait_
+                        ? "its statement or transaction has already used the file"
+                        : "Fence cannot use a second connection to this database";
+    failure->refuse(refusal);
+  }
+  if (seq_ != 0) {
     leave();
   }
-  return taken;
+  return false;
 }
 
 void acquire(sqlite3_context* context, int count, sqlite3_value** values, bool tried) noexcept {

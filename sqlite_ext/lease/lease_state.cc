@@ -10,8 +10,7 @@ namespace {
 
 // The boot, or the creation of main's file if that was later, on the clock of leases.
 int64_t file_or_boot_ms(Connection* connection) noexcept {
-  const char* name = sqlite3_db_filename(connection->db, "main");
-  const int64_t age_ms = now_ms() - (name == nullptr ? 0 : status_of_file(name).born_ns / 1000000);
+  const int64_t age_ms = now_ms() - connection->file_status.born_ns / 1000000;
   const int64_t uptime_ms = boot_ms();
   return age_ms >= 0 && age_ms < uptime_ms ? uptime_ms - age_ms : 0;
 }

@@ -98,17 +98,23 @@ bool write_claims(Connection* connection, const Claims& claims, WriteProgress* p
 // must take it before it reads (see write_scope.h). *reopens: the claims need no lock.
 bool look_before_locking(Connection* connection, const Claims& claims, bool* reopens,
                          Failure* failure) noexcept {
+  Failure newest;
   if (sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_NONE) {
-    SideConnection opened;
-    Connection* side = opened.open(connection);
-    Failure unused;  // a refusal is found again below, in the caller's snapshot
+    Connection* side = side_connection(connection);
     if (side == nullptr ||
-        !(judge_claims(side, claims, reopens, &unused, connection) ? *reopens : unused.dooms())) {
+        !(judge_claims(side, claims, reopens, &newest, connection) ? *reopens : newest.dooms())) {
       *reopens = false;
       return true;
     }
   }
-  return enter_block(connection, failure) && judge_claims(connection, claims, reopens, failure);
+  if (!enter_block(connection, failure) || !judge_claims(connection, claims, reopens, failure)) {
+    return false;
+  }
+  // In a shared cache the caller's snapshot may be an older one that a neighbour keeps open.
+  if (newest.failed() && shares_cache(connection->db)) {
+    *failure = newest;
+  }
+  return !failure->failed();
 }
 
 bool run_claims(Connection* connection, const Claims& claims, Failure* failure) noexcept {

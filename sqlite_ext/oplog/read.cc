@@ -1,5 +1,6 @@
 // The calls about logs that only read.
 #include <algorithm>
+#include <cstring>
 
 #include "core/base/argument.h"
 #include "core/base/layer.h"
@@ -14,6 +15,7 @@
 #include "sqlite_ext/engine/journal.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/oplog/read_ahead.h"
+#include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -295,10 +297,25 @@ bool check_owner(Connection* connection, const OwnerCall& call, Failure* failure
   if (!check_epoch_given(call, failure) || !check_storage(connection, failure)) {
     return false;
   }
-  const bool known_fresh = sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_READ;
-  LogState log;
-  if (!judge_writer(connection, call, &log, failure, judge_owner_mode)) {
-    return false;
+  const int state = sqlite3_txn_state(connection->db, "main");
+  bool known_fresh = state != SQLITE_TXN_READ;
+  // In a shared cache, a neighbour's open SELECT fixes the WAL snapshot of this connection too.
+  Connection* side = nullptr;
+  if (state == SQLITE_TXN_NONE && shares_cache(connection->db)) {
+    JournalMode mode;
+    if (!read_journal_mode(connection, &mode, failure)) {
+      return false;
+    }
+    if (std::strcmp(mode.name, "wal") == 0) {
+      side = side_connection(connection);
+      known_fresh = side != nullptr;
+    }
+  }
+  for (Connection* reader : {connection, side}) {
+    LogState log;
+    if (reader != nullptr && !judge_writer(reader, call, &log, failure, judge_owner_mode)) {
+      return false;
+    }
   }
   if (!known_fresh && layer(Layer::fresh_check)) {
     failure->refuse(old_snapshot);

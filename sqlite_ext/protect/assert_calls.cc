@@ -75,10 +75,15 @@ bool begin_assertion(Connection* connection, const OwnerCall& call, Failure* fai
          check_mode(connection, call, judge_owner_mode, failure);
 }
 
+// Not remember_epoch: the caller has checked the namespace's tables, once for all keys.
 bool assert_key(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
   LogState log;
-  return judge_writer(connection, call, &log, failure, judge_owner_mode) &&
-         remember_epoch(connection, call, failure);
+  if (judge_writer(connection, call, &log, failure, judge_owner_mode) &&
+      !transaction.keys.add(call.name.ns, call.name.key, call.claimant.epoch, transaction.level)) {
+    failure->out_of_memory();
+  }
+  return !failure->failed();
 }
 
 // Named by the call where no key is to blame.

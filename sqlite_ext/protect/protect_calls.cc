@@ -22,10 +22,16 @@ const Reason no_replication = {
     Code::configuration, "subscriber must be 'refuse' because SQLite has no logical replication",
     "omit the argument, or pass 'refuse'"};
 
+const Reason beside_reader = {
+    Code::configuration,
+    "cannot remove or replace a protection while a statement that uses a table is running",
+    "call it in a SELECT without FROM, after other SELECTs have finished"};
+
 struct ProtectCall {
   StoredProtection wanted;
   TextList columns;
   Arena arena;
+  bool has_reader = false;
   bool replayed = false;  // in a schema-only copy, which has no shard spaces yet
 };
 
@@ -114,6 +120,21 @@ constexpr const char* parts_on_and_of =
     " (tbl_name COLLATE NOCASE = protected OR"
     " rtrim(name, 'abcdefghijklmnopqrstuvwxyz') COLLATE NOCASE = 'fence_p_' || protected || '_')";
 
+// SQLite drops no index beside a reader, and the rollback of an attempt would abort that reader.
+bool check_no_index(Connection* connection, const char* parts, std::string_view table,
+                    Failure* failure) noexcept {
+  OwnRows rows(connection);
+  if (!rows.start(parts, table, failure)) {
+    return false;
+  }
+  while (rows.step(failure)) {
+    if (rows.text(1) == "index") {
+      return refuse(beside_reader, "", failure);
+    }
+  }
+  return !failure->failed();
+}
+
 // parts: one of these.
 bool drop_parts(Connection* connection, const char* parts, const char* table,
                 Failure* failure) noexcept {
@@ -140,7 +161,7 @@ bool drop_parts(Connection* connection, const char* parts, const char* table,
     }
     sqlite3_free(found);
     if (!dropped) {
-      return false;
+      return failure->rc() == SQLITE_LOCKED && refuse(beside_reader, "", failure);
     }
   }
 }
@@ -247,7 +268,8 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
     return call->replayed ||
            refuse_about(reasons::cannot_protect, sql.fault(), &call->arena, failure);
   }
-  if (!check_has_space(connection, call, shape.name(), failure)) {
+  if (!check_has_space(connection, call, shape.name(), failure) ||
+      (call->has_reader && !check_no_index(connection, parts_on, shape.name(), failure))) {
     return false;
   }
   progress->partial = true;
@@ -268,8 +290,8 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
          prepare_end(connection, failure);
 }
 
-bool unprotect_locked(Connection* connection, std::string_view relation, Arena* arena,
-                      WriteProgress* progress, Failure* failure) noexcept {
+bool unprotect_locked(Connection* connection, std::string_view relation, bool has_reader,
+                      Arena* arena, WriteProgress* progress, Failure* failure) noexcept {
   Control control;
   ProtectionRow* rows = nullptr;
   if (!read_control(connection, &control, failure) || !check_protects(control, failure) ||
@@ -291,6 +313,9 @@ bool unprotect_locked(Connection* connection, std::string_view relation, Arena* 
   }
   if (row == nullptr) {
     return refuse_about(reasons::not_protected, shortened_name(relation), arena, failure);
+  }
+  if (has_reader && !check_no_index(connection, parts_on_and_of, row->stored.relation, failure)) {
+    return false;
   }
   progress->partial = true;
   const char* table = arena->copy(row->stored.relation);
@@ -387,6 +412,7 @@ bool replay_protect_calls(Connection* connection, WriteProgress* progress,
 void fence_protect(sqlite3_context* context, int count, sqlite3_value** values) {
   Connection* connection = connection_of(context);
   ProtectCall call;
+  call.has_reader = may_have_reader(connection->db);
   Failure failure;
   const CallScope scope(connection, &failure);
   const auto write = [&](WriteProgress* progress, Failure* refused) {
@@ -410,10 +436,11 @@ void fence_unprotect(sqlite3_context* context, int, sqlite3_value** values) {
   Connection* connection = connection_of(context);
   Arena arena;
   std::string_view relation;
+  const bool has_reader = may_have_reader(connection->db);
   Failure failure;
   const CallScope scope(connection, &failure);
   const auto write = [&](WriteProgress* progress, Failure* refused) {
-    return unprotect_locked(connection, relation, &arena, progress, refused);
+    return unprotect_locked(connection, relation, has_reader, &arena, progress, refused);
   };
   if (!scope.entered() || !read_relation(values[0], &relation, &failure) ||
       !change_protection(connection, write, &failure)) {

@@ -1,4 +1,5 @@
-// A private second connection to main's file, for the length of one call.
+// A private second connection to main's file, kept from its first use until the caller's closes,
+// because opening it costs about ten times as much as a call.
 //
 // After a deferred BEGIN, the first read fixes the transaction's snapshot and the first write keeps
 // the lock, both until its end. A call that must look at the file before it chooses between them,
@@ -10,20 +11,15 @@
 
 namespace fence {
 
-class SideConnection {
- public:
-  SideConnection() = default;
-  ~SideConnection();
-  SideConnection(const SideConnection&) = delete;
-  SideConnection& operator=(const SideConnection&) = delete;
+// Returns nullptr if `caller` already has a snapshot or a lock of main, or if no other connection
+// can open main. Reading through the result can still fail, as in an encrypted file.
+Connection* side_connection(Connection* caller) noexcept;
 
-  // Returns nullptr if `beside` already has a snapshot or a lock of main, or if no other connection
-  // can open main. Reading through the result can still fail, as in an encrypted file.
-  Connection* open(Connection* beside) noexcept;
+// Before it writes: gives it the caller's pragmas that govern writes and checkpoints.
+void copy_pragmas(Connection* caller, Connection* side) noexcept;
 
- private:
-  Connection* side_ = nullptr;
-};
+// Do other connections use the same page cache? They then share its snapshot and its table locks.
+bool shares_cache(sqlite3* db) noexcept;
 
 }  // namespace fence
 

@@ -165,13 +165,14 @@ struct TransactionTable : VirtualTable {
   }
 
   // What a transaction was refused for does not go away with a savepoint: the
-  // application has believed itself the owner all along.
+  // application has believed itself the owner all along. Savepoint -1 began the transaction, so
+  // nothing is left to refuse. Drivers that use it as their BEGIN never send ROLLBACK.
   static int rollback_to(sqlite3_vtab* table, int number) noexcept {
     Connection* connection = connection_of(table);
     Transaction& transaction = connection->transaction;
     transaction.level = number + 1;  // SQLite drops the later savepoints without xRelease
     for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->forget_above(number); });
-    if (transaction.doomed_claim > transaction.claims.size()) {
+    if (number < 0 || transaction.doomed_claim > transaction.claims.size()) {
       transaction.doomed = false;
       transaction.doomed_claim = 0;
     }
@@ -195,7 +196,11 @@ struct TransactionTable : VirtualTable {
   }
 };
 
-// PRAGMA temp_store drops every TEMP table, and so may the application.
+// Needs no CREATE, but SQLite takes main's write lock to enlist it.
+struct MainTransactionTable : TransactionTable {
+  static constexpr bool eponymous = true;
+};
+
 bool create_transaction_table(Connection* connection, Failure* failure) noexcept {
   const bool outer_armed = connection->armed;
   connection->armed = true;
@@ -212,8 +217,8 @@ bool create_transaction_table(Connection* connection, Failure* failure) noexcept
   return true;
 }
 
-int run_enlist(Connection* connection) noexcept {
-  Use use(connection, Sql::enlist);
+int run_enlist(Connection* connection, Sql sql = Sql::enlist) noexcept {
+  Use use(connection, sql);
   use.run();
   return use.rc();
 }
@@ -236,8 +241,31 @@ void Transaction::clear() noexcept {
   }
 }
 
+bool may_have_reader(sqlite3* db) noexcept {
+  if (sqlite3_txn_state(db, nullptr) == SQLITE_TXN_NONE) {
+    return false;
+  }
+  int running = 0;
+  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr;
+       one = sqlite3_next_stmt(db, one)) {
+    running += sqlite3_stmt_busy(one) != 0 ? 1 : 0;
+  }
+  return running > 1 || sqlite3_get_autocommit(db) != 0;
+}
+
 bool in_transaction(sqlite3* db) noexcept {
   return sqlite3_get_autocommit(db) == 0 || sqlite3_txn_state(db, nullptr) == SQLITE_TXN_WRITE;
+}
+
+void prepare_transaction_table(Connection* connection) noexcept {
+  sqlite3* db = connection->db;
+  if (connection->transaction_table_tried || sqlite3_get_autocommit(db) == 0 ||
+      sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE) {
+    return;
+  }
+  connection->transaction_table_tried = true;
+  Failure unused;  // enlist tries again and reports it
+  create_transaction_table(connection, &unused);
 }
 
 bool enlist(Connection* connection, Failure* failure) noexcept {
@@ -246,6 +274,15 @@ bool enlist(Connection* connection, Failure* failure) noexcept {
   }
   int rc = run_enlist(connection);
   if ((rc & 0xff) == SQLITE_ERROR) {
+    // PRAGMA temp_store drops every TEMP table, and so may the application. A CREATE is the
+    // last resort where it could abort a statement, or where main's lock is held anyway.
+    if (may_have_reader(connection->db) ||
+        sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE) {
+      run_enlist(connection, Sql::enlist_main);
+    }
+    if (connection->transaction.enlisted()) {
+      return true;
+    }
     if (!create_transaction_table(connection, failure)) {
       return false;
     }
@@ -318,7 +355,10 @@ bool check_not_doomed(Connection* connection, Failure* failure) noexcept {
 }
 
 int register_transaction_table(Connection* connection) noexcept {
-  return register_module<TransactionTable>(connection, "fence_transaction");
+  const int rc = register_module<TransactionTable>(connection, "fence_transaction");
+  return rc != SQLITE_OK
+             ? rc
+             : register_module<MainTransactionTable>(connection, "fence_main_transaction");
 }
 
 }  // namespace fence

@@ -59,12 +59,20 @@ struct Transaction {
 // call counts, to whatever schema: the call is then part of its transaction.
 bool in_transaction(sqlite3* db) noexcept;
 
+// Is a statement that reads tables running? After BEGIN, SQLite does not tell that of the one that
+// calls Fence, so only others count.
+bool may_have_reader(sqlite3* db) noexcept;
+
+// Creates the table ahead of its first use, if no transaction is open. A CREATE aborts the
+// connection's running statements, and so does every later rollback in its transaction.
+void prepare_transaction_table(Connection* connection) noexcept;
+
 // Puts the table into the current transaction, and makes it where it is missing.
 bool enlist(Connection* connection, Failure* failure) noexcept;
 
 // From here on the current transaction cannot commit: COMMIT fails with ZF009
-// and everything is rolled back, whatever savepoints are rolled back before. The exception is a
-// refusal on a key that the transaction has claimed: see doomed_claim.
+// and everything is rolled back, whatever savepoints are rolled back before. The exceptions are the
+// savepoint that began it, and a refusal on a key that it has claimed: see doomed_claim.
 void doom(Connection* connection, const Refusal& first) noexcept;
 
 // Ends the transaction that is open, if there is one, and keeps nothing of it; works

@@ -12,6 +12,50 @@ const Reason partial_write = {
     "run ROLLBACK, then retry the whole transaction"};
 }  // namespace reasons
 
+namespace {
+
+bool run_statement(Connection* connection, Sql sql, Failure* failure) noexcept {
+  Use use(connection, sql);
+  if (use.run()) {
+    return true;
+  }
+  failure->pass_on(connection->db, use.rc());
+  return false;
+}
+
+// BEGIN IMMEDIATE would also lock every attached file.
+bool begin_on_main(Connection* connection, Failure* failure) noexcept {
+  if (!AttachedCopies::none_attached(connection->db)) {
+    if (run_statement(connection, Sql::begin_deferred, failure) &&
+        run_statement(connection, Sql::lock, failure)) {
+      return true;
+    }
+    const int rc = failure->rc() & 0xff;
+    if (rc != SQLITE_ERROR && rc != SQLITE_AUTH) {
+      return false;
+    }
+    // Fence's table is missing or forbidden. The caller installs it, or finds out why.
+    *failure = Failure();
+    roll_back(connection);
+  }
+  return run_statement(connection, Sql::begin, failure);
+}
+
+// A table that has lost its triggers would accept any key's rows, and the caller would never know.
+bool check_tables(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
+  if (!layer(Layer::implied_check) ||
+      connection->protected_tables.check_namespace(connection, call.name.ns, failure)) {
+    return true;
+  }
+  failure->name_key(call.name.ns, call.name.key);
+  if (failure->dooms()) {
+    doom(connection, failure->refusal());  // also for a claim, whose other refusals do not
+  }
+  return false;
+}
+
+}  // namespace
+
 bool begin_own(Connection* connection, Failure* failure) noexcept {
   // So that roll_back can rely on them.
   for (const Sql way_out : {Sql::any_write, Sql::rollback}) {
@@ -21,12 +65,10 @@ bool begin_own(Connection* connection, Failure* failure) noexcept {
       return false;
     }
   }
-  Use use(connection, Sql::begin);
-  if (use.run()) {
+  if (begin_on_main(connection, failure)) {
     connection->own_transaction = true;
     return true;
   }
-  failure->pass_on(connection->db, use.rc());
   // Cancelled at its end, BEGIN fails and has begun.
   roll_back(connection);
   return false;
@@ -34,12 +76,8 @@ bool begin_own(Connection* connection, Failure* failure) noexcept {
 
 bool end_own(Connection* connection, bool done, Failure* failure) noexcept {
   connection->own_transaction = false;
-  if (done) {
-    Use use(connection, Sql::commit);
-    if (use.run()) {
-      return true;
-    }
-    failure->pass_on(connection->db, use.rc());
+  if (done && run_statement(connection, Sql::commit, failure)) {
+    return true;
   }
   // SQLite may have done so by itself (a full disk, a commit hook).
   roll_back(connection);
@@ -132,7 +170,13 @@ bool check_epoch_used(Connection* connection, const OwnerCall& call, Failure* fa
 bool remember_epoch(Connection* connection, const OwnerCall& call, Failure* failure) noexcept {
   Transaction& transaction = connection->transaction;
   if (!transaction.enlisted() || !call.epoch_given() ||
-      transaction.keys.add(call.name.ns, call.name.key, call.claimant.epoch, transaction.level)) {
+      transaction.keys.find(call.name.ns, call.name.key) != nullptr) {
+    return true;
+  }
+  if (!check_tables(connection, call, failure)) {
+    return false;
+  }
+  if (transaction.keys.push(call.name.ns, call.name.key, call.claimant.epoch, transaction.level)) {
     return true;
   }
   failure->out_of_memory();
@@ -143,6 +187,9 @@ bool remember_claim(Connection* connection, const OwnerCall& call, Failure* fail
   Transaction& transaction = connection->transaction;
   if (!transaction.enlisted()) {
     return true;
+  }
+  if (call.epoch_given() && !check_tables(connection, call, failure)) {
+    return false;
   }
   const LogName& name = call.name;
   const auto position = static_cast<int64_t>(transaction.claims.size() + 1);

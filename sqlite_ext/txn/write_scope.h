@@ -33,7 +33,7 @@ namespace reasons {
 extern const Reason partial_write;
 }  // namespace reasons
 
-// BEGIN IMMEDIATE; false: failed. COMMIT if done, else ROLLBACK.
+// BEGIN with main's write lock; false: failed. COMMIT if done, else ROLLBACK.
 bool begin_own(Connection* connection, Failure* failure) noexcept;
 bool end_own(Connection* connection, bool done, Failure* failure) noexcept;
 

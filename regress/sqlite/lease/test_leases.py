@@ -1,11 +1,15 @@
 """Waiting for a lease between processes, in autocommit and after a deferred BEGIN."""
 import contextlib
 import json
+import shutil
+import sqlite3
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from fenced_file import EPOCH, OWNER, connect
+from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, claim, connect
 from fenced_process import BOUND, Process
+from program import wait_until
 
 WAIT = f"sql SELECT fence_acquire('n', 'k', 600000, {1000 * BOUND})"
 
@@ -89,3 +93,113 @@ def test_one_statement_dequeues_and_acquires_with_the_default_settings(open_file
         assert json.loads(owner)["epoch"] == "1"
         end()
         assert open_file().execute(state).fetchone() == expected
+
+
+def test_a_renewal_does_not_lock_an_attached_file(open_file, path):
+    db, other = open_file(timeout=0), path.with_name("other.db")
+    db.execute("ATTACH ? AS other", (str(other),))
+    with contextlib.closing(sqlite3.connect(other)) as writer:
+        writer.executescript("CREATE TABLE t(x)")
+        writer.execute("INSERT INTO t VALUES (1)")
+        renew(db)
+        release(db)
+
+
+def test_fence_is_installed_beside_an_attached_file():
+    with contextlib.closing(connect(":memory:")) as db:
+        db.execute("ATTACH ':memory:' AS other")
+        db.execute("SELECT fence_install()")
+
+
+@pytest.mark.parametrize("statements, tail, why", [
+    ("", " FROM sqlite_schema", "has already used the file"),
+    ("BEGIN IMMEDIATE", "", "has already used the file"),
+    ("PRAGMA locking_mode = EXCLUSIVE; BEGIN", "", "cannot use a second connection")])
+def test_a_call_that_cannot_wait_says_why(db, statements, tail, why):
+    db.executescript(statements)
+    with pytest.raises(sqlite3.Error, match=f"^ZF016.* could not wait because [^;]*{why}"):
+        db.execute("SELECT fence_acquire('n', 'k', 0, 5000)" + tail)
+    with pytest.raises(sqlite3.Error, match="^ZF016.* is leased to"):
+        db.execute("SELECT fence_acquire('n', 'k')" + tail)
+
+
+def test_the_second_connection_follows_the_callers_pragmas(db, path):
+    """A refused wait writes only through that connection."""
+    wal = db.execute("PRAGMA journal_mode").fetchone() == ("wal",)
+    db.executescript("PRAGMA wal_autocheckpoint = 0; CREATE TABLE big AS SELECT zeroblob(4e7)"
+                     if wal else "PRAGMA journal_mode = TRUNCATE")
+    size = path.stat().st_size
+    db.execute("BEGIN")
+    db.execute("SELECT try_fence_acquire('n', 'k', 0, 100)")
+    if wal:
+        assert path.stat().st_size == size, "it has run a checkpoint"
+    else:
+        assert path.with_name(f"{path.name}-journal").exists()
+
+
+def test_the_second_connection_is_opened_once_and_closed_with_the_first(path):
+    with contextlib.closing(connect(path, isolation_level=None)) as db:
+        db.executescript("PRAGMA journal_mode = WAL; BEGIN; SELECT fence_acquire('n', 1); COMMIT")
+        # The limit that docs/limits.md states for this.
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            db.executescript("PRAGMA busy_timeout = 0; PRAGMA journal_mode = DELETE")
+    assert not path.with_name(f"{path.name}-wal").exists()
+
+
+def shared(path):
+    return contextlib.closing(connect(f"file:{path}?cache=shared", uri=True, isolation_level=None,
+                                      timeout=BOUND, check_same_thread=False))
+
+
+@pytest.mark.parametrize("call", [
+    f"fence_acquire('n', 'k', 0, {1000 * BOUND})",
+    f"delegation_grant('n', 'k', '{OTHER}', 30000, 30000)"], ids=["lease", "lock"])
+def test_a_waiter_outlasts_a_neighbours_lock_in_a_shared_cache(db, path, call):
+    release(db)
+    with shared(path) as waiter, shared(path) as neighbour, ThreadPoolExecutor() as pool:
+        neighbour.execute("BEGIN IMMEDIATE")
+        attempts = []
+        waiter.set_trace_callback(lambda sql: attempts.append("BEGIN" in sql or "SELECT 1" in sql))
+        waiting = pool.submit(lambda: waiter.execute(f"SELECT {call}").fetchone())
+        wait_until(lambda: waiting.done() or sum(attempts) > 3)
+        neighbour.execute("COMMIT")
+        assert waiting.result()
+
+
+def test_waiters_in_a_shared_cache_are_all_served(db, path):
+    with shared(path) as a, shared(path) as b, shared(path) as c, ThreadPoolExecutor() as pool:
+        sql = f"SELECT fence_acquire('n', 'k', 0, {1000 * BOUND})"
+        waiting = [pool.submit(lambda one: one.execute(sql).fetchone(), one) for one in (a, b, c)]
+        wait_until(lambda: any(one.done() for one in waiting)
+                   or db.execute("SELECT waiters FROM fence_leases").fetchone() == (3,))
+        release(db)
+        assert sorted(json.loads(one.result()[0])["epoch"] for one in waiting) == ["6", "7", "8"]
+
+
+@pytest.mark.parametrize("db", ["wal"], indirect=True)
+@pytest.mark.parametrize("call", ["SELECT fence_check", "BEGIN; SELECT oplog_metadata_upsert"])
+def test_a_neighbours_snapshot_in_a_shared_cache_hides_no_takeover(db, path, call):
+    with shared(path) as owner, shared(path) as neighbour:
+        rows = neighbour.execute("SELECT * FROM sqlite_schema")
+        claim(db, EPOCH + 1, OTHER)
+        with pytest.raises(sqlite3.DatabaseError, match="^ZF001"):
+            owner.executescript(f"{call}('n', 'k', {EPOCH}, '{OWNER}')")
+        rows.close()
+
+
+@pytest.mark.parametrize("loaded, code", [(True, "ZF016"), (False, "ZF012")])
+def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded, code):
+    folder = path.parent / "before"
+    folder.mkdir()
+    name = shutil.copy(path, folder)
+    with contextlib.closing(connect(name, isolation_level=None)) as owner:
+        owner.execute("PRAGMA journal_mode = WAL").fetchone()
+        # Counted from the boot it has ended, on a machine that has been up for a minute.
+        owner.execute("SELECT fence_renew('n', 'k', ?, ?, 60000)", (EPOCH, OWNER)).fetchone()
+        with contextlib.closing(connect(name) if loaded else sqlite3.connect(name)) as rival:
+            rival.execute("SELECT * FROM work").fetchall()
+            folder.rename(path.parent / "after")
+            rival.enable_load_extension(True)
+            rival.load_extension(EXTENSION)
+            with pytest.raises(sqlite3.Error, match=f"^{code}"):
+                rival.executescript("BEGIN IMMEDIATE; SELECT fence_acquire('n', 'k')")

@@ -334,3 +334,88 @@ def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(path, form
     if not python.exists():
         pytest.skip("autocommit=False came with Python 3.12; `scripts/deps ci` installs one")
     succeed(python, Path(__file__).with_name("without_autocommit.py"), path, form)
+
+
+# The subquery opens its table at the third row, which fails if a CREATE has expired the statement.
+JOBS = "SELECT step FROM work WHERE step < 3 OR NOT EXISTS (SELECT 1 FROM done WHERE id = step)"
+
+
+@pytest.fixture(name="looping", params=["DEFAULT", "MEMORY"])
+def connection_with_jobs(open_file, request):
+    """A connection that has not called Fence yet. A new temp_store drops its TEMP tables."""
+    open_file().executescript("CREATE TABLE done(id); INSERT INTO work VALUES (1), (2), (3), (4)")
+    connection = open_file(isolation_level=None)
+    connection.execute(f"PRAGMA temp_store = {request.param}")
+    return connection
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+@pytest.mark.parametrize("call", ["fence_acquire('jobs', 1, 0)",
+                                  f"fence_assert('n', 'k', {EPOCH}, '{OWNER}')"],
+                         ids=["acquire", "assert"])
+def test_a_loop_over_a_query_outlives_the_first_transactions(looping, call, end):
+    seen = []
+    for step, in looping.execute(JOBS):
+        for statement in "BEGIN", f"SELECT {call}", end:
+            looping.execute(statement).fetchall()
+        seen.append(step)
+    assert seen == [1, 2, 3, 4]
+
+
+def test_the_first_call_does_not_abort_its_own_statement(looping):
+    looping.execute(f"INSERT INTO done SELECT fence_acquire('jobs', step) FROM ({JOBS})")
+    assert looping.execute("SELECT count(*) FROM fence_leases").fetchone() == (4,)
+
+
+def test_a_refusal_in_such_a_loop_fails_the_commit(looping):
+    rows = looping.execute(JOBS)
+    looping.execute("BEGIN")
+    assert swallow(append_by_select, looping) == "ZF001"
+    looping.execute("INSERT INTO work VALUES (9)")
+    with pytest.raises(sqlite3.DatabaseError, match="^ZF009"):
+        looping.commit()
+    assert rows.fetchall() == [(1,), (2,), (3,), (4,)]
+
+
+def test_an_assertion_in_such_a_loop_takes_no_lock(open_file):
+    open_file().executescript("INSERT INTO work VALUES (1), (2), (3)")
+    connection = open_file()
+    rows = connection.execute("SELECT * FROM work")
+    connection.execute("BEGIN")
+    connection.execute("SELECT fence_assert('n', 'k', ?, ?)", (EPOCH, OWNER))
+    open_file(timeout=0).execute("BEGIN IMMEDIATE")
+    assert len(rows.fetchall()) == 3
+
+
+def test_rolling_back_the_savepoint_that_began_the_transaction_ends_the_doom(open_file):
+    connection = open_file(isolation_level=None)
+    connection.execute("SAVEPOINT a")
+    connection.execute("INSERT INTO work VALUES (1)")
+    connection.execute("SAVEPOINT b")
+    swallow(append_by_select, connection)
+    connection.execute("ROLLBACK TO b")
+    assert swallow(append_by_select, connection, EPOCH) == "ZF009"
+    for statement in "ROLLBACK TO a", "INSERT INTO work VALUES (2)", "RELEASE a":
+        connection.execute(statement)
+    assert steps(open_file()) == [2]
+
+
+def test_a_failed_statement_keeps_its_call_until_the_rollback(open_file):
+    """SQLite has no statement journal for a single row. docs/guide/drivers.md gives the cure."""
+    connection = open_file()
+    connection.execute("CREATE TABLE once(owner, id NOT NULL)")
+    with pytest.raises(sqlite3.IntegrityError):
+        connection.execute("INSERT INTO once VALUES (fence_acquire('jobs', 1), NULL)")
+    assert connection.execute("SELECT key FROM fence_leases").fetchall() == [("1",)]
+    connection.rollback()
+    assert connection.execute("SELECT key FROM fence_leases").fetchall() == []
+
+
+@pytest.mark.skipif(sqlite3.sqlite_version_info < (3, 35), reason="MATERIALIZED needs SQLite 3.35")
+def test_a_subquery_runs_its_call_for_each_use_unless_it_is_materialized(open_file):
+    sql = ("WITH one(owner) AS {} (SELECT fence_acquire('jobs', ?, 0) FROM work)"
+           " SELECT json_extract(owner, '$.epoch'), json_extract(owner, '$.epoch') FROM one")
+    connection = open_file()
+    connection.executescript("INSERT INTO work VALUES (1)")
+    assert connection.execute(sql.format(""), ("twice",)).fetchall() == [("1", "2")]
+    assert connection.execute(sql.format("MATERIALIZED"), ("once",)).fetchall() == [("1", "1")]
