@@ -21,12 +21,12 @@ DIFFERENCES = {
     "doctor": {"setup": f"{calls.table('gone')}; SELECT {calls.protect('gone')}; DROP TABLE gone"},
     "remove": {"keeps": ROW},
     "protect": {"keeps": 10 * ROW},
+    **dict.fromkeys(("purge", "adopt", "declare restore", "accept lineage"), {"needs": ANYWHERE}),
 }
 # Until a procedure ends, the server keeps 300 bytes whenever its COMMIT fires a deferred trigger
 # that is SECURITY DEFINER.
 CONTEXTS = {**pg_contexts.CONTEXTS,
             "procedure": pg_contexts.CONTEXTS["procedure"]._replace(keeps=1000)}
-RUN_IN_BLOCKS = "purge", "adopt", "accept lineage"
 SLOW = ("autocommit", "trigger", "deferred_trigger", "procedure", "pipeline", "loop",
         "exception_handler", "block", "deferred_to_commit", "in_held_cursor")
 
@@ -69,18 +69,8 @@ def run_in_new_database(host):
     pytest.param(name, marks=pytest.mark.slow if name in SLOW else pytest.mark.long)
     for name in CONTEXTS])
 def test_every_call(failures, name):
-    context = CONTEXTS[name]
-    table = {row: call for row, call in CALLS.items()
-             if row not in RUN_IN_BLOCKS or context.scope in call.needs}
-    if failed := failures(context, table):
+    if failed := failures(CONTEXTS[name], CALLS):
         pytest.fail(failed, pytrace=False)
-
-
-@pytest.mark.long
-@pytest.mark.xfail(strict=True, reason="it succeeds, but the manual says ZF012")
-@pytest.mark.parametrize("row", RUN_IN_BLOCKS)
-def test_a_call_that_must_be_alone_is_refused_in_a_block(failures, row):
-    assert failures(CONTEXTS["block"], {row: CALLS[row]}) == ""
 
 
 def test_the_table_has_every_public_function_and_view(sql_server):
