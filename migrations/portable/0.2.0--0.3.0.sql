@@ -1,7 +1,8 @@
 \ir ../../sql/pg/admin/note-objects.sql
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regprocedure), ';') FROM pg_proc AS p
   WHERE p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_fingerprint'));
-ALTER TABLE fence_internal.protected ADD COLUMN subscriber text NOT NULL DEFAULT 'refuse';
+ALTER TABLE fence_internal.protected ADD COLUMN subscriber text NOT NULL DEFAULT 'refuse', ADD COLUMN name text;
+UPDATE fence_internal.protected SET name = relation::text;
 \changes fence-0.2.0.sql ../../sql/portable/definitions.sql
 PERFORM setval('fence_internal.upgraded_branch', fence_internal.current_branch());
 ALTER TABLE fence_internal.protected ENABLE REPLICA TRIGGER replace_protected;

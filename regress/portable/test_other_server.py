@@ -107,10 +107,23 @@ def test_a_table_takes_the_publishers_rows_only_if_it_says_so(pair):
         db.execute("SET session_replication_role = replica; UPDATE job SET v = 9")
 
     new.execute(INSTALLER, """SELECT fence_protect('job', 'orders', '["id"]')""")
-    before = new.server.log().count("ERROR:  not_asserted")
+    refusal = "cannot apply a logically replicated row"
+    before = new.server.log().count(refusal)
     old.execute(APP, OWNERS_UPDATE)
-    wait_until(lambda: new.server.log().count("ERROR:  not_asserted") > before)
+    wait_until(lambda: new.server.log().count(refusal) > before)
     assert new.ask(APP, "SELECT v FROM job") == 2
+
+
+def test_the_doctor_finds_a_grant_that_came_without_its_privileges(pair):
+    old, new = pair
+    new.psql(INSTALLER, new.server.script)
+    copy(old, new, "--schema-only", "--exclude-schema=fence*")
+    subscribe(old.server, new.server)
+    catch_up(old.server, new.server)
+    new.execute(INSTALLER, "SELECT fence_adopt()")
+    assert new.findings() == [("error", "schema fence", "privileges were not restored")]
+    new.repair()
+    assert new.ask(APP, claim("leased", 9, B)) is None
 
 
 def test_an_incomplete_subscriber_is_not_adopted(pair):

@@ -146,6 +146,18 @@ def test_the_doctor_finds_and_repairs_every_trigger(database):
             assert db.execute(triggers).fetchall() == healthy
 
 
+@pytest.mark.parametrize("old", ["DROP TABLE r", "ALTER TABLE r RENAME TO old"])
+def test_the_doctor_finds_a_table_that_was_swapped_in(database, old):
+    database.execute(INSTALLER, f"""
+        CREATE TABLE r(id int NOT NULL); SELECT fence_protect('r', 'orders', '["id"]');
+        CREATE TABLE new(LIKE r); {old}; ALTER TABLE new RENAME TO r""")
+    assert [one[:2] for one in database.findings() if one[0] == "error"] == [
+        ("error", "table public.r")]
+    database.repair()
+    assert database.findings() == []
+    assert database.ask(APP, "INSERT INTO r VALUES (1)") == "ZF005"
+
+
 def test_the_doctor_finds_other_changes(database):
     database.execute(INSTALLER, EVENTS + "; ALTER TABLE t_eu SET UNLOGGED")
     [(severity, table, problem)] = database.findings()

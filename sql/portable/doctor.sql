@@ -3,9 +3,9 @@
 CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text,
   repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
   WITH protected AS (
-    SELECT p.relation, format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)', p.relation, p.namespace,
-      to_jsonb(p.key_columns), p.key, p.subscriber) AS repair
-    FROM fence_internal.protection AS p
+    SELECT p.relation, listed.name, t.arguments, format('SELECT fence.fence_protect(%L, %s)', p.relation, t.arguments) AS repair
+    FROM fence_internal.protection AS p JOIN fence_internal.protected AS listed USING (relation),
+      format('%L, %L, %L, subscriber => %L', p.namespace, to_jsonb(p.key_columns), p.key, p.subscriber) AS t(arguments)
   ), expected(relation, name, function, repair) AS (
     SELECT c.oid, t.name, 'fence_internal.refuse_write'::regproc, p.repair FROM protected AS p, fence_internal.tree(p.relation) AS c,
       unnest('{fence_insert, fence_update, fence_delete, fence_truncate}'::text[]) AS t(name)
@@ -30,7 +30,11 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   UNION ALL SELECT DISTINCT 'warning', 'table ' || p.relation, 'a role with the TRIGGER privilege can replace fence_truncate', p.repair
   FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a
     WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
-  UNION ALL SELECT 'warning', 'table ' || p.relation, 'protected table was dropped',
+  UNION ALL SELECT 'error', 'table ' || p.name, 'table has taken the name of a protected table, but is not protected',
+    format('SELECT fence.fence_protect(%L, %s)', p.name, p.arguments)
+  FROM protected AS p JOIN pg_class AS c ON c.oid::regclass::text = p.name
+  WHERE c.relkind IN ('r', 'p') AND c.oid NOT IN (SELECT relation FROM protected)
+  UNION ALL SELECT 'warning', 'table ' || coalesce(p.name, p.relation::text), 'protected table was dropped',
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
   FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
   UNION ALL SELECT DISTINCT 'warning', 'role ' || a.role, 'role was dropped, and after a restore its grants could go to another role',
@@ -44,6 +48,8 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   WHERE NOT EXISTS (TABLE fence_internal.lineage)
   UNION ALL SELECT 'error', 'schema fence', 'privileges were not restored', 'SELECT fence_internal.set_privileges()'
   WHERE NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
+    OR EXISTS (SELECT FROM fence_internal.access AS a WHERE NOT has_schema_privilege(a.role, 'fence', 'USAGE')
+      AND a.role IN (SELECT oid FROM pg_roles))
   UNION ALL SELECT 'warning', format('role %I', w.rolname), 'writer can change Fence''s tables directly, and so bypass the check',
     '-- give the application a role that is not a member of the installer or of pg_write_all_data'
   FROM writer AS w WHERE has_table_privilege(w.oid, 'fence_internal.assertion', 'INSERT, UPDATE, DELETE')

@@ -54,7 +54,8 @@ BEGIN
   IF NOT (inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
     AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE'))
   THEN
-    PERFORM fence_internal.refuse(@not_asserted, ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
+    PERFORM fence_internal.refuse(CASE WHEN fence_internal.is_replication_worker() THEN @not_replicated ELSE @not_asserted END,
+      ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
       jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
   END IF;
   RETURN false;
@@ -75,7 +76,7 @@ CREATE VIEW fence_internal.declared AS
 SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, ARRAY(SELECT (SELECT a.attname::text FROM pg_attribute AS a
   WHERE a.attrelid = g.tgrelid AND a.attnum = m[1]::integer)
     FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key,
-  coalesce(t.args[3], 'refuse') AS subscriber
+  coalesce(t.args[3], 'refuse') AS subscriber, g.tgrelid::regclass::text AS name
 FROM pg_trigger AS g, LATERAL (SELECT ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
   FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m)) AS t(args)
 WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgname = 'fence_insert' AND g.tgparentid = 0;

@@ -67,7 +67,8 @@ CREATE TABLE fence_internal.setting(name text COLLATE "C" PRIMARY KEY, value big
 -- The triggers do the protecting. This list lets fence_doctor notice that they are gone.
 CREATE TABLE fence_internal.protected(
   relation regclass PRIMARY KEY, namespace text COLLATE "C" NOT NULL, key_columns text[] NOT NULL, key text COLLATE "C",
-  subscriber text NOT NULL DEFAULT 'refuse');
+  subscriber text NOT NULL DEFAULT 'refuse',
+  name text);  -- qualified, as it was at fence_protect
 
 -- A NULL namespace means all of them. Without a replica identity, a published table refuses DELETE.
 CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE "C", may_write boolean NOT NULL);

@@ -176,7 +176,8 @@ bool check_names_free(const SchemaRows& schema, const ProtectionSql& sql, const 
       const std::string_view part = shortened_name(row->name);
       const std::string_view holder = shortened_name(row->table);
       const char* words = arena->adopt(sqlite3_mprintf(
-          "%.*s already exists on table \"%.*s\" (protect that table again, or drop the object)",
+          "%.*s already exists on table \"%.*s\" (protect that table again, or call "
+          "fence_unprotect with its former name)",
           static_cast<int>(part.size()), part.data(), static_cast<int>(holder.size()),
           holder.data()));
       return words == nullptr ? (failure->out_of_memory(), false)
@@ -269,6 +270,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
            refuse_about(reasons::cannot_protect, sql.fault(), &call->arena, failure);
   }
   if (!check_has_space(connection, call, shape.name(), failure) ||
+      !check_names_free(schema, sql, shape.name(), &call->arena, failure) ||
       (call->has_reader && !check_no_index(connection, parts_on, shape.name(), failure))) {
     return false;
   }
@@ -279,8 +281,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   stored.key_columns = sql.key_columns();
   if (!forget_renamed(connection, rows, schema, shape.name(), failure) ||
       !remove_protections(connection, rows, shape.name(), before, failure) ||
-      !drop_parts(connection, parts_on, shape.name(), failure) ||
-      !check_names_free(schema, sql, shape.name(), &call->arena, failure)) {
+      !drop_parts(connection, parts_on, shape.name(), failure)) {
     return false;
   }
   const OpenReader way_out(connection->db);  // not before: with one SQLite drops no index

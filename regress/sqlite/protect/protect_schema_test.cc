@@ -169,7 +169,7 @@ TEST_F(ProtectedSchema, new_table_of_the_old_name_cannot_take_names_that_the_ren
   const Result result = db.exec(protect_by("job", "[\"id\"]"));
   EXPECT_TRUE(refused(result, "ZF012", plain_error, "ZF012"));
   EXPECT_NE(result.message.find("fence_p_job_insert already exists on table \"old_job\" (protect "
-                                "that table again, or drop"),
+                                "that table again, or call"),
             std::string::npos)
       << result.message;
   ASSERT_OK(db, protect_by("old_job", "[\"id\"]"));

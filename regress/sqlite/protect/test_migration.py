@@ -43,6 +43,18 @@ def test_every_call_that_asserts_notices_a_rebuilt_table(db, open_file, call):
     db.executescript(f"{PROTECT}; BEGIN; {CALLS[call]}; COMMIT")
 
 
+def test_a_swap_that_keeps_the_old_table_can_follow_the_hint(db):
+    db.executescript("BEGIN; ALTER TABLE work RENAME TO old; CREATE TABLE work(step INTEGER)")
+    with pytest.raises(sqlite3.Error, match="^ZF012.*fence_unprotect with its former name"):
+        db.execute(PROTECT)
+    db.execute("SELECT fence_unprotect('work')")
+    db.execute(PROTECT)
+    db.commit()
+    db.execute("INSERT INTO old VALUES (1)")
+    with pytest.raises(sqlite3.Error, match="^ZF005"):
+        db.execute("INSERT INTO work VALUES (1)")
+
+
 @pytest.mark.parametrize("begin", ["", "BEGIN"])
 @pytest.mark.parametrize("call", [PROTECT, "SELECT fence_unprotect('work')"],
                          ids=["protect", "unprotect"])
