@@ -21,7 +21,7 @@ from sqlite_contexts import CONTEXTS, SCHEMA, Context, statement
 
 QUICK = "autocommit", "block", "blocks_beside_query", "savepoint_as_transaction"
 LONG = "first_in_savepoint", "first_in_upsert"
-INTERNAL = re.compile(r"fence(_statements|_transaction|_\w+_v\d+)?")
+INTERNAL = re.compile(r"fence(_statements|(_main)?_transaction|_\w+_v\d+)?")
 
 
 @pytest.fixture(name="journal")

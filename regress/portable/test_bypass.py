@@ -127,7 +127,7 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
         SELECT proname FROM pg_proc WHERE pronamespace = 'fence_internal'::regnamespace
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
         ORDER BY 1""").fetchall() == [("check_row",), ("may_replicate",), ("pending_trim",),
-                                     ("register",)]
+                                      ("register",)]
 
 
 def test_every_function_that_a_session_enters_fixes_its_search_path(scene):

@@ -10,6 +10,7 @@
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/protect/protection_parts.h"
 #include "sqlite_ext/protect/spelled_name.h"
 #include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/txn/write_scope.h"
@@ -21,11 +22,6 @@ namespace {
 const Reason no_replication = {
     Code::configuration, "subscriber must be 'refuse' because SQLite has no logical replication",
     "omit the argument, or pass 'refuse'"};
-
-const Reason beside_reader = {
-    Code::configuration,
-    "cannot remove or replace a protection while a statement that uses a table is running",
-    "call it in a SELECT without FROM, after other SELECTs have finished"};
 
 struct ProtectCall {
   StoredProtection wanted;
@@ -109,63 +105,6 @@ bool read_call(Connection* connection, int count, sqlite3_value** values, Protec
                            : refuse(*reason, "", failure);
 }
 
-// What stands on a table under a name of fence_protect's.
-constexpr const char* parts_on =
-    "SELECT name, type FROM main.sqlite_schema WHERE tbl_name = %.*Q COLLATE NOCASE"
-    " AND type IN ('trigger', 'index') AND name GLOB 'fence_p_*'";
-// And what was made for it and went along when it was renamed.
-constexpr const char* parts_on_and_of =
-    "SELECT name, type FROM main.sqlite_schema, (SELECT %.*Q AS protected)"
-    " WHERE type IN ('trigger', 'index') AND name GLOB 'fence_p_*' AND"
-    " (tbl_name COLLATE NOCASE = protected OR"
-    " rtrim(name, 'abcdefghijklmnopqrstuvwxyz') COLLATE NOCASE = 'fence_p_' || protected || '_')";
-
-// SQLite drops no index beside a reader, and the rollback of an attempt would abort that reader.
-bool check_no_index(Connection* connection, const char* parts, std::string_view table,
-                    Failure* failure) noexcept {
-  OwnRows rows(connection);
-  if (!rows.start(parts, table, failure)) {
-    return false;
-  }
-  while (rows.step(failure)) {
-    if (rows.text(1) == "index") {
-      return refuse(beside_reader, "", failure);
-    }
-  }
-  return !failure->failed();
-}
-
-// parts: one of these.
-bool drop_parts(Connection* connection, const char* parts, const char* table,
-                Failure* failure) noexcept {
-  for (;;) {
-    char* found = nullptr;
-    bool is_index = false;
-    {
-      OwnRows rows(connection);
-      if (!rows.start(parts, table, failure)) {
-        return false;
-      }
-      if (!rows.step(failure)) {
-        return !failure->failed();
-      }
-      is_index = rows.text(1) == "index";
-      found = sqlite3_mprintf("%.*s", static_cast<int>(rows.text(0).size()), rows.text(0).data());
-    }
-    const bool dropped =
-        found != nullptr &&
-        run_own(connection, is_index ? "DROP INDEX main.\"%.*w\"" : "DROP TRIGGER main.\"%.*w\"",
-                found, failure);
-    if (found == nullptr) {
-      failure->out_of_memory();
-    }
-    sqlite3_free(found);
-    if (!dropped) {
-      return failure->rc() == SQLITE_LOCKED && refuse(beside_reader, "", failure);
-    }
-  }
-}
-
 // A table that was renamed keeps its triggers: the names are then taken on it.
 bool check_names_free(const SchemaRows& schema, const ProtectionSql& sql, const char* table,
                       Arena* arena, Failure* failure) noexcept {
@@ -182,18 +121,6 @@ bool check_names_free(const SchemaRows& schema, const ProtectionSql& sql, const 
           holder.data()));
       return words == nullptr ? (failure->out_of_memory(), false)
                               : refuse(reasons::cannot_protect, words, failure);
-    }
-  }
-  return true;
-}
-
-// Backwards: of several triggers SQLite fires the youngest first, and a row that moves should be
-// refused by the key that it has, as on PostgreSQL. Nothing but the words depends on it.
-bool make_parts(Connection* connection, const ProtectionSql& sql, Failure* failure) noexcept {
-  for (int i = protection_parts - 1; i >= 0; --i) {
-    const char* statement = sql.made(static_cast<ProtectionPart>(i));
-    if (statement != nullptr && !run_own(connection, "%.*s", statement, failure)) {
-      return false;
     }
   }
   return true;
@@ -271,7 +198,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   }
   if (!check_has_space(connection, call, shape.name(), failure) ||
       !check_names_free(schema, sql, shape.name(), &call->arena, failure) ||
-      (call->has_reader && !check_no_index(connection, parts_on, shape.name(), failure))) {
+      (call->has_reader && !check_no_index(connection, Parts::on, shape.name(), failure))) {
     return false;
   }
   progress->partial = true;
@@ -281,7 +208,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   stored.key_columns = sql.key_columns();
   if (!forget_renamed(connection, rows, schema, shape.name(), failure) ||
       !remove_protections(connection, rows, shape.name(), before, failure) ||
-      !drop_parts(connection, parts_on, shape.name(), failure)) {
+      !drop_parts(connection, Parts::on, shape.name(), failure)) {
     return false;
   }
   const OpenReader way_out(connection->db);  // not before: with one SQLite drops no index
@@ -315,7 +242,7 @@ bool unprotect_locked(Connection* connection, std::string_view relation, bool ha
   if (row == nullptr) {
     return refuse_about(reasons::not_protected, shortened_name(relation), arena, failure);
   }
-  if (has_reader && !check_no_index(connection, parts_on_and_of, row->stored.relation, failure)) {
+  if (has_reader && !check_no_index(connection, Parts::on_and_of, row->stored.relation, failure)) {
     return false;
   }
   progress->partial = true;
@@ -323,7 +250,7 @@ bool unprotect_locked(Connection* connection, std::string_view relation, bool ha
   if (table == nullptr) {
     failure->out_of_memory();
   }
-  return table != nullptr && drop_parts(connection, parts_on_and_of, table, failure) &&
+  return table != nullptr && drop_parts(connection, Parts::on_and_of, table, failure) &&
          remove_protections(connection, rows, table, nullptr, failure) &&
          write_protect_calls(connection, failure);
 }

@@ -101,7 +101,7 @@ const Argument arguments[] = {
     {"epoch", "membership_install(%s, '[]')", {"0", "-1", "NULL", "'x'", "1.5"}},
     {"homes",
      "membership_install(2, %s)",
-     {"NULL", "''", "'{}'", "'[1]'", "'[\"\"]'", "'[\"a\", null]'", "7", "'[\"a\"'", "x'5b5d'"}},
+     {"NULL", "''", "'{}'", "'[1]'", "'[\"\"]'", "'[\"a\", null]'", "7", "'[\"a\"'", "x'5b'"}},
     {"participants", "membership_stage(2, '[\"a\"]', %s)", {"''", "'[1]'", "'\"a\"'", "7"}},
     {"epoch to activate", "membership_activate(%s)", {"0", "NULL", "'x'"}},
     {"name", "home_set_name(%s)", {"NULL", "''", "7", "printf('%256s', 'x')"}},

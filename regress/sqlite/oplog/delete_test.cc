@@ -113,6 +113,11 @@ TEST_F(Trim, cancelled_midway_in_a_transaction_keeps_nothing_of_it) {
     sqlite3_progress_handler(db.get(), 1, cancel_once, &left);
     const bool answered = db.exec(drop("k", 7, w1, 11)).ok();
     sqlite3_progress_handler(db.get(), 0, nullptr, nullptr);
+    if (answered && left <= 0) {  // the cancellation hit a statement that the call can do without
+      ASSERT_EQ(extent(), "12|12|1");
+      ASSERT_OK(db, "ROLLBACK");
+      continue;
+    }
     done = db.exec("COMMIT").ok() && extent() == "12|12|1";
     db.exec("ROLLBACK");
     ASSERT_TRUE(done || (!answered && contents(db) == before));

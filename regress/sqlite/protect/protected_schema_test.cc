@@ -48,7 +48,7 @@ TEST_F(ProtectedSchemaAttack, S66_each_trigger_that_is_dropped_is_noticed_and_ma
 
 // By a row that is checked, too, where the key was asserted by an append.
 TEST_F(ProtectedSchemaAttack, S66_a_dropped_trigger_is_noticed_by_the_next_row_that_is_checked) {
-  ASSERT_OK(db, "DROP TRIGGER fence_p_t_delete; BEGIN;" + append("mine", 1, w1, 1, "x"));
+  ASSERT_OK(db, "BEGIN;" + append("mine", 1, w1, 1, "x") + "; DROP TRIGGER fence_p_t_delete");
   EXPECT_REFUSED(db, "UPDATE t SET state = 'b' WHERE id = 2", "ZF020", auth);
   EXPECT_DOOMED(db, "COMMIT", "ZF020");
 }

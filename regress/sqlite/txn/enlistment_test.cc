@@ -132,7 +132,8 @@ TEST_F(Enlistment, dropped_after_a_good_append_it_leaves_nothing_to_the_next_tra
 }
 
 TEST_F(Enlistment, a_rollback_to_that_removes_it_after_a_good_append_loses_no_later_doom) {
-  ASSERT_OK(db, "BEGIN; SAVEPOINT a;" + good + "; ROLLBACK TO a");
+  ASSERT_OK(db,
+            "DROP TABLE temp.fence_transaction; BEGIN; SAVEPOINT a;" + good + "; ROLLBACK TO a");
   ASSERT_EQ(db.value("SELECT name FROM temp.sqlite_schema"), "no row");
   ASSERT_OK(db, "INSERT INTO note VALUES ('after')");
   EXPECT_REFUSED(db, stale, "ZF001", auth);
@@ -248,7 +249,7 @@ TEST_F(Enlistment, a_foreign_module_of_the_same_name_lets_no_refused_transaction
 // A table of the application under that name: nothing can be enlisted, so the
 // refusal ends the transaction where it stands.
 TEST_F(Enlistment, a_foreign_table_of_the_same_name_lets_no_refused_transaction_commit) {
-  ASSERT_OK(db, "CREATE TEMP TABLE fence_transaction(x)");
+  ASSERT_OK(db, "DROP TABLE temp.fence_transaction; CREATE TEMP TABLE fence_transaction(x)");
   ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before')");
   EXPECT_FALSE(db.exec(stale).ok());
   db.exec("COMMIT");
@@ -269,6 +270,7 @@ TEST_F(Enlistment, the_applications_hooks_are_left_alone) {
   sqlite3_commit_hook(other.get(), count_call, &commits);
   sqlite3_rollback_hook(other.get(), count_rollback, &rollbacks);
   ASSERT_TRUE(succeeded(other.load()));
+  commits = 0;  // loading has created the TEMP table
   ASSERT_OK(other, "BEGIN; INSERT INTO note VALUES ('before')");
   EXPECT_REFUSED(other, stale, "ZF001", auth);
   EXPECT_DOOMED(other, "COMMIT", "ZF001");

@@ -18,7 +18,7 @@ TEST_F(Savepoint, release_without_rollback_does_not_undo_the_doom) {
 // Every refusal makes the enlisted table where it is missing, so the first one of
 // a connection makes it inside the savepoint, and ROLLBACK TO removes it again.
 TEST_F(Savepoint, the_doom_outlives_the_rollback_of_the_table_that_carries_it) {
-  ASSERT_OK(db, "BEGIN; SAVEPOINT a");
+  ASSERT_OK(db, "DROP TABLE temp.fence_transaction; BEGIN; SAVEPOINT a");
   EXPECT_REFUSED(db, stale, "ZF001", auth);
   ASSERT_EQ(db.value("SELECT name FROM temp.sqlite_schema"), "fence_transaction");
   ASSERT_OK(db, "ROLLBACK TO a; INSERT INTO note VALUES ('after')");

@@ -1,0 +1,76 @@
+"""What the installer needs to evict a session, and what happens without it."""
+import pytest
+from app_scene import app_scene, restricted_server  # noqa: F401
+from scene import evict
+
+pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
+
+ASSERT = "SELECT fence.fence_assert({owner})"
+APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"
+CLAIM = "SELECT fence.oplog_metadata_upsert({owner})"
+EVICTS = "pg_signal_backend, pg_read_all_stats"
+
+
+@pytest.mark.expects_in_log("is not a member of role", "not been granted")
+def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evicts):
+    scene.configure(evict_after=100, commit_wait=5000 if evicts else 300)
+    scene.claim(1)
+    sql_server.sql(f"REVOKE {EVICTS} FROM installer;" + (roles and f"GRANT {roles} TO installer"))
+    try:
+        new = scene.connect()
+        assert scene.run(new, "BEGIN", CLAIM, epoch=2) is None
+        assert scene.run(scene.connect(), APPEND) == (None if evicts else "55P03")
+        assert (scene.run(new, "COMMIT") is None) != evicts
+    finally:
+        sql_server.sql(f"REVOKE app FROM installer; GRANT {EVICTS} TO installer")
+
+
+def findings(scene, role):
+    return scene.installer.execute("SELECT problem, repair FROM fence.fence_doctor()"
+                                   " WHERE object = %s", [f"role {role}"]).fetchall()
+
+
+def test_the_doctor_says_what_evicts_a_member_of_the_writer(scene, sql_server):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    sql_server.sql(f"CREATE ROLE web LOGIN IN ROLE app; REVOKE {EVICTS} FROM installer;"
+                   " GRANT app TO installer")
+    try:
+        [(problem, repair)] = findings(scene, "web")
+        assert "cannot evict" in problem and findings(scene, "installer") == []
+        sql_server.sql(repair)
+        assert scene.run(scene.connect(user="web"), "BEGIN", ASSERT) is None
+        scene.claim(2)
+        assert evict(scene, 2, scene.connect()) == 1
+    finally:
+        sql_server.sql(f"REVOKE app FROM installer; GRANT {EVICTS} TO installer; DROP ROLE web")
+
+
+@pytest.mark.parametrize("privilege", ["SELECT ON pg_stat_activity",
+                                       "EXECUTE ON FUNCTION pg_terminate_backend(integer, bigint)"])
+def test_a_takeover_skips_an_eviction_that_the_server_refuses(scene, sql_server, privilege):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    old = scene.connect()
+    assert scene.run(old, "BEGIN", ASSERT) is None
+    sql_server.sql(f"REVOKE {privilege} FROM PUBLIC")
+    try:
+        assert scene.run(scene.observer, "SELECT fence.fence_acquire('n', {key}, 0, 1000)",
+                         "TABLE fence.fence_holders") is None
+        assert scene.run(old, "COMMIT") == "ZF001"
+        [(problem, repair)] = findings(scene, "installer")
+        assert "cannot evict" in problem and repair == f"GRANT {privilege} TO installer"
+    finally:
+        sql_server.sql(f"GRANT {privilege} TO PUBLIC")
+
+
+def test_an_uncontended_acquire_does_not_read_the_servers_locks(scene, sql_server):
+    sql_server.sql("REVOKE SELECT ON pg_locks FROM PUBLIC")
+    try:
+        for _ in range(6):
+            owned = scene.ask("SELECT fence.fence_acquire('n', %s, 0)", scene.key)
+            scene.ask("SELECT fence.fenced_put('n', %s, %s, %s, 'v', 'x')", scene.key,
+                      int(owned["epoch"]), owned["writer"])
+        assert "pg_locks is refused" in str(findings(scene, "installer"))
+    finally:
+        sql_server.sql("GRANT SELECT ON pg_locks TO PUBLIC")
