@@ -217,7 +217,7 @@ CONTEXTS = {
         "INSERT INTO other.noted VALUES (:i, {call})", "other.noted")], "open"),
     "both_files": Context(BLOCK, [attached, each, transaction(), noting("other.noted"), statement]),
 
-    "shared_cache": Context(ALONE, [elsewhere(CORRELATED), statement], "shared snapshot"),
+    "shared_cache": Context(ALONE, [elsewhere(CORRELATED), statement], "shared"),
     "shared_cache_in_block": Context(BLOCK, [elsewhere(CORRELATED), each, transaction(), *NOTED],
-                                     "shared snapshot"),
+                                     "shared"),
 }
