@@ -21,7 +21,8 @@ DIFFERENCES = {
     "doctor": {"setup": f"{calls.table('gone')}; SELECT {calls.protect('gone')}; DROP TABLE gone"},
     "remove": {"keeps": ROW},
     "protect": {"keeps": 10 * ROW},
-    **dict.fromkeys(("purge", "adopt", "declare restore", "accept lineage"), {"needs": ANYWHERE}),
+    "purge": {"needs": ANYWHERE, "keeps": ROW},
+    **dict.fromkeys(("adopt", "declare restore", "accept lineage"), {"needs": ANYWHERE}),
 }
 # Until a procedure ends, the server keeps 300 bytes whenever its COMMIT fires a deferred trigger
 # that is SECURITY DEFINER.
@@ -52,7 +53,7 @@ def own_server():
 def run_in_new_database(host):
     def run(context, table):
         administrative = set(host.sql(ADMINISTRATIVE).split())
-        tables = {INSTALLER: {}, APP: {}}
+        tables = {APP: {}, INSTALLER: {}}  # a declared restore changes the later epochs
         for name, call in table.items():
             tables[INSTALLER if calls.words(call.sql) & administrative else APP][name] = call
         return "\n".join(filter(None, (pg_cell.failures(host, context, rows, role, INSTALLER)

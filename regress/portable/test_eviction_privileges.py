@@ -11,6 +11,8 @@ CLAIM = "SELECT fence.oplog_metadata_upsert({owner})"
 EVICTS = "pg_signal_backend, pg_read_all_stats"
 
 
+@pytest.mark.parametrize("roles, evicts", [("", False), ("pg_signal_backend", False),
+                                           ("pg_read_all_stats", False), ("app", True)])
 @pytest.mark.expects_in_log("is not a member of role", "not been granted")
 def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evicts):
     scene.configure(evict_after=100, commit_wait=5000 if evicts else 300)

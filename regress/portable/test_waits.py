@@ -171,8 +171,6 @@ def test_a_claimant_that_keeps_working_is_not_evicted(scene):
     new.execute("COMMIT")
 
 
-@pytest.mark.parametrize("roles, evicts", [("", False), ("pg_signal_backend", False),
-                                           ("pg_read_all_stats", False), ("app", True)])
 @pytest.mark.parametrize("paused", [[1], [2], [3], [4], [1, 2, 3, 4, 5]], ids=str)
 def test_paused_owners_are_found_however_many_claims_have_followed(scene, paused):
     scene.configure(evict_after=100)

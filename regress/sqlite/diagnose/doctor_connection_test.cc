@@ -177,7 +177,11 @@ const DoctorCases cases = {
      module_rows("fence_refusals"), reopen},
     {Weakness::module_replaced, "module_fence_stat", module_of("fence_stat"),
      module_rows("fence_stat"), reopen},
-    {Weakness::module_replaced, "module_fence_transaction", module_of("fence_transaction"),
+    {Weakness::module_replaced, "module_fence_transaction",
+     [](Patient& patient) {  // a table that is connected keeps its module
+       sql("DROP TABLE temp.fence_transaction")(patient);
+       module_of("fence_transaction")(patient);
+     },
      module_rows("fence_transaction"), reopen},
     {Weakness::module_replaced, "module_fence", module_of("fence"), module_rows("fence"), reopen},
     {Weakness::module_replaced, "module_dropped", module_dropped("fence_verify"),
