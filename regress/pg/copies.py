@@ -120,12 +120,16 @@ def catch_up(old, new):
     wait_until(lambda: old.sql(f"SELECT replay_lsn >= '{end}' FROM pg_stat_replication") == "t")
 
 
-def by_pg_upgrade(old, new):
+def allow_for_an_earlier_minor(old, new):
     if b"pg_attver" not in (new.bindir / "postgres").read_bytes():
         # Recent minor releases add this option to every column, and earlier ones of any major
         # cannot restore it. conda-forge's release may be earlier than Debian's.
         old.sql("UPDATE pg_attribute SET attoptions = NULL"
                 " WHERE attoptions::text ~ '^{pg_attver=[0-9]+}$'")
+
+
+def by_pg_upgrade(old, new):
+    allow_for_an_earlier_minor(old, new)
     new.sql("DROP DATABASE fence", database="postgres")
     old.stop()
     new.stop()

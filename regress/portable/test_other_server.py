@@ -5,7 +5,7 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 import release
-from copies import REPLICATION, by_pg_upgrade, catch_up, subscribe
+from copies import REPLICATION, allow_for_an_earlier_minor, by_pg_upgrade, catch_up, subscribe
 from release import A, B
 from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
                     install_release, writers_at_work)
@@ -40,6 +40,7 @@ def filled_and_empty():
 
 def copy(old, new, *options):
     """With the later pg_dump, as the manual of PostgreSQL advises."""
+    allow_for_an_earlier_minor(old.server, new.server)
     file = new.server.folder / "dump"
     new.server.run("pg_dump", "--no-publications", *options, "-f", file, old.server.dsn())
     assert new.psql(INSTALLER, file, "-o", "/dev/null") == ""

@@ -146,16 +146,16 @@ def test_the_doctor_finds_and_repairs_every_trigger(database):
             assert db.execute(triggers).fetchall() == healthy
 
 
-@pytest.mark.parametrize("old", ["DROP TABLE r", "ALTER TABLE r RENAME TO old"])
+@pytest.mark.parametrize("old", ["DROP TABLE t", "ALTER TABLE t RENAME TO other"])
 def test_the_doctor_finds_a_table_that_was_swapped_in(database, old):
     database.execute(INSTALLER, f"""
-        CREATE TABLE r(id int NOT NULL); SELECT fence_protect('r', 'orders', '["id"]');
-        CREATE TABLE new(LIKE r); {old}; ALTER TABLE new RENAME TO r""")
+        CREATE TABLE t(id int NOT NULL); SELECT fence_protect('t', 'orders', '["id"]');
+        CREATE TABLE new(LIKE t); {old}; ALTER TABLE new RENAME TO t""")
     assert [one[:2] for one in database.findings() if one[0] == "error"] == [
-        ("error", "table public.r")]
+        ("error", "table public.t")]
     database.repair()
     assert database.findings() == []
-    assert database.ask(APP, "INSERT INTO r VALUES (1)") == "ZF005"
+    assert database.ask(APP, "INSERT INTO t VALUES (1)") == "ZF005"
 
 
 def test_the_doctor_finds_other_changes(database):
