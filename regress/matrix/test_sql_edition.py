@@ -28,8 +28,7 @@ DIFFERENCES = {
 # that is SECURITY DEFINER.
 CONTEXTS = {**pg_contexts.CONTEXTS,
             "procedure": pg_contexts.CONTEXTS["procedure"]._replace(keeps=1000)}
-SLOW = ("autocommit", "trigger", "deferred_trigger", "procedure", "pipeline", "loop",
-        "exception_handler", "block", "deferred_to_commit", "in_held_cursor")
+SLOW = "autocommit", "procedure", "exception_handler", "block"
 
 
 def adapted(name, call):
