@@ -16,7 +16,8 @@ ACQUIRED = "'n', 'lease', {epoch}, '{writer}'"
 # A lease and a configured namespace each come with a key.
 KEYS = "keys namespaces held released"
 
-UNMEASURED = {"pg": {"fence_distribute": "needs Citus, and works once, before the first claim"},
+UNMEASURED = {"pg": {"fence_distribute": "needs Citus, and works once, before the first claim",
+                     "fence_declare_restore": "supersedes the owner that the other calls need"},
               "sqlite": dict.fromkeys(("fence", "fence_statements", "fence_transaction",
                                        "fence_main_transaction"),
                                       "a module that only Fence itself uses")}
@@ -139,7 +140,7 @@ ADMINISTRATION = [
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "tables", "sqlite"),
     admin("fence_install()", "tables"), admin("fence_repair()", "tables", "sqlite"),
     admin("fence_anchor(); fence_config('recall_grace', 300)", engine="sqlite"),
-    admin("fence_adopt(); fence_declare_restore(); fence_lineage_accept()", "tables", "pg"),
+    admin("fence_adopt(); fence_lineage_accept()", "tables", "pg"),
     admin("fence_guard_ddl(true); fence_guard_ddl(false)", engine="pg"),
     admin("fence_grant_writer('tenant', 'n'); fence_grant_reader('guest')", engine="pg"),
     # These remove the grants of all dropped roles.

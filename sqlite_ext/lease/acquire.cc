@@ -295,7 +295,7 @@ bool Acquire::run(Failure* failure) noexcept {
   if (taken) {
     return true;
   }
-  if (failure->code() == Code::contended && boot_ms() < until_ms_) {
+  if (failure->code() == Code::contended && (has_snapshot ? wait_ms_ > 0 : boot_ms() < until_ms_)) {
     Refusal refusal = failure->refusal();
     refusal.reason = &cannot_wait;
     refusal.fault = has_snapshot || can_wait_

@@ -183,4 +183,6 @@ def alike(step, one, other):
     if isinstance(one, Refusal) and isinstance(other, Refusal) and (
             step[0] == "fenced_append_many" and one.message[:5] == "ZF010"):
         return one.detail == other.detail  # arrays are not JSON text: each is told its own
+    if code_of(one) == code_of(other) == "ZF016" and "could not wait" in f"{one}{other}":
+        return one.detail == other.detail  # only SQLite cannot wait in a transaction
     return result_of(step, one) == result_of(step, other)
