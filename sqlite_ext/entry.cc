@@ -30,6 +30,7 @@ SqlFunction membership_install, membership_stage, membership_activate, membershi
     delegation_assert, delegation_accept, delegation_scope_set;
 // lease/
 SqlFunction fence_acquire, try_fence_acquire, fence_renew, fence_release;
+SqlFunction fence_campaign, fence_resign, fence_renew_many, fence_depose;
 // protect/
 SqlFunction fence_key, fence_protect, fence_unprotect, fence_assert, fence_assert_many,
     fence_assert_shard;
@@ -120,6 +121,10 @@ constexpr struct {
     {"try_fence_acquire", 2, 4, direct, try_fence_acquire},
     {"fence_renew", 4, 5, direct, fence_renew},
     {"fence_release", 4, 4, direct, fence_release},
+    {"fence_campaign", 3, 5, direct, fence_campaign},
+    {"fence_resign", 3, 3, direct, fence_resign},
+    {"fence_renew_many", 1, 2, direct, fence_renew_many},
+    {"fence_depose", 2, 3, direct, fence_depose},
 };
 
 }  // namespace

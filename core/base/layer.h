@@ -100,6 +100,16 @@ enum class Layer {
   late_duplicate,      // a grant whose request was answered before changes nothing
   lease_holds,         // a key is not acquired while its owner's lease runs
   lease_restart,       // and a lease of before a restart runs its full length again
+  campaign_repeats,    // a campaign by the owner's writer keeps its epoch
+  keeps_line,          // a free key goes to the first campaign in its line
+  passes_silent,       // unless that one has been silent since the key became free
+  quiet_polls,         // a poll of a held key seldom writes
+  acquirer_turn,       // a campaign does not overtake an earlier caller of fence_acquire
+  depose_epoch,        // fence_depose with an epoch ends only that one
+  purge_keeps_logs,    // a released key that had an entry is not purged
+  honours_open,        // PostgreSQL: an uncommitted acquire is not evicted before its deadline
+  renewal_locks,       // PostgreSQL: fence_renew_many renews no key that is being claimed
+  awaits_renewer,      // PostgreSQL: and a takeover waits for its uncommitted renewal
   implied_check,       // SQLite: every call that asserts a key checks its namespace's tables
   claim_rechecks,      // PostgreSQL: an open claim checks the assertion that it replaces
   claim_restores,      // ROLLBACK TO of a claim brings that assertion back

@@ -26,6 +26,7 @@ inline constexpr size_t longest_json = 268'435'455;
 inline constexpr int deepest_json = 2000;
 
 inline constexpr int64_t most_claims = 1'000'000;
+inline constexpr int64_t most_renewed = 100'000;
 inline constexpr int64_t most_asserted_keys = 10'000'000;
 inline constexpr int64_t most_reported_shards = 1'000'000;
 // As many as a primary key has on PostgreSQL.

@@ -233,6 +233,7 @@ void KeptRefusal::keep(const Refusal& refusal) noexcept {
   refusal_.space = copy_name(refusal.space, space_);
   refusal_.address = copy_name(refusal.address, address_);
   refusal_.home = copy_name(refusal.home, home_);
+  refusal_.label = copy_name(refusal.label, label_);
   TextSink(fault_, sizeof fault_).put(refusal.fault);
   refusal_.fault = fault_;
 }
@@ -273,6 +274,7 @@ void render_detail_members(const Refusal& refusal, TextSink* out) noexcept {
   if (refusal.remaining_ms.known) {
     out->put(",\"remaining_ms\":");
     out->put_number(refusal.remaining_ms.value);
+    put_name(",\"label\":", refusal.label, out);
   }
 }
 

@@ -77,6 +77,7 @@ struct Refusal {
   std::string_view home;  // of the key, where that is another database
   // Of a key that could not be acquired only, likewise.
   Maybe<int64_t> remaining_ms;
+  std::string_view label;  // of its owner
 
   bool refused() const noexcept { return reason != nullptr; }
   Code code() const noexcept { return reason == nullptr ? Code::none : reason->code; }
@@ -104,6 +105,7 @@ class KeptRefusal {
   char space_[255];
   char address_[255];
   char home_[255];
+  char label_[255];
   char fault_[512];  // a longer one is cut
 };
 

@@ -11,6 +11,12 @@ const ListRule claims = {
     most_claims,
     {Code::out_of_range, "%f", "pass a JSON array of objects with the members key and epoch"},
     {"key", "epoch"}};
+const ListRule owners = {
+    "owners",
+    most_renewed,
+    {Code::out_of_range, "%f",
+     "pass a JSON array of objects with the members namespace, key, epoch and writer"},
+    {"key", "epoch", "namespace", "writer"}};
 const ListRule idxs = {"idxs",
                        most_batch_entries,
                        {Code::out_of_range, "%f",
@@ -122,6 +128,19 @@ Taken take_claim(const JsonElement& element, KeyDigits& digits, std::string_view
   const Maybe<int64_t> given = epoch_of(element.members[1]);
   *epoch = given.value;
   return {given.known ? nullptr : "has no epoch that is an integer from 0 to 9223372036854775807"};
+}
+
+Taken take_owner(const JsonElement& element, ListedOwner* owner) noexcept {
+  const Taken claim = take_claim(element, owner->digits, &owner->key, &owner->epoch);
+  if (claim.fault != nullptr) {
+    return claim;
+  }
+  if (take_text(element.members[2], check_name, &owner->ns).fault != nullptr) {
+    return {"has no namespace that is a string of 1 to 255 bytes"};
+  }
+  const JsonValue& writer = element.members[3];
+  const bool valid = writer.kind == Kind::text && parse_writer(writer.text, &owner->writer);
+  return {valid ? nullptr : "has no writer that is a UUID"};
 }
 
 }  // namespace fence

@@ -20,7 +20,7 @@ struct JsonValue {
   std::string_view text;
 };
 
-inline constexpr int most_list_members = 3;
+inline constexpr int most_list_members = 4;
 
 struct JsonElement {
   JsonValue value;
@@ -37,6 +37,7 @@ struct ListRule {
 
 namespace lists {
 extern const ListRule claims;
+extern const ListRule owners;
 extern const ListRule idxs;
 extern const ListRule keys;
 extern const ListRule key_columns;
@@ -78,6 +79,16 @@ Taken take_key(const JsonValue& value, KeyDigits& digits, std::string_view* key)
 Taken take_name(const JsonElement& element, std::string_view* name) noexcept;
 Taken take_claim(const JsonElement& element, KeyDigits& digits, std::string_view* key,
                  int64_t* epoch) noexcept;
+
+// An element of the argument of fence_renew_many.
+struct ListedOwner {
+  std::string_view ns;
+  std::string_view key;
+  int64_t epoch = 0;
+  WriterHash writer{};
+  KeyDigits digits;  // an integer key points here, so the struct must not move
+};
+Taken take_owner(const JsonElement& element, ListedOwner* owner) noexcept;
 
 }  // namespace fence
 

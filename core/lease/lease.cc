@@ -20,7 +20,8 @@ namespace {
 
 const Reason lease_running = {Code::contended, "%k is leased to writer %w for another %n ms",
                               "pass a longer wait_ms, or retry later"};
-const Reason being_claimed = {Code::contended, "another session is claiming %k",
+const Reason being_claimed = {Code::contended,
+                              "another session is claiming %k or is first in line for it",
                               "pass a longer wait_ms, or retry later"};
 const Reason acquire_in_space = {
     Code::configuration, "cannot acquire %k because its namespace is bound to a shard space",
@@ -43,17 +44,23 @@ const Reason* judge_lease_wait_ms(int64_t wait_ms) noexcept {
   return wait_ms >= 0 && wait_ms <= most_key_lease_ms ? nullptr : &reasons::bad_lease_wait_ms;
 }
 
-int64_t lease_remaining_ms(const Record& record, const KeyLease& lease,
-                           const LeaseClock& clock) noexcept {
+Maybe<int64_t> lease_end_ms(const Record& record, const KeyLease& lease,
+                            const LeaseClock& clock) noexcept {
   if (record.state != RecordState::live ||
       !same_owner(lease.owner, {record.epoch, record.writer}) || !layer(Layer::lease_holds)) {
-    return 0;
+    return {};
   }
   // Bounded, so that a damaged row can neither overflow nor block the key for ever.
   const int64_t length_ms = std::clamp(lease.length_ms, int64_t{0}, most_key_lease_ms);
   const bool restarts = lease.run != clock.run && layer(Layer::lease_restart);
-  const int64_t deadline_ms = restarts ? clock.began_ms + length_ms : lease.deadline_ms;
-  return deadline_ms <= clock.now_ms ? 0 : std::min(deadline_ms - clock.now_ms, length_ms);
+  return std::min(restarts ? clock.began_ms + length_ms : lease.deadline_ms,
+                  clock.now_ms + length_ms);
+}
+
+int64_t lease_remaining_ms(const Record& record, const KeyLease& lease,
+                           const LeaseClock& clock) noexcept {
+  const Maybe<int64_t> end_ms = lease_end_ms(record, lease, clock);
+  return end_ms.known && end_ms.value > clock.now_ms ? end_ms.value - clock.now_ms : 0;
 }
 
 KeyLease extend_lease(const Record& record, const KeyLease& lease, int64_t lease_ms,
@@ -97,11 +104,12 @@ MintedWriter mint_writer(const unsigned char (&random)[16]) noexcept {
   return writer;
 }
 
-Refusal lease_refusal(const Record& record, int64_t remaining_ms) noexcept {
+Refusal lease_refusal(const Record& record, int64_t remaining_ms, std::string_view label) noexcept {
   Refusal refusal =
       ownership_refusal(remaining_ms > 0 ? &lease_running : &being_claimed, record, nobody);
   refusal.number = remaining_ms;
   refusal.remaining_ms = remaining_ms;
+  refusal.label = label;
   return refusal;
 }
 
@@ -122,6 +130,15 @@ void put_lease_renewed(int64_t remaining_ms, JsonText* json) noexcept {
   json->put("{\"remaining_ms\":");
   json->put_integer(remaining_ms);
   json->put("}");
+}
+
+void put_not_renewed(int64_t index, const char* sqlstate, JsonText* json) noexcept {
+  json->next_element();
+  json->put("{\"index\":");
+  json->put_integer(index);
+  json->put(",\"code\":\"");
+  json->put(sqlstate);
+  json->put("\"}");
 }
 
 }  // namespace fence

@@ -36,8 +36,12 @@ struct KeyLease {
   int64_t length_ms = 0;  // what remained when it was stored
 };
 
-// How long the lease keeps acquirers out; 0 if it has expired or is not the owner's. A lease of an
-// earlier run lasts its full length from the beginning of this one.
+// When the lease ends or has ended; unknown if it is not the owner's. A lease of an earlier run
+// lasts its full length from the beginning of this one.
+Maybe<int64_t> lease_end_ms(const Record& record, const KeyLease& lease,
+                            const LeaseClock& clock) noexcept;
+
+// How long the lease keeps acquirers out; 0 if it has expired or is not the owner's.
 int64_t lease_remaining_ms(const Record& record, const KeyLease& lease,
                            const LeaseClock& clock) noexcept;
 
@@ -70,15 +74,17 @@ struct MintedWriter {
 // available again, and only the writer then tells the two callers apart.
 MintedWriter mint_writer(const unsigned char (&random)[16]) noexcept;
 
-// ZF016, without namespace and key. remaining_ms is 0 if no lease runs and another session is
-// still claiming the key.
-Refusal lease_refusal(const Record& record, int64_t remaining_ms) noexcept;
+// ZF016, without namespace and key. remaining_ms is 0 if no lease runs, and another session is
+// still claiming the key or is ahead in line. The owner's label must outlive the refusal.
+Refusal lease_refusal(const Record& record, int64_t remaining_ms, std::string_view label) noexcept;
 
 // The result of fence_acquire, or with `tried` that of a successful try_fence_acquire.
 void put_acquired(bool tried, int64_t epoch, const UuidText& writer, const LastIdx& last,
                   int64_t remaining_ms, JsonText* json) noexcept;
 // The result of fence_renew.
 void put_lease_renewed(int64_t remaining_ms, JsonText* json) noexcept;
+// One element of the array that fence_renew_many returns.
+void put_not_renewed(int64_t index, const char* sqlstate, JsonText* json) noexcept;
 
 namespace reasons {
 extern const Reason bad_key_lease_ms;

@@ -66,7 +66,7 @@ BEGIN
     WHERE schema = 'fence_replaced'::regnamespace
         AND (name = 'fence_config' OR (kind, name) IN (SELECT kind, name FROM named WHERE schema = 'fence'::regnamespace))
       OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, value,
-        lease, assertion, namespace, setting, protected, access, lineage, timeline, term_began, wait_began, upgraded_branch, claimant}'))
+        lease, handover, campaign, assertion, namespace, setting, protected, access, lineage, timeline, term_began, wait_began, upgraded_branch, claimant}'))
     UNION SELECT g.tableoid, g.oid FROM pg_trigger AS g JOIN pg_proc AS p ON p.oid = g.tgfoid
     WHERE p.pronamespace = 'fence_internal_replaced'::regnamespace
     UNION SELECT tableoid, oid FROM pg_namespace WHERE nspname IN ('fence_replaced', 'fence_internal_replaced')
@@ -135,6 +135,7 @@ BEGIN
   INSERT INTO fence_internal.lease
   SELECT namespace, key, epoch, record.writer, -1, 0, greatest(remaining_ms, 100)
   FROM fence_internal_replaced.record JOIN fence_replaced.fence_leases AS l USING (namespace, key, epoch);
+  INSERT INTO fence_internal.handover TABLE fence_internal_replaced.handover;
   INSERT INTO fence_internal.record(namespace, key, hash, epoch, writer, deleted_at, tail_at_claim, trimmed, born, timeline, lineage)
   SELECT l.namespace, l.key, fence_internal.record_hash(l.namespace, l.key), l.epoch, coalesce(l.writer, decode(repeat('00', 16), 'hex')),
     l.deleted_at, l.tail, l.trimmed, -1, t.timeline, CASE l.site WHEN here THEN newest ELSE 1 END

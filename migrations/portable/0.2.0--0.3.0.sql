@@ -4,10 +4,14 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regp
 ALTER TABLE fence_internal.protected ADD COLUMN subscriber text NOT NULL DEFAULT 'refuse', ADD COLUMN name text;
 UPDATE fence_internal.protected SET name = relation::text;
 \changes fence-0.2.0.sql ../../sql/portable/definitions.sql
+-- So that fence_purge finds the keys that are released already.
+INSERT INTO fence_internal.handover SELECT namespace, key, epoch, now(), true FROM fence_internal.record WHERE writer IS NULL AND deleted_at IS NULL;
 PERFORM setval('fence_internal.upgraded_branch', fence_internal.current_branch());
 ALTER TABLE fence_internal.protected ENABLE REPLICA TRIGGER replace_protected;
 ALTER TABLE fence_internal.setting ENABLE REPLICA TRIGGER replace_setting;
 ALTER TABLE fence_internal.access ENABLE REPLICA TRIGGER replace_access;
 \ir ../../sql/portable/views.sql
 \ir ../../sql/portable/finish.sql
-GRANT EXECUTE ON FUNCTION fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate TO PUBLIC;
+GRANT EXECUTE ON FUNCTION fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
+  fence_internal.place_counts TO PUBLIC;
+GRANT SELECT ON fence_internal.readable_place TO PUBLIC;

@@ -5,9 +5,11 @@
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/delegation/delegation_queue.h"
 #include "pg_ext/delegation/home_store.h"
+#include "pg_ext/lease/line.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/shard/shard_binding.h"
 #include "pg_ext/shard/shard_store.h"
+#include "pg_ext/state/handover_store.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
@@ -27,7 +29,7 @@ extern "C" {
 
 namespace fence {
 
-// fence_purge, which forgets deleted keys, and fence_reset, which lowers an epoch.
+// fence_purge, which forgets deleted and released keys, and fence_reset, which lowers an epoch.
 
 namespace {
 
@@ -38,14 +40,23 @@ TimestampTz cutoff(int64_t older_than_ms) {
   return before > most ? DT_NOEND : before < -most ? DT_NOBEGIN : before * 1000;
 }
 
-// Removes the record, unless somebody is at the key, or it lives again. Returns whether it
+bool may_purge(const RecordName& name, const StoredRecord& record, TimestampTz before) {
+  if (!record.lives) {
+    return record.exists && record.deleted_at <= before;
+  }
+  return may_purge_released(record.ownership(), read_handover(name).handover, before / 1000,
+                            find_log_end(name, record).last_ever()) &&
+         has_no_content(name);
+}
+
+// Removes the record, unless somebody is at the key, or it is in use again. Returns whether it
 // went; *floor: raised to its epoch.
-bool purge_record(const RecordName& name, int64_t* floor) {
+bool purge_record(const RecordName& name, TimestampTz before, int64_t* floor) {
   if (!try_lock_key_for_claim(name.hash)) {
     return false;
   }
   const StoredRecord record = read_record(name, Reading::locked);
-  if (!record.exists || record.lives) {
+  if (!may_purge(name, record, before)) {
     return false;
   }
   remove_content(name, record);
@@ -57,22 +68,57 @@ bool purge_record(const RecordName& name, int64_t* floor) {
   CommandCounterIncrement();
   table_close(table, NoLock);
   if (removed) {
+    remove_handover(name);
     *floor = merged_floor(*floor, record.epoch);
   }
   return removed;
 }
 
-int64_t purge(std::string_view ns, TimestampTz deleted_before, int64_t* floor) {
+int64_t purge_deleted(std::string_view ns, TimestampTz before, int64_t* floor) {
   int64_t purged = 0;
   IndexScan scan(relations().record, &OwnTable::second);
   scan.equal(ns);
-  scan.at_most_time(deleted_before);
+  scan.at_most_time(before);
   scan.begin(SnapshotSelf);
   while (purged < most_purged && scan.next()) {
-    purged += purge_record(name_of(scan.row()), floor) ? 1 : 0;
+    purged += purge_record(name_of(scan.row()), before, floor) ? 1 : 0;
   }
   scan.end();
   return purged;
+}
+
+// An index on the time of the release would cost every acquire and release a new index entry. Each
+// key is checked before it is locked, because the lock stays even if the key does.
+int64_t purge_released(std::string_view ns, TimestampTz before, int64_t most, int64_t* floor) {
+  int64_t purged = 0;
+  MemoryContext memory =
+      AllocSetContextCreate(CurrentMemoryContext, "fence purge", ALLOCSET_SMALL_SIZES);
+  IndexScan scan(relations().handover);
+  scan.equal(ns);
+  scan.begin(SnapshotSelf);
+  while (purged < most && scan.next()) {
+    MemoryContext outer = MemoryContextSwitchTo(memory);
+    const StoredHandover stored = handover_of(scan.row());
+    if (stored.handover.released && stored.at <= before) {
+      const RecordName name = leading_name_of(scan.row());
+      const bool due = may_purge(name, read_record(name, Reading::glance), before);
+      purged += due && purge_record(name, before, floor) ? 1 : 0;
+    }
+    MemoryContextSwitchTo(outer);
+    MemoryContextReset(memory);
+  }
+  scan.end();
+  MemoryContextDelete(memory);
+  return purged;
+}
+
+int64_t purge(std::string_view ns, TimestampTz before, int64_t* floor) {
+  const int64_t deleted = purge_deleted(ns, before, floor);
+  if (relations().format() < 3) {
+    return deleted;
+  }
+  remove_expired_places(ns);
+  return deleted + purge_released(ns, before, most_purged - deleted, floor);
 }
 
 // Each of them by an error, of whatever scope. Where the stored membership is none they end anyway.
@@ -103,6 +149,7 @@ void lower_epoch(const RecordName& name, int64_t epoch, StoredRecord* record) {
   record->tail_at_claim = end.last_ever();
   record->reset_last = end.last_ever();
   write_record(name, *record);
+  remove_handover(name);  // its epoch can be claimed again
 }
 
 }  // namespace

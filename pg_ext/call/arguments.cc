@@ -5,6 +5,7 @@
 #include "core/base/name.h"
 #include "core/base/number.h"
 #include "core/base/recent_answers.h"
+#include "core/lease/handover.h"
 #include "core/state/mode.h"
 
 namespace fence {
@@ -54,6 +55,13 @@ std::string_view Arguments::name_prefix(int argument, const Reason& fault) const
     return {};
   }
   return key(argument, fault);
+}
+
+std::string_view Arguments::label(int argument) const {
+  if (is_null(argument) || bytes_of(datum(argument)).empty()) {
+    return {};
+  }
+  return name(argument, reasons::bad_label);
 }
 
 const std::string_view& Arguments::ns() {

@@ -81,6 +81,9 @@ class Arguments {
   // The same for a part of a key, which may be empty; NULL is empty.
   std::string_view name_prefix(int argument, const Reason& fault) const;
 
+  // A label, which may be empty; NULL is empty.
+  std::string_view label(int argument) const;
+
   int64_t number(int argument, const Reason& fault) const;
   // In its range, which the reason says.
   int64_t bounded(int argument, int64_t least, int64_t most, const Reason& fault) const;

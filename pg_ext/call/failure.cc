@@ -1,6 +1,7 @@
 #include "pg_ext/call/failure.h"
 
 #include "core/base/escape.h"
+#include "core/lease/handover.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/call/evidence.h"
 
@@ -142,6 +143,17 @@ void raise_doomed(const Refusal& first) {
   render_for_client(render_detail, first, &detail);
   render_doomed_hint(first, &hint);
   raise(Code::transaction_refused, texts);
+}
+
+void log_depose(std::string_view ns, std::string_view key, const Maybe<int64_t>& ended_epoch) {
+  char text[message_capacity];
+  TextSink sink(text, sizeof text);
+  sink.put("role ");
+  put_quoted(GetUserNameFromId(GetUserId(), false), &sink);
+  sink.put(' ');
+  put_deposed(ns, key, ended_epoch, &sink);
+  // The statement may have a writer in it.
+  ereport(LOG_SERVER_ONLY, (errmsg_internal("%s", text), errhidestmt(true), errhidecontext(true)));
 }
 
 void log_reset(std::string_view ns, std::string_view key, int64_t before, int64_t epoch) {

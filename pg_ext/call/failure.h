@@ -32,6 +32,8 @@ const char* quoted_for_client(std::string_view name);
 
 // One LOG line about an epoch that an administrator lowered.
 void log_reset(std::string_view ns, std::string_view key, int64_t before, int64_t epoch);
+// Likewise, with the role. ended_epoch is unknown if the key had no owner.
+void log_depose(std::string_view ns, std::string_view key, const Maybe<int64_t>& ended_epoch);
 
 // One LOG line about a refusal of ownership, and what fence_refusals shows of it: both
 // survive whatever becomes of the error. Says nothing that lets a reader of the log write as

@@ -1,7 +1,10 @@
-// fence_renew and fence_release. A renewal or release is stored by the
+// fence_renew, fence_release and fence_resign. A renewal or release is stored by the
 // commit (txn/lease_changes.h), so a client that freezes after the call holds no row.
+#include "pg_ext/lease/lease_calls.h"
+
 #include "pg_ext/base/json.h"
 #include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/lease/line.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
@@ -15,44 +18,13 @@
 
 namespace fence {
 
-// (namespace, key, epoch, writer, lease_ms)
-FENCE_FUNCTION(fence_pg_renew_lease) {
-  check_not_doomed();
-  Arguments arguments(fcinfo);
-  int64_t lease_ms = 0;
-  const OwnerCall call =
-      arguments.owner_call([&] { lease_ms = arguments.judged(4, judge_lease_ms); });
-  check_may_write(call.name.ns);
-  const Mode mode = check_owner_mode(call).mode;
-  const bool bare = is_bare_call(fcinfo);
-  const Record record = assert_and_check(call, mode).ownership();
-  const KeyLease before = read_lease(call.name).lease;
-  const KeyLease extended = extend_lease(record, before, lease_ms, begin_lease_clock());
-  note_ownership_change();
-  if (lease_ms > 0) {
-    renew_with_commit(call.name, lease_ms);
-  }
-  if (bare && !must_flush_lease(before, extended)) {
-    commit_asynchronously();
-  }
-  commit_before_report();
-  JsonResult json;
-  put_lease_renewed(Max(extended.length_ms, pending_renewal_ms(call.name)), &json);
-  PG_RETURN_DATUM(json.as_jsonb());
-}
+namespace {
 
-// (namespace, key, epoch, writer)
-FENCE_FUNCTION(fence_pg_release_key) {
-  check_not_doomed();
-  const OwnerCall call = Arguments(fcinfo).owner_call();
-  check_rights_to_write(call.name.ns);
-  const Mode mode = check_owner_mode(call).mode;
-  check_home(call.name.ns);
+bool release(FunctionCallInfo fcinfo, const OwnerCall& call, const Record& record, Mode mode) {
   note_ownership_change();
-  const Record record = read_record(call.name, Reading::glance).ownership();
   if (!may_release_key(record, call.claimant)) {
     commit_like_a_write();  // this may be the repeat of a release
-    PG_RETURN_BOOL(false);
+    return false;
   }
   // The transaction's other writes must not commit if a takeover comes first. Alone, the release
   // then simply has nothing left to do.
@@ -65,7 +37,76 @@ FENCE_FUNCTION(fence_pg_release_key) {
   }
   release_with_commit(call.name, call.claimant);
   commit_before_report();
-  PG_RETURN_BOOL(true);
+  return true;
+}
+
+Mode admit_release(const OwnerCall& call) {
+  check_rights_to_write(call.name.ns);
+  const Mode mode = check_owner_mode(call).mode;
+  check_home(call.name.ns);
+  return mode;
+}
+
+}  // namespace
+
+Renewal renew_lease(const OwnerCall& call, Mode mode, int64_t lease_ms) {
+  const Record record = assert_and_check(call, mode).ownership();
+  const KeyLease before = read_lease(call.name).lease;
+  const KeyLease extended = extend_lease(record, before, lease_ms, begin_lease_clock());
+  note_ownership_change();
+  if (lease_ms > 0) {
+    renew_with_commit(call.name, lease_ms);
+  }
+  commit_before_report();
+  return {Max(extended.length_ms, pending_renewal_ms(call.name)),
+          must_flush_lease(before, extended)};
+}
+
+// (namespace, key, epoch, writer, lease_ms)
+FENCE_FUNCTION(fence_pg_renew_lease) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  int64_t lease_ms = 0;
+  const OwnerCall call =
+      arguments.owner_call([&] { lease_ms = arguments.judged(4, judge_lease_ms); });
+  check_may_write(call.name.ns);
+  const Mode mode = check_owner_mode(call).mode;
+  const bool bare = is_bare_call(fcinfo);
+  const Renewal renewal = renew_lease(call, mode, lease_ms);
+  if (bare && !renewal.must_flush) {
+    commit_asynchronously();
+  }
+  JsonResult json;
+  put_lease_renewed(renewal.remaining_ms, &json);
+  PG_RETURN_DATUM(json.as_jsonb());
+}
+
+// (namespace, key, epoch, writer)
+FENCE_FUNCTION(fence_pg_release_key) {
+  check_not_doomed();
+  const OwnerCall call = Arguments(fcinfo).owner_call();
+  const Mode mode = admit_release(call);
+  PG_RETURN_BOOL(release(fcinfo, call, read_record(call.name, Reading::glance).ownership(), mode));
+}
+
+// (namespace, key, writer)
+FENCE_FUNCTION(fence_pg_resign) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  OwnerCall call;
+  call.name = arguments.record_name();
+  call.claimant.writer = arguments.writer(2);
+  const Mode mode = admit_release(call);
+  Record record = read_record(call.name, Reading::glance).ownership();
+  // A campaign that the client has given up on may be winning right now.
+  if (record.writer != call.claimant.writer && wait_for_lone_claim(call.name.hash)) {
+    record = read_record(call.name, Reading::glance).ownership();
+  }
+  call.claimant.epoch = record.epoch;
+  const bool released =
+      record.writer == call.claimant.writer && release(fcinfo, call, record, mode);
+  const bool left = leave_line(call.name, call.claimant.writer);
+  PG_RETURN_BOOL(released || left);
 }
 
 }  // namespace fence

@@ -2,6 +2,7 @@
 
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
+#include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/lock/watchdog.h"
 
@@ -50,22 +51,38 @@ void check_waited(int64_t waited_ms, int64_t bound_ms) {
   }
 }
 
+// For a caller that cannot watch the claimant itself. The watch outlasts the call, because a
+// claimant in an unfinished pipeline does not show since when it has been idle.
+bool evict_if_due(const RecordName& name, const VirtualTransactionId& id) {
+  static IdleWatch watch;
+  return watch.is_due(id) && layer(Layer::ends_idle) && monotonic_ms() >= honoured_until(id) &&
+         watch.end_holder(name);
+}
+
 // Takes a lock that claimants of the key hold. Only one that has no opener tag is polled for: it is
 // alone in its transaction, so it cannot be part of a deadlock.
 bool hold_behind_claims(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name, Waiting waiting,
                         int64_t deadline, const Recheck& recheck) {
   const int64_t begin = monotonic_ms();
+  const bool gives_up = waiting == Waiting::acquire || waiting == Waiting::campaign;
+  bool evicted = false;
   IdleWatch watch;
   while (!try_hold_lock(tag, mode)) {
     const Holders holders = find_holders(claim_queue_tag(name.hash), ExclusiveLock);
     const VirtualTransactionId id = holders.ids[0];
     pfree(holders.ids);
-    if ((layer(Layer::stale_first) && !recheck()) ||
-        (waiting == Waiting::acquire && monotonic_ms() >= deadline)) {
+    if ((layer(Layer::stale_first) && !recheck()) || (gives_up && monotonic_ms() >= deadline)) {
       return false;
     }
-    check_waited(monotonic_ms() - begin,
-                 waiting == Waiting::acquire ? INT64_MAX : deadline - begin);
+    if (waiting == Waiting::campaign) {
+      evicted = evicted || (holders.count > 0 && evict_if_due(name, id));
+      if (!evicted && holders.count > 0) {
+        return false;
+      }
+      nap();
+      continue;
+    }
+    check_waited(monotonic_ms() - begin, gives_up ? INT64_MAX : deadline - begin);
     if (holders.count > 0 && is_held_by_another(opener_tag(name.hash, id))) {
       wait_for_opener(name, id, waiting, deadline);
       continue;
@@ -98,6 +115,22 @@ bool enter_claim_queue(const RecordName& name, Waiting waiting, int64_t deadline
 }
 
 bool has_open_claim(uint64_t hash) { return is_held_by_another(gate_tag(hash)); }
+
+bool has_honoured_claim(uint64_t hash) {
+  if (!has_open_claim(hash)) {
+    return false;
+  }
+  const Holders holders = find_holders(claim_queue_tag(hash), ExclusiveLock);
+  const bool honoured = holders.count > 0 && monotonic_ms() < honoured_until(holders.ids[0]);
+  pfree(holders.ids);
+  return honoured;
+}
+
+void show_row_claim(uint64_t hash) {
+  hold_lock_in_savepoint(claim_queue_tag(hash), ExclusiveLock);
+  hold_lock_in_savepoint(opener_tag(hash, compat::own_transaction()), ExclusiveLock);
+  hold_lock_in_savepoint(gate_tag(hash), ExclusiveLock);
+}
 
 bool wait_for_open_claims(const RecordName& name, int64_t deadline, const Recheck& recheck,
                           Waiting waiting) {

@@ -8,12 +8,14 @@
 
 namespace fence {
 
-// Everybody ends a claimant that has been idle for fence.evict_after without a break.
+// Everybody ends a claimant that has been idle for fence.evict_after without a break, but only a
+// rival does so before the claimant's deadline_tag().
 enum class Waiting : unsigned char {
-  writer,   // checks for deadlock most often, so that the old owner loses it
-  claim,    // a delete, or an administrator's call
-  rival,    // a claim at a chosen epoch: also ends a claimant that stays blocked on a lock
-  acquire,  // gives up at the deadline without an error
+  writer,    // checks for deadlock most often, so that the old owner loses it
+  claim,     // a delete, a depose, or an administrator's call
+  rival,     // a claim at a chosen epoch: also ends a claimant that stays blocked on a lock
+  acquire,   // gives up at the deadline without an error
+  campaign,  // likewise, but waits only for a claimant that it has ended
 };
 
 // Called before each wait, once the claimant is known. It returns false, or raises an error, if the
@@ -43,6 +45,9 @@ bool enter_claim_queue(const RecordName& name, Waiting waiting, int64_t deadline
 // Whether another session has an open claim of the key, or is about to.
 bool has_open_claim(uint64_t hash);
 
+// Whether that claim is an acquire, campaign or depose whose deadline has not passed.
+bool has_honoured_claim(uint64_t hash);
+
 // Returns when no other session has an open claim of the key. Gives up as enter_claim_queue().
 bool wait_for_open_claims(const RecordName& name, int64_t deadline, const Recheck& recheck = {},
                           Waiting waiting = Waiting::writer);
@@ -50,6 +55,9 @@ bool wait_for_open_claims(const RecordName& name, int64_t deadline, const Rechec
 // A claim of more keys than the lock table holds keeps only their uncommitted records. It shows
 // itself as an open claim of this hash, of the transaction ID that stands in those rows.
 inline uint64_t row_claim_hash(TransactionId writer) { return ~uint64_t{writer}; }
+
+// Takes the locks of an open claim of this hash, under the current savepoint.
+void show_row_claim(uint64_t hash);
 
 // Waits for a claim that is alone in its transaction, if there is one. Returns false at once if
 // there is an open claim.

@@ -28,6 +28,8 @@ constexpr uint16 tag_insert = 0x4fe7;
 constexpr uint16 tag_gate = 0x4fe8;
 constexpr uint16 tag_opener = 0x4fe9;
 constexpr uint16 tag_lease = 0x4fea;
+constexpr uint16 tag_deadline = 0x4feb;
+constexpr uint16 tag_turn = 0x4fec;
 
 // Of the key. AccessShare: a transaction has asserted it (blocks nobody here). Share:
 // a commit, or the end of a bare call, is under way. Exclusive: a claim is.
@@ -48,7 +50,7 @@ LOCKTAG gate_tag(uint64_t hash);
 LOCKTAG opener_tag(uint64_t hash, const VirtualTransactionId& id);
 // RowShare: a transaction has an open claim, of whatever key.
 LOCKTAG any_open_claim_tag();
-// Of the key. Exclusive: a commit stores a renewal of its lease.
+// Of the key. Exclusive: a commit or fence_renew_many stores a renewal of its lease.
 LOCKTAG lease_tag(uint64_t hash);
 // Of all keys of the database, for transactions that have asserted more of them than the lock
 // table should hold. Share: Share on every key, against claims. RowExclusive: a claim, or what
@@ -75,6 +77,10 @@ LOCKTAG holder_tag(const WriterHash& holder);
 LOCKTAG queue_tag(uint64_t hash);
 // Of a record lock or a key. AccessShare: somebody waits for it.
 LOCKTAG waiter_tag(uint64_t hash);
+// Of a key. Exclusive: the first caller of fence_acquire has no earlier campaign left to wait for.
+LOCKTAG turn_tag(uint64_t hash);
+// Of a time (see clock.h). AccessShare: the transaction's open claims are honoured until then.
+LOCKTAG deadline_tag(int64_t deadline);
 // The hash that stands in the claimant's tag.
 uint64_t claimant_hash(uint64_t hash, const Claimant& claimant);
 
@@ -160,6 +166,8 @@ bool has_older_session();
 bool is_gone(const VirtualTransactionId& id);
 // The process of another session's transaction, or nullptr if that has ended.
 PGPROC* find_process(const VirtualTransactionId& id);
+// The latest deadline_tag() of that transaction, or 0. It reads the whole lock table.
+int64_t honoured_until(const VirtualTransactionId& id);
 // Only a superuser terminates a superuser's session.
 bool may_terminate(const VirtualTransactionId& id);
 

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "core/base/escape.h"
+#include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
@@ -67,6 +68,25 @@ bool has_older_session() {
 }
 
 bool is_gone(const VirtualTransactionId& id) { return VirtualXactLock(id, false); }
+
+int64_t honoured_until(const VirtualTransactionId& id) {
+  const PGPROC* process = find_process(id);
+  if (process == nullptr || !layer(Layer::honours_open)) {
+    return 0;
+  }
+  uint64_t latest = 0;
+  LockData* all = GetLockStatusData();
+  for (const LockInstanceData* one = all->locks; one < all->locks + all->nelements; ++one) {
+    const LOCKTAG& tag = one->locktag;
+    if (one->pid == process->pid && tag.locktag_type == LOCKTAG_ADVISORY &&
+        tag.locktag_field4 == tag_deadline) {
+      latest = Max(latest, uint64_t{tag.locktag_field2} << 32 | tag.locktag_field3);
+    }
+  }
+  pfree(all->locks);
+  pfree(all);
+  return static_cast<int64_t>(latest);
+}
 
 bool may_terminate(const VirtualTransactionId& id) {
   const PGPROC* process = find_process(id);

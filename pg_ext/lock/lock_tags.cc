@@ -58,6 +58,13 @@ LOCKTAG queue_tag(uint64_t hash) { return make_tag(hash, tag_queue); }
 
 LOCKTAG waiter_tag(uint64_t hash) { return make_tag(hash, tag_waiter); }
 
+LOCKTAG turn_tag(uint64_t hash) { return make_tag(hash, tag_turn); }
+
+// Rounded up, so that a loop of acquires shares a few locks.
+LOCKTAG deadline_tag(int64_t deadline) {
+  return make_tag(static_cast<uint64_t>(deadline) | 63, tag_deadline);
+}
+
 LOCKTAG unfenced_tag(uint64_t hash) { return claimant_tag(hash, nobody); }
 
 uint64_t claimant_hash(uint64_t hash, const Claimant& claimant) {

@@ -41,7 +41,7 @@ struct Watched {
 struct {
   Watched watched;
   Waiting waiting = Waiting::writer;
-  bool may_end = false;
+  int64_t spared_until = 0;  // see clock.h
   TimestampTz blocked_since = 0;
   int64_t blocked_seen_ms = 0;
   int64_t next_check_ms = 0;  // after blocked_seen_ms
@@ -98,7 +98,7 @@ void check_claimant() {
   const bool stuck = blocked_ms > settings.evict_after + blocked_margin_ms &&
                      claimant.waiting == Waiting::rival && layer(Layer::ends_blocked);
   const bool idle = one->idle.is_due(one->id, one->process) && layer(Layer::ends_idle);
-  if ((idle || stuck) && claimant.may_end) {
+  if ((idle || stuck) && monotonic_ms() >= claimant.spared_until) {
     evict(one, stuck ? blocked_ms : one->idle.idle_ms(), stuck);
   } else if (layer(Layer::early_deadlock)) {
     check_deadlock_if_due(blocked_since);
@@ -204,8 +204,10 @@ bool is_watched(const VirtualTransactionId& id) {
 }  // namespace
 
 void watch_claimant(const RecordName& name, const VirtualTransactionId& id, Waiting waiting) {
-  const bool may_end = may_terminate(id);
-  with_timer_off([&] { claimant = {begin_watching(name, id), waiting, may_end}; });
+  const int64_t spared_until = !may_terminate(id)          ? INT64_MAX
+                               : waiting == Waiting::rival ? 0
+                                                           : honoured_until(id);
+  with_timer_off([&] { claimant = {begin_watching(name, id), waiting, spared_until}; });
 }
 
 void unwatch_claimant() {

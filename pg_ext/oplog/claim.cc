@@ -83,10 +83,6 @@ bool judge(const OwnerCall& call, const NamespaceRule& rule, const StoredRecord&
   return answer_refused(call, refusal);
 }
 
-LastIdx last_of(const LogEnd& end) {
-  return end.last_ever() >= 0 ? LastIdx(end.last_ever()) : LastIdx();
-}
-
 // The shard may move before the transaction commits, so the commit checks it again.
 void assert_shard(const OwnerCall& call, const Space& space) {
   if (!space.name.empty() && layer(Layer::bound_claim)) {
@@ -262,6 +258,10 @@ class Claims {
 };
 
 }  // namespace
+
+LastIdx last_of(const LogEnd& end) {
+  return end.last_ever() >= 0 ? LastIdx(end.last_ever()) : LastIdx();
+}
 
 // A deleted key begins a new life: what is left of the earlier one is not shown.
 LastIdx begin_epoch(const RecordName& name, const Claimant& claimant, StoredRecord* record) {

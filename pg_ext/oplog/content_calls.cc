@@ -25,12 +25,12 @@ DeleteAction judge(const OwnerCall& call, const StoredRecord& record) {
 }
 
 // Under the key's lock.
-int64_t remove(const OwnerCall& call, const ClaimScope& scope) {
-  scope.settle_rule(call.name.ns);
+int64_t remove(const OwnerCall& call, ClaimScope* scope) {
+  scope->settle_rule(call.name.ns);
   const Mode mode = check_mode(call).mode;
   StoredRecord record = read_record(call.name, Reading::locked);
   if (judge(call, record) == DeleteAction::nothing) {
-    scope.unlock_key(call.name);
+    scope->unlock_key(call.name);
     return 0;
   }
   const RemovedContent removed = remove_content(call.name, record);
@@ -39,7 +39,7 @@ int64_t remove(const OwnerCall& call, const ClaimScope& scope) {
   }
   record.lives = false;
   write_record(call.name, record);
-  scope.own(call.name, call.claimant, mode);
+  scope->own(call.name, call.claimant, mode);
   return removed.entries;
 }
 
@@ -63,7 +63,7 @@ FENCE_FUNCTION(fence_pg_delete) {
   });
   scope.lock_domain();
   note_ownership_change();
-  const int64_t removed = remove(call, scope);
+  const int64_t removed = remove(call, &scope);
   flush_with_this_transaction();  // the floor must not be lost
   PG_RETURN_INT64(removed);
 }

@@ -1,11 +1,13 @@
 #include "pg_ext/state/lease_store.h"
 
+#include "pg_ext/state/record_store.h"
 #include "pg_ext/table/key_table.h"
 #include "pg_ext/table/owner_rights.h"
 #include "pg_ext/table/row_place.h"
 #include "pg_ext/table/row_writes.h"
 
 extern "C" {
+#include "access/subtrans.h"
 #include "common/hashfn.h"
 }
 
@@ -39,37 +41,14 @@ StoredLease lease_of(TupleTableSlot* row) {
   stored.lease.deadline_ms = number_at(row, column_deadline_ms);
   stored.lease.length_ms = number_at(row, column_length_ms);
   stored.row = row->tts_tid;
+  stored.settled = !may_be_replaced(row);
   return stored;
-}
-
-RecordName lease_name_of(TupleTableSlot* row) {
-  const std::string_view ns = bytes_at(row, column_namespace);
-  const std::string_view key = bytes_at(row, column_key);
-  return {ns, key, record_hash(ns, key)};
 }
 
 StoredLease read_lease(const RecordName& name) {
   StoredLease stored;
-  const auto take = [&](TupleTableSlot* row) {
-    stored = lease_of(row);
-    remember_place(cached_as(name), stored.row);
-  };
-  const OwnTable& own = table_of(relations().lease, name);
-  Relation table = open_table(own, AccessShareLock);
-  TupleTableSlot* row = table_slot_create(table, nullptr);
-  if (fetch_from_place(table, name, recall_place(cached_as(name)), row)) {
-    take(row);
-  } else {
-    find_current_row(
-        own,
-        [&](IndexScan* scan) {
-          scan->equal(name.ns);
-          scan->equal(name.key);
-        },
-        take, BackwardScanDirection);
-  }
-  ExecDropSingleTupleTableSlot(row);
-  table_close(table, NoLock);
+  read_row_of_key(table_of(relations().lease, name), cached_as(name),
+                  [&](TupleTableSlot* row) { stored = lease_of(row); });
   return stored;
 }
 
@@ -95,6 +74,23 @@ LeaseClock count_from_arrival(LeaseClock clock) {
   return clock;
 }
 
+Maybe<RecordName> find_renewer(const RecordName& name, const StoredLease& stored) {
+  if (stored.settled || !layer(Layer::awaits_renewer)) {
+    return {};
+  }
+  // The renewer's locks name its whole transaction, so that a loop of savepoints takes no more.
+  return find_row_holder(table_of(relations().lease, name), name, SubTransGetTopmostTransaction);
+}
+
+StoredLease read_lease_for_update(const RecordName& name, Waiting waiting, int64_t deadline) {
+  const StoredLease stored = read_lease(name);
+  for (auto renewer = find_renewer(name, stored); renewer.known;
+       renewer = find_renewer(name, stored)) {
+    wait_for_open_claims(renewer.value, deadline, {}, waiting);
+  }
+  return stored.settled ? stored : read_lease(name);
+}
+
 void write_lease(const RecordName& name, const StoredLease& stored) {
   const KeyLease& lease = stored.lease;
   Relation table = open_table(table_of(relations().lease, name), RowExclusiveLock);
@@ -111,7 +107,9 @@ void write_lease(const RecordName& name, const StoredLease& stored) {
 }
 
 void remove_lease(const RecordName& name) {
-  const StoredLease stored = relations().format() == 1 ? StoredLease() : read_lease(name);
+  const StoredLease stored = relations().format() == 1
+                                 ? StoredLease()
+                                 : read_lease_for_update(name, Waiting::claim, claim_deadline());
   if (ItemPointerIsValid(&stored.row)) {
     RowWriter table(table_of(relations().lease, name));
     table.remove(stored.row);

@@ -62,6 +62,7 @@ StoredRecord record_of(TupleTableSlot* row) {
   StoredRecord record;
   record.exists = true;
   record.lives = is_null_at(row, column_deleted_at);
+  record.deleted_at = record.lives ? 0 : number_at(row, column_deleted_at);
   record.epoch = number_at(row, column_epoch);
   record.tail_at_claim = number_at(row, column_tail_at_claim);
   record.trimmed = number_at(row, column_trimmed);
@@ -70,8 +71,7 @@ StoredRecord record_of(TupleTableSlot* row) {
   record.lineage = number_at(row, column_lineage);
   record.reset_last = number_at(row, column_reset_last);
   record.row = row->tts_tid;
-  record.changing =
-      (ExecFetchSlotHeapTuple(row, false, nullptr)->t_data->t_infomask & HEAP_XMAX_INVALID) == 0;
+  record.changing = may_be_replaced(row);
   if (!read_16_bytes(row, column_writer, record.writer.bytes)) {
     record.epoch = impossible_epoch;
     std::memset(record.writer.bytes, 0xff, sizeof record.writer.bytes);  // not nobody
@@ -175,15 +175,11 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   return record;
 }
 
-Maybe<RecordName> find_row_claim(const RecordName& name) {
-  const Holders open = find_holders(any_open_claim_tag(), ExclusiveLock);
-  pfree(open.ids);
-  if (open.count == 0 || !layer(Layer::row_claim)) {
-    return {};
-  }
+Maybe<RecordName> find_row_holder(const OwnTable& own, const RecordName& name,
+                                  TransactionId (*shown_as)(TransactionId writer)) {
   SnapshotData dirty;
   InitDirtySnapshot(dirty);
-  IndexScan scan(table_of(relations().record, name));
+  IndexScan scan(own);
   scan.equal(name.ns);
   scan.equal(name.key);
   scan.begin(&dirty);
@@ -192,12 +188,23 @@ Maybe<RecordName> find_row_claim(const RecordName& name) {
   while (!found.known && !settled && scan.next(BackwardScanDirection)) {
     const TransactionId writer = TransactionIdIsValid(dirty.xmin) ? dirty.xmin : dirty.xmax;
     settled = !TransactionIdIsValid(writer);
-    if (!settled && has_open_claim(row_claim_hash(writer))) {
-      found = RecordName{name.ns, name.key, row_claim_hash(writer)};
+    const uint64_t hash = settled ? 0 : row_claim_hash(shown_as(writer));
+    if (!settled && has_open_claim(hash)) {
+      found = RecordName{name.ns, name.key, hash};
     }
   }
   scan.end();
   return found;
+}
+
+Maybe<RecordName> find_row_claim(const RecordName& name) {
+  const Holders open = find_holders(any_open_claim_tag(), ExclusiveLock);
+  pfree(open.ids);
+  if (open.count == 0 || !layer(Layer::row_claim)) {
+    return {};
+  }
+  return find_row_holder(table_of(relations().record, name), name,
+                         [](TransactionId writer) { return writer; });
 }
 
 bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadline,

@@ -7,6 +7,7 @@
 #include "pg_ext/base/record_name.h"
 #include "pg_ext/base/server.h"
 #include "pg_ext/lock/claim_wait.h"
+#include "pg_ext/table/table_shape.h"
 
 namespace fence {
 
@@ -14,6 +15,7 @@ namespace fence {
 struct StoredRecord {
   bool exists = false;
   bool lives = false;  // not deleted
+  TimestampTz deleted_at = 0;
   int64_t epoch = unfenced_epoch;
   WriterHash writer{};
   int64_t tail_at_claim = -1;  // greatest idx ever stored by others than the owner
@@ -80,6 +82,10 @@ StoredRecord read_record(const RecordName& name, Reading reading);
 // For a caller that holds the key's lock: if another transaction holds the key by its row, the
 // name with that transaction's row_claim_hash(). Read the record afterwards.
 Maybe<RecordName> find_row_claim(const RecordName& name);
+// The same for the key's row in any table. shown_as: the ID in the holder's locks, given that in
+// its row.
+Maybe<RecordName> find_row_holder(const OwnTable& own, const RecordName& name,
+                                  TransactionId (*shown_as)(TransactionId writer));
 // Until there is none; Reading::locked does this too. Gives up as enter_claim_queue().
 bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadline,
                         const Recheck& recheck = {});

@@ -80,11 +80,12 @@ bool find_same_key(const OwnTable& own, Relation table, TupleTableSlot* row, Tup
 }
 
 // A subscriber whose schema was made by the application's migrations has set-up rows of its own.
-// The publisher's replace them. In the other tables a conflict is real, and stops the worker.
+// The publisher's replace them, and the handovers that its upgrade has written. In the other tables
+// a conflict is real, and stops the worker.
 void remove_own_set_up(const OwnTable* own, const TriggerData* trigger) {
   const Relations& all = relations();
   if (!is_one_of(own, {&all.ns, &all.access, &all.protected_table, &all.shard_space, &all.shard,
-                       &all.home, &all.external_scope, &all.policy})) {
+                       &all.home, &all.external_scope, &all.policy, &all.handover})) {
     return;
   }
   TupleTableSlot* old = table_slot_create(trigger->tg_relation, nullptr);

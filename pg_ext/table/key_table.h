@@ -52,6 +52,9 @@ bool is_distributed(Oid table);
 // named, or the five are not distributed as by fence_distribute(). The commit is flushed.
 Placement find_placement(const OwnTable& whole, const RecordName& name);
 
+// Whether a call can serve the key here; true unless Citus has it on another node.
+bool is_on_this_node(const RecordName& name);
+
 // What a read of one key, or of all (nullptr), has to visit. None of it moves until the
 // transaction ends. Only the coordinator visits other nodes, because a move locks it first: on a
 // worker that is ZF012, or they are left out under run_command_on_all_nodes().

@@ -228,6 +228,12 @@ Placement find_placement(const OwnTable& whole, const RecordName& name) {
   return range.placement;
 }
 
+bool is_on_this_node(const RecordName& name) {
+  const OwnTable& records = relations().record;
+  return records.spread != Spread::nodes ||
+         lock_range(records.table, hash_of(name.key)).node == nullptr;
+}
+
 void add_reach(const OwnTable& whole, const RecordName* name, Reach* reach) {
   const int64_t last = name != nullptr ? hash_of(name->key) : INT32_MAX;
   for (int64_t hash = name != nullptr ? last : INT32_MIN; hash <= last;) {

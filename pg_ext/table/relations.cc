@@ -51,7 +51,9 @@ const OwnTable* find_known(Oid relation) {
                               &known.request,
                               &known.lease,
                               &known.policy,
-                              &known.term}) {
+                              &known.term,
+                              &known.handover,
+                              &known.campaign}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -172,6 +174,10 @@ const Relations& relations() {
     found.request = find(shapes::request, schema);
     found.lease = find(shapes::lease, schema);
     found.policy = find(shapes::policy, schema);
+  }
+  if (OidIsValid(get_relname_relid(shapes::handover.name, schema))) {
+    found.handover = find(shapes::handover, schema);
+    found.campaign = find(shapes::campaign, schema);
   }
   find_spread(&found, schema);
   found.access = find(found.format() == 1 ? shapes::access_of_format_1 : shapes::access, schema);

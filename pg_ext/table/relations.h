@@ -38,14 +38,16 @@ struct Relations {
   OwnTable lease;                 // (namespace, key); likewise
   OwnTable policy;                // likewise
   OwnTable term;                  // likewise
+  OwnTable handover;              // (namespace, key); not in the schema of 0.2.0
+  OwnTable campaign;              // (namespace, key, since, writer); likewise, and unlogged
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
   Oid delegations_ended = InvalidOid;  // not in the schema of 0.1.0
   Oid life_began = InvalidOid;
 
-  // The format of the schema: 1 until a database of 0.1.0 has had ALTER EXTENSION fence UPDATE.
-  int format() const { return OidIsValid(request.table) ? 2 : 1; }
+  // The format of the schema: that of the release that made it, until ALTER EXTENSION fence UPDATE.
+  int format() const { return OidIsValid(handover.table) ? 3 : OidIsValid(request.table) ? 2 : 1; }
 };
 
 constexpr int record_columns = 13;
@@ -70,6 +72,8 @@ constexpr int token_floor_columns = 7;
 constexpr int request_columns = 7;
 constexpr int lease_columns = 7;
 constexpr int policy_columns = 1;
+constexpr int handover_columns = 6;
+constexpr int campaign_columns = 6;
 
 // Looked up anew after anything about them changed; always the same object. ZF012 where
 // they do not exist.
@@ -171,6 +175,16 @@ inline std::string_view bytes_at(TupleTableSlot* row, int column) {
   return {VARDATA_ANY(packed), static_cast<size_t>(VARSIZE_ANY_EXHDR(packed))};
 }
 inline bool is_null_at(TupleTableSlot* row, int column) { return slot_attisnull(row, column + 1); }
+// Empty for NULL.
+inline std::string_view optional_bytes_at(TupleTableSlot* row, int column) {
+  return is_null_at(row, column) ? std::string_view() : bytes_at(row, column);
+}
+// Of a row whose first two columns are namespace and key. The name's bytes are in the row.
+inline RecordName leading_name_of(TupleTableSlot* row) {
+  const std::string_view ns = bytes_at(row, 0);
+  const std::string_view key = bytes_at(row, 1);
+  return {ns, key, record_hash(ns, key)};
+}
 bool flag_at(TupleTableSlot* row, int column);
 // False where the column holds another number of bytes: nobody of ours stored that.
 bool read_16_bytes(TupleTableSlot* row, int column, unsigned char (&bytes)[16]);
@@ -181,6 +195,11 @@ char* qualified_name(Oid relation);
 
 // Whether this very transaction has stored the row.
 bool is_own_row(TupleTableSlot* row);
+
+// False if no other transaction has updated, deleted or locked the row. True says nothing.
+inline bool may_be_replaced(TupleTableSlot* row) {
+  return (ExecFetchSlotHeapTuple(row, false, nullptr)->t_data->t_infomask & HEAP_XMAX_INVALID) == 0;
+}
 
 // One row of Fence's own tables, as it is committed now.
 

@@ -5,7 +5,7 @@
 #define FENCE_PG_EXT_ROW_PLACE_H
 
 #include "pg_ext/base/record_name.h"
-#include "pg_ext/base/server.h"
+#include "pg_ext/table/relations.h"
 
 namespace fence {
 
@@ -26,6 +26,29 @@ bool fetch_from_place(Relation table, ItemPointerData place, TupleTableSlot* row
 // unique.
 bool fetch_from_place(Relation table, const RecordName& name, ItemPointerData place,
                       TupleTableSlot* row);
+
+// Calls take(row) for the row of that name, if there is one, as it is committed now or this
+// transaction has written it. The table is as for fetch_from_place().
+template <typename Take>
+void read_row_of_key(const OwnTable& own, const RecordName& name, Take take) {
+  const auto found = [&](TupleTableSlot* row) {
+    remember_place(name, row->tts_tid);
+    take(row);
+  };
+  const auto set_keys = [&](IndexScan* scan) {
+    scan->equal(name.ns);
+    scan->equal(name.key);
+  };
+  Relation table = open_table(own, AccessShareLock);
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  if (fetch_from_place(table, name, recall_place(name), row)) {
+    found(row);
+  } else {
+    find_current_row(own, set_keys, found, BackwardScanDirection);
+  }
+  ExecDropSingleTupleTableSlot(row);
+  table_close(table, NoLock);
+}
 
 // As store_row, for rows that are found by their place and replaced again and again. Returns
 // the new place, if it is known.

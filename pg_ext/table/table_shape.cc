@@ -65,6 +65,10 @@ constexpr ColumnShape request_shape[request_columns] = {{BYTEAOID}, {INT8OID}, {
 constexpr ColumnShape lease_shape[lease_columns] = {{TEXTOID}, {TEXTOID}, {INT8OID}, {BYTEAOID},
                                                     {INT8OID}, {INT8OID}, {INT8OID}};
 constexpr ColumnShape policy_shape[policy_columns] = {{TEXTOID}};
+constexpr ColumnShape handover_shape[handover_columns] = {
+    {TEXTOID}, {TEXTOID}, {INT8OID}, {TIMESTAMPTZOID}, {BOOLOID}, {TEXTOID, true}};
+constexpr ColumnShape campaign_shape[campaign_columns] = {
+    {TEXTOID}, {TEXTOID}, {TIMESTAMPTZOID}, {BYTEAOID}, {TIMESTAMPTZOID}, {TEXTOID, true}};
 
 const Reason versions_differ = {
     Code::configuration, "Fence's library and tables have different versions",
@@ -301,6 +305,10 @@ const TableShape request = {
     "request", request_shape, request_columns, {"request_pkey", {1, 3, 4}}, {}};
 const TableShape lease = {"lease", lease_shape, lease_columns, {"lease_pkey", {1, 2}}, {}};
 const TableShape policy = {"policy", policy_shape, policy_columns, {"policy_pkey", {1}}, {}};
+const TableShape handover = {
+    "handover", handover_shape, handover_columns, {"handover_pkey", {1, 2}}, {}};
+const TableShape campaign = {
+    "campaign", campaign_shape, campaign_columns, {"campaign_pkey", {1, 2, 3, 4}}, {}};
 }  // namespace shapes
 
 Refusal find_fault(Relation table, const OwnTable& own) {

@@ -53,6 +53,8 @@ extern const TableShape token_floor;
 extern const TableShape request;
 extern const TableShape lease;
 extern const TableShape policy;
+extern const TableShape handover;
+extern const TableShape campaign;
 }  // namespace shapes
 
 // Where the rows of a table are, if not in it.

@@ -1,6 +1,7 @@
 #include "pg_ext/txn/claim_scope.h"
 
 #include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/shard_name.h"
@@ -90,10 +91,16 @@ void ClaimScope::show_open(uint64_t hash) const {
   }
 }
 
+void ClaimScope::show_deadline() {
+  if (honoured_ms_ > 0) {
+    deadline_ = monotonic_ms() + honoured_ms_;
+    hold_lock_in_savepoint(deadline_tag(deadline_), AccessShareLock);
+  }
+}
+
 void ClaimScope::show_rows() const {
-  const uint64_t hash = row_claim_hash(GetCurrentTransactionId());
-  hold_lock_in_savepoint(claim_queue_tag(hash), ExclusiveLock);
-  show_open(hash);
+  hold_lock_in_savepoint(any_open_claim_tag(), RowShareLock);
+  show_row_claim(row_claim_hash(GetCurrentTransactionId()));
 }
 
 void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& record) const {
@@ -122,6 +129,7 @@ bool ClaimScope::lock_key(const RecordName& name, Waiting waiting, int64_t deadl
     return false;
   }
   hand_to_savepoint(claim_queue_tag(name.hash), ExclusiveLock);
+  show_deadline();  // first, because a waiter reads it once, when it finds the claim open
   show_open(name.hash);
   if (layer(Layer::claim_lock)) {
     hold_lock_in_savepoint(key_tag(name.hash), ExclusiveLock);
@@ -145,6 +153,9 @@ void ClaimScope::unlock_key(const RecordName& name) const {
   let_go_in_savepoint(claim_queue_tag(name.hash), ExclusiveLock);
   if (goes_on()) {
     let_go_in_savepoint(own_opener_tag(name.hash), ExclusiveLock);
+  }
+  if (honoured_ms_ > 0) {
+    let_go_in_savepoint(deadline_tag(deadline_), AccessShareLock);
   }
 }
 
@@ -171,7 +182,8 @@ NamespaceRule ClaimScope::settle_rule(std::string_view ns) const {
   return namespace_rule(ns);
 }
 
-void ClaimScope::own(const RecordName& name, const Claimant& claimant, Mode mode) const {
+void ClaimScope::own(const RecordName& name, const Claimant& claimant, Mode mode) {
+  show_deadline();  // the call may have waited since lock_key()
   if (goes_on()) {
     assert_claimed(name, claimant, mode, !holds_by_rows());
   }

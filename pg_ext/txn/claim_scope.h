@@ -24,6 +24,9 @@ class ClaimScope {
   // If holds_by_rows(), before the first lock_key(): takes the locks that others wait on.
   void show_rows() const;
 
+  // Before lock_key(): if the claim is open, only a rival evicts it within this time.
+  void honour_for(int64_t duration_ms) { honoured_ms_ = is_open() ? duration_ms : 0; }
+
   // ZF012 if the transaction's snapshot would hide what the key's previous owner commits before the
   // lock is granted, unless the call is the whole statement and the transaction ends with it.
   void check_takeover(const RecordName& name, const StoredRecord& record) const;
@@ -41,7 +44,7 @@ class ClaimScope {
   NamespaceRule settle_rule(std::string_view ns) const;
 
   // After the record is written: asserts the key for the rest of the transaction.
-  void own(const RecordName& name, const Claimant& claimant, Mode mode) const;
+  void own(const RecordName& name, const Claimant& claimant, Mode mode);
 
  private:
   enum class Form : unsigned char {
@@ -58,9 +61,12 @@ class ClaimScope {
   // Whether the transaction may do more than this call.
   bool goes_on() const { return form_ != Form::alone; }
   void show_open(uint64_t hash) const;
+  void show_deadline();
 
   FunctionCallInfo call_;
   Form form_;
+  int64_t honoured_ms_ = 0;
+  int64_t deadline_ = 0;
 };
 
 // Whether this transaction has claimed or deleted the key, and so keeps others from it.

@@ -1,7 +1,9 @@
 #include "pg_ext/txn/lease_changes.h"
 
 #include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
+#include "pg_ext/state/handover_store.h"
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/txn/claim_scope.h"
@@ -96,7 +98,8 @@ void release_with_commit(const RecordName& name, const Claimant& owner) {
 
 void store_renewal(const Assertion& renewed) {
   const Record owner = {RecordState::live, renewed.claimant.epoch, renewed.claimant.writer};
-  StoredLease stored = read_lease(renewed.name);
+  StoredLease stored =
+      read_lease_for_update(renewed.name, Waiting::writer, monotonic_ms() + settings.commit_wait);
   const KeyLease before = stored.lease;
   stored.lease = extend_lease(owner, before, renewed.renew_ms, begin_lease_clock());
   write_lease(renewed.name, stored);
@@ -105,12 +108,24 @@ void store_renewal(const Assertion& renewed) {
   }
 }
 
+void begin_renewing_rows() {
+  watch_transaction();
+  transaction_state.renews_rows = true;
+  show_row_claim(row_claim_hash(GetTopTransactionId()));
+}
+
 bool is_still_owned(const Assertion& released) {
   return may_release_key(read_record(released.name, Reading::glance).ownership(),
                          released.claimant);
 }
 
 // The lease's row stays for the next owner to update in place.
+void end_ownership(const RecordName& name, StoredRecord record) {
+  record.writer = nobody.writer;
+  write_record(name, record);
+  write_handover(name, record.epoch, true, {});
+}
+
 void store_release(const Assertion& released) {
   if (!is_still_owned(released)) {
     return;
@@ -119,8 +134,7 @@ void store_release(const Assertion& released) {
   if (!may_release_key(record.ownership(), released.claimant)) {
     return;  // the read has waited for a claim
   }
-  record.writer = nobody.writer;
-  write_record(released.name, record);
+  end_ownership(released.name, record);
   if (!flushes_late && layer(Layer::durable_claim)) {
     flush_with_this_transaction();
   }

@@ -2,6 +2,7 @@
 #ifndef FENCE_PG_EXT_LEASE_CHANGES_H
 #define FENCE_PG_EXT_LEASE_CHANGES_H
 
+#include "pg_ext/state/record_store.h"
 #include "pg_ext/txn/assertions.h"
 
 namespace fence {
@@ -17,6 +18,12 @@ const Assertion* find_release(const RecordName& name);
 
 // At commit, after lock_and_check(): extends the lease of an assertion that has renew_ms.
 void store_renewal(const Assertion& renewed);
+
+// Before fence_renew_many writes its first lease: takes the locks by which find_renewer() knows it.
+void begin_renewing_rows();
+
+// Leaves the key without an owner. The caller holds Exclusive on it.
+void end_ownership(const RecordName& name, StoredRecord record);
 
 // Whether the key still belongs to the owner who released it. If not, there is nothing to do.
 bool is_still_owned(const Assertion& released);

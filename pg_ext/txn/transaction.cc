@@ -52,7 +52,7 @@ void on_transaction_end(XactEvent event, void*) {
     case XACT_EVENT_PRE_PREPARE:
       raise_if_doomed();
       if ((!state.assertions.empty() || !state.unfenced.empty() || !state.released.empty() ||
-           state.claimed || state.shuts_out || state.awaits_standbys) &&
+           state.claimed || state.shuts_out || state.renews_rows || state.awaits_standbys) &&
           layer(Layer::prepare_check)) {
         raise_error(not_prepared);
       }

@@ -16,6 +16,7 @@ struct TransactionState {
   int locked_keys = 0;    // see check_room_for_keys()
   bool trims = false;
   bool shuts_out = false;          // holds locks against writes without an epoch
+  bool renews_rows = false;        // holds the rows of leases that fence_renew_many has written
   bool marked_many = false;        // holds many_tag()
   bool covers_all_keys = false;    // holds Share of the domain
   bool changes_ownership = false;  // see quorum.h

@@ -1,10 +1,12 @@
-// The foreign tables behind fence_leases, delegations and fence_namespaces. Their columns are in
-// the order of the views.
+// The foreign tables behind fence_leases, fence_candidates, delegations and fence_namespaces. Their
+// columns are in the order of the views.
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/delegation/delegation_call.h"
 #include "pg_ext/delegation/delegation_store.h"
 #include "pg_ext/delegation/home_store.h"
+#include "pg_ext/lease/line.h"
 #include "pg_ext/lock/key_lock.h"
+#include "pg_ext/state/handover_store.h"
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/life.h"
@@ -19,26 +21,67 @@ namespace {
 enum LeaseColumn { lease_epoch = 2, lease_writer, lease_remaining, lease_waiters };
 constexpr Oid lease_types[] = {TEXTOID, TEXTOID, INT8OID, TEXTOID, INT8OID, INT8OID};
 
-bool fill_lease(const ViewRow& row) {
-  const KeyLease lease = lease_of(row.stored).lease;
+// What is left of the row's lease, or 0 if its owner no longer has the key.
+int64_t find_remaining_ms(const ViewRow& row, const KeyLease& lease) {
   const Record if_still_owner = {RecordState::live, lease.owner.epoch, lease.owner.writer};
   const int64_t remaining_ms =
       lease_remaining_ms(if_still_owner, lease, count_from_arrival(find_lease_clock()));
   if (remaining_ms == 0) {
-    return false;
+    return 0;
   }
-  const RecordName name = lease_name_of(row.stored);
   // Acquirers also wait for the lease of an outdated claim.
-  if (!may_release_key(read_record(name, Reading::glance).ownership(), lease.owner)) {
+  const Record record = read_record(leading_name_of(row.stored), Reading::glance).ownership();
+  return may_release_key(record, lease.owner) ? remaining_ms : 0;
+}
+
+bool fill_lease(const ViewRow& row) {
+  const KeyLease lease = lease_of(row.stored).lease;
+  const int64_t remaining_ms = find_remaining_ms(row, lease);
+  if (remaining_ms == 0) {
     return false;
   }
   row.set_number(lease_epoch, lease.owner.epoch);
   row.set_fingerprint(lease_writer, lease.owner.writer);
   row.set_number(lease_remaining, remaining_ms);
   if (row.needs(lease_waiters)) {
-    row.set_number(lease_waiters, find_holders(waiter_tag(name.hash), AccessExclusiveLock).count);
+    const RecordName name = leading_name_of(row.stored);
+    row.set_number(lease_waiters, find_holders(waiter_tag(name.hash), AccessExclusiveLock).count +
+                                      count_places(name));
   }
   return true;
+}
+
+enum CandidateColumn { candidate_position = 2, candidate_label, candidate_since, candidate_epoch };
+constexpr Oid candidate_types[] = {TEXTOID, TEXTOID, INT8OID, TEXTOID, TIMESTAMPTZOID, INT8OID};
+
+void set_label_and_since(const ViewRow& row, std::string_view label, TimestampTz since) {
+  if (!label.empty()) {
+    row.set(candidate_label, text_datum(label));
+  }
+  row.set(candidate_since, TimestampTzGetDatum(since));
+}
+
+bool fill_owner(const ViewRow& row) {
+  const KeyLease lease = lease_of(row.stored).lease;
+  if (find_remaining_ms(row, lease) == 0) {
+    return false;
+  }
+  row.set_number(candidate_position, 0);
+  row.set_number(candidate_epoch, lease.owner.epoch);
+  if (row.needs(candidate_label) || row.needs(candidate_since)) {
+    const StoredHandover stored = read_handover(leading_name_of(row.stored));
+    if (stored.handover.describes({RecordState::live, lease.owner.epoch})) {
+      set_label_and_since(row, stored.handover.label.view(), stored.at);
+    }
+  }
+  return true;
+}
+
+// The view numbers the positions.
+bool fill_waiter(const ViewRow& row) {
+  const StoredPlace place = place_of(row.stored, GetCurrentTimestamp());
+  set_label_and_since(row, place.label, place.since);
+  return place_counts(place.silent_ms, still_held);
 }
 
 enum LockColumn { lock_holder = 2, lock_token, lock_remaining, lock_recalled, lock_recovery };
@@ -81,6 +124,23 @@ ViewTable views::leases() {
                     2,        may_read,          fill_lease};
   view.shows_latest = true;
   view.on_other_nodes = "fence_leases";
+  return view;
+}
+
+ViewTable views::owners() {
+  ViewTable view = {
+      "lease_owners", &Relations::lease, candidate_types, lengthof(candidate_types), 2,
+      may_read,       fill_owner};
+  view.shows_latest = true;
+  view.on_other_nodes = "fence_candidates";  // which brings their waiters along
+  return view;
+}
+
+ViewTable views::waiters() {
+  ViewTable view = {
+      "lease_waiters", &Relations::campaign, candidate_types, lengthof(candidate_types), 2,
+      may_read,        fill_waiter};
+  view.shows_latest = view.unlogged = true;
   return view;
 }
 

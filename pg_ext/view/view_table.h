@@ -88,6 +88,8 @@ ViewTable statuses();
 ViewTable entries();
 ViewTable values();
 ViewTable leases();
+ViewTable owners();
+ViewTable waiters();
 ViewTable delegations();
 ViewTable namespaces();
 ViewTable shards();

@@ -166,7 +166,8 @@ void explain(ForeignScanState* node, ExplainState* explanation) {
 const ViewTable& view_table_of(Relation foreign_table) {
   static const ViewTable all[] = {views::records(),    views::statuses(), views::entries(),
                                   views::values(),     views::leases(),   views::delegations(),
-                                  views::namespaces(), views::shards(),   views::executors()};
+                                  views::namespaces(), views::shards(),   views::executors(),
+                                  views::owners(),     views::waiters()};
   const ViewTable* found = all;
   for (const ViewTable& one : all) {
     if (std::strcmp(one.name, RelationGetRelationName(foreign_table)) == 0) {

@@ -142,13 +142,15 @@ class SqliteSession:
     # function where the column is a call.
     BOOLEAN = {"delegation_accept", "delegation_recall", "delegation_release", "deleted",
                "executor_deregister", "fence_check", "fenced_publish", "fenced_put",
-               "fenced_put_text", "fenced_remove", "fence_release", "identical_repeat", "recalled",
+               "fenced_put_text", "fenced_remove", "fence_release", "fence_resign",
+               "fence_depose", "identical_repeat", "recalled",
                "recovery"}
     JSON = {"delegation_grant", "delegation_renew", "delegation_renew_all", "executor_register",
             "executor_renew", "home_set_name", "key_columns", "membership_activate",
             "membership_current", "membership_drain_status", "membership_install",
             "membership_stage", "oplog_metadata_upsert_many", "try_oplog_metadata_upsert",
-            "fence_acquire", "try_fence_acquire", "fence_renew"}
+            "fence_acquire", "try_fence_acquire", "fence_renew", "fence_campaign",
+            "fence_renew_many"}
 
     # All that SQLite has room for is one text: "ZF001 stale_epoch: text; hint: hint {detail}".
     MESSAGE = re.compile(r"(ZF\d{3} \w+: [^{]+); hint: ([^{]+) ({.*})", re.DOTALL)

@@ -15,6 +15,7 @@
 \ir delegation/delegations.sql
 \ir protect/keys.sql
 \ir lease/leases.sql
+\ir lease/campaigns.sql
 \ir admin/namespaces.sql
 \ir delegation/homes.sql
 \ir admin/lineage.sql

@@ -8,7 +8,7 @@ DECLARE
   away text[] := fence_internal.judge_home();
 BEGIN
   RETURN jsonb_build_object('engine', 'postgresql', 'engine_version', current_setting('server_version'), 'edition', 'sql',
-    'fence_version', fence.fence_version(), 'format', '2', 'policy', 'local',
+    'fence_version', fence.fence_version(), 'format', '3', 'policy', 'local',
     'fencing', away IS NULL, 'reason', substring(away[2] FROM ': (.*)'),
     'journal_mode', NULL, 'grant_flushes', NULL, 'authorizer', NULL, 'defensive', NULL,
     'lacks', '{shards, delegations, modes, publish, reset, quorum, verify, refusal_log, ddl_guard, citus, rollback_only}'::text[]
@@ -54,12 +54,21 @@ DECLARE
   purged bigint := 0;
 BEGIN
   PERFORM fence_internal.require(older_than_ms >= 0, @bad_age, ns), fence_internal.check_home(ns);
-  FOR me IN SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r
-    WHERE r.namespace = ns AND r.deleted_at <= latest LIMIT @most_purged LOOP
+  DELETE FROM fence_internal.campaign WHERE ctid = ANY (ARRAY(SELECT c.ctid FROM fence_internal.campaign AS c
+    WHERE c.namespace = ns AND NOT fence_internal.place_counts(c.seen, NULL) FOR UPDATE SKIP LOCKED));
+  -- Nothing changes a deleted or released key but a claim, which raises its epoch.
+  FOR me IN SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r WHERE r.namespace = ns AND r.deleted_at <= latest
+    UNION ALL SELECT l.namespace, l.key, l.epoch, l.writer FROM fence_internal.handover AS h JOIN fence_internal.log AS l USING (namespace, key, epoch)
+    WHERE h.namespace = ns AND h.released AND h.at <= latest
+      AND l.last = -1  -- layer: purge_keeps_logs
+      AND NOT EXISTS (SELECT FROM fence_internal.value AS v WHERE (v.namespace, v.key) = (l.namespace, l.key) AND v.epoch > l.buried)
+    LIMIT @most_purged
+  LOOP
     CONTINUE WHEN NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key));
     DELETE FROM fence_internal.record AS r WHERE (r.namespace, r.key, r.epoch) = (me.ns, me.key, me.epoch);
     CONTINUE WHEN NOT FOUND;
     PERFORM fence_internal.erase(me);
+    DELETE FROM fence_internal.handover AS h WHERE (h.namespace, h.key) = (me.ns, me.key);
     highest := greatest(highest, me.epoch);
     purged := purged + 1;
   END LOOP;

@@ -133,6 +133,15 @@ BEGIN
   RETURN CASE WHEN number BETWEEN 0 AND 9223372036854775807 AND number = trunc(number) THEN number END;
 END $$;
 
+CREATE FUNCTION fence_internal.json_key(given jsonb) RETURNS text LANGUAGE sql
+RETURN CASE jsonb_typeof(given) WHEN 'number' THEN given::bigint::text ELSE given #>> '{}' END;
+
+-- What is wrong with an element of claims, or NULL. These are the rules of take_claim in core/json/json_list.cc.
+CREATE FUNCTION fence_internal.claim_fault(element jsonb) RETURNS text LANGUAGE sql
+RETURN CASE WHEN jsonb_typeof(element) <> 'object' THEN 'is not an object'
+  WHEN fence_internal.string_fault(element->'key', @longest_key) IS NOT NULL THEN 'has no key that is a string of 1 to @longest_key bytes or a 64-bit integer'
+  WHEN fence_internal.json_epoch(element->'epoch') IS NULL THEN 'has no epoch that is an integer from 0 to 9223372036854775807' END;
+
 -- The keys are checked in the caller's order, and locked in byte order so that two calls cannot deadlock.
 CREATE FUNCTION fence.oplog_metadata_upsert_many(namespace text, claims jsonb, writer text) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -142,13 +151,9 @@ DECLARE
   keys text[];
   repeated bigint;
 BEGIN
-  PERFORM fence_internal.check_list(claims, 'claims', @most_claims, ARRAY(SELECT CASE
-    WHEN jsonb_typeof(c.element) <> 'object' THEN 'is not an object'
-    WHEN fence_internal.string_fault(c.element->'key', @longest_key) IS NOT NULL THEN 'has no key that is a string of 1 to @longest_key bytes or a 64-bit integer'
-    WHEN fence_internal.json_epoch(c.element->'epoch') IS NULL THEN 'has no epoch that is an integer from 0 to 9223372036854775807' END
-    FROM fence_internal.elements(claims) AS c), @claims, me.ns);
-  keys := ARRAY(SELECT CASE jsonb_typeof(c.element->'key') WHEN 'number' THEN (c.element->'key')::bigint::text ELSE c.element->>'key' END
-    FROM fence_internal.elements(claims) AS c);
+  PERFORM fence_internal.check_list(claims, 'claims', @most_claims,
+    ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c), @claims, me.ns);
+  keys := ARRAY(SELECT fence_internal.json_key(c.element->'key') FROM fence_internal.elements(claims) AS c);
   repeated := (SELECT min(second) FROM (SELECT (array_agg(k.place ORDER BY k.place))[2]
     FROM unnest(keys) WITH ORDINALITY AS k(key, place) GROUP BY k.key) AS places(second));
   PERFORM fence_internal.require(repeated IS NULL, @repeated_claim, me.ns, NULL, repeated);
@@ -179,7 +184,7 @@ BEGIN
     END IF;
     PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete %1$s');
     EXIT WHEN locked;
-    locked := fence_internal.lock_key(me, 'claim', began);
+    locked := fence_internal.lock_key(me, 'take', began);
   END LOOP;
   PERFORM fence_internal.replace_assertion(me);
   SELECT count(*) INTO entries FROM fence_internal.log_entry AS e WHERE (e.namespace, e.key) = (me.ns, me.key);

@@ -6,7 +6,10 @@
 \ir locks.sql
 \ir ownership.sql
 \ir claims.sql
+\ir line.sql
 \ir leases.sql
+\ir takeover.sql
+\ir renew-many.sql
 \ir logs.sql
 \ir protect.sql
 \ir views.sql

@@ -1,5 +1,16 @@
 -- What weakens the protection or keeps Fence from working, each with a repair.
 
+-- A waiter that has got its key keeps its ticket, and is then honoured.
+CREATE FUNCTION fence_internal.long_waiters() RETURNS TABLE(pid integer, since timestamptz) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT s.pid, date_trunc('second', s.since) FROM fence_internal.sessions() AS s
+  WHERE s.since < clock_timestamp() - interval '1 minute' AND s.idle_since IS NULL AND s.pid NOT IN (SELECT fence_internal.honoured())
+    AND EXISTS (SELECT FROM fence_internal.lock AS t JOIN fence_internal.lock AS w ON w.pid = t.pid AND (w.id # 1) & 2147483647 = t.queue
+      WHERE t.pid = s.pid AND t.is_ticket AND NOT w.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- another finding
+  RETURN;
+END $$;
+
 CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text,
   repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
   WITH protected AS (
@@ -69,6 +80,10 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
       'pg_terminate_backend(integer, bigint)']), 'Fence cannot evict paused sessions'
     UNION ALL SELECT unnest(ARRAY['pg_locks', 'pg_blocking_pids(integer)']), 'a call that must wait for a key can fail') AS n(name, effect)
   WHERE NOT CASE WHEN n.name LIKE '%)' THEN has_function_privilege(n.name, 'EXECUTE') ELSE has_table_privilege(n.name, 'SELECT') END
+  UNION ALL SELECT 'warning', format('process %s', w.pid),
+    format('process has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted after that', w.since),
+    '-- poll with fence_campaign, or pass a shorter wait_ms'
+  FROM fence_internal.long_waiters() AS w
   UNION ALL SELECT 'warning', 'server', u.problem, '-- after such an event, run SELECT fence.fence_declare_restore()'
   FROM (VALUES ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
     ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')) AS u(name, problem)

@@ -7,6 +7,10 @@
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
 --   ticket   shared     a waiter in fence_acquire     shows its place in the queue
 --   waiting  shared     the same                      shows that there is a queue
+--   turn     shared     the same                      shows that no earlier campaign is left
+--   deadline shared     an acquire or depose          shows until when it is not evicted
+--   renewing shared     fence_renew_many              shows that it may hold rows of leases
+--   lease    shared     the commit of a renewal       makes fence_renew_many leave the key out
 --   revoke   shared     a claim                       keeps the grant that it stores in the record
 --            exclusive  a revocation                  waits for those claims
 
@@ -16,10 +20,27 @@ RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
 CREATE FUNCTION fence_internal.waiting_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN fence_internal.key_lock(ns, key) # 1;
 
+CREATE FUNCTION fence_internal.turn_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN fence_internal.key_lock(ns, key) # 2;
+
+CREATE FUNCTION fence_internal.lease_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN fence_internal.key_lock(ns, key) # 3;
+
+CREATE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql RETURN hashtextextended('fence renewing', 0);
+
+-- The Unix time that many milliseconds from now, in units of 64 ms so that a loop of acquires shares a few locks.
+CREATE FUNCTION fence_internal.deadline_lock(after_ms bigint) RETURNS bigint LANGUAGE sql
+RETURN (hashtextextended('fence deadline', 0) >> 40 << 40) + ((date_part('epoch', clock_timestamp()) * 1000)::bigint + after_ms) / 64;
+
 -- Whether no other session has the lock. Unlike pg_locks, this costs the same however many locks the server
 -- has. Only a session-level lock can be released at once, and no interrupt is served within one expression.
 CREATE FUNCTION fence_internal.is_free(id bigint) RETURNS boolean LANGUAGE sql
 RETURN CASE WHEN pg_try_advisory_lock(id) THEN pg_advisory_unlock(id) ELSE false END;
+
+-- Whether another session has the key's exclusive lock, or waits for it.
+CREATE FUNCTION fence_internal.is_claimed(ns text, key text) RETURNS boolean LANGUAGE sql
+RETURN NOT CASE WHEN pg_try_advisory_lock_shared(fence_internal.key_lock(ns, key))
+  THEN pg_advisory_unlock_shared(fence_internal.key_lock(ns, key)) ELSE false END;
 
 -- The high 48 bits identify the key. The last argument numbers its holder locks.
 CREATE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
@@ -56,6 +77,19 @@ SELECT l.pid, l.objsubid = 2 AS is_ticket, l.classid::bigint AS queue, l.objid::
   (l.classid::bigint << 32) | l.objid::bigint AS id, (l.classid::bigint << 32) | (l.objid::bigint & ~65535) AS held
 FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
 WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
+
+-- The sessions whose uncommitted acquire, campaign or depose only a claim at a chosen epoch may evict.
+CREATE FUNCTION fence_internal.honoured() RETURNS SETOF integer LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT l.pid FROM fence_internal.lock AS l  -- layer: honours_open
+  WHERE l.id BETWEEN fence_internal.deadline_lock(0) AND fence_internal.deadline_lock(@most_key_lease_ms);  -- layer: honours_open
+END $$;
+
+CREATE FUNCTION fence_internal.is_honoured(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.is_claimed(me.ns, me.key) AND EXISTS (SELECT FROM fence_internal.lock AS l
+    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured()));
+END $$;
 
 -- Not a view, because Azure does not upgrade a server on which an object depends on pg_stat_activity.
 CREATE FUNCTION fence_internal.sessions() RETURNS TABLE(pid integer, role name, application_name text, since timestamptz, idle_since timestamptz)
@@ -133,14 +167,15 @@ BEGIN
   RETURN cardinality(ended);
 END $$;
 
--- One attempt to lock the key for a 'claim', a 'release' or a 'commit'. Callers repeat it, and check in
--- between that they are not superseded, so that they never evict their successor.
+-- One attempt to lock the key for a 'claim' at a chosen epoch, another call that must 'take' it, a 'release' or
+-- a 'commit'. Callers repeat it, and check in between that they are not superseded, so that they never evict their successor.
 -- An attempt that times out loses its place in the lock's queue, so each waits as long as all before it.
 -- A caller that passes most_ms watches the time itself; the others get 55P03.
 CREATE FUNCTION fence_internal.lock_key(me fence_internal.claimant, purpose text, began timestamptz, most_ms bigint DEFAULT NULL)
 RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  takes boolean := purpose IN ('claim', 'take');
   callers_timeout text;
   waited_ms bigint;
   slice_ms bigint;
@@ -161,21 +196,22 @@ BEGIN
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
     -- The server would let the new owner lose, whose wait for our row began first.
-    IF purpose <> 'claim' AND EXISTS (SELECT FROM unnest(pids) AS p(pid) WHERE pg_backend_pid() = ANY (pg_blocking_pids(p.pid))) THEN
+    IF NOT takes AND EXISTS (SELECT FROM unnest(pids) AS p(pid) WHERE pg_backend_pid() = ANY (pg_blocking_pids(p.pid))) THEN
       RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key',
         HINT = 'retry the transaction';
     END IF;
-    slice_ms := least(slice_ms, (fence_internal.evict(me, pids)).due_ms);
+    slice_ms := least(slice_ms, (fence_internal.evict(me,
+      ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured() WHERE purpose <> 'claim'))).due_ms);
   END IF;
   BEGIN
     PERFORM set_config('lock_timeout',
-      greatest(1, least(slice_ms, greatest(waited_ms, 20), CASE WHEN purpose <> 'claim' THEN 100 END))::text, true);
+      greatest(1, least(slice_ms, greatest(waited_ms, 20), CASE WHEN NOT takes THEN 100 END))::text, true);
     PERFORM CASE purpose WHEN 'commit' THEN pg_advisory_xact_lock_shared(wanted) ELSE pg_advisory_xact_lock(wanted) END;
     PERFORM set_config('lock_timeout', callers_timeout, true);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN
     -- If both timeouts are pending, the server reports only the earlier one.
-    IF purpose = 'claim' AND clock_timestamp() - statement_timestamp() > nullif(current_setting('statement_timeout')::interval, '0') THEN
+    IF takes AND clock_timestamp() - statement_timestamp() > nullif(current_setting('statement_timeout')::interval, '0') THEN
       RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
     END IF;
     RETURN false;

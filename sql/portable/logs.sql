@@ -157,6 +157,7 @@ BEGIN
   IF through_idx IS NULL THEN
     DELETE FROM fence_internal.value WHERE ctid = ANY (ARRAY(SELECT v.ctid FROM fence_internal.value AS v
       WHERE (v.namespace, v.key) = (me.ns, me.key) FOR UPDATE SKIP LOCKED));
+    PERFORM fence_internal.await_renewer(me);
     DELETE FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
   END IF;
 END $$;

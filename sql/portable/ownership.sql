@@ -239,8 +239,12 @@ BEGIN
     UPDATE fence_internal.record AS r SET trimmed = greatest(r.trimmed, NEW.trimmed) WHERE (r.namespace, r.key) = (NEW.namespace, NEW.key);
   END IF;
   IF NEW.released THEN
-    UPDATE fence_internal.record AS r SET writer = NULL WHERE (r.namespace, r.key) = (NEW.namespace, NEW.key) AND r.deleted_at IS NULL;
+    PERFORM fence_internal.end_ownership(NEW.namespace, NEW.key);
   ELSIF NEW.lease_ms > 0 THEN
+    IF pg_advisory_xact_lock_shared(fence_internal.lease_lock(NEW.namespace, NEW.key)) IS NULL
+      OR NOT fence_internal.is_free(fence_internal.renewing_lock()) THEN
+      PERFORM fence_internal.await_renewer(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer));
+    END IF;
     PERFORM fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer), NEW.lease_ms);
   ELSIF NOT NEW.claimed THEN
     RETURN NULL;
@@ -273,8 +277,7 @@ BEGIN
     ARRAY(SELECT fence_internal.string_fault(k.element, @longest_key) FROM fence_internal.elements(keys) AS k), @keys, me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
   PERFORM fence_internal.admit(me, 'own');
-  names := ARRAY(SELECT CASE jsonb_typeof(k.element) WHEN 'number' THEN k.element::bigint::text ELSE k.element #>> '{}' END
-    FROM fence_internal.elements(keys) AS k);
+  names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
   PERFORM fence_internal.check_epoch(ROW(me.ns, k.key, me.epoch, me.writer)) FROM unnest(names) AS k(key);
   PERFORM fence_internal.own(ROW(me.ns, k.key, me.epoch, me.writer), findable => k.place <= 64)
   FROM unnest(names) WITH ORDINALITY AS k(key, place);

@@ -10,7 +10,9 @@ CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
     fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
     fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
     fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
-    fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate TO PUBLIC;
+    fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
+    fence_internal.place_counts TO PUBLIC;
+  GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
   SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
     FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
 $$;

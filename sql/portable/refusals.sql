@@ -29,7 +29,8 @@ DECLARE
     'asserted_writer', facts->'asserted_writer', 'stored_writer', facts->'stored_writer',
     'already_stored', facts->'already_stored', 'deleted', facts->'deleted');
 BEGIN
-  detail := left(detail, -1) || coalesce(', "remaining_ms" : ' || (facts->>'remaining_ms'), '') || '}';
+  detail := left(detail, -1) || coalesce(', "remaining_ms" : ' || (facts->>'remaining_ms')
+    || ', "label" : ' || coalesce(facts->'label', 'null')::text, '') || '}';
   RAISE USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words), HINT = format(reason[3], VARIADIC words),
     DETAIL = CASE WHEN detail ~ '[^ -~]' THEN fence_internal.escaped(detail) ELSE detail END;
 END $$;

@@ -45,6 +45,19 @@ CREATE TABLE fence_internal.lease(
   renewed_at timestamptz NOT NULL, length_ms bigint NOT NULL,
   PRIMARY KEY (namespace, key)) WITH (fillfactor = 70);
 
+-- The latest acquire, campaign, release or depose of each key. Valid while the record has this epoch.
+CREATE TABLE fence_internal.handover(
+  namespace text COLLATE "C", key text COLLATE "C", epoch bigint NOT NULL,
+  at timestamptz NOT NULL, released boolean NOT NULL, label text,
+  PRIMARY KEY (namespace, key)) WITH (fillfactor = 70);
+
+-- The places of waiting campaigns. The writer is not unique, so that no insert waits for another session.
+CREATE UNLOGGED TABLE fence_internal.campaign(
+  namespace text COLLATE "C", key text COLLATE "C", since timestamptz, writer bytea,
+  seen timestamptz NOT NULL,  -- when a poll last wrote it
+  label text,
+  PRIMARY KEY (namespace, key, since, writer)) WITH (fillfactor = 50, vacuum_truncate = false);
+
 -- The keys that open transactions use. Each row is deleted by the commit that checks it, so none is
 -- ever visible to another transaction, and a crash may empty the table.
 CREATE UNLOGGED TABLE fence_internal.assertion(

@@ -21,12 +21,19 @@ BEGIN
     ('fenced_values', $v$SELECT v.* FROM fence_internal.value AS v JOIN fence_internal.record AS r USING (namespace, key)
       WHERE v.epoch > r.buried AND v.value IS NOT NULL AND NOT EXISTS (SELECT FROM fence_internal.value AS later
         WHERE (later.namespace, later.key, later.name) = (v.namespace, v.key, v.name) AND later.epoch > v.epoch)$v$),
-    ('fence_leases', $v$WITH ticket AS MATERIALIZED (SELECT queue FROM fence_internal.lock WHERE is_ticket AND pid <> pg_backend_pid())
+    ('fence_leases', $v$WITH ticket AS MATERIALIZED (SELECT queue FROM fence_internal.lock WHERE is_ticket AND pid <> pg_backend_pid()),
+        line AS MATERIALIZED (SELECT namespace, key, count(*) FROM fence_internal.places() GROUP BY 1, 2)
       SELECT r.namespace, r.key, r.epoch, fence_internal.fingerprint(r.writer) AS writer, t.remaining_ms,
-        (SELECT count(*) FROM ticket WHERE queue = fence_internal.queue(r.namespace, r.key)) AS waiters
-      FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch),
+        (SELECT count(*) FROM ticket WHERE queue = fence_internal.queue(r.namespace, r.key)) + coalesce(line.count, 0) AS waiters
+      FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch) LEFT JOIN line USING (namespace, key),
         fence_internal.ms_left(l, (SELECT last_value FROM fence_internal.term_began)) AS t(remaining_ms)
       WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND t.remaining_ms > 0$v$),
+    ('fence_candidates', $v$SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch
+      FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch)
+      LEFT JOIN fence_internal.handover AS h USING (namespace, key, epoch)
+      WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND fence_internal.ms_left(l, (SELECT last_value FROM fence_internal.term_began)) > 0
+      UNION ALL SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since), label, since, NULL
+      FROM fence_internal.places()$v$),
     ('fence_holders', $v$SELECT l.pid, a.role, a.application_name, r.namespace, r.key,
         CASE WHEN l.id = r.holder AND r.writer IS NOT NULL AND r.deleted_at IS NULL
           THEN 'current' ELSE 'superseded' END AS state,

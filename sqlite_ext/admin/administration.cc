@@ -6,20 +6,21 @@
 #include "core/state/mode.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/row.h"
-#include "sqlite_ext/delegation/delegation_store.h"
+#include "sqlite_ext/delegation/waiter_store.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
+#include "sqlite_ext/state/handover_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
-// fence_purge, which forgets deleted keys and ends the waits for record locks of their namespace,
-// and fence_reset, which lowers an epoch.
+// fence_purge, which forgets deleted and released keys and ends the waits for record locks of their
+// namespace, and fence_reset, which lowers an epoch.
 
 namespace {
 
@@ -27,20 +28,21 @@ struct PurgeCall {
   std::string_view ns;
   int64_t age = 0;
   int64_t before = 0;                  // keys deleted after that time stay
+  bool goes_on = true;                 // false ends for_each_purgeable
   char refused_key[longest_key] = {};  // for a failure, which outlives the row it is from
 };
 
 // Does something with each key that may be purged.
 template <typename Do>
-bool for_each_purgeable(Connection* connection, PurgeCall* call, Do act,
-                        Failure* failure) noexcept {
-  Use use(connection, Sql::purgeable);
+bool for_each_purgeable(Connection* connection, PurgeCall* call, Do act, Failure* failure,
+                        Sql sql = Sql::purgeable) noexcept {
+  Use use(connection, sql);
   if (use.ready()) {
     bind_field(use.get(), 1, text_field(call->ns));
     bind_field(use.get(), 2, integer_field(call->before));
-    bind_field(use.get(), 3, integer_field(most_purged));
+    bind_field(use.get(), 3, integer_field(sql == Sql::purgeable ? most_purged : -1));
   }
-  while (use.step()) {
+  while (call->goes_on && use.step()) {
     LogName name{call->ns, {}};
     if (!read_text(use.get(), 0, &name.key)) {
       failure->refuse(reasons::corrupt_record);
@@ -73,9 +75,35 @@ bool merge_floors(Connection* connection, PurgeCall* call, NamespaceState* state
     ++*count;
     return true;
   };
-  return read_namespace(connection, call->ns, state, failure) &&
-         check_generation(connection, state->generation, failure) &&
-         for_each_purgeable(connection, call, merge, failure);
+  return for_each_purgeable(connection, call, merge, failure);
+}
+
+// Deletes as many released keys as this call can still purge. The triggers let only the record of
+// a deleted key go.
+bool delete_released(Connection* connection, PurgeCall* call, Failure* failure) noexcept {
+  int64_t count = 0;
+  const auto count_deleted = [&](const LogName&) { return ++count > 0; };
+  const auto delete_if_due = [&](const LogName& name) {
+    OwnerCall key;
+    key.name = name;
+    LogState log;
+    Maybe<Handover> last;
+    if (!read_log(connection, key, nullptr, &log, failure) ||
+        !read_handover(connection, name, &last, failure)) {
+      return false;
+    }
+    if (!may_purge_released(log.ownership(), last.value, call->before, log.end.last_ever())) {
+      return true;
+    }
+    call->goes_on = ++count < most_purged;
+    log.record.deleted_at = last.value.at_ms;
+    return store_record(connection, name, &log, failure);
+  };
+  const bool done = for_each_purgeable(connection, call, count_deleted, failure) &&
+                    (count == most_purged || for_each_purgeable(connection, call, delete_if_due,
+                                                                failure, Sql::released_keys));
+  call->goes_on = true;
+  return done;
 }
 
 bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
@@ -87,8 +115,18 @@ bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
     row.kind = "record gone";
     row.add(text_field(name.ns));
     row.add(text_field(name.key));
-    return write_row(connection, Sql::delete_record, row, failure);
+    return write_row(connection, Sql::delete_record, row, failure) &&
+           drop_handover(connection, name, failure);
   };
+  if (!read_namespace(connection, call->ns, &state, failure) ||
+      !check_generation(connection, state.generation, failure)) {
+    return false;
+  }
+  if (state.format >= campaigns_format &&
+      (!remove_expired_waiters(connection, state.seal_key, call->ns, failure) ||
+       !delete_released(connection, call, failure))) {
+    return false;
+  }
   if (!merge_floors(connection, call, &state, count, failure)) {
     return false;
   }
@@ -118,7 +156,8 @@ bool reset_locked(Connection* connection, const LogName& name, int64_t epoch, in
   *before = log.record.epoch;
   set_owner({epoch, nobody.writer}, &log);
   log.record.reset_last = log.end.last_ever();
-  return store_record(connection, name, &log, failure);
+  // The handover's epoch can be claimed again.
+  return store_record(connection, name, &log, failure) && drop_handover(connection, name, failure);
 }
 
 void log_reset(const LogName& name, int64_t before, int64_t epoch) noexcept {

@@ -18,6 +18,10 @@ Field text_field(std::string_view text) noexcept {
   return field;
 }
 
+Field optional_text_field(std::string_view text) noexcept {
+  return text.empty() ? Field() : text_field(text);
+}
+
 Field blob_field(const void* data, size_t size) noexcept {
   Field field;
   field.type = Field::Type::blob;

@@ -21,6 +21,8 @@ struct Field {
 
 Field integer_field(int64_t value) noexcept;
 Field text_field(std::string_view text) noexcept;
+// NULL if it is empty.
+Field optional_text_field(std::string_view text) noexcept;
 Field blob_field(const void* data, size_t size) noexcept;
 
 // Binds a value to parameter number position (from 1).

@@ -4,6 +4,7 @@
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/delegation/waiter_store.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
@@ -29,8 +30,8 @@ bool judge(Renewal* renewal, const LockCall& call, const Reason** reason,
            Failure* failure) noexcept {
   const LockState& state = renewal->state;
   Queue queue;
-  if (!read_queue(renewal->connection, state.seal_key(), call.name, Awaited::delegation, 0,
-                  state.moment.now_ms, 0, &queue, failure)) {
+  if (!read_queue(renewal->connection, state.seal_key(), call.name, 0, state.moment.now_ms, 0,
+                  &queue, failure)) {
     return false;
   }
   *reason = judge_renewal(state.delegation.state, call.by, queue.others > 0, state.moment);

@@ -1,4 +1,4 @@
-// The rows about single record locks: delegations, who waits for them, scopes, accepted tokens.
+// The rows about single record locks: delegations, scopes, accepted tokens.
 // What is read is compared with its seal; ZF019 where it was changed past Fence.
 #ifndef FENCE_SQLITE_EXT_DELEGATION_STORE_H
 #define FENCE_SQLITE_EXT_DELEGATION_STORE_H
@@ -64,39 +64,6 @@ bool take_scope(sqlite3_stmt* row, const SealKey& seal_key, std::string_view sco
                 StoredScope* stored) noexcept;
 bool take_token_floor(sqlite3_stmt* row, const SealKey& seal_key, const LockName& name,
                       TokenFloor* floor) noexcept;
-
-// Who waits for a record lock, in the order of arrival.
-
-// The queue of a key, as the waiter with a number sees it; 0: who does not wait. free_from_ms:
-// since when the lock is known to be free (see LockWatch); 0: no matter, where a mistake does no
-// harm.
-struct Queue {
-  int64_t others = 0;  // that wait
-  int64_t ahead = 0;   // of these, before oneself
-  WriterHash first{};  // who comes first of the others
-  bool own_there = false;
-  Waiter own;
-};
-bool read_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                Awaited awaited, int64_t own_seq, int64_t now_ms, int64_t free_from_ms,
-                Queue* queue, Failure* failure) noexcept;
-
-// Puts a waiter at the end, and forgets a few that were killed.
-bool join_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                const Waiter& waiter, Failure* failure) noexcept;
-bool update_waiter(Connection* connection, const SealKey& seal_key, const LockName& name,
-                   const Waiter& waiter, Failure* failure) noexcept;
-bool leave_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                 const Waiter& waiter, Failure* failure) noexcept;
-
-// Takes their places from all that wait in a scope, or with an empty one anywhere: who finds his
-// gone before his time is over stops waiting.
-bool end_waits(Connection* connection, const SealKey& seal_key, std::string_view scope,
-               Failure* failure) noexcept;
-
-// Takes one as Sql::waiters has its columns. Names are borrowed from the row.
-bool take_waiter(sqlite3_stmt* row, const SealKey& seal_key, LockName* name,
-                 Waiter* waiter) noexcept;
 
 }  // namespace fence
 

@@ -43,7 +43,7 @@ bool Grant::look(Failure* failure) noexcept {
       !check_generation(connection_, state_.home.control.generation, failure) ||
       (!call_.request.empty() &&
        !read_receipt(connection_, state_.home.control, call_.mark(), &earlier_, failure)) ||
-      !read_queue(connection_, seal_key_, name, Awaited::delegation, seq_, state_.moment.now_ms,
+      !read_queue(connection_, seal_key_, name, seq_, state_.moment.now_ms,
                   connection_->lock_watch.free_from_ms(), &queue_, failure)) {
     return false;
   }
@@ -184,7 +184,7 @@ bool Grant::wait_on(const GrantVerdict& verdict, Failure* failure) noexcept {
   }
   queue_.own = {seq, call_.lock.by.holder, now_ms, now_ms, until_ms_};
   return store_life(connection_, state_.home, failure) &&
-         join_queue(connection_, seal_key_, name, queue_.own, failure);
+         join_queue(connection_, seal_key_, name, queue_.own, queue_.own.seen_ms, failure);
 }
 
 bool Grant::act(Failure* failure) noexcept {
@@ -272,8 +272,7 @@ void Grant::leave() noexcept {
   }
   const auto write = [&](WriteProgress*, Failure* refused) {
     const LockName& name = call_.lock.name;
-    return read_queue(connection_, seal_key_, name, Awaited::delegation, seq_, boot_ms(), 0,
-                      &queue_, refused) &&
+    return read_queue(connection_, seal_key_, name, seq_, boot_ms(), 0, &queue_, refused) &&
            (!queue_.own_there || leave_queue(connection_, seal_key_, name, queue_.own, refused));
   };
   Failure unused;

@@ -8,6 +8,7 @@
 
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
+#include "sqlite_ext/delegation/waiter_store.h"
 
 namespace fence {
 

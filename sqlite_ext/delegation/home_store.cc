@@ -8,6 +8,7 @@
 #include "core/base/name.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/delegation/delegation_store.h"
+#include "sqlite_ext/delegation/waiter_store.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/file_format.h"

@@ -1,11 +1,11 @@
+#include "sqlite_ext/delegation/waiter_store.h"
+
 #include <algorithm>
 
 #include "core/base/layer.h"
 #include "core/base/name.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/row.h"
-#include "sqlite_ext/delegation/delegation_store.h"
-#include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/file_format.h"
 
@@ -60,12 +60,15 @@ struct NamedWaiter {
   char scope[longest_name];
   char key[longest_key];
 };
-bool find_over(Connection* connection, const SealKey& seal_key, std::string_view scope,
+bool find_over(Connection* connection, Sql sql, const SealKey& seal_key, std::string_view scope,
                int64_t now_ms, int64_t most, NamedWaiter* found, bool* there,
                Failure* failure) noexcept {
-  Use use(connection, Sql::waiters_of_scope);
+  Use use(connection, sql);
   if (use.ready() && !scope.empty()) {
     bind_field(use.get(), 1, text_field(scope));
+  }
+  if (use.ready() && sql == Sql::expired_waiter) {
+    bind_field(use.get(), 2, integer_field(now_ms));
   }
   *there = false;
   for (int64_t i = 0; i < most && !*there && use.step(); ++i) {
@@ -97,48 +100,36 @@ bool take_waiter(sqlite3_stmt* row, const SealKey& seal_key, LockName* name,
          (seal == seal_waiter(seal_key, *name, *waiter) || !layer(Layer::record_seal));
 }
 
-namespace {
-
 bool is_waiting(const Waiter& waiter, int64_t now_ms, int64_t free_from_ms) noexcept {
   return now_ms <= waiter.until_ms && now_ms < std::max(waiter.seen_ms, free_from_ms) + place_ms;
 }
 
-}  // namespace
-
 bool read_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                Awaited awaited, int64_t own_seq, int64_t now_ms, int64_t free_from_ms,
-                Queue* queue, Failure* failure) noexcept {
+                int64_t own_seq, int64_t now_ms, int64_t free_from_ms, Queue* queue,
+                Failure* failure) noexcept {
   *queue = Queue();
-  Use use(connection, Sql::waiters);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.scope));
-    bind_field(use.get(), 2, text_field(name.key));
-  }
-  while (use.step()) {
-    Waiter waiter;
-    LockName stored;
-    if (!take_waiter(use.get(), seal_key, &stored, &waiter)) {
-      return refuse_corrupt(failure);
-    }
+  const auto count = [&](const Waiter& waiter) {
     if (waiter.seq == own_seq) {
       queue->own_there = true;
       queue->own = waiter;
-    } else if (waiter.awaits() == awaited && is_waiting(waiter, now_ms, free_from_ms)) {
+    } else if (waiter.awaits() == Awaited::delegation && is_waiting(waiter, now_ms, free_from_ms)) {
       queue->first = queue->others == 0 ? waiter.holder : queue->first;
       ++queue->others;
       queue->ahead += own_seq == 0 || waiter.seq < own_seq ? 1 : 0;
     }
-  }
-  return check_read(connection, use, failure);
+    return true;
+  };
+  return for_each_waiter(connection, seal_key, name, count, failure);
 }
 
 bool join_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                const Waiter& waiter, Failure* failure) noexcept {
+                const Waiter& waiter, int64_t now_ms, Failure* failure) noexcept {
   constexpr int64_t at_once = 2;  // more than come at once
   for (int64_t i = 0; i < at_once; ++i) {
     NamedWaiter killed;
     bool there = false;
-    if (!find_over(connection, seal_key, {}, waiter.seen_ms, at_once, &killed, &there, failure) ||
+    if (!find_over(connection, Sql::waiters_of_scope, seal_key, {}, now_ms, at_once, &killed,
+                   &there, failure) ||
         (there && !leave_queue(connection, seal_key, killed.name, killed.waiter, failure))) {
       return false;
     }
@@ -156,16 +147,22 @@ bool leave_queue(Connection* connection, const SealKey& seal_key, const LockName
   Row row;
   row.kind = "waiter gone";
   row.add(integer_field(waiter.seq));
-  return write_waiter(connection, Sql::update_waiter, seal_key, name, waiter, false, failure) &&
-         write_row(connection, Sql::delete_waiter, row, failure);
+  if (!write_waiter(connection, Sql::update_waiter, seal_key, name, waiter, false, failure) ||
+      !write_row(connection, Sql::delete_waiter, row, failure)) {
+    return false;
+  }
+  row.kind = "campaign gone";
+  return !waiter.is_campaign() || write_row(connection, Sql::delete_campaign, row, failure);
 }
 
-bool end_waits(Connection* connection, const SealKey& seal_key, std::string_view scope,
-               Failure* failure) noexcept {
+namespace {
+
+bool remove_all_over(Connection* connection, Sql sql, const SealKey& seal_key,
+                     std::string_view scope, int64_t now_ms, Failure* failure) noexcept {
   for (;;) {
     NamedWaiter one;
     bool there = false;
-    if (!find_over(connection, seal_key, scope, INT64_MAX, 1, &one, &there, failure)) {
+    if (!find_over(connection, sql, seal_key, scope, now_ms, 1, &one, &there, failure)) {
       return false;
     }
     if (!there) {
@@ -175,6 +172,18 @@ bool end_waits(Connection* connection, const SealKey& seal_key, std::string_view
       return false;
     }
   }
+}
+
+}  // namespace
+
+bool end_waits(Connection* connection, const SealKey& seal_key, std::string_view scope,
+               Failure* failure) noexcept {
+  return remove_all_over(connection, Sql::waiters_of_scope, seal_key, scope, INT64_MAX, failure);
+}
+
+bool remove_expired_waiters(Connection* connection, const SealKey& seal_key, std::string_view scope,
+                            Failure* failure) noexcept {
+  return remove_all_over(connection, Sql::expired_waiter, seal_key, scope, boot_ms(), failure);
 }
 
 }  // namespace fence

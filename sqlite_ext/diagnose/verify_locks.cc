@@ -1,6 +1,7 @@
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/home_store.h"
+#include "sqlite_ext/delegation/waiter_store.h"
 #include "sqlite_ext/diagnose/verify_phases.h"
 #include "sqlite_ext/state/lease_store.h"
 

@@ -78,8 +78,8 @@ struct StoredDelegation {
 // A lease and a delegation of the same names have separate queues.
 enum class Awaited : unsigned char { delegation, lease };
 
-// The since_ms of a waiter in fence_acquire. It keeps the row out of the view delegation_waiters,
-// which an upgrade cannot replace: the application may own that name.
+// The since_ms of a campaign or a waiter in fence_acquire. It keeps the row out of the view
+// delegation_waiters, which an upgrade cannot replace: the application may own that name.
 constexpr int64_t lease_waiter = INT64_MAX;
 
 struct Waiter {
@@ -88,6 +88,10 @@ struct Waiter {
   int64_t since_ms = 0;
   int64_t seen_ms = 0;   // when its process last said that it lives
   int64_t until_ms = 0;  // when it gives up
+
+  // A campaign's holder is its writer. It gives no sign of life while the key is held, so its
+  // seen_ms is its until_ms, which is place_lasts_ms after it was written.
+  bool is_campaign() const noexcept { return awaits() == Awaited::lease && !is_nobody(holder); }
 
   Awaited awaits() const noexcept {
     return since_ms == lease_waiter ? Awaited::lease : Awaited::delegation;

@@ -5,7 +5,7 @@
 
 namespace fence {
 
-static_assert(oldest_format == 1 && file_format == 5, "as other_format says");
+static_assert(oldest_format == 1 && file_format == 6, "as other_format says");
 
 namespace reasons {
 const Reason not_installed = {Code::configuration, "Fence is not installed in this file",
@@ -16,7 +16,7 @@ const Reason partly_installed = {
     "run SELECT fence_install() if this is a schema-only copy; otherwise restore the file from a "
     "backup"};
 const Reason other_format = {
-    Code::configuration, "file has Fence format %n, but this version supports only formats 1 to 5",
+    Code::configuration, "file has Fence format %n, but this version supports only formats 1 to 6",
     "load the version of Fence that wrote the file, or a newer one"};
 const Reason marker_missing = {
     Code::configuration, "table \"fence\" is missing or precedes Fence's triggers in the schema",
@@ -108,19 +108,34 @@ bool check_installed(Connection* connection, Failure* failure) noexcept {
   return read_format(connection, &format, failure) && check_format(format, failure);
 }
 
-bool check_leases_format(Connection* connection, Failure* failure) noexcept {
-  static const Reason too_old = {
-      Code::configuration,
-      "file has Fence format %n, which does not support leases or keys longer than 255 bytes",
-      "run SELECT fence_install() to upgrade the file"};
-  int64_t format = 0;
-  if (!read_format(connection, &format, failure) || !check_format(format, failure)) {
+namespace {
+
+bool check_supports(Connection* connection, int64_t least_format, const char* feature,
+                    Failure* failure) noexcept {
+  static const Reason too_old = {Code::configuration,
+                                 "file has Fence format %n, which does not support %f",
+                                 "run SELECT fence_install() to upgrade the file"};
+  Refusal refusal;
+  if (!read_format(connection, &refusal.number, failure) ||
+      !check_format(refusal.number, failure)) {
     return false;
   }
-  if (format < leases_format) {
-    failure->refuse(too_old, format);
+  if (refusal.number < least_format) {
+    refusal.reason = &too_old;
+    refusal.fault = feature;
+    failure->refuse(refusal);
   }
-  return format >= leases_format;
+  return !refusal.refused();
+}
+
+}  // namespace
+
+bool check_leases_format(Connection* connection, Failure* failure) noexcept {
+  return check_supports(connection, leases_format, "leases or keys longer than 255 bytes", failure);
+}
+
+bool check_campaigns_format(Connection* connection, Failure* failure) noexcept {
+  return check_supports(connection, campaigns_format, "campaigns", failure);
 }
 
 bool check_key_fits(Connection* connection, std::string_view key, Failure* failure) noexcept {

@@ -10,7 +10,7 @@ struct Connection;
 
 // The file format of new files, and the oldest that this build reads and writes. What a format
 // adds to the one before it is in a script of its own (migrations/sqlite).
-constexpr int64_t file_format = 5;
+constexpr int64_t file_format = 6;
 constexpr int64_t oldest_format = 1;
 // The first that knows tables of the application.
 constexpr int64_t protected_format = 2;
@@ -22,6 +22,8 @@ constexpr int64_t delegations_format = 4;
 constexpr int64_t receipts_format = 5;
 // And leases on keys, and keys of more than 255 bytes.
 constexpr int64_t leases_format = 5;
+// And campaigns and labels.
+constexpr int64_t campaigns_format = 6;
 
 // Is main's text stored as UTF-8? Else it is UTF-16.
 bool is_utf8_file(Connection* connection, bool* utf8, Failure* failure) noexcept;
@@ -57,8 +59,10 @@ bool check_format(int64_t format, Failure* failure) noexcept;
 
 // Fails with ZF012 in a file older than leases_format.
 bool check_leases_format(Connection* connection, Failure* failure) noexcept;
-// The same before a long key is first stored: Fence 0.1.0 may still use the file, and would report
-// the row as corrupt.
+// Likewise for campaigns_format.
+bool check_campaigns_format(Connection* connection, Failure* failure) noexcept;
+// As check_leases_format, before a long key is first stored: Fence 0.1.0 may still use the file,
+// and would report the row as corrupt.
 bool check_key_fits(Connection* connection, std::string_view key, Failure* failure) noexcept;
 
 namespace reasons {

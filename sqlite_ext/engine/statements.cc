@@ -56,7 +56,7 @@ constexpr const char* texts[] = {
     " 'fence_value_v1', 'fence_protected_v1', 'fence_shard_space_v1', 'fence_shard_v1',"
     " 'fence_executor_v1', 'fence_home_v1', 'fence_life_v1', 'fence_scope_v1',"
     " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1', 'fence_request_v1',"
-    " 'fence_lease_v1'))",
+    " 'fence_lease_v1', 'fence_handover_v1', 'fence_campaign_v1'))",
     "SELECT format FROM main.fence_control_v1",
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal"
@@ -215,6 +215,20 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_lease_v1 SET epoch = ?3, writer = ?4, run = ?5, deadline_ms = ?6,"
     " length_ms = ?7, seal = ?8 WHERE namespace = +?1 AND key = +?2",
     "DELETE FROM main.fence_lease_v1 WHERE namespace = +?1 AND key = +?2",
+    "SELECT epoch, at_ms, released, label FROM main.fence_handover_v1"
+    " WHERE namespace = +?1 AND key = +?2",
+    "SELECT key FROM main.fence_handover_v1 h WHERE namespace = +?1 AND released AND at_ms <= ?2"
+    " AND NOT EXISTS (SELECT 1 FROM main.fence_value_v1 WHERE namespace = +?1 AND key = h.key)"
+    " LIMIT ?3",
+    "INSERT INTO main.fence_handover_v1(namespace, key, epoch, at_ms, released, label)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+    "UPDATE main.fence_handover_v1 SET epoch = ?3, at_ms = ?4, released = ?5, label = ?6"
+    " WHERE namespace = +?1 AND key = +?2",
+    "DELETE FROM main.fence_handover_v1 WHERE namespace = +?1 AND key = +?2",
+    "INSERT INTO main.fence_campaign_v1(seq, at_ms, label) VALUES (?1, ?2, ?3)",
+    "DELETE FROM main.fence_campaign_v1 WHERE seq = +?1",
+    "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
+    " WHERE scope = +?1 AND until_ms < ?2 LIMIT 1",
     "SELECT idx, epoch, payload FROM main.fence_oplog_v1"
     " WHERE namespace = +?1 AND key = +?2 AND idx BETWEEN +?3 AND +?4"
     " AND (+?6 OR fence_read_ahead_v1(?5, idx, epoch, payload) IS NULL) ORDER BY idx",

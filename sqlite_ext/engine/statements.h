@@ -107,6 +107,14 @@ enum class Sql : unsigned char {
   insert_lease,
   update_lease,
   delete_lease,
+  read_handover,
+  released_keys,  // of a namespace, before a time, without values
+  insert_handover,
+  update_handover,
+  delete_handover,
+  insert_campaign,
+  delete_campaign,
+  expired_waiter,   // one of a scope
   read_entries,     // the rows of oplog_read,
   list_keys,        // oplog_keys,
   list_utf16_keys,  // the same in a file of UTF-16,

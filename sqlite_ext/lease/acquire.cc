@@ -8,9 +8,8 @@
 
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/delegation/commit_watch.h"
-#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/lease/lease_state.h"
+#include "sqlite_ext/lease/takeover.h"
 #include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 
@@ -32,28 +31,21 @@ const Reason cannot_wait = {
     Code::contended, "%k is not free, and the call could not wait because %f",
     "call it outside a transaction, in a SELECT without FROM, after other SELECTs have finished"};
 
-bool passes(const Reason* reason, Failure* failure) noexcept {
-  if (reason != nullptr) {
-    failure->refuse(*reason);
-  }
-  return reason == nullptr;
-}
-
 class Acquire {
  public:
-  explicit Acquire(Connection* caller) noexcept : caller_(caller), waiting_(caller) {}
+  explicit Acquire(Connection* caller) noexcept
+      : caller_(caller), waiting_(caller), key_(call_.name) {}
 
   bool read(int count, sqlite3_value** values, Failure* failure) noexcept;
   bool run(Failure* failure) noexcept;
 
   const LogName& name() const noexcept { return call_.name; }
   void put_result(bool tried, JsonText* json) const noexcept {
-    put_acquired(tried, call_.claimant.epoch, writer_.text, log_.last_idx(), lease_ms_, json);
+    put_acquired(tried, key_.log.record.epoch, writer_.text, key_.log.last_idx(), lease_ms_, json);
   }
 
  private:
-  LockName queue_name() const noexcept { return {call_.name.ns, call_.name.key}; }
-  bool has_turn() const noexcept { return remaining_ms_ == 0 && ahead_ == 0; }
+  bool has_turn() const noexcept { return key_.has_turn(); }
 
   Connection* writing() noexcept;
   bool look(Connection* connection, Failure* failure) noexcept;
@@ -81,12 +73,7 @@ class Acquire {
   bool can_wait_ = true;
   int64_t seq_ = 0;  // its place in the queue; 0: none
 
-  // What look() found.
-  LogState log_;
-  LeaseState state_;
-  Queue queue_;
-  int64_t remaining_ms_ = 0;
-  int64_t ahead_ = 0;
+  Takeover key_;  // what look() found
 };
 
 // (namespace, key[, lease_ms[, wait_ms]])
@@ -107,52 +94,24 @@ Connection* Acquire::writing() noexcept {
 }
 
 bool Acquire::look(Connection* connection, Failure* failure) noexcept {
-  const LogName& name = call_.name;
-  log_ = LogState();
-  queue_ = Queue();
   // A caller that waits no longer cannot watch whether a silent waiter is alive, and ignores it.
   const int64_t free_from_ms = last_attempt_ ? 0 : waiting_->lock_watch.free_from_ms();
-  if (!read_log(connection, call_, nullptr, &log_, failure) ||
-      !passes(judge_acquire_rule(log_.rule), failure) ||
-      !state_.read(connection, name, log_, failure) ||
-      (state_.run_recorded() &&
-       !read_queue(connection, log_.seal_key, queue_name(), Awaited::lease, seq_,
-                   state_.now_ms() + (can_wait_ ? 0 : turn_valid_ms + 1), free_from_ms, &queue_,
-                   failure))) {
-    return false;
-  }
-  const int64_t* released = connection->transaction.releases.find(name.ns, name.key);
-  const bool own = released != nullptr && *released == log_.record.epoch;
-  remaining_ms_ = own ? 0 : state_.remaining_ms(log_);
-  ahead_ = queue_.own_there ? queue_.ahead : queue_.others;
-  ahead_ = own || !layer(Layer::fair_queue) ? 0 : ahead_;
-  return true;
+  return key_.read(connection,
+                   {seq_, nobody.writer, can_wait_ ? 0 : turn_valid_ms + 1, free_from_ms}, failure);
 }
 
 bool Acquire::check_turn(Failure* failure) const noexcept {
   if (!has_turn()) {
-    failure->refuse(lease_refusal(log_.ownership(), remaining_ms_));
+    failure->refuse(lease_refusal(key_.log.ownership(), key_.remaining_ms, key_.label.view()));
   }
   return has_turn();
 }
 
 bool Acquire::take_locked(WriteProgress* progress, Failure* failure) noexcept {
-  const int64_t floor = layer(Layer::floor_check) ? log_.rule.floor : -1;
-  if (const Reason* reason = mint_epoch(log_.ownership(), floor, &call_.claimant.epoch)) {
-    failure->refuse(ownership_refusal(reason, log_.ownership(), nobody));
-    return false;
-  }
   unsigned char random[16];
   sqlite3_randomness(sizeof random, random);
   writer_ = mint_writer(random);
-  call_.claimant.writer = writer_.hash;
-  progress->partial = true;
-  return state_.begin_run(caller_, failure) &&
-         (!queue_.own_there ||
-          leave_queue(caller_, log_.seal_key, queue_name(), queue_.own, failure)) &&
-         take_over(caller_, call_, &log_, failure) &&
-         state_.extend(caller_, call_.name, log_, lease_ms_, failure) &&
-         remember_claim(caller_, call_, failure);
+  return key_.take(caller_, writer_.hash, lease_ms_, {}, progress, failure);
 }
 
 bool Acquire::take(Failure* failure) noexcept {
@@ -170,10 +129,10 @@ bool Acquire::take(Failure* failure) noexcept {
 // A new run is committed by itself, so that leases from before it expire even if this call fails.
 bool Acquire::look_in_recorded_run(Failure* failure) noexcept {
   const auto record = [&](WriteProgress*, Failure* refused) {
-    return look(waiting_, refused) && state_.begin_run(waiting_, refused);
+    return look(waiting_, refused) && key_.state.begin_run(waiting_, refused);
   };
   return look(waiting_, failure) &&
-         (state_.run_recorded() || run_alone(writing(), record, failure));
+         (key_.state.run_recorded() || run_alone(writing(), record, failure));
 }
 
 bool Acquire::attempt(Failure* failure) noexcept {
@@ -197,16 +156,11 @@ bool Acquire::attempt(Failure* failure) noexcept {
 }
 
 bool Acquire::write_place(Failure* failure) noexcept {
-  Waiter* own = &queue_.own;
-  own->since_ms = lease_waiter;
-  own->seen_ms = state_.now_ms();
+  Waiter* own = &key_.own;
+  own->seen_ms = key_.state.now_ms();
   own->until_ms = has_turn() ? own->seen_ms + turn_valid_ms
                              : std::min(until_ms_, own->seen_ms + place_valid_ms);
-  if (queue_.own_there) {
-    return update_waiter(waiting_, log_.seal_key, queue_name(), *own, failure);
-  }
-  return state_.next_place(waiting_, &own->seq, failure) &&
-         join_queue(waiting_, log_.seal_key, queue_name(), *own, failure);
+  return key_.write_place(waiting_, failure);
 }
 
 // Joins the queue, or shows that this waiter is alive.
@@ -219,25 +173,25 @@ bool Acquire::keep_place(Failure* failure) noexcept {
   if (!run_quickly(writing(), write, failure)) {
     return false;
   }
-  seq_ = queue_.own.seq;
+  seq_ = key_.own.seq;
   return true;
 }
 
 bool Acquire::pause(CommitWatch* watch, Failure* failure) noexcept {
   const auto refresh_ms = [&] {
-    return std::min(queue_.own.seen_ms + place_ms / 2, queue_.own.until_ms);
+    return std::min(key_.own.seen_ms + place_ms / 2, key_.own.until_ms);
   };
-  if ((!queue_.own_there || boot_ms() >= refresh_ms()) && !keep_place(failure)) {
+  if ((!key_.has_place() || boot_ms() >= refresh_ms()) && !keep_place(failure)) {
     return false;
   }
   int64_t due_ms = has_turn() ? 0 : std::min(until_ms_, refresh_ms());
-  if (remaining_ms_ > 0) {
-    due_ms = std::min(due_ms, state_.now_ms() + remaining_ms_);
+  if (key_.remaining_ms > 0) {
+    due_ms = std::min(due_ms, key_.state.now_ms() + key_.remaining_ms);
   }
   if (waiting_ != caller_) {
     due_ms = std::min(due_ms, boot_ms() + interrupt_ms);
   }
-  return watch->wait(due_ms, ahead_ == 0, failure);
+  return watch->wait(due_ms, key_.ahead == 0, failure);
 }
 
 bool Acquire::wait_and_take(Failure* failure) noexcept {
@@ -248,7 +202,7 @@ bool Acquire::wait_and_take(Failure* failure) noexcept {
       return true;
     }
     const bool contended = failure->code() == Code::contended;
-    const bool ends_soon = contended && remaining_ms_ == 0 && late_ms <= turn_valid_ms;
+    const bool ends_soon = contended && key_.remaining_ms == 0 && late_ms <= turn_valid_ms;
     if ((last_attempt_ && !ends_soon) || !can_wait_ ||
         sqlite3_txn_state(caller_->db, "main") != SQLITE_TXN_NONE) {
       return false;
@@ -270,9 +224,7 @@ bool Acquire::wait_and_take(Failure* failure) noexcept {
 // If this fails, the place is ignored after place_ms.
 void Acquire::leave() noexcept {
   const auto write = [&](WriteProgress*, Failure* refused) {
-    return look(waiting_, refused) &&
-           (!queue_.own_there ||
-            leave_queue(waiting_, log_.seal_key, queue_name(), queue_.own, refused));
+    return look(waiting_, refused) && key_.leave_line(waiting_, refused);
   };
   Failure unused;
   run_quickly(writing(), write, &unused);

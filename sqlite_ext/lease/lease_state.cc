@@ -70,15 +70,16 @@ bool LeaseState::extend(Connection* connection, const LogName& name, const LogSt
   return store_key_lease(connection, name, log.seal_key, lease_.value, replaces, failure);
 }
 
-bool read_lease_ms(sqlite3_value* value, int64_t* lease_ms, Failure* failure) noexcept {
-  if (!read_number(value, reasons::bad_key_lease_ms, lease_ms, failure)) {
-    return false;
-  }
-  const Reason* reason = judge_lease_ms(*lease_ms);
+bool passes(const Reason* reason, Failure* failure) noexcept {
   if (reason != nullptr) {
     failure->refuse(*reason);
   }
   return reason == nullptr;
+}
+
+bool read_lease_ms(sqlite3_value* value, int64_t* lease_ms, Failure* failure) noexcept {
+  return read_number(value, reasons::bad_key_lease_ms, lease_ms, failure) &&
+         passes(judge_lease_ms(*lease_ms), failure);
 }
 
 }  // namespace fence

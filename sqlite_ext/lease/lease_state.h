@@ -3,6 +3,7 @@
 #ifndef FENCE_SQLITE_EXT_LEASE_STATE_H
 #define FENCE_SQLITE_EXT_LEASE_STATE_H
 
+#include "core/lease/campaign.h"
 #include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/state/lease_store.h"
 
@@ -24,6 +25,10 @@ class LeaseState {
   int64_t remaining_ms(const LogState& log) const noexcept {
     return lease_remaining_ms(log.ownership(), lease_.value, clock_);
   }
+  // See free_for_ms in core/lease/campaign.h.
+  int64_t free_ms(const LogState& log, const Maybe<int64_t>& changed_ago_ms) const noexcept {
+    return free_for_ms(log.ownership(), lease_.value, clock_, changed_ago_ms);
+  }
   bool must_flush(const LogState& log, int64_t lease_ms) const noexcept {
     return must_flush_lease(lease_.value,
                             extend_lease(log.ownership(), lease_.value, lease_ms, clock_));
@@ -39,6 +44,9 @@ class LeaseState {
   LeaseClock clock_;
   Maybe<KeyLease> lease_;
 };
+
+// Returns whether there is no reason to refuse.
+bool passes(const Reason* reason, Failure* failure) noexcept;
 
 // The argument lease_ms.
 bool read_lease_ms(sqlite3_value* value, int64_t* lease_ms, Failure* failure) noexcept;

@@ -14,6 +14,8 @@ const char* const current =
 #include "sql/sqlite/delegation/delegations.inc"
 #include "sql/sqlite/delegation/requests.inc"
 #include "sql/sqlite/lease/leases.inc"
+#include "sql/sqlite/lease/campaigns.inc"
+#include "sql/sqlite/lease/campaign-triggers.inc"
     ;
 
 const char* const steps[] = {
@@ -26,6 +28,10 @@ const char* const steps[] = {
 #include "migrations/sqlite/format-3--4.inc"
     ,
 #include "migrations/sqlite/0.1.0--0.2.0.inc"
+    ,
+#include "sql/sqlite/lease/campaigns.inc"
+#include "migrations/sqlite/0.2.0--0.3.0.inc"
+#include "sql/sqlite/lease/campaign-triggers.inc"
 };
 // clang-format on
 

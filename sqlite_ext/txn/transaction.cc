@@ -5,6 +5,7 @@
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/virtual_table.h"
+#include "sqlite_ext/state/handover_store.h"
 #include "sqlite_ext/state/lease_store.h"
 
 namespace fence {
@@ -331,7 +332,9 @@ bool release_key(Connection* connection, const LogName& name, int64_t epoch,
     return true;
   }
   set_owner({epoch, nobody.writer}, &log);
-  return store_record(connection, name, &log, failure) && drop_key_lease(connection, name, failure);
+  return store_record(connection, name, &log, failure) &&
+         drop_key_lease(connection, name, failure) &&
+         store_handover(connection, name, {epoch, now_ms(), true, {}}, failure);
 }
 
 void roll_back(Connection* connection) noexcept {

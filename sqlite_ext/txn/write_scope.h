@@ -161,6 +161,20 @@ bool run_quickly(Connection* connection, Write write, Failure* failure) noexcept
       connection, [](Failure*) { return true; }, write, failure);
 }
 
+// For a write that finds out under the lock whether it must be flushed. run(can_flush) returns
+// false without a failure if it must and cannot, and is then repeated in a transaction that can.
+template <typename Run>
+bool flush_if_needed(Connection* connection, Run run, Failure* failure) noexcept {
+  if (in_transaction(connection->db)) {
+    return run(true);
+  }
+  if (const QuickCommit quick(connection); run(false) || failure->failed()) {
+    return !failure->failed();
+  }
+  const DurableCommit durable(connection, failure);
+  return durable.ready() && run(true);
+}
+
 // A write to one key by its owner, or without an epoch where the mode allows it:
 // appends, trims, values. The one path that all of them take.
 

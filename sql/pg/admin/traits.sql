@@ -12,7 +12,12 @@ BEGIN ATOMIC
     ('try_fence_acquire',          'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
+    ('fence_campaign',             'write', true,  true),
+    ('fence_resign',               'write', true,  true),
+    ('fence_depose',               'write', true,  true),
+    ('fence_renew_many',           'write', false, false),
     ('fence_leases',               'read',  false, false),
+    ('fence_candidates',           'read',  false, false),
     -- Logs and values
     ('oplog_metadata_upsert',      'write', true,  true),
     ('try_oplog_metadata_upsert',  'write', true,  true),

@@ -5,7 +5,7 @@
 CREATE VIEW fence_internal.dumped(relation, condition) AS
 VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('lineage', ''),
   ('shard_space', ''), ('shard', ''), ('executor', ''),
-  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''), ('policy', ''),
+  ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''), ('policy', ''), ('handover', ''),
   ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
   ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
 UNION ALL
@@ -137,6 +137,17 @@ BEGIN ATOMIC
     AND fence.fence_capabilities()->'fencing' = 'false');
 END;
 COMMENT ON FUNCTION fence_internal.namespace_faults() IS 'Returns fence_doctor findings about namespaces and subscriptions';
+
+-- The numbers are tag_waiter and any_waiter_tag() in key_lock.h. Only a waiter for a record lock has the second.
+CREATE FUNCTION fence_internal.waiter_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT 'long_acquire', format('process %s', a.pid), date_trunc('second', a.query_start)::text,
+    '-- poll with fence_campaign, or pass a shorter wait_ms'
+  FROM pg_stat_activity AS a JOIN pg_locks AS l ON l.pid = a.pid AND l.locktype = 'advisory'
+  WHERE a.datname = current_database() AND a.state = 'active' AND a.query_start < clock_timestamp() - interval '1 minute'
+  GROUP BY a.pid, a.query_start HAVING bool_or(l.objsubid = 20454) AND NOT bool_or((l.objsubid, l.objid) = (20452, 4))
+$$;
+COMMENT ON FUNCTION fence_internal.waiter_faults() IS 'Returns fence_doctor findings about sessions that wait in fence_acquire';
 
 -- A process cannot be started or stopped from here: then what to do is printed as a comment.
 CREATE FUNCTION fence_internal.shard_faults()

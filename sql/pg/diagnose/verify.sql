@@ -121,7 +121,7 @@ BEGIN ATOMIC
       format('ALTER TABLE fence_internal.%I SET %s', c.relname, CASE c.relpersistence WHEN 'p' THEN 'UNLOGGED' ELSE 'LOGGED' END)
     FROM pg_catalog.pg_class AS c
     WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind = 'r'
-      AND (c.relpersistence = 'p') = (c.relname IN ('life', 'delegation', 'request'))
+      AND (c.relpersistence = 'p') = (c.relname IN ('life', 'delegation', 'request', 'campaign'))
     UNION ALL
     -- Also what a crash has not taken from there.
     SELECT 'own_logged', format('sequence fence_internal.%I', c.relname), NULL, format('ALTER SEQUENCE fence_internal.%I SET UNLOGGED', c.relname)
@@ -164,6 +164,10 @@ BEGIN
   FROM fence_internal.lease AS l
   WHERE ($1 IS NULL OR l.namespace = $1) AND ($2 IS NULL OR l.key = $2)
     AND (l.epoch < 0 OR octet_length(l.writer) <> 16 OR l.length_ms NOT BETWEEN 100 AND 86400000);
+  RETURN QUERY
+  SELECT 'error', 'handover', 'epoch or label is invalid', h.namespace, h.key, NULL::bigint
+  FROM fence_internal.handover AS h
+  WHERE ($1 IS NULL OR h.namespace = $1) AND ($2 IS NULL OR h.key = $2) AND (h.epoch < 0 OR octet_length(h.label) > @longest_name);
   RETURN QUERY
   SELECT 'error', o.object, 'key has no ownership record', o.namespace, o.key, o.idx
   FROM (

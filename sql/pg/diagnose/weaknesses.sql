@@ -67,6 +67,7 @@ VALUES
   ('subscription', 'warning', 'refuses replicated changes, so subscription %s stops at the first one (the repair accepts them unchecked)'),
   ('space_missing', 'error', 'is bound to shard space %s, which does not exist, so its keys cannot be claimed (the repair unbinds it; to keep shards, recreate the space with the same number of shards and bind it again)'),
   ('protected_unbound', 'error', 'is protected by shard under namespace %s, which is not bound to a shard space, so all writes are refused'),
+  ('long_acquire', 'warning', 'has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted after that'),
   ('address_shared', 'warning', 'has an executor at %s that was replaced twice within one lease period, so two processes may share the address or one may keep restarting'),
   ('shards_ownerless', 'warning', 'has a live executor, but %s had no owner for longer than one lease period'),
   ('shard_at_ceiling', 'warning', 'has used up its epochs and cannot change owner (the repair lowers it to epoch 2^62; keys claimed at 9223372036854775807 also need fence_reset)'),

@@ -15,10 +15,20 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the key.';
 
+CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_many';
+COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
+'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most @most_renewed to at least lease_ms (0, or 100 to 86400000), without waiting or asserting. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element.';
+
 CREATE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_release_key';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
 'Releases the key when the transaction commits, and wakes the first waiter. Entries and values remain, and later writes under this epoch are refused. Returns false if the caller is not the owner.';
+
+CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
+RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_depose';
+COMMENT ON FUNCTION fence.fence_depose(text, text, bigint) IS
+'Ends the ownership of a key, and returns whether it had an owner. It locks the key, and lets the transaction write the key''s protected rows. If epoch is given and is not the key''s, it does nothing and returns false. Raises ZF012 where fence_acquire does.';
 
 CREATE FOREIGN TABLE fence_internal.leases(
   namespace text COLLATE "C", key text COLLATE "C", epoch bigint, writer text, remaining_ms bigint, waiters bigint
@@ -27,4 +37,4 @@ COMMENT ON FOREIGN TABLE fence_internal.leases IS 'Rows of fence_leases that the
 CREATE VIEW fence.fence_leases AS
 SELECT * FROM fence_internal.leases;
 COMMENT ON VIEW fence.fence_leases IS
-'Running leases, with the owner''s epoch and writer fingerprint, the time left, and the number of sessions waiting in fence_acquire.';
+'Running leases, with the owner''s epoch and writer fingerprint, the time left, and the number of waiting campaigns and callers of fence_acquire.';

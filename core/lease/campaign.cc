@@ -1,0 +1,68 @@
+#include "core/lease/campaign.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "core/base/layer.h"
+
+namespace fence {
+
+namespace reasons {
+const Reason bad_campaign_lease_ms = {Code::out_of_range,
+                                      "lease_ms must be an integer from 100 to 86400000",
+                                      "pass the lease duration in milliseconds"};
+}  // namespace reasons
+
+const Reason* judge_campaign_lease_ms(int64_t lease_ms) noexcept {
+  return lease_ms != 0 && judge_lease_ms(lease_ms) == nullptr ? nullptr
+                                                              : &reasons::bad_campaign_lease_ms;
+}
+
+int64_t free_for_ms(const Record& record, const KeyLease& lease, const LeaseClock& clock,
+                    const Maybe<int64_t>& changed_ago_ms) noexcept {
+  if (const Maybe<int64_t> end_ms = lease_end_ms(record, lease, clock); end_ms.known) {
+    return clock.now_ms - std::clamp(end_ms.value, int64_t{0}, clock.now_ms);
+  }
+  return changed_ago_ms.known ? std::abs(changed_ago_ms.value) : passed_after_ms;
+}
+
+// A negative silence means that the clock was set back. The place must still expire.
+bool place_counts(int64_t silent_ms, int64_t free_ms) noexcept {
+  const bool passes = free_ms >= passed_after_ms && layer(Layer::passes_silent);
+  return std::abs(silent_ms) < (passes ? passed_after_ms : place_lasts_ms);
+}
+
+bool must_refresh_place(int64_t silent_ms, int64_t free_ms) noexcept {
+  if (free_ms == still_held) {
+    return std::abs(silent_ms) >= held_refresh_ms || !layer(Layer::quiet_polls);
+  }
+  return std::abs(silent_ms) >= free_refresh_ms;
+}
+
+bool is_repeated_campaign(const Record& record, const WriterHash& writer) noexcept {
+  return record.state == RecordState::live && !record.outdated && record.writer == writer &&
+         layer(Layer::campaign_repeats);
+}
+
+void put_won(int64_t epoch, const LastIdx& last, int64_t remaining_ms, JsonText* json) noexcept {
+  json->put("{\"owned\":true,\"epoch\":");
+  json->put_number_or_null(epoch);
+  json->put(",\"last\":");
+  json->put_number_or_null(last);
+  json->put(",\"remaining_ms\":");
+  json->put_integer(remaining_ms);
+  json->put("}");
+}
+
+void put_waiting(int64_t position, int64_t remaining_ms, std::string_view label,
+                 JsonText* json) noexcept {
+  json->put("{\"owned\":false,\"position\":");
+  json->put_integer(position);
+  json->put(",\"remaining_ms\":");
+  json->put_integer(remaining_ms);
+  json->put(",\"label\":");
+  label.empty() ? json->put("null") : json->put_name(label);
+  json->put("}");
+}
+
+}  // namespace fence

@@ -1,0 +1,114 @@
+// fence_campaign. A poll takes no lock that outlasts it, and waits for no other session's client.
+#include "core/base/layer.h"
+#include "pg_ext/base/json.h"
+#include "pg_ext/lease/lease_calls.h"
+#include "pg_ext/lease/line.h"
+#include "pg_ext/lease/takeover.h"
+#include "pg_ext/oplog/claim.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/lease_changes.h"
+#include "pg_ext/txn/transaction.h"
+
+namespace fence {
+
+namespace {
+
+bool is_acquirers_turn(const RecordName& name) {
+  const Holders first = find_holders(turn_tag(name.hash), ShareLock);
+  pfree(first.ids);
+  return first.count > 0 && layer(Layer::acquirer_turn);
+}
+
+class Campaign {
+ public:
+  Campaign(FunctionCallInfo call, const RecordName& name, const WriterHash& writer,
+           int64_t lease_ms, std::string_view label)
+      : call_(call),
+        name_(name),
+        writer_(writer),
+        lease_ms_(lease_ms),
+        label_(label),
+        mode_(admit_takeover(name).mode),
+        takeover_(call, name, lease_ms) {}
+
+  void poll(JsonText* json) {
+    const bool free = takeover_.is_free();
+    // With another session's open claim, the commit of the renewal would have to wait.
+    const bool owns = is_owner();
+    if (owns && !has_open_claim(name_.hash)) {
+      repeat(json);
+      return;
+    }
+    takeover_.check_snapshot();  // even if the key is held: this transaction could never win
+    // An open claim may last a whole lease, so the waiters treat the key as held.
+    const bool claimed = free && has_open_claim(name_.hash);
+    const int64_t free_ms = takeover_.free_ms();
+    const Standing standing = read_line(name_, writer_, DT_NOEND, free_ms);
+    const bool has_turn =
+        free && !owns &&
+        (takeover_.blocks_the_line() || (standing.ahead == 0 && !is_acquirers_turn(name_)));
+    if (has_turn && takeover_.lock_if_free(Waiting::campaign, eviction_deadline(), {})) {
+      if (!standing.empty) {
+        leave_line(name_, writer_, takeover_.free_ms());
+      }
+      const LastIdx last = takeover_.take(writer_, label_);
+      put_won(takeover_.record().epoch, last, lease_ms_, json);
+    } else {
+      wait(standing, claimed ? still_held : free_ms, json);
+    }
+  }
+
+ private:
+  bool is_owner() const {
+    const Assertion* release = find_release(name_);
+    return is_repeated_campaign(takeover_.record().ownership(), writer_) &&
+           (release == nullptr || release->claimant.epoch != takeover_.record().epoch);
+  }
+
+  // The answer to the campaign that won may have been lost before its commit was flushed.
+  void repeat(JsonText* json) {
+    const StoredRecord& record = takeover_.record();
+    const Renewal renewal = renew_lease({name_, {record.epoch, writer_}}, mode_, lease_ms_);
+    leave_line(name_, writer_);
+    flush_with_this_transaction();
+    put_won(record.epoch, last_of(find_log_end(name_, record)), renewal.remaining_ms, json);
+  }
+
+  void wait(const Standing& standing, int64_t free_ms, JsonText* json) {
+    if (!ItemPointerIsValid(&standing.own.row) ||
+        must_refresh_place(standing.own.silent_ms, free_ms)) {
+      // The place needs no WAL, but pruning a page on the way would make the commit wait.
+      if (is_bare_call(call_)) {
+        commit_asynchronously();
+      }
+      keep_place(name_, writer_, label_, standing);
+    }
+    put_waiting(standing.ahead + 1, takeover_.remaining_ms(), takeover_.owners_label().view(),
+                json);
+  }
+
+  FunctionCallInfo call_;
+  const RecordName& name_;
+  WriterHash writer_;
+  int64_t lease_ms_;
+  std::string_view label_;
+  Mode mode_;
+  Takeover takeover_;
+};
+
+}  // namespace
+
+// (namespace, key, writer, lease_ms, label)
+FENCE_FUNCTION(fence_pg_campaign) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  const RecordName name = arguments.record_name();
+  const WriterHash writer = arguments.writer(2);
+  const int64_t lease_ms = arguments.judged(3, judge_campaign_lease_ms);
+  JsonResult json;
+  Campaign(fcinfo, name, writer, lease_ms, arguments.label(4)).poll(&json);
+  PG_RETURN_DATUM(json.as_jsonb());
+}
+
+}  // namespace fence

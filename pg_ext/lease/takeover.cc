@@ -1,0 +1,178 @@
+#include "pg_ext/lease/takeover.h"
+
+#include <algorithm>
+
+#include "core/base/failpoint.h"
+#include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
+#include "pg_ext/base/settings.h"
+#include "pg_ext/delegation/delegation_queue.h"
+#include "pg_ext/lock/watchdog.h"
+#include "pg_ext/oplog/claim.h"
+#include "pg_ext/state/failover.h"
+#include "pg_ext/state/handover_store.h"
+#include "pg_ext/state/lease_clock.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/namespace_store.h"
+#include "pg_ext/txn/access.h"
+#include "pg_ext/txn/lease_changes.h"
+#include "pg_ext/txn/quorum.h"
+
+namespace fence {
+
+namespace {
+
+// Time for a session to exit once it has been idle for fence.evict_after.
+constexpr int64_t eviction_margin_ms = 300;
+
+const Reason lease_missed = {
+    Code::contended,
+    "a failover or restore may have lost a lease on %k that runs for another %n ms",
+    "pass a longer wait_ms, or retry later; an administrator can lower fence.failover_wait"};
+
+}  // namespace
+
+int64_t eviction_deadline() { return monotonic_ms() + settings.evict_after + eviction_margin_ms; }
+
+NamespaceRule check_acquire_rule(const RecordName& name, const NamespaceRule& rule) {
+  if (const Reason* reason = judge_acquire_rule(rule)) {
+    raise_error(about(name, *reason));
+  }
+  return rule;
+}
+
+NamespaceRule admit_takeover(const RecordName& name) {
+  check_rights_to_write(name.ns);
+  check_home_for_claim(name.ns);
+  check_room_for_keys(name, 1);
+  return check_acquire_rule(name, namespace_rule(name.ns));
+}
+
+Takeover::Takeover(FunctionCallInfo call, const RecordName& name, int64_t lease_ms)
+    : name_(name), scope_(call, 1), lease_ms_(lease_ms) {
+  scope_.honour_for(Max(lease_ms, int64_t{settings.evict_after}));
+}
+
+// The record is read first, so a takeover between the two reads shows a free key, which is then
+// read again under the locks.
+bool Takeover::is_free() {
+  record_ = read_record(name_, Reading::glance);
+  lease_ = record_.exists ? read_lease(name_) : StoredLease();
+  const Record owner = record_.ownership();
+  const Assertion* release = find_release(name_);
+  // A claim of this term has ended whatever lease the key had.
+  const bool claimed_here = owner.state != RecordState::none && !owner.outdated;
+  remaining_ms_ = missed_ms_ = claimed_here ? 0 : missed_lease_ms(most_key_lease_ms);
+  if (owner.state == RecordState::live &&
+      (release == nullptr || release->claimant.epoch != owner.epoch)) {
+    clock_ = count_from_arrival(begin_lease_clock());
+    remaining_ms_ = std::max(
+        {lease_remaining_ms(owner, lease_.lease, clock_), pending_renewal_ms(name_), missed_ms_});
+  }
+  return remaining_ms_ == 0;
+}
+
+int64_t Takeover::free_ms() const {
+  if (remaining_ms_ > 0) {
+    return still_held;
+  }
+  const Record owner = record_.ownership();
+  const int64_t now_ms = GetCurrentTimestamp() / 1000;
+  Maybe<int64_t> changed_ago_ms;
+  if (owner.state == RecordState::deleted) {
+    changed_ago_ms = now_ms - record_.deleted_at / 1000;
+  } else if (const Handover last = read_handover(name_).handover; last.describes(owner)) {
+    changed_ago_ms = now_ms - last.at_ms;
+  }
+  return free_for_ms(owner, lease_.lease, clock_, changed_ago_ms);
+}
+
+Label Takeover::owners_label() const {
+  if (remaining_ms_ == 0) {
+    return {};
+  }
+  const Handover last = read_handover(name_).handover;
+  return last.describes(record_.ownership()) ? last.label : Label();
+}
+
+Refusal Takeover::refusal(const Label& label) const {
+  Refusal refusal = lease_refusal(record_.ownership(), remaining_ms_, label.view());
+  if (remaining_ms_ > 0 && remaining_ms_ == missed_ms_) {
+    refusal.reason = &lease_missed;
+  }
+  refusal.ns = name_.ns;
+  refusal.key = name_.key;
+  return refusal;
+}
+
+bool Takeover::blocks_the_line() const {
+  return is_claimed_here(name_) || find_release(name_) != nullptr || pending_renewal_ms(name_) > 0;
+}
+
+// Under the key's lock, so that no owner whose lease runs is ended; false if one has renewed.
+// Before the domain's lock, which would stall commits of other keys meanwhile.
+bool Takeover::end_frozen_writers() {
+  if (find_holders(key_tag(name_.hash), AccessExclusiveLock).count == 0 ||
+      !layer(Layer::acquire_evicts)) {
+    return true;
+  }
+  if (is_free()) {
+    end_earlier_writers(name_, nobody, eviction_deadline());
+  }
+  return remaining_ms_ == 0;
+}
+
+bool Takeover::is_free_under_lock(Maybe<RecordName>* renewer) {
+  if (!is_free() || !record_.exists || lease_.settled) {
+    return remaining_ms_ == 0;
+  }
+  *renewer = find_renewer(name_, lease_);
+  return !renewer->known && is_free();  // a renewer may just have committed
+}
+
+bool Takeover::lock_if_free(Waiting waiting, int64_t deadline, const Recheck& proceed) {
+  const auto still_free = [&] { return is_free() && proceed(); };
+  while (scope_.lock_key(name_, waiting, deadline, still_free)) {
+    Maybe<RecordName> renewer;
+    if (end_frozen_writers()) {
+      scope_.lock_domain();
+      if (is_free_under_lock(&renewer)) {
+        return true;
+      }
+      scope_.unlock_domain();
+    }
+    scope_.unlock_key(name_);  // before the wait, because the renewer's commit may need the lock
+    if (!renewer.known || !wait_for_open_claims(renewer.value, deadline, still_free, waiting)) {
+      break;
+    }
+  }
+  return false;
+}
+
+LastIdx Takeover::take(const WriterHash& writer, std::string_view label) {
+  check_snapshot();
+  const NamespaceRule rule = check_acquire_rule(name_, scope_.settle_rule(name_.ns));
+  Claimant owner = {0, writer};
+  const int64_t floor = std::max(rule.floor, lost_epoch_floor());
+  if (const Reason* reason = mint_epoch(record_.ownership(), floor, &owner.epoch)) {
+    raise_error(refusal_by(record_, name_, nobody, *reason));
+  }
+  const ItemPointerData lease_row = record_.exists ? lease_.row : read_lease(name_).row;
+  const LastIdx last = begin_epoch(name_, owner, &record_);
+  if (lease_ms_ > 0) {
+    const Record owned = {RecordState::live, owner.epoch, owner.writer};
+    write_lease(name_, {extend_lease(owned, {}, lease_ms_, begin_lease_clock()), lease_row});
+  }
+  write_handover(name_, owner.epoch, false, label);
+  scope_.own(name_, owner, rule.mode);
+  // Under the key's Exclusive lock, whoever else holds it has asserted an earlier epoch.
+  watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock));
+  FENCE_FAILPOINT("claim.stored");
+  note_ownership_change();
+  if (layer(Layer::durable_claim)) {
+    flush_with_this_transaction();
+  }
+  return last;
+}
+
+}  // namespace fence

@@ -1,0 +1,112 @@
+-- fence_renew_many. It takes the renewing lock, and then tests each key's locks without keeping them. Whoever else
+-- writes a lease takes one of those locks, and then tests the renewing lock. So at least one of the two notices the
+-- other: the renewer leaves the key out, or the other waits for the lease's row in lock_lease.
+
+CREATE FUNCTION fence_internal.may_renew(ns text, key text) RETURNS boolean LANGUAGE sql
+RETURN true
+  AND NOT fence_internal.is_claimed(ns, key)  -- layer: renewal_locks
+  AND fence_internal.is_free(fence_internal.lease_lock(ns, key));
+
+-- What is wrong with an element of owners, or NULL. These are the rules of take_owner in core/json/json_list.cc.
+CREATE FUNCTION fence_internal.owner_fault(element jsonb) RETURNS text LANGUAGE sql
+RETURN coalesce(fence_internal.claim_fault(element), CASE
+  WHEN fence_internal.string_fault(element->'namespace', @longest_name) IS NOT NULL THEN 'has no namespace that is a string of 1 to @longest_name bytes'
+  WHEN jsonb_typeof(element->'writer') IS DISTINCT FROM 'string' OR fence_internal.writer_hash(element->>'writer') IS NULL
+    THEN 'has no writer that is a UUID' END);
+
+-- Renews the leases of owners that repeat the arguments of their claims, as in admit_owner, and returns their places
+-- in the array. The lock on the row makes the server check its epoch again after a takeover.
+CREATE FUNCTION fence_internal.renew_plain(owners jsonb, lease_ms bigint) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
+DECLARE
+  caller oid := quote_ident(fence_internal.caller())::regrole;
+  term_began_us bigint := pg_sequence_last_value('fence_internal.term_began');
+BEGIN
+  RETURN QUERY UPDATE fence_internal.lease AS l
+  SET renewed_at = clock_timestamp(), length_ms = greatest(lease_ms, fence_internal.ms_left(l, term_began_us))
+  FROM jsonb_array_elements(owners) WITH ORDINALITY AS e(element, place), LATERAL (
+    SELECT one.ctid FROM fence_internal.record AS r JOIN fence_internal.lease AS one USING (namespace, key, epoch)
+    WHERE r.namespace = e.element->>'namespace' COLLATE "C" AND r.key = e.element->>'key' COLLATE "C"
+      AND jsonb_typeof(e.element->'namespace') = 'string' AND (jsonb_typeof(e.element->'key') = 'string' OR r.key ~ '^[0-9]{1,18}$')
+      AND r.epoch::text = e.element->>'epoch' AND r.spelled = sha256(textsend(e.element->>'writer'))
+      AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND r.site = fence_internal.site() AND pg_has_role(caller, r.grantee, 'USAGE')
+      AND fence_internal.may_renew(r.namespace, r.key)
+    FOR NO KEY UPDATE OF one SKIP LOCKED) AS locked
+  WHERE l.ctid = locked.ctid RETURNING e.place;
+END $$;
+
+-- Returns the SQLSTATE that says why the lease was not renewed, '' if the key has no row to renew, or NULL.
+CREATE FUNCTION fence_internal.renew_one(me fence_internal.claimant, lease_ms bigint, away text[]) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  unlocked boolean := fence_internal.may_renew(me.ns, me.key);
+  code text := CASE WHEN fence_internal.grantee(me.ns, true) IS NULL THEN '42501'
+    ELSE coalesce(away[1], (fence_internal.judge_owner(fence_internal.read_record(me), me))[1], CASE WHEN NOT unlocked THEN 'ZF016' END) END;
+BEGIN
+  IF code IS NOT NULL OR lease_ms = 0 THEN
+    RETURN code;
+  END IF;
+  PERFORM FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key) AND l.epoch <= me.epoch FOR NO KEY UPDATE SKIP LOCKED;
+  IF FOUND THEN
+    PERFORM fence_internal.extend_lease(me, lease_ms);
+    RETURN NULL;
+  END IF;
+  RETURN CASE WHEN EXISTS (SELECT FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key)) THEN 'ZF016' ELSE '' END;
+END $$;
+
+-- Inserts first leases, and returns the owners that got one. An insert cannot skip another session's uncommitted
+-- one, so all of them are then left to the next call. A subtransaction for each would slow down the whole server.
+CREATE FUNCTION fence_internal.start_leases(owners fence_internal.claimant[], lease_ms bigint) RETURNS TABLE(ns text, key text)
+SET lock_timeout = 20 LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY INSERT INTO fence_internal.lease AS l SELECT r.namespace, r.key, r.epoch, clock_timestamp(), lease_ms
+  FROM unnest(owners) AS o JOIN fence_internal.record AS r ON (r.namespace, r.key, r.epoch) = (o.ns, o.key, o.epoch) AND r.deleted_at IS NULL
+  ON CONFLICT DO NOTHING RETURNING l.namespace, l.key;
+EXCEPTION WHEN lock_not_available THEN
+  RETURN;
+END $$;
+
+CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT @default_key_lease_ms) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  renewed bigint[] := '{}';
+  away text[];
+  one record;
+  fault text;
+  me fence_internal.claimant;
+  places bigint[];
+  others fence_internal.claimant[];
+  codes text[];
+BEGIN
+  PERFORM fence_internal.check_list(owners, 'owners', @most_renewed, NULL, @owners, NULL),
+    fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms, @bad_key_lease_ms);
+  IF current_setting('transaction_read_only')::boolean THEN
+    PERFORM fence_internal.admit(NULL, 'own');
+  END IF;
+  PERFORM fence_internal.check_isolation(NULL, 'renew many leases'), pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
+    CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'local', true) END;
+  IF lease_ms > 0 THEN
+    renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
+  END IF;
+  IF cardinality(renewed) = jsonb_array_length(owners) THEN
+    RETURN '[]';
+  END IF;
+
+  away := fence_internal.judge_home();
+  FOR one IN SELECT owners->(e.place::integer - 1) AS element, e.place
+    FROM (SELECT generate_series(1, jsonb_array_length(owners)) EXCEPT SELECT unnest(renewed)) AS e(place) ORDER BY e.place
+  LOOP
+    fault := fence_internal.owner_fault(one.element);
+    IF fault IS NOT NULL THEN
+      PERFORM fence_internal.refuse(@owners, facts => jsonb_build_object('f', format('element %s of owners %s', one.place, fault)));
+    END IF;
+    me := ROW(one.element->>'namespace', fence_internal.json_key(one.element->'key'), fence_internal.json_epoch(one.element->'epoch'),
+      fence_internal.writer_hash(one.element->>'writer'));
+    places := array_append(places, one.place);
+    others := array_append(others, me);
+    codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
+  END LOOP;
+  RETURN (WITH other AS (SELECT * FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(place, code, ns, key, epoch, writer)),
+    unstarted AS (SELECT ns, key FROM other WHERE code = '' EXCEPT SELECT * FROM fence_internal.start_leases(
+      ARRAY(SELECT ROW(ns, key, epoch, writer)::fence_internal.claimant FROM other WHERE code = ''), lease_ms))
+    SELECT coalesce(jsonb_agg(jsonb_build_object('index', place - 1, 'code', coalesce(nullif(code, ''), 'ZF016')) ORDER BY place), '[]')
+    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted));
+END $$;

@@ -1,0 +1,68 @@
+// What fence_acquire and fence_campaign share: a key with its lease and its line, and taking it at
+// the next epoch.
+#ifndef FENCE_SQLITE_EXT_TAKEOVER_H
+#define FENCE_SQLITE_EXT_TAKEOVER_H
+
+#include "sqlite_ext/delegation/waiter_store.h"
+#include "sqlite_ext/lease/lease_state.h"
+#include "sqlite_ext/txn/write_scope.h"
+
+namespace fence {
+
+// Who reads the line. A caller of fence_acquire is known by its seq, a campaign by its writer.
+struct Candidate {
+  int64_t seq = 0;
+  WriterHash writer{};
+  int64_t later_ms = 0;      // a place that expires within this time is ignored
+  int64_t free_from_ms = 0;  // see Queue
+};
+
+class Takeover {
+ public:
+  explicit Takeover(const LogName& name) noexcept : name_(name) {}
+
+  // Fills in the members below. rule: what the namespace is asked, if not judge_acquire_rule.
+  bool read(Connection* connection, const Candidate& candidate, Failure* failure,
+            ModeRule rule = nullptr) noexcept;
+
+  bool has_turn() const noexcept { return remaining_ms == 0 && ahead == 0; }
+  bool has_place() const noexcept { return own.seq != 0; }
+
+  // These write, under the lock under which the key was read.
+
+  // Stores `own`, at the end of the line if it is new.
+  bool write_place(Connection* connection, Failure* failure) noexcept;
+  bool leave_line(Connection* connection, Failure* failure) noexcept;
+  // If has_turn(). The new epoch is then in log.record.
+  bool take(Connection* connection, const WriterHash& writer, int64_t lease_ms,
+            std::string_view own_label, WriteProgress* progress, Failure* failure) noexcept;
+
+  LogState log;
+  LeaseState state;
+  bool released_here = false;  // by this transaction, at its commit
+  int64_t remaining_ms = 0;
+  int64_t free_ms = still_held;
+  Label label;  // of the owner whose lease runs
+  Waiter own;
+  int64_t ahead = 0;
+  int64_t campaigns_ahead = 0;
+
+ private:
+  LockName line_name() const noexcept { return {name_.ns, name_.key}; }
+  bool is_passed(const Waiter& waiter) const noexcept;
+  bool read_times(Connection* connection, Failure* failure) noexcept;
+  bool read_line(Connection* connection, const Candidate& candidate, Failure* failure) noexcept;
+  bool remove_passed(Connection* connection, Failure* failure) noexcept;
+
+  const LogName& name_;
+  bool saw_passed_ = false;
+};
+
+// For how long a campaign has not written its place.
+inline int64_t silent_ms(const Waiter& campaign, int64_t now_ms) noexcept {
+  return now_ms - (campaign.until_ms - place_lasts_ms);
+}
+
+}  // namespace fence
+
+#endif
