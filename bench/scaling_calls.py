@@ -62,6 +62,7 @@ READS = [
     Call("last_idx of oplog_status", f"SELECT last_idx FROM oplog_status {OF_K}"),
     *view("fenced_values", "keys", *by_key("key")),
     *view("fence_leases", "held", *by_key("held")),
+    *view("fence_candidates", "held", by_key("held")[0]),
     *view("delegations", "held", *by_key("held", "scope")),
     *view("delegation_waiters", "", "WHERE scope = 'n' AND key = 'held7'"),
     *view("shard_assignments", "executors", "WHERE space = 's' AND shard = 7",
@@ -108,6 +109,11 @@ WRITES = [
     call(f"fence_drain({OWNER}, 0); fence_evict({OWNER})", engine="pg"),
     call(f"fence_acquire('n', 'lease'); fence_renew({ACQUIRED}); fence_release({ACQUIRED})"),
     call("try_fence_acquire('n', 'held7')"),
+    call("fence_campaign('n', 'led', '{new}'); fence_resign('n', 'led', '{new}')"),
+    call(f"fence_campaign('n', 'held8', {W})", label="a poll"),
+    call("""fence_renew_many('[{{"namespace": "n", "key": "k", "epoch": 1, "writer": "%s"}}]')"""
+         % W.strip("'")),
+    call("fence_acquire('n', 'deposed'); fence_depose('n', 'deposed')"),
     call(f"BEGIN; fence_assert({OWNER}); UPDATE guarded SET v = {{n}}; COMMIT"),
     call(f"""BEGIN; fence_assert_many('n', '["k"]', 1, {W}); COMMIT"""),
     call(f"BEGIN; fence_assert_keys('n', ARRAY['k'], 1, {W}); COMMIT", engine="pg"),
@@ -133,8 +139,9 @@ ADMINISTRATION = [
     admin("fence_policy_set('local')"),
     admin("fence_namespace_set('n7', 'required')"),
     admin(f"oplog_metadata_upsert('n', 'reset', {{n}}, {W}); fence_reset('n', 'reset', 1)"),
+    # It reads the handovers of the namespace.
     admin(f"oplog_metadata_upsert('n', 'gone', {{n}}, {W}); fenced_delete('n', 'gone', {{n}}, {W});"
-          " fence_purge('n', 0)"),
+          " fence_purge('n', 0)", "held released"),
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "", "pg"),
     # SQLite reads its whole schema after any change to it.
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "tables", "sqlite"),

@@ -125,6 +125,8 @@ LOGS = {
 }
 
 LEASED = "SELECT fence_acquire($ns, 'k', 3600000)"
+UNOWNED = "count(*) - count(writer) FROM oplog_status WHERE namespace = $ns"
+CAMPAIGN_EACH = "fence_campaign($ns, 'k' || $1, $a, 3600000, 'label')"
 LEASES = {
     "acquire": Call("fence_acquire($ns, 'k', 0)", '.*"epoch": "$1".*', stored=RAISED),
     "try acquire": Call("try_fence_acquire($ns, 'k' || $1, 3600000)", '.*"owned": true.*',
@@ -132,8 +134,18 @@ LEASES = {
     # A lease that is longer than the last one has to be stored.
     "renew": Call(f"fence_renew({OWNER}, 60000 * $1)", '.*"remaining_ms": [1-9].*', CLAIM),
     "release": Call(f"fence_release({EACH_OWNER})", TRUE,
-                    each=f"{CLAIM_EACH}; SELECT fence_renew({EACH_OWNER})",
-                    stored="count(*) - count(writer) FROM oplog_status WHERE namespace = $ns"),
+                    each=f"{CLAIM_EACH}; SELECT fence_renew({EACH_OWNER})", stored=UNOWNED),
+    "campaign": Call(CAMPAIGN_EACH, '.*"owned": true.*',
+                     stored="count(*) FROM fence_candidates WHERE namespace = $ns"),
+    "campaign again": Call("fence_campaign($ns, 'k', $a, 60000 * $1)", '.*"epoch": "1".*', CLAIM),
+    "poll": Call("fence_campaign($ns, 'k' || $1, $b)", '.*"position": 1.*',
+                 each=f"SELECT {CAMPAIGN_EACH}"),
+    "resign": Call("fence_resign($ns, 'k' || $1, $a)", TRUE, each=f"SELECT {CAMPAIGN_EACH}",
+                   stored=UNOWNED),
+    "renew many": Call(f"""fence_renew_many(('[{{"namespace": "' || $ns || '", "key": "k' || $1
+                       || '", "epoch": 1, "writer": "{A}"}}]')::jsonb, 3600000)""", r"\[\]",
+                       each=CLAIM_EACH, stored="count(*) FROM fence_leases WHERE namespace = $ns"),
+    "depose": Call("fence_depose($ns, 'k' || $1)", TRUE, each=CLAIM_EACH, stored=UNOWNED),
 }
 
 
@@ -277,6 +289,7 @@ VIEWS = {
     **view("oplog_entries", OURS, ONE_ENTRY),
     **view("fenced_values", OURS, f"{CLAIM}; SELECT fenced_put({OWNER}, 'name', 'v')"),
     **view("fence_leases", OURS, LEASED),
+    **view("fence_candidates", OURS, LEASED),
     **view("fence_namespaces", OURS,
            f"{CLAIM}; SELECT fenced_delete({OWNER}); SELECT fence_purge($ns, 0)"),
     **view("fence_protected", OURS, f"{table('listed')}; SELECT {protect('listed')}"),
@@ -319,8 +332,10 @@ KEEPS = {
     **dict.fromkeys(["append again", "append without epoch", "put text", "trim", "adopt",
                      "accept lineage", "install", "writer", "reader", "config"], ROW),
     **dict.fromkeys(["takeover", "try takeover", "acquire", "renew", "assert many", "release lock",
-                     "release locks"], EPOCH),
-    **dict.fromkeys(["claim", "delete", "try acquire", "release"], KEY),
+                     "release locks", "campaign again"], EPOCH),
+    **dict.fromkeys(["claim", "delete", "try acquire", "release", "campaign", "resign", "depose"],
+                    KEY),
+    **dict.fromkeys(["poll", "renew many"], ROW),
     "claim many": 2 * EPOCH, "insert": 2 * CALLBACK, "copy": 4 * CALLBACK, "assert lock": CALLBACK,
     "protect": 4 * ROW, "guard": 6 * ROW,
 }

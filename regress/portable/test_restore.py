@@ -221,6 +221,7 @@ def test_a_promoted_standby(primary):
     try:
         with standby.connect(APP) as db:
             assert standby.views() == primary.views()
+            assert outcome(db, "SELECT max(position) FROM fence_candidates") == 0
             assert outcome(db, "SELECT count(*) FROM oplog_read('orders', 'o-1')") == 5
             assert outcome(db, CAPABILITIES)["edition"] == "sql"
             assert standby.findings() == []

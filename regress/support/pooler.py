@@ -60,6 +60,7 @@ class Pooler:
 {database}
 [pgbouncer]
 pool_mode = transaction
+max_client_conn = 300
 default_pool_size = {self.connections}
 listen_port = {self.port}
 unix_socket_dir = {self.folder}

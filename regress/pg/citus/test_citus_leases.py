@@ -1,5 +1,6 @@
 """Leases and typed arguments through the coordinator, also in a cluster that 0.1.0 distributed."""
 import contextlib
+import json
 import time
 import uuid
 from collections.abc import Iterator
@@ -61,6 +62,20 @@ def test_life_of_a_lease(either: Cluster) -> None:
     assert outcome(acquire, either, 100) == "ZF016"
     for server in either.server, *either.workers:
         assert server.sql("SELECT object, problem FROM fence.fence_verify()") == ""
+
+
+def test_campaign_and_depose_are_routed(either: Cluster) -> None:
+    campaign = "SELECT fence.fence_campaign('n', %s, %s, 60000, %s)"
+    first, second = (str(uuid.uuid4()) for _ in range(2))
+    assert either.ask(campaign, either.key, first, "first")["epoch"] == "1"
+    assert either.ask(campaign, either.key, second, "second")["label"] == "first"
+    assert either.ask("SELECT array_agg(label ORDER BY position) FROM fence.fence_candidates") == [
+        "first", "second"]
+    owners = json.dumps([{"namespace": "n", "key": either.key, "epoch": 1, "writer": first}])
+    assert either.ask("SELECT fence.fence_renew_many(%s)", owners) == [
+        {"index": 0, "code": "ZF012"}]
+    assert either.ask("SELECT fence.fence_depose('n', %s)", either.key) is True
+    assert either.ask("SELECT fence.fence_resign('n', %s, %s)", either.key, second) is True
 
 
 @pytest.mark.parametrize("mode", ["block_writes", "force_logical"])

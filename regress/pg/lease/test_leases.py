@@ -8,7 +8,7 @@ from locks import Lock
 from pgserver import Server
 from protected import make_table
 from replica import Replica
-from scene import Background, Scene, crash, wait_until
+from scene import Background, Scene, crash, owner, wait_until
 from wire import query
 
 HOUR = 3_600_000
@@ -202,12 +202,24 @@ def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
 @pytest.mark.slow
 def test_a_promoted_standby_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
+    led, candidates = Scene(own_server), "SELECT array_agg(label) FROM fence.fence_candidates"
+    campaign = f"SELECT fence.fence_campaign('n', '{led.key}', %s, {HOUR}, %s)"
+    candidates += f" WHERE key = '{led.key}'"
+    for number in 1, 2:
+        led.ask(campaign, owner(number), f"host{number}")
     standby = Replica(own_server, "standby", 5433)
     try:
         standby.start()
         assert lease(scene, "remaining_ms", by=standby.connect()) == 1500
+        assert led.ask(candidates, by=standby.connect()) == ["host1"]
+        assert lease(led, "waiters", by=standby.connect()) == 0
         standby.promote()
         assert epoch_after_full_lease(scene, standby.connect()) > 2
+        # The repeat is a new campaign, which waits for the writer's own lease.
+        assert led.ask(campaign, owner(1), "again", by=standby.connect())["position"] == 1
+        assert led.ask("SELECT fence.fence_resign('n', %s, %s)", led.key, owner(1),
+                       by=standby.connect())
+        assert led.ask(candidates, by=standby.connect()) is None
     finally:
         standby.stop()
 
@@ -215,9 +227,12 @@ def test_a_promoted_standby_waits_the_lease_out(own_server):
 @pytest.mark.slow
 def test_a_restored_database_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
+    led = Scene(own_server)
+    acquire(led, led.connect("host:1"))
     own_server.sql("CREATE DATABASE restored")
     by_psql(own_server, "fence", "restored")
     with own_server.connect(dbname="restored") as restored:
         assert Background(acquire, scene, restored).get() == "ZF007"
         restored.execute("SELECT fence.fence_adopt()")
         assert epoch_after_full_lease(scene, restored) > 2
+        assert acquire(led, restored, call="try_fence_acquire")["label"] == "host:1"

@@ -25,6 +25,9 @@ CHANGES = [
     "fence_acquire('all', 'acquired', 0)",
     "try_fence_acquire('all', 'acquired', 0)",
     f"fence_renew({MINE})",
+    f"""fence_renew_many('[{{"namespace": "all", "key": "k", "epoch": 1, "writer": "{A}"}}]')""",
+    f"fence_campaign('all', 'led', '{A}')",
+    "fence_depose('all', 'led')",
     f"fenced_publish({MINE}, 'all', 'staged', 1)",
     f"fence_release({MINE})",
     f"oplog_metadata_upsert('all', 'gone', 9, '{A}')",
@@ -95,6 +98,8 @@ def test_every_change_of_ownership_and_its_repeat_waits(pair, scene):
             scene.ask(f"SELECT fence.fenced_append('all', 'staged', 1, '{A}', 1, 'entry')")
         for _ in range(2):
             assert cut_short(pair, query(f"SELECT fence.{call}")) == IN_DOUBT, call
+    for call in "fence_campaign", "fence_resign":
+        assert cut_short(pair, query(f"SELECT fence.{call}('all', 'left', '{A}')")) == IN_DOUBT
     assert A not in pair.primary.log()
 
 
@@ -116,8 +121,11 @@ def test_other_writes_keep_the_durability_of_the_session(pair, scene):
     scene.claim(1)
     lock = Lock(scene.observer, scene.key)
     lock.release(1, lock.grant(1).token)
+    scene.ask("SELECT fence.fence_renew('n', %s, 1, %s)", scene.key, A)
     pair.cut()
     for sql in (scene.append_sql(1, 1), lock.grant_sql(1),
+                f"SELECT fence.fence_campaign('n', '{scene.key}', '{B}')",
+                f"SELECT fence.fence_resign('n', '{scene.key}', '{B}')",
                 f"SELECT fence.fenced_put('n', '{scene.key}', 1, '{A}', 'name', 'value')",
                 f"BEGIN; SELECT fence.fence_assert('n', '{scene.key}', 1, '{A}'); COMMIT",
                 f"SELECT fence.try_oplog_metadata_upsert('n', '{scene.key}', 0, '{B}')"):

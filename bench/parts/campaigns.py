@@ -1,0 +1,82 @@
+"""Campaigns vs fence_acquire, and a batch renewal vs one UPDATE, on both PostgreSQL editions."""
+# The modules of bench/ have no annotations and are not on the path that mypy searches.
+# mypy: disable-error-code=import
+import json
+import uuid
+from typing import Any, Iterator
+
+from figure import Figure
+from load import cpu_ns
+from parts import acquire
+from parts.sql_edition import SqlStage
+from pgserver import Server
+from report import Report
+from rounds import compare, interleave
+from scale import Scale
+from stage import Stage
+from work import NAMESPACE, WRITER, Work, key_of
+
+HELD = "held-"
+# By the name of its figure: the title, the baseline, and the work.
+CALLS = {
+    "poll": ("a poll vs a refused try_fence_acquire",
+             Work(["SELECT fence.try_fence_acquire({namespace}, {key})"], prefix=HELD),
+             Work(["SELECT fence.fence_campaign({namespace}, {key}, {uuid})"], prefix=HELD)),
+    "pair": ("campaign and resign vs acquire and release", acquire.PAIRS["fence"],
+             Work(["SELECT fence.fence_campaign({namespace}, {key}, {writer})",
+                   "SELECT fence.fence_resign({namespace}, {key}, {writer})"], prefix="led-"))}
+BATCHES = {"table": """
+    UPDATE lease AS l SET until = now() + interval '30 s'
+    FROM jsonb_to_recordset(%s) AS o(namespace text, key text, epoch bigint, writer uuid)
+    WHERE (l.namespace, l.key, l.epoch, l.writer) = (o.namespace, o.key, o.epoch, o.writer)""",
+           "fence": "SELECT fence.fence_renew_many(%s)"}
+
+
+def batch_ratio(stage: Stage, scale: Scale) -> Figure:
+    count = scale.rows // 10
+    owners: list[dict[str, Any]] = [
+        {"namespace": NAMESPACE, "key": key_of(number, "batch-"), "epoch": 1,
+         "writer": str(uuid.uuid4())} for number in range(count)]
+    session, listed = stage.connect(), json.dumps(owners)
+    stage.sql("CREATE TABLE lease(namespace text, key text, epoch bigint, writer uuid,"
+              " until timestamptz, PRIMARY KEY (namespace, key)) WITH (fillfactor = 70);"
+              " GRANT ALL ON lease TO PUBLIC")
+    session.execute("SET synchronous_commit = off")
+    for start in range(0, count, 100):
+        session.execute(
+            "INSERT INTO lease SELECT * FROM jsonb_to_recordset(%s) AS o(namespace text, key text,"
+            " epoch bigint, writer uuid)"
+            " WHERE fence.fence_campaign(namespace, key, writer) IS NOT NULL",
+            [json.dumps(owners[start:start + 100])])
+    stage.sql("ANALYZE lease")
+    session.execute("RESET synchronous_commit")
+
+    def measure(name: str) -> dict[str, float]:
+        before = cpu_ns(session.info.backend_pid)
+        done = session.execute(BATCHES[name], [listed])
+        assert done.rowcount == count if name == "table" else done.fetchone() == ([],)
+        return {"cpu_us": (cpu_ns(session.info.backend_pid) - before) / 1000}
+
+    interleave(BATCHES, 3, measure)  # until both tables have grown to their steady size
+    table, fence = interleave(BATCHES, scale.rounds, measure).values()
+    return fence.cpu_us / table.cpu_us
+
+
+def ratios(stage: Stage, scale: Scale) -> Iterator[tuple[str, str, Figure]]:
+    stage.sql("SELECT fence.fence_campaign(%s, %s, %s, 3600000, 'leader')", NAMESPACE,
+              key_of(0, HELD), WRITER)
+    for name, (title, *works) in CALLS.items():
+        baseline, found = compare(stage, stage.loads(dict(enumerate(works))), scale, "on").values()
+        yield name, title, found.cpu_us / baseline.cpu_us
+    yield "batch", "fence_renew_many vs one UPDATE from the same JSON", batch_ratio(stage, scale)
+
+
+def run(server: Server, scale: Scale, report: Report) -> None:
+    rows = []
+    for edition, make in ("extension", Stage), ("sql", SqlStage):
+        with make(server) as stage:
+            rows += [[edition, title, report.note(f"campaigns.{edition}.{name}_ratio", ratio)]
+                     for name, title, ratio in ratios(stage, scale)]
+    report.table("Campaigns and batch renewal", ("edition", "what", "CPU"), rows,
+                 f"One client, with flush. A batch has {scale.rows // 10:,} keys, each with its"
+                 " own writer.")

@@ -1,0 +1,296 @@
+"""Campaigns, batch renewal and deposing beside other sessions' open transactions. The SQL edition
+runs these tests too."""
+import json
+import time
+
+import psycopg
+import pytest
+from pooler import Pooler
+from protected import assert_sql, make_table, rows, update_sql, write
+from scene import Background, owner, wait_until
+
+HOUR = 3_600_000
+# The calls that take the key for so many ms, without waiting.
+TAKE = {"acquire": "try_fence_acquire('n', {key}, {ms})",
+        "campaign": "fence_campaign('n', {key}, {writer}, {ms})"}
+evicts = pytest.mark.expects_in_log("fence terminated process")
+
+
+def session(scene, **settings):
+    settings = {"evict_after": 200, **settings}
+    if hasattr(scene, "configure"):  # the SQL edition's settings are the same for all sessions
+        scene.configure(**settings)
+    return scene.connect(options=" ".join(f"-c fence.{a}={b}" for a, b in settings.items()))
+
+
+def call(scene, by, text, ms=HOUR, number=None):
+    writer = owner(number or by.info.backend_pid)
+    return scene.ask("SELECT fence." + text.format(key=f"'{scene.key}'", ms=ms,
+                                                   writer=f"'{writer}'"), by=by)
+
+
+def renew_many(scene, by, *keys, ms=HOUR):
+    """As the owner of epoch 1. Returns the codes by key."""
+    owners = [{"namespace": "n", "key": key, "epoch": 1, "writer": owner(1)} for key in keys]
+    refused = scene.ask("SELECT fence.fence_renew_many(%s, %s)", json.dumps(owners), ms, by=by)
+    return {keys[one["index"]]: one["code"] for one in refused}
+
+
+def candidates(scene, by=None):
+    return (by or scene.observer).execute(
+        "SELECT position, label FROM fence.fence_candidates WHERE key = %s ORDER BY 1",
+        [scene.key]).fetchall()
+
+
+def expire_lease(scene, leased=True):
+    """The owner of epoch 1 has a lease that has ended, or has never had one."""
+    scene.claim(1)
+    if leased:
+        assert renew_many(scene, scene.observer, scene.key, ms=100) == {}
+        wait_until(lambda: candidates(scene) == [])
+
+
+def for_seconds(seconds):
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        yield
+        time.sleep(0.01)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("take", TAKE)
+def test_of_two_overlapping_requests_one_owns_and_neither_is_terminated(scene, take):
+    one, other = session(scene), session(scene)
+    with one.transaction(), other.transaction():
+        assert call(scene, one, TAKE[take])["owned"]
+        answers = [call(scene, other, TAKE[take])["owned"] for _ in for_seconds(2)]
+    # A call that waited for an eviction would take half a second.
+    assert len(answers) > 5 and not any(answers)
+    assert scene.ask("SELECT epoch FROM fence.oplog_metadata WHERE key = %s", scene.key) == 1
+
+
+@pytest.mark.slow
+@evicts
+@pytest.mark.parametrize("second", TAKE)
+def test_an_uncommitted_acquire_is_evicted_after_its_lease(scene, second):
+    frozen, other = session(scene), session(scene)
+    frozen.execute("BEGIN")
+    began, pid = time.monotonic(), frozen.info.backend_pid
+    assert call(scene, frozen, TAKE["acquire"], 700)["owned"]
+    wait_until(lambda: call(scene, other, TAKE[second])["owned"])
+    assert time.monotonic() - began > 0.69
+    scene.wait_for_exit(pid)
+
+
+@pytest.mark.slow
+@evicts
+@pytest.mark.parametrize("first", [TAKE["acquire"], "fence_depose('n', {key})"],
+                         ids=["acquire", "depose"])
+def test_until_then_only_a_claim_at_a_chosen_epoch_evicts_it(scene, first):
+    expire_lease(scene)
+    idle, other = session(scene), session(scene, commit_wait=400)
+    idle.execute("BEGIN")
+    call(scene, idle, first)
+    for text, code in (("fence_renew('n', {key}, 1, {writer})", "55P03"),
+                       ("fence_depose('n', {key})", "55P03"),
+                       ("fence_acquire('n', {key}, 100, 400)", "ZF016")):
+        assert Background(call, scene, other, text, 0, 1).get() == code
+    idle.execute("SELECT")
+    pid = idle.info.backend_pid
+    scene.claim(5, by=other)
+    scene.wait_for_exit(pid)
+
+
+@pytest.mark.parametrize("leased", [True, False], ids=["expired", "unleased"])
+@pytest.mark.parametrize("take", TAKE)
+def test_a_takeover_waits_for_an_uncommitted_renewal(scene, take, leased):
+    expire_lease(scene, leased)
+    renewer, rival = scene.connect(), session(scene, evict_after=HOUR)
+    with renewer.transaction():
+        assert renew_many(scene, renewer, scene.key) == {}
+        taken = Background(call, scene, rival, TAKE[take])
+        wait_until(lambda: taken.done() or scene.waiting())
+    assert taken.get()["owned"] is False
+    assert scene.ask("SELECT epoch FROM fence.fence_leases WHERE key = %s", scene.key) == 1
+
+
+@pytest.mark.parametrize("leased", [True, False], ids=["expired", "unleased"])
+@pytest.mark.parametrize("holder", ["acquire", "depose", "renewer"])
+def test_a_locked_key_is_reported_and_delays_no_other(scene, holder, leased):
+    expire_lease(scene, leased)
+    other_key, other = f"{scene.key} too", scene.connect()
+    scene.claim(1, other_key)
+    assert renew_many(scene, scene.observer, other_key, ms=100) == {}
+    with other.transaction(force_rollback=True):
+        if holder == "renewer":
+            renew_many(scene, other, scene.key)
+        else:
+            call(scene, other, TAKE.get(holder, "fence_depose('n', {key})"))
+        renewed = Background(renew_many, scene, scene.observer, scene.key, other_key)
+        assert renewed.get(10) == {scene.key: "ZF016"}
+    assert scene.ask("SELECT remaining_ms FROM fence.fence_leases WHERE key = %s", other_key) > 100
+    assert renew_many(scene, scene.observer, scene.key) == {}
+
+
+@pytest.mark.slow
+@evicts
+@pytest.mark.parametrize("needs", [*TAKE.values(), "fence_renew('n', {key}, 1, {writer})",
+                                   "fenced_delete('n', {key}, 1, {writer})"],
+                         ids=[*TAKE, "renew", "delete"])
+def test_an_idle_renewer_is_evicted_by_whoever_needs_its_row(scene, needs):
+    expire_lease(scene)
+    scene.claim(1, f"{scene.key} too")
+    frozen, bystander, other = scene.connect(), scene.connect(), session(scene)
+    for connection, key in (bystander, f"{scene.key} too"), (frozen, scene.key):
+        connection.execute("BEGIN")
+        assert renew_many(scene, connection, key) == {}
+    pid, number = frozen.info.backend_pid, None if needs in TAKE.values() else 1
+    wait_until(lambda: "'owned': False" not in str(call(scene, other, needs, number=number)))
+    scene.wait_for_exit(pid)
+    bystander.execute("COMMIT")
+
+
+def test_a_batch_reports_a_namespace_without_privileges(scene):
+    scene.claim(1)
+    _, stranger = scene.writer_role("other")
+    assert renew_many(scene, stranger, scene.key) == {scene.key: "42501"}
+    for text in TAKE["campaign"], "fence_resign('n', {key}, {writer})", "fence_depose('n', {key})":
+        assert Background(call, scene, stranger, text, HOUR, 1).get() == "42501"
+    call(scene, scene.observer, TAKE["campaign"])
+    call(scene, scene.connect(), TAKE["campaign"])
+    assert (len(candidates(scene)), candidates(scene, stranger)) == (2, [])
+
+
+def test_a_depose_refuses_the_owners_open_transaction_and_is_logged(scene):
+    make_table(scene.server)
+    scene.claim(1)
+    write(scene, 1, "before")
+    old, deposer = scene.connect(), scene.connect()
+    # Its statement is running, so it is not evicted.
+    deposer.execute("SELECT pg_advisory_lock(39)")
+    late = Background(old.execute, f"BEGIN; {assert_sql(scene, 1)}; {update_sql(scene, 'late')};"
+                                   " SELECT pg_advisory_xact_lock(39); COMMIT")
+    wait_until(scene.waiting)
+    assert call(scene, deposer, "fence_depose('n', {key}, 1)") is True
+    deposer.execute("SELECT pg_advisory_unlock(39)")
+    assert (late.get(), rows(scene)) == ("ZF003", [(1, "before")])
+    role = scene.ask("SELECT session_user")
+    assert (f'role "{role}" called fence_depose for key "{scene.key}" in namespace "n",'
+            " which was owned at epoch 1") in scene.server.log()
+    scene.ask("SELECT fence.fence_depose('n', %s)", "forged\nLOG:  line")
+    assert "\nLOG:  line" not in scene.server.log()
+
+
+@evicts
+def test_a_depose_evicts_an_idle_owner_whose_row_it_then_writes(scene):
+    make_table(scene.server)
+    scene.claim(1)
+    write(scene, 1, "before")
+    frozen, deposer = scene.connect(), session(scene)
+    frozen.execute(f"BEGIN; {assert_sql(scene, 1)}; {update_sql(scene, 'late')}")
+    deposer.execute("SET lock_timeout = '10s'")
+    with deposer.transaction():
+        assert call(scene, deposer, "fence_depose('n', {key})") is True
+        deposer.execute(update_sql(scene, "corrected"))
+    assert rows(scene) == [(1, "corrected")]
+
+
+def test_a_depose_locks_a_key_without_a_record_unless_its_epoch_differs(scene):
+    deposer, rival = scene.connect(), scene.connect()
+    with deposer.transaction():
+        assert call(scene, deposer, "fence_depose('n', {key})") is False
+        assert not call(scene, rival, TAKE["campaign"])["owned"]
+    assert call(scene, rival, TAKE["campaign"])["epoch"] == "1"
+    with deposer.transaction():
+        assert call(scene, deposer, "fence_depose('n', {key}, 2)") is False
+        assert call(scene, rival, "fence_resign('n', {key}, {writer})") is True
+
+
+def test_a_depose_first_checks_an_earlier_assertion(scene):
+    scene.claim(1)
+    stale = scene.connect()
+    stale.execute(f"BEGIN; {assert_sql(scene, 1)}")
+    scene.claim(2)
+    assert Background(call, scene, stale, "fence_depose('n', {key})").get() == "ZF001"
+
+
+@pytest.mark.parametrize("text", [TAKE["campaign"], "fence_depose('n', {key})"],
+                         ids=["campaign", "depose"])
+def test_an_old_snapshot_cannot_take_the_key(scene, text):
+    scene.claim(1)
+    old = scene.connect()
+    old.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    assert Background(call, scene, old, text).get() == "ZF012"
+
+
+def test_a_poll_of_a_held_key_writes_nothing_and_keeps_no_lock(scene):
+    leader, standby = scene.connect("web:17"), scene.connect()
+    assert call(scene, leader, TAKE["acquire"])["owned"]
+    assert call(scene, standby, TAKE["campaign"])["label"] == "web:17"
+    assert candidates(scene) == [(0, "web:17"), (1, None)]
+    with standby.transaction():
+        for _ in range(20):
+            assert call(scene, standby, TAKE["campaign"])["position"] == 1
+        assert scene.ask("SELECT pg_current_xact_id_if_assigned()", by=standby) is None
+        assert scene.ask("SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid()"
+                         " AND locktype = 'advisory'", by=standby) == 0
+
+
+@pytest.mark.slow
+def test_200_standbys_in_a_pool_of_5_hold_nothing_back(scene):
+    table, user = f"beside_{scene.key}", scene.ask("SELECT session_user")
+    scene.observer.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 1000) AS n")
+    with Pooler(scene.server, 5) as pooler:
+        leader, *standbys = (psycopg.connect(pooler.dsn(user), autocommit=True,
+                                             prepare_threshold=None) for _ in range(201))
+        scene.connections += leader, *standbys
+        assert call(scene, leader, TAKE["campaign"], 3000, 1)["epoch"] == "1"
+        stopped = []
+
+        def lead():
+            while not stopped:
+                assert renew_many(scene, leader, scene.key, ms=3000) == {}
+                time.sleep(0.5)
+            return True
+
+        def stand_by(numbers):
+            while not stopped:
+                for number in numbers:
+                    assert not call(scene, standbys[number], TAKE["campaign"], 3000,
+                                    number + 2)["owned"]
+                time.sleep(0.5)
+            return True
+
+        running = [Background(lead), *(Background(stand_by, range(n, 200, 20)) for n in range(20))]
+        try:
+            wait_until(lambda: len(candidates(scene)) == 201)
+            scene.observer.execute(f"DELETE FROM {table}")
+            wait_until(lambda: scene.observer.execute(f"VACUUM {table}") and
+                       scene.ask(f"SELECT pg_relation_size('{table}')") == 0)
+            scene.observer.execute("SET statement_timeout = '20s'")
+            scene.observer.execute(f"CREATE INDEX CONCURRENTLY ON {table}(n)")
+            for _ in for_seconds(3.5):
+                assert scene.observer.execute("SELECT epoch, waiters FROM fence.fence_leases WHERE"
+                                              " key = %s", [scene.key]).fetchall() == [(1, 200)]
+                time.sleep(0.2)
+        finally:
+            stopped.append(True)
+        assert [one.get() for one in running] == [True] * 21
+
+
+@pytest.mark.long
+def test_the_doctor_names_a_session_that_has_waited_a_minute(scene):
+    def findings():
+        return getattr(scene, "installer", scene.observer).execute(
+            "SELECT object FROM fence.fence_doctor() WHERE problem ~ 'fence_acquire'").fetchall()
+
+    call(scene, scene.observer, TAKE["campaign"])
+    waiter = scene.connect()
+    began = time.monotonic()
+    waiting = Background(call, scene, waiter, "fence_acquire('n', {key}, 100, 200000)")
+    while not (found := findings()):
+        assert time.monotonic() < began + 90
+        time.sleep(1)
+    assert found == [(f"process {waiter.info.backend_pid}",)] and time.monotonic() - began > 60
+    call(scene, scene.observer, "fence_resign('n', {key}, {writer})")
+    assert waiting.get()["epoch"] == "2" and findings() == []
