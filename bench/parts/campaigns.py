@@ -59,7 +59,8 @@ def batch_ratio(stage: Stage, scale: Scale) -> Figure:
 
     interleave(BATCHES, 3, measure)  # until both tables have grown to their steady size
     table, fence = interleave(BATCHES, scale.rounds, measure).values()
-    return fence.cpu_us / table.cpu_us
+    ratio: Figure = fence.cpu_us / table.cpu_us
+    return ratio
 
 
 def ratios(stage: Stage, scale: Scale) -> Iterator[tuple[str, str, Figure]]:

@@ -35,8 +35,8 @@ NEEDS_EXTENSION = {
     "shards_claims": "shards",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
-EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | {"campaigns"}, "not_upgraded_0_2_0": {"campaigns"},
-            "sql": NEEDS_EXTENSION}
+EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | {"campaigns"},
+            "not_upgraded_0_2_0": {"campaigns"}, "sql": NEEDS_EXTENSION}
 
 
 @pytest.fixture(name="engine")

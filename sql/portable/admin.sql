@@ -8,7 +8,7 @@ DECLARE
   away text[] := fence_internal.judge_home();
 BEGIN
   RETURN jsonb_build_object('engine', 'postgresql', 'engine_version', current_setting('server_version'), 'edition', 'sql',
-    'fence_version', fence.fence_version(), 'format', '3', 'policy', 'local',
+    'fence_version', fence.fence_version(), 'format', '2', 'policy', 'local',
     'fencing', away IS NULL, 'reason', substring(away[2] FROM ': (.*)'),
     'journal_mode', NULL, 'grant_flushes', NULL, 'authorizer', NULL, 'defensive', NULL,
     'lacks', '{shards, delegations, modes, publish, reset, quorum, verify, refusal_log, ddl_guard, citus, rollback_only}'::text[]

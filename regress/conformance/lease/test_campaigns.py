@@ -137,6 +137,18 @@ def test_a_dead_first_waiter_is_passed_two_seconds_after_the_key_is_free(connect
     assert (client.waiters(), client.poll(third)["position"]) == (1, 1)
 
 
+def test_a_poll_of_a_held_key_writes_nothing(connect):
+    client, standby = connect(), new_writer()
+    client.poll(new_writer())
+    client.poll(standby)
+    on_postgresql = isinstance(client.connection, psycopg.Connection)
+    written = f"SELECT {'pg_current_xact_id_if_assigned' if on_postgresql else 'total_changes'}()"
+    client.connection.execute("BEGIN")
+    before = client.rows(written)
+    assert {client.poll(standby)["position"] for _ in range(20)} == {1}
+    assert client.rows(written) == before
+
+
 def test_campaigns_and_acquirers_take_turns_in_order_of_arrival(connect):
     client, acquirer, (leader, before, after) = connect(), connect(), (new_writer() for _ in "abc")
     client.poll(leader)

@@ -223,21 +223,19 @@ def test_an_old_snapshot_cannot_take_the_key(scene, text):
     assert Background(call, scene, old, text).get() == "ZF012"
 
 
-def test_a_poll_of_a_held_key_writes_nothing_and_keeps_no_lock(scene):
+def test_a_poll_shows_the_application_name_and_keeps_no_lock(scene):
     leader, standby = scene.connect("web:17"), scene.connect()
     assert call(scene, leader, TAKE["acquire"])["owned"]
     assert call(scene, standby, TAKE["campaign"])["label"] == "web:17"
     assert candidates(scene) == [(0, "web:17"), (1, None)]
     with standby.transaction():
-        for _ in range(20):
-            assert call(scene, standby, TAKE["campaign"])["position"] == 1
-        assert scene.ask("SELECT pg_current_xact_id_if_assigned()", by=standby) is None
+        assert call(scene, standby, TAKE["campaign"])["position"] == 1
         assert scene.ask("SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid()"
                          " AND locktype = 'advisory'", by=standby) == 0
 
 
 @pytest.mark.slow
-def test_200_standbys_in_a_pool_of_5_hold_nothing_back(scene):
+def test_many_standbys_in_a_small_pool_hold_nothing_back(scene):
     table, user = f"beside_{scene.key}", scene.ask("SELECT session_user")
     scene.observer.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 1000) AS n")
     with Pooler(scene.server, 5) as pooler:

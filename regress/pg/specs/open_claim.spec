@@ -41,6 +41,7 @@ session r
 setup { SET fence.evict_after = '1h'; SET lock_timeout = '20s'; }
 step r_claim { SELECT fence.try_oplog_metadata_upsert('n', 'k', 2, owner(9))->'owned' AS owned; }
 step r_acquire { SELECT fence.try_fence_acquire('n', 'k')->'owned' AS owned; }
+step r_wait { SELECT fence.try_fence_acquire('n', 'k', wait_ms => 60000)->'owned' AS owned; }
 step r_optional { SELECT fence.fence_namespace_set('n', 'optional'); }
 step r_bind { SELECT fence.fence_namespace_set('n', 'required', false, 'space'); }
 step r_log { SELECT m.epoch AS owner, e.idx, e.epoch FROM fence.oplog_status AS m LEFT JOIN fence.oplog_read('n', 'k') AS e ON true WHERE m.key = 'k'; }
@@ -55,7 +56,7 @@ permutation o_begin o_append o_many n_begin n_claim o_commit n_commit r_log
 permutation n_begin n_claim r_claim n_commit
 permutation n_begin n_savepoint n_claim r_claim n_undo n_commit
 permutation n_begin n_acquire r_acquire n_commit
-permutation n_begin n_savepoint n_acquire r_acquire n_undo n_commit
+permutation n_begin n_savepoint n_acquire r_wait n_undo n_commit
 # A claim checks the assertion that it replaces, and ROLLBACK TO restores that.
 permutation o_begin o_append o_claim o_commit r_log
 permutation o_begin o_append n_claim o_claim o_commit r_log

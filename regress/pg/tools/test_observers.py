@@ -29,6 +29,8 @@ CALLS = [
     f" {{\"key\":\"to\",\"epoch\":2}}, {{\"key\":\"from\",\"epoch\":2}}]', '{B}')",
     f"fenced_append('n', 'from', 2, '{B}', 1, 'p')",
     f"fenced_publish('n', 'to', 2, '{B}', 'n', 'from', 1)",
+    f"fence_renew('n', 'k', 2, '{B}')",
+    f"fence_campaign('n', 'k', '{A}')",
     f"fence_release('n', 'k', 2, '{B}')",
     f"fenced_delete('n', 'to', 2, '{B}')",
     "fence_purge('n', 0)",

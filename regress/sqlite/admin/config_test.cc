@@ -164,7 +164,7 @@ TEST_F(Config, capabilities_of_a_file_that_cannot_fence_say_why) {
   EXPECT_EQ(capability(db, "fencing"), "0");
   EXPECT_NE(capability(db, "reason").find("journal_mode of database main is MEMORY"),
             std::string::npos);
-  EXPECT_EQ(capability(db, "format"), "5") << "it is installed all the same";
+  EXPECT_EQ(capability(db, "format"), "6") << "it is installed all the same";
   ASSERT_OK(db, "PRAGMA journal_mode = DELETE");
   EXPECT_EQ(capability(db, "fencing"), "1");
 }

@@ -20,9 +20,15 @@ CREATE TABLE main.fence_campaign_v1(
 CREATE INDEX main.fence_handover_noblob ON fence_handover_v1(length(label)) WHERE epoch < -1; -- layer: blob_index
 CREATE INDEX main.fence_campaign_noblob ON fence_campaign_v1(length(label)) WHERE seq < -1; -- layer: blob_index
 
+-- It repeats the condition of fence_leases. A view that selected from that one would make ALTER TABLE
+-- fail on connections that have not loaded Fence.
 CREATE VIEW main.fence_candidates AS
 SELECT namespace, key, position, label, strftime('%Y-%m-%dT%H:%M:%fZ', at_ms / 1000.0, 'unixepoch') AS since, epoch FROM (
-  SELECT namespace, key, 0 AS position, label, at_ms, epoch FROM fence_leases LEFT JOIN fence_handover_v1 USING (namespace, key, epoch)
+  SELECT k.namespace, k.key, 0 AS position, label, at_ms, k.epoch FROM fence_lease_v1 k
+  CROSS JOIN fence_meta_v1 m ON (m.namespace, m.key, m.epoch, m.writer) = (k.namespace, k.key, k.epoch, k.writer) AND m.deleted_at IS NULL
+  CROSS JOIN (SELECT incarnation, began_ms, fence_clock_v1(boot, file) AS now_ms FROM fence_life_v1 LIMIT 1)
+  LEFT JOIN fence_handover_v1 h ON (h.namespace, h.key, h.epoch) = (k.namespace, k.key, k.epoch)
+  WHERE ifnull(CASE run WHEN incarnation THEN deadline_ms ELSE began_ms + length_ms END > now_ms, 1)
   UNION ALL
   SELECT scope, key, row_number() OVER (PARTITION BY scope, key ORDER BY seq), label, at_ms, NULL
   FROM fence_campaign_v1 JOIN fence_waiter_v1 USING (seq) WHERE until_ms > (SELECT fence_clock_v1(boot, file) FROM fence_life_v1));

@@ -33,7 +33,7 @@ def log_of(path):
 
 def assert_refused(old):
     for call in (f"check {EPOCH}", f"append {EPOCH} 50", f"insert {EPOCH} 51"):
-        assert "ZF012 configuration: the file has Fence's format 5" in old.ask(call)
+        assert "ZF012 configuration: the file has Fence's format 6" in old.ask(call)
 
 
 @pytest.fixture(name="fixture")
