@@ -134,7 +134,9 @@ BEGIN
   -- extension counts what is left of each from its own start.
   INSERT INTO fence_internal.lease
   SELECT namespace, key, epoch, record.writer, -1, 0, greatest(remaining_ms, 100)
-  FROM fence_internal_replaced.record JOIN fence_replaced.fence_leases AS l USING (namespace, key, epoch);
+  FROM fence_internal_replaced.record JOIN fence_internal_replaced.lease AS l USING (namespace, key, epoch),
+    fence_internal_replaced.ms_left(l, pg_sequence_last_value('fence_internal_replaced.term_began')) AS remaining_ms
+  WHERE record.writer IS NOT NULL AND record.deleted_at IS NULL AND remaining_ms > 0;
   INSERT INTO fence_internal.handover TABLE fence_internal_replaced.handover;
   INSERT INTO fence_internal.record(namespace, key, hash, epoch, writer, deleted_at, tail_at_claim, trimmed, born, timeline, lineage)
   SELECT l.namespace, l.key, fence_internal.record_hash(l.namespace, l.key), l.epoch, coalesce(l.writer, decode(repeat('00', 16), 'hex')),

@@ -3,6 +3,8 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regp
   WHERE p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_fingerprint'));
 ALTER TABLE fence_internal.protected ADD COLUMN subscriber text NOT NULL DEFAULT 'refuse', ADD COLUMN name text;
 UPDATE fence_internal.protected SET name = relation::text;
+-- The changes comment on it before views.sql has given it its query.
+CREATE VIEW fence.fence_candidates AS SELECT NULL::text COLLATE "C" AS namespace;
 \changes fence-0.2.0.sql ../../sql/portable/definitions.sql
 -- So that fence_purge finds the keys that are released already.
 INSERT INTO fence_internal.handover SELECT namespace, key, epoch, now(), true FROM fence_internal.record WHERE writer IS NULL AND deleted_at IS NULL;

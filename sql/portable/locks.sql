@@ -23,8 +23,7 @@ RETURN fence_internal.key_lock(ns, key) # 1;
 CREATE FUNCTION fence_internal.turn_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN fence_internal.key_lock(ns, key) # 2;
 
-CREATE FUNCTION fence_internal.lease_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
-RETURN fence_internal.key_lock(ns, key) # 3;
+CREATE FUNCTION fence_internal.lease_lock(key_lock bigint) RETURNS bigint IMMUTABLE LANGUAGE sql RETURN key_lock # 3;
 
 CREATE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql RETURN hashtextextended('fence renewing', 0);
 
@@ -38,9 +37,8 @@ CREATE FUNCTION fence_internal.is_free(id bigint) RETURNS boolean LANGUAGE sql
 RETURN CASE WHEN pg_try_advisory_lock(id) THEN pg_advisory_unlock(id) ELSE false END;
 
 -- Whether another session has the key's exclusive lock, or waits for it.
-CREATE FUNCTION fence_internal.is_claimed(ns text, key text) RETURNS boolean LANGUAGE sql
-RETURN NOT CASE WHEN pg_try_advisory_lock_shared(fence_internal.key_lock(ns, key))
-  THEN pg_advisory_unlock_shared(fence_internal.key_lock(ns, key)) ELSE false END;
+CREATE FUNCTION fence_internal.is_claimed(key_lock bigint) RETURNS boolean LANGUAGE sql
+RETURN NOT CASE WHEN pg_try_advisory_lock_shared(key_lock) THEN pg_advisory_unlock_shared(key_lock) ELSE false END;
 
 -- The high 48 bits identify the key. The last argument numbers its holder locks.
 CREATE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
@@ -87,7 +85,7 @@ END $$;
 
 CREATE FUNCTION fence_internal.is_honoured(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN fence_internal.is_claimed(me.ns, me.key) AND EXISTS (SELECT FROM fence_internal.lock AS l
+  RETURN fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) AND EXISTS (SELECT FROM fence_internal.lock AS l
     WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured()));
 END $$;
 

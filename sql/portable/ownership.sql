@@ -241,7 +241,7 @@ BEGIN
   IF NEW.released THEN
     PERFORM fence_internal.end_ownership(NEW.namespace, NEW.key);
   ELSIF NEW.lease_ms > 0 THEN
-    IF pg_advisory_xact_lock_shared(fence_internal.lease_lock(NEW.namespace, NEW.key)) IS NULL
+    IF pg_advisory_xact_lock_shared(fence_internal.lease_lock(fence_internal.key_lock(NEW.namespace, NEW.key))) IS NULL
       OR NOT fence_internal.is_free(fence_internal.renewing_lock()) THEN
       PERFORM fence_internal.await_renewer(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer));
     END IF;

@@ -2,10 +2,10 @@
 -- writes a lease takes one of those locks, and then tests the renewing lock. So at least one of the two notices the
 -- other: the renewer leaves the key out, or the other waits for the lease's row in lock_lease.
 
-CREATE FUNCTION fence_internal.may_renew(ns text, key text) RETURNS boolean LANGUAGE sql
+CREATE FUNCTION fence_internal.may_renew(key_lock bigint) RETURNS boolean LANGUAGE sql
 RETURN true
-  AND NOT fence_internal.is_claimed(ns, key)  -- layer: renewal_locks
-  AND fence_internal.is_free(fence_internal.lease_lock(ns, key));
+  AND NOT fence_internal.is_claimed(key_lock)  -- layer: renewal_locks
+  AND fence_internal.is_free(fence_internal.lease_lock(key_lock));
 
 -- What is wrong with an element of owners, or NULL. These are the rules of take_owner in core/json/json_list.cc.
 CREATE FUNCTION fence_internal.owner_fault(element jsonb) RETURNS text LANGUAGE sql
@@ -15,29 +15,33 @@ RETURN coalesce(fence_internal.claim_fault(element), CASE
     THEN 'has no writer that is a UUID' END);
 
 -- Renews the leases of owners that repeat the arguments of their claims, as in admit_owner, and returns their places
--- in the array. The lock on the row makes the server check its epoch again after a takeover.
-CREATE FUNCTION fence_internal.renew_plain(owners jsonb, lease_ms bigint) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
+-- in the array. The lock on the row makes the server check its epoch again after a takeover. The LATERALs fix the order
+-- of the joins, because the plan may be cached while the tables are small.
+CREATE FUNCTION fence_internal.renew_plain(owners jsonb, lease_ms bigint) RETURNS SETOF bigint SET enable_memoize = off LANGUAGE plpgsql AS $$
 DECLARE
   caller oid := quote_ident(fence_internal.caller())::regrole;
   term_began_us bigint := pg_sequence_last_value('fence_internal.term_began');
 BEGIN
   RETURN QUERY UPDATE fence_internal.lease AS l
-  SET renewed_at = clock_timestamp(), length_ms = greatest(lease_ms, fence_internal.ms_left(l, term_began_us))
+  SET renewed_at = clock_timestamp(),
+    length_ms = greatest(lease_ms, CASE WHEN l.length_ms > lease_ms THEN fence_internal.ms_left(l, term_began_us) END)
   FROM jsonb_array_elements(owners) WITH ORDINALITY AS e(element, place), LATERAL (
-    SELECT one.ctid FROM fence_internal.record AS r JOIN fence_internal.lease AS one USING (namespace, key, epoch)
+    SELECT r.namespace, r.key, r.epoch, fence_internal.key_lock(r.namespace, r.key) FROM fence_internal.record AS r
     WHERE r.namespace = e.element->>'namespace' COLLATE "C" AND r.key = e.element->>'key' COLLATE "C"
       AND jsonb_typeof(e.element->'namespace') = 'string' AND (jsonb_typeof(e.element->'key') = 'string' OR r.key ~ '^[0-9]{1,18}$')
       AND r.epoch::text = e.element->>'epoch' AND r.spelled = sha256(textsend(e.element->>'writer'))
       AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND r.site = fence_internal.site() AND pg_has_role(caller, r.grantee, 'USAGE')
-      AND fence_internal.may_renew(r.namespace, r.key)
-    FOR NO KEY UPDATE OF one SKIP LOCKED) AS locked
+    OFFSET 0) AS o, LATERAL (
+    SELECT one.ctid FROM fence_internal.lease AS one
+    WHERE (one.namespace, one.key, one.epoch) = (o.namespace, o.key, o.epoch) AND fence_internal.may_renew(o.key_lock)
+    FOR NO KEY UPDATE SKIP LOCKED) AS locked
   WHERE l.ctid = locked.ctid RETURNING e.place;
 END $$;
 
 -- Returns the SQLSTATE that says why the lease was not renewed, '' if the key has no row to renew, or NULL.
 CREATE FUNCTION fence_internal.renew_one(me fence_internal.claimant, lease_ms bigint, away text[]) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
-  unlocked boolean := fence_internal.may_renew(me.ns, me.key);
+  unlocked boolean := fence_internal.may_renew(fence_internal.key_lock(me.ns, me.key));
   code text := CASE WHEN fence_internal.grantee(me.ns, true) IS NULL THEN '42501'
     ELSE coalesce(away[1], (fence_internal.judge_owner(fence_internal.read_record(me), me))[1], CASE WHEN NOT unlocked THEN 'ZF016' END) END;
 BEGIN

@@ -186,7 +186,7 @@ BEGIN
   END IF;
   owns := (r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()) IS TRUE AND asserted.released IS NOT TRUE;
   -- With another session's open claim, the commit of the renewal would have to wait.
-  IF owns AND NOT fence_internal.is_claimed(me.ns, me.key) THEN
+  IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
     RETURN jsonb_build_object('owned', true, 'epoch', r.epoch::text, 'last', nullif(fence_internal.last_idx(me), -1)::text,
       'remaining_ms', greatest(lease_ms, left_ms));
@@ -216,7 +216,7 @@ BEGIN
     PERFORM fence_internal.leave_line(me, NULL) WHERE ahead IS NOT NULL;  -- a key that is held for months is never taken
     INSERT INTO fence_internal.campaign VALUES (me.ns, me.key, clock_timestamp(), me.writer, clock_timestamp(), nullif(label, ''));
   -- An open claim may last a whole lease, so the waiters treat the key as held.
-  ELSIF abs(fence_internal.ms_since(place.seen)) >= (CASE WHEN left_ms = 0 AND NOT fence_internal.is_claimed(me.ns, me.key)
+  ELSIF abs(fence_internal.ms_since(place.seen)) >= (CASE WHEN left_ms = 0 AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
     THEN @free_refresh_ms ELSE @held_refresh_ms END) THEN
     UPDATE fence_internal.campaign SET seen = clock_timestamp()
     WHERE ctid = (SELECT c.ctid FROM fence_internal.campaign AS c WHERE c.ctid = place.ctid FOR UPDATE SKIP LOCKED);
