@@ -129,10 +129,12 @@ CREATE FUNCTION fence.fence_resign(namespace text, key text, writer text) RETURN
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   r fence_internal.record := fence_internal.read_record(me);
+  released boolean := false;
 BEGIN
-  IF r.writer = me.writer THEN  -- the campaign that won has left the line
-    RETURN fence.fence_release(namespace, key, r.epoch, writer);
+  IF r.writer = me.writer THEN
+    released := fence.fence_release(namespace, key, r.epoch, writer);
+  ELSE
+    PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns), fence_internal.check_snapshot(me);
   END IF;
-  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns), fence_internal.check_snapshot(me);
-  RETURN fence_internal.leave_line(me, NULL);
+  RETURN fence_internal.leave_line(me, NULL) OR released;
 END $$;

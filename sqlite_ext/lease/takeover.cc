@@ -73,7 +73,8 @@ bool Takeover::write_place(Connection* connection, Failure* failure) noexcept {
   if (has_place()) {
     return update_waiter(connection, log.seal_key, line_name(), own, failure);
   }
-  return state.next_place(connection, &own.seq, failure) &&
+  // A key that is held for months is never taken, so newcomers remove the expired places too.
+  return remove_passed(connection, failure) && state.next_place(connection, &own.seq, failure) &&
          join_queue(connection, log.seal_key, line_name(), own, state.now_ms(), failure);
 }
 
