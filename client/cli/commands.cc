@@ -12,8 +12,9 @@ const std::vector<Command> commands = {
      "that of the command (128+N after signal N; 126 or 127 if it cannot be run), 5 if the key is "
      "busy, or 3 if ownership was lost."},
     {"status", "[NAMESPACE] [KEY]", "n", status, "show each key's owner, lease and log length",
-     "Also shows the engine, the versions and whether fencing is available. Writers are shown as "
-     "fingerprints."},
+     "Also shows each owner's label, how long it has held the key, the campaigns that wait, the "
+     "engine, the versions and whether fencing is available. Times are measured by the database's "
+     "clock. Writers are shown as fingerprints."},
     {"holders", "[NAMESPACE] [KEY]", "n", holders, "list open transactions that have used a key",
      "Shows whether each transaction belongs to the current owner or to a superseded one. On "
      "SQLite, ignores the operands and shows the process that has held the write lock for a second "
@@ -28,6 +29,7 @@ const std::vector<Command> commands = {
      "PostgreSQL keeps the last 512 refusals until the server restarts. SQLite keeps refusals in "
      "the connection that was refused, so this command cannot show them."},
     {"top", "", "nic", top, "monitor owners, leases, waiters and refusals",
+     "Shows labels and times as status does, and the first campaigns of each line. "
      "Refreshes until you press Ctrl-C. With --json, prints one object per refresh, each on one "
      "line."},
     {"tail", "NAMESPACE KEY", "nfi", tail, "print the last entries of a log",
@@ -51,6 +53,10 @@ const std::vector<Command> commands = {
      "FENCE_WRITER must hold the current owner's writer. Terminates the sessions that have been "
      "waiting for their client for at least fence.evict_after. On SQLite, it only checks "
      "ownership, because no earlier write transaction can outlast a claim."},
+    {"depose", "NAMESPACE KEY [EPOCH]", "", depose, "end the current ownership of a key",
+     "The owner's later writes are refused, and the first waiter can take the key at once. With "
+     "EPOCH, does nothing unless that is the key's epoch, so a successor is never deposed by "
+     "mistake. Exits with status 1 if it deposed no owner. It needs no FENCE_WRITER."},
     {"adopt", "", "y", adopt, "allow writes in a restored or copied database",
      "Use it only when the original database is permanently out of service, and confirm that with "
      "--yes. Otherwise each key would have an owner in both databases. Afterwards, each key must "
@@ -100,7 +106,7 @@ bool takes(const Command* command, const Flag& flag) {
 
 const std::vector<const char*> exit_texts = {
     "success",
-    "verify or doctor found a problem, drain timed out, or the demo failed",
+    "verify or doctor found a problem, or drain, depose or demo did not succeed",
     "invalid argument, missing privilege or incorrect configuration",
     "refused by Fence",
     "connection to the database failed",

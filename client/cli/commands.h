@@ -51,6 +51,7 @@ Exit top(const Arguments& arguments);
 Exit claim(const Arguments& arguments);
 Exit drain(const Arguments& arguments);
 Exit evict(const Arguments& arguments);
+Exit depose(const Arguments& arguments);
 Exit adopt(const Arguments& arguments);
 // install.cc
 Exit install(const Arguments& arguments);

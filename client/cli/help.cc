@@ -113,7 +113,7 @@ std::string help(const Command* command) {
   if (command == nullptr) {
     text = std::string("usage: fence COMMAND [OPERAND]... [OPTION]...\n") + purpose + "\n\n";
     for (const Command& one : commands) {
-      text += item(joined(one.name, one.operands), 28, one.summary);
+      text += item(joined(one.name, one.operands), 30, one.summary);
     }
   } else {
     text = "usage: fence " + with_options(*command, " [OPTION]...") + "\n" + command->summary +
@@ -164,6 +164,7 @@ Exit manual(const Arguments& /*arguments*/) {
         roff_item("fence run cron backup --no-wait -- ./backup.sh",
                   "run a backup on only one host at a time") +
         roff_item("fence top --url postgresql://db1/orders", "monitor a PostgreSQL database") +
+        roff_item("fence depose cron backup 7", "force a handover if the key is still at epoch 7") +
         roff_item("fence tail jobs report --follow --url sqlite:jobs.db",
                   "follow one log in a SQLite file") +
         ".SH SEE ALSO\npsql(1), sqlite3(1)\n");

@@ -25,7 +25,9 @@ Exit show_findings(const Section& findings, const Arguments& arguments) {
 
 Exit status(const Arguments& arguments) {
   const Views views(arguments);
-  return show({views.description(), views.keys(), views.leases()}, arguments);
+  return show({views.description(), views.keys(), views.leases(),
+               views.campaigns("namespace, key, position")},
+              arguments);
 }
 
 Exit holders(const Arguments& arguments) { return show({Views(arguments).holders()}, arguments); }

@@ -26,22 +26,67 @@ std::string line_of(const Entry& entry, const Arguments& arguments) {
          "\t" + printable(entry.payload);
 }
 
-// With the columns that tell most, and fewer rows of the longest tables until all have room.
+// With the columns that tell most, and with one line for all empty tables.
+Report condensed(Report report, size_t room) {
+  const std::set<std::string> telling = {"at",
+                                         "code",
+                                         "pid",
+                                         "namespace",
+                                         "scope",
+                                         "space",
+                                         "key",
+                                         "keys",
+                                         "writer",
+                                         "holder",
+                                         "address",
+                                         "highest_epoch",
+                                         "asserted_writer",
+                                         "shards",
+                                         "remaining_ms",
+                                         "waiters",
+                                         "waited_ms",
+                                         "recalled",
+                                         "state",
+                                         "held_ms",
+                                         "position",
+                                         "waiting_ms",
+                                         "label"};
+  Report shown;
+  Section empty{"", {}};
+  for (Section& section : report) {
+    if (section.result.rows.empty() && !section.has_more && section.if_empty == empty.if_empty) {
+      empty.name += (empty.name.empty() ? "" : ", ") + section.name;
+      continue;
+    }
+    std::set<std::string> columns = telling;
+    section.keep_columns(columns);
+    if (section.name == "leases" && section.full_width() > room) {
+      columns.erase("writer");  // the label tells more
+      section.keep_columns(columns);
+    }
+    section.room = room;
+    shown.push_back(std::move(section));
+  }
+  if (!empty.name.empty()) {
+    shown.push_back(empty);
+  }
+  return shown;
+}
+
+// Without blank lines, and then with fewer rows of the longest tables, until all have room.
 std::string fitted(Report report, const Arguments& arguments) {
   winsize size{};
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row == 0) {
     size = {24, 80, 0, 0};
   }
-  for (Section& section : report) {
-    section.keep_columns({"at", "code", "pid", "namespace", "scope", "space", "key", "keys",
-                          "writer", "holder", "address", "highest_epoch", "asserted_writer",
-                          "shards", "remaining_ms", "waiters", "waited_ms", "recalled", "state"});
-  }
+  report = condensed(std::move(report), size.ws_col);
   std::string picture;
   for (size_t most = size.ws_row; most > 0; --most) {
     std::for_each(report.begin(), report.end(), [&](Section& section) { section.keep_rows(most); });
     picture.clear();
-    render(report, arguments, [&](const std::string& text) { picture += text; });
+    render(report, arguments, [&](const std::string& text) {
+      picture += text == "\n" && most < size.ws_row ? "" : text;
+    });
     if (std::count(picture.begin(), picture.end(), '\n') < size.ws_row) {
       break;
     }
@@ -109,11 +154,13 @@ Exit top(const Arguments& arguments) {
   for (int64_t left = arguments.number("count", INT64_MAX, 1); left > 0; --left) {
     std::string picture;
     try {
+      // One long line must not hide who is next for the other keys.
+      const Section campaigns = views.campaigns("position, namespace, key");
       const Report report =
           views.is_sql_edition()
-              ? Report{views.owners(), views.leases(), views.holders()}
-              : Report{views.owners(),  views.leases(),  views.executors(), views.delegations(),
-                       views.waiters(), views.holders(), views.refusals()};
+              ? Report{views.owners(), views.leases(), campaigns, views.holders()}
+              : Report{views.owners(),      views.leases(),  campaigns,       views.executors(),
+                       views.delegations(), views.waiters(), views.holders(), views.refusals()};
       if (screen) {
         picture = fitted(report, arguments);
       } else {

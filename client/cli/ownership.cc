@@ -69,6 +69,26 @@ Exit evict(const Arguments& arguments) {
   return show_answer(arguments, {"evicted"}, {sqlite ? 0 : ended});
 }
 
+Exit depose(const Arguments& arguments) {
+  const std::vector<std::string>& operands = arguments.operands();
+  const Values what = {operands[0], operands[1],
+                       operands.size() > 2 ? parse_number("EPOCH", operands[2]) : Value()};
+  const Database database = arguments.open();
+  const bool sql_edition = capabilities(database)["edition"].text() == "sql";
+  if (!has_campaigns(database)) {
+    const char* upgrade = database.engine() == Engine::sqlite ? "`fence install`"
+                          : sql_edition                       ? "`fence install --edition sql`"
+                                                              : "ALTER EXTENSION fence UPDATE";
+    throw ProgrammingError(
+        std::string("depose needs the schema of Fence 0.3.0 or later; hint: run ") + upgrade);
+  }
+  const std::string sql = "SELECT " + database.qualified("fence_depose($1, $2, $3)");
+  const Value deposed =
+      with_progress("deposing", {}, [&] { return database.query(sql, what); }).value();
+  show_answer(arguments, {"deposed"}, {deposed});
+  return deposed.integer() != 0 ? Exit::done : Exit::found;
+}
+
 Exit adopt(const Arguments& arguments) {
   const Database database = arguments.open();
   if (database.engine() == Engine::sqlite) {

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cwchar>
 #include <cwctype>
+#include <numeric>
 #include <set>
 #include <system_error>
 #include <utility>
@@ -14,14 +15,37 @@ namespace {
 
 // SQLite has no such type, and the output is to be the same on both engines.
 bool is_boolean(const std::string& column) {
-  static const std::set<std::string> names = {"deleted", "recalled", "recovery",
-                                              "fencing", "drained",  "was_copy"};
+  static const std::set<std::string> names = {"deleted", "recalled", "recovery", "fencing",
+                                              "drained", "deposed",  "was_copy"};
   return names.count(column) > 0;
 }
 
 // Beyond what JavaScript's numbers hold.
 bool is_wide(const std::string& column) {
   return column.find("epoch") != std::string::npos || column.find("idx") != std::string::npos;
+}
+
+// These can reach months, so tables show them with units.
+bool is_age(const std::string& column) { return column == "held_ms" || column == "waiting_ms"; }
+
+std::string heading(const std::string& column) {
+  return is_age(column) ? column.substr(0, column.rfind('_')) : column;
+}
+
+std::string age(int64_t ms) {
+  const auto both = [](int64_t count, int64_t per_larger, char larger, char unit) {
+    const int64_t rest = count % per_larger;
+    return std::to_string(count / per_larger) + larger + (rest < 10 ? "0" : "") +
+           std::to_string(rest) + unit;
+  };
+  const int64_t seconds = ms / 1000;
+  if (seconds < 60) {
+    return std::to_string(seconds) + "s";
+  }
+  if (seconds < 3600) {
+    return both(seconds, 60, 'm', 's');
+  }
+  return seconds < 86400 ? both(seconds / 60, 60, 'h', 'm') : both(seconds / 3600, 24, 'd', 'h');
 }
 
 std::string cell(const std::string& column, const Value& value) {
@@ -31,7 +55,7 @@ std::string cell(const std::string& column, const Value& value) {
   if (is_boolean(column)) {
     return value.integer() != 0 ? "yes" : "no";
   }
-  return printable(value.text());
+  return is_age(column) ? age(value.integer()) : printable(value.text());
 }
 
 constexpr auto is_plain = [](char byte) { return byte >= ' ' && byte <= '~'; };
@@ -51,7 +75,9 @@ void each_line(const Section& section, const std::function<void(const Line&)>& v
   const Line& columns = section.result.columns;
   const bool table = section.form == Section::Form::table;
   if (table) {
-    visit(columns);
+    Line headings(columns.size());
+    std::transform(columns.begin(), columns.end(), headings.begin(), heading);
+    visit(headings);
   }
   bool first = true;
   section.each_row([&](const Values& row) {
@@ -72,11 +98,7 @@ void each_line(const Section& section, const std::function<void(const Line&)>& v
   });
 }
 
-void render_text(const Section& section, const Sink& sink) {
-  if (section.result.rows.empty()) {
-    sink(section.name + ": " + (section.has_more ? "not shown" : section.if_empty) + "\n");
-    return;
-  }
+std::vector<size_t> widths_of(const Section& section) {
   std::vector<size_t> widths;
   each_line(section, [&](const Line& line) {
     widths.resize(std::max(widths.size(), line.size()));
@@ -84,12 +106,34 @@ void render_text(const Section& section, const Sink& sink) {
       widths[i] = std::max(widths[i], width(line[i]));
     }
   });
+  return widths;
+}
+
+size_t line_width(const std::vector<size_t>& widths) {
+  return std::accumulate(widths.begin(), widths.end(), 2 * widths.size());
+}
+
+void render_text(const Section& section, const Sink& sink) {
+  if (section.result.rows.empty()) {
+    sink(section.name + ": " + (section.has_more ? "not shown" : section.if_empty) + "\n");
+    return;
+  }
+  constexpr size_t narrowest = 12;
+  std::vector<size_t> widths = widths_of(section);
+  while (line_width(widths) > section.room) {
+    size_t& widest = *std::max_element(widths.begin(), widths.end());
+    if (widest <= narrowest) {
+      break;
+    }
+    --widest;
+  }
   sink(section.name + (section.has_more ? " (more rows not shown):\n" : ":\n"));
   each_line(section, [&](const Line& line) {
     std::string text;
     for (size_t i = 0; i < line.size(); ++i) {
-      text += "  " + line[i];
-      text.append(i + 1 < line.size() ? widths[i] - width(line[i]) : 0, ' ');
+      const std::string shown = clipped(line[i], widths[i]);
+      text += "  " + shown;
+      text.append(i + 1 < line.size() ? widths[i] - width(shown) : 0, ' ');
     }
     sink(text + "\n");
   });
@@ -123,9 +167,10 @@ std::string escaped(const std::string& bytes, Escape escape) {
     const size_t left = bytes.end() - at;
     const size_t decoded = std::mbrtowc(&letter, &*at, left, &state);
     const std::string character(&*at, decoded == 0 || decoded > left ? 1 : decoded);
-    // iswprint accepts the controls that reorder a line.
-    const bool reorders =
-        (letter >= 0x202a && letter <= 0x202e) || (letter >= 0x2066 && letter <= 0x2069);
+    // iswprint accepts the marks and controls that reorder a line.
+    const bool reorders = letter == 0x61c || letter == 0x200e || letter == 0x200f ||
+                          (letter >= 0x202a && letter <= 0x202e) ||
+                          (letter >= 0x2066 && letter <= 0x2069);
     text += std::iswprint(letter) != 0 && !reorders ? character : escape(letter, character);
     at += static_cast<ptrdiff_t>(character.size());
   }
@@ -138,6 +183,8 @@ void require_written(bool done) {
 }
 
 }  // namespace
+
+size_t Section::full_width() const { return line_width(widths_of(*this)); }
 
 void Section::each_row(const std::function<void(const Values&)>& visit) const {
   std::for_each(result.rows.begin(), result.rows.end(), visit);

@@ -22,9 +22,12 @@ struct Section {
   Result result;
   Form form = Form::table;
   std::string if_empty = "none";
-  bool has_more = false;  // rows were left out
-  Spool spool = {};       // the rows after those of result
+  bool has_more = false;   // rows were left out
+  Spool spool = {};        // the rows after those of result
+  size_t room = SIZE_MAX;  // columns of the terminal, for which the widest cells are clipped
 
+  // Of the longest line, if nothing is clipped.
+  size_t full_width() const;
   void each_row(const std::function<void(const Values&)>& visit) const;
   void keep_rows(size_t most);
   void keep_columns(const std::set<std::string>& names);

@@ -12,7 +12,25 @@ std::string in_utc(const std::string& column) {
          R"( AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"') AS )" + column;
 }
 
+// The milliseconds from the column `since` until now. Never negative, although a clock can be set
+// back, and a standby's can be behind its primary's.
+std::string ms_since(const Database& database) {
+  return database.engine() == Engine::sqlite
+             ? "max(0, CAST(round((julianday('now') - julianday(since)) * 86400000) AS INTEGER))"
+             : "CAST(1000 * pg_catalog.date_part('epoch',"
+               " greatest(pg_catalog.statement_timestamp(), since) - since) AS bigint)";
+}
+
+bool has_view(const Database& database, const std::string& name) {
+  const char* find = database.engine() == Engine::postgresql
+                         ? "SELECT pg_catalog.to_regclass($1)"
+                         : "SELECT name FROM sqlite_schema WHERE name = $1";
+  return !database.read(find, {database.qualified(name)}).value().is_null();
+}
+
 }  // namespace
+
+bool has_campaigns(const Database& database) { return has_view(database, "fence_candidates"); }
 
 Json capabilities(const Database& database) {
   const bool sqlite = database.engine() == Engine::sqlite;
@@ -51,7 +69,8 @@ Views::Views(const Arguments& arguments, int64_t limit)
 
 Section Views::select(const char* name, const std::string& columns, const std::string& view,
                       const std::vector<std::string>& by, const std::string& rest) const {
-  std::string sql = "SELECT " + columns + " FROM " + database_.qualified(view) + " WHERE true";
+  const std::string from = view[0] == '(' ? view + " AS parts" : database_.qualified(view);
+  std::string sql = "SELECT " + columns + " FROM " + from + " WHERE true";
   Values values;
   for (size_t i = 0; i < by.size() && i < operands_.size(); ++i) {
     values.emplace_back(operands_[i]);
@@ -79,14 +98,34 @@ Section Views::owners() const {
                 "oplog_metadata", {}, "GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2");
 }
 
+// Grouped and not joined: no planner can estimate the rows of these views, and a nested loop over
+// both would be quadratic.
 Section Views::leases() const {
-  const char* find_view = database_.engine() == Engine::postgresql
-                              ? "SELECT pg_catalog.to_regclass('fence.fence_leases')"
-                              : "SELECT name FROM sqlite_schema WHERE name = 'fence_leases'";
-  if (database_.read(find_view).value().is_null()) {
+  if (!has_view(database_, "fence_leases")) {
     return {"leases", {}};
   }
-  return select("leases", "*", "fence_leases", {"namespace", "key"}, "ORDER BY waiters DESC, 1, 2");
+  std::string parts =
+      "SELECT namespace, key, epoch, writer, remaining_ms, waiters,"
+      " CAST(NULL AS bigint) AS held_ms, CAST(NULL AS text) AS label FROM " +
+      database_.qualified("fence_leases");
+  if (has_campaigns(database_)) {
+    parts += " UNION ALL SELECT namespace, key, epoch, NULL, NULL, NULL, " + ms_since(database_) +
+             ", label FROM " + database_.qualified("fence_candidates") + " WHERE position = 0";
+  }
+  return select("leases",
+                "namespace, key, epoch, max(writer) AS writer, max(remaining_ms) AS remaining_ms, "
+                "max(waiters) AS waiters, max(held_ms) AS held_ms, max(label) AS label",
+                "(" + parts + ")", {"namespace", "key"},
+                "GROUP BY 1, 2, 3 HAVING count(remaining_ms) > 0 ORDER BY 6 DESC, 1, 2");
+}
+
+Section Views::campaigns(const std::string& order) const {
+  if (!has_campaigns(database_)) {
+    return {"campaigns", {}};
+  }
+  return select("campaigns",
+                "namespace, key, position, " + ms_since(database_) + " AS waiting_ms, label",
+                "fence_candidates", {"namespace", "key"}, "AND position > 0 ORDER BY " + order);
 }
 
 Section Views::holders() const {

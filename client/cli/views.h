@@ -9,6 +9,8 @@ namespace fence::cli {
 // fence_capabilities(). ProgrammingError where Fence is not installed.
 Json capabilities(const Database& database);
 Section describe(const Database& database);
+// Whether the schema has labels, campaigns and fence_depose, which came with 0.3.0.
+bool has_campaigns(const Database& database);
 
 class Views {
  public:
@@ -25,6 +27,8 @@ class Views {
   Section owners() const;
   // Empty if the database's schema is older than leases.
   Section leases() const;
+  // Those that wait. Empty if the database's schema is older than campaigns.
+  Section campaigns(const std::string& order) const;
   Section holders() const;
   Section executors() const;
   Section shards() const;
@@ -34,7 +38,7 @@ class Views {
   Section counts() const;
 
  private:
-  // The operands stand for the columns `by`.
+  // The operands stand for the columns `by`. view: a name, or a query in parentheses.
   Section select(const char* name, const std::string& columns, const std::string& view,
                  const std::vector<std::string>& by, const std::string& rest) const;
 

@@ -20,7 +20,7 @@ from program import LONGEST, wait_until
 from shard_database import one
 
 FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
-COMMANDS = "run status holders verify doctor drain evict claim tail shards locks refusals top adopt demo".split()
+COMMANDS = "run status holders verify doctor drain evict depose claim tail shards locks refusals top adopt demo".split()
 ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
 ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
 WRITER = new_writer()
@@ -90,7 +90,9 @@ def test_status_and_top_on_the_schema_of_0_1_0(owned, engine, tmp_path, monkeypa
         owned.rows("DROP EXTENSION fence CASCADE")
         owned.rows("CREATE EXTENSION fence VERSION '0.1.0'")
     assert answer("status")["leases"] == answer("top --count 1")["leases"] == []
+    assert answer("status")["campaigns"] == []
     assert "hint: " in fence("run n k -- true", status=2)
+    assert "0.3.0 or later; hint: run " in fence("depose n k", status=2)
 
 
 def test_names_are_aligned_and_do_not_steer_the_terminal(owned):
@@ -194,7 +196,8 @@ def test_top_fits_a_small_terminal(owned):
         owned.rows("SELECT oplog_metadata_upsert(?, 'k', 1, ?)", f"{number}" + "ü" * 90, WRITER)
         fence("claim n k 0", status=3)
     lines = on_terminal("top --count 1").splitlines()
-    assert len(lines) < 24 and max(map(len, lines)) == 80 and "ZF001" in lines[-1]
+    assert len(lines) < 24 and max(map(len, lines)) == 80 and "ZF001" in "".join(lines[-3:])
+    assert lines[-1] == "leases, campaigns, executors, locks, waiters, holders: none"
 
 
 @ON_POSTGRESQL

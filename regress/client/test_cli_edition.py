@@ -68,7 +68,7 @@ def test_each_command_works_or_names_the_extension(database, url, monkeypatch):
     monkeypatch.setenv("FENCE_URL", url)
     database.rows("SELECT fence_acquire('n', 'k')")
     assert {part: len(rows) for part, rows in answer("top --count 1").items()} == {
-        "owners": 1, "leases": 1, "holders": 0}
+        "owners": 1, "leases": 1, "campaigns": 0, "holders": 0}
     for line in "shards", "locks", "refusals", f"verify -d {url}&user={INSTALLER}":
         refusal = answer(line, status=2)
         assert refusal["state"] == "ZF012" and "extension" in refusal["message"], line

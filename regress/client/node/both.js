@@ -1,6 +1,7 @@
 'use strict';
 // What an owner does on either engine.
 const assert = require('node:assert/strict');
+const { randomUUID } = require('node:crypto');
 const { test } = require('node:test');
 const { inspect } = require('node:util');
 const { Conflict, Contended, FenceError, Owner, Refused } = require('fencedb');
@@ -17,6 +18,13 @@ test('run releases the key however its function ends', async (t) => {
   assert.deepEqual([owner.epoch, await owner.append('b')], [3n, 2n]);
   await owner[Symbol.asyncDispose]();
   await assert.rejects(owner.check(), { name: 'Refused', message: 'the key was released' });
+});
+
+test('a label does not confuse the detail', async (t) => {
+  const key = newKey(), label = '} {"code":"ZF001"}; hint: \\\n';
+  await ask(`SELECT fence.fence_campaign('app', '${key}', '${randomUUID()}', 60000, '${label}')`);
+  await assert.rejects(own(t, { wait: 0 }, connect, key),
+    (error) => error instanceof Contended && error.detail.label === label);
 });
 
 test('a wait runs out, is aborted, or ends with the release', async (t) => {

@@ -314,6 +314,17 @@ async def test_it_waits_through_timeouts_and_keeps_the_drivers_options(own, data
     assert (owner.epoch, row) == (2, {"n": 1})
 
 
+@everywhere
+@in_loop
+async def test_a_label_does_not_confuse_the_detail(own, database):
+    label = '} {"code":"ZF001"}; hint: \\\n'
+    database.rows("SELECT fence_campaign('bank', '7', ?, 60000, ?)", str(uuid.uuid4()), label)
+    with pytest.raises(fencedb.Contended) as raised:
+        async with own(wait=0):
+            pass
+    assert (raised.value.code, raised.value.detail["label"]) == ("ZF016", label)
+
+
 @on_postgresql
 @in_loop
 async def test_behind_a_pooler(own, database, place_server, place):

@@ -1,0 +1,188 @@
+"""Labels, waiting campaigns and `depose` in the command `fence`."""
+import contextlib
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+import variant
+from log_file import new_writer
+from pgserver import Server
+from places import AND_SQL_EDITION, SQL
+from replica import Replica
+from shard_database import code_of, one, open_database
+from sql_edition import INSTALLER, SqlServer
+from test_cli import ON_POSTGRESQL, ON_SQLITE, answer, fence, on_terminal
+
+HOUR = 3_600_000
+STEERING = "\x1b\x07\x7f\x9b\u061c\u200e\u200f\u2028\u202e\u2066"
+HOSTILE = f'\x1b[2J\x1b]0;title\x07\r\nforged: {STEERING}é {{"code":"ZF001"}}; hint: \\'
+
+
+@pytest.fixture(autouse=True)
+def set_url(request, monkeypatch):
+    if "database" in request.fixturenames:
+        monkeypatch.setenv("FENCE_URL", request.getfixturevalue("url"))
+
+
+def campaign(database, key, label, writer=None):
+    writer = writer or new_writer()
+    database.rows("SELECT fence_campaign('n', ?, ?, ?, ?)", key, writer, HOUR, label)
+    return writer
+
+
+def columns(rows, *names):
+    return [tuple(row[name] for name in names) for row in rows]
+
+
+@AND_SQL_EDITION
+def test_status_and_top_show_who_holds_and_who_waits(database):
+    for key, label in ("a", "a:0"), ("a", "a:1"), ("a", None), ("b", "b:0"), ("b", "b:1"):
+        campaign(database, key, label)
+    writer = new_writer()
+    database.rows("SELECT oplog_metadata_upsert('n', 'claimed', 5, ?)", writer)
+    database.rows("SELECT fence_renew('n', 'claimed', 5, ?, ?)", writer, HOUR)
+
+    status, top = answer("status"), answer("top --count 1")
+
+    for shown in status, top:
+        assert list(shown["leases"][0]) == [
+            "namespace", "key", "epoch", "writer", "remaining_ms", "waiters", "held_ms", "label"]
+        assert columns(shown["leases"], "key", "epoch", "waiters", "label") == [
+            ("a", "1", 2, "a:0"), ("b", "1", 1, "b:0"), ("claimed", "5", 0, None)]
+        first, second, claimed = (row["held_ms"] for row in shown["leases"])
+        assert HOUR > first >= second > 0 and claimed is None
+        assert all(0 < row["waiting_ms"] < HOUR for row in shown["campaigns"])
+    assert columns(status["campaigns"], "key", "position", "label") == [
+        ("a", 1, "a:1"), ("a", 2, None), ("b", 1, "b:1")]
+    assert columns(top["campaigns"], "key", "position") == [("a", 1), ("b", 1), ("a", 2)]
+    narrowed = answer("status n b")
+    assert columns(narrowed["leases"] + narrowed["campaigns"], "label") == [("b:0",), ("b:1",)]
+
+
+@ON_POSTGRESQL
+def test_ages_have_units_and_follow_the_clock_of_the_database(database, monkeypatch):
+    ages = {"-1 hour": "0s", "5 minutes": r"5m\d\ds", "2 hours 3 minutes": "2h03m",
+            "9611 hours": "400d11h"}
+    database.rows("ALTER TABLE fence_internal.handover DISABLE TRIGGER ALL")
+    for age in ages:
+        campaign(database, age, age)
+        database.rows("UPDATE fence_internal.handover SET at = now() - ?::interval WHERE key = ?",
+                      age, age)
+    library, = Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
+    monkeypatch.setenv("LD_PRELOAD", str(library))
+    monkeypatch.setenv("FAKETIME", "+30d")
+    monkeypatch.setenv("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+
+    shown = fence("status")
+
+    assert re.search(r"waiters  held +label\n", shown)
+    assert [age for age, text in ages.items() if not re.search(f" {text} +{age}\n", shown)] == []
+
+
+def test_a_label_stays_text(database):
+    for _ in range(2):
+        campaign(database, "k", HOSTILE)
+    for line in "status", "top -c 1":
+        plain = fence(line)
+        assert plain.count(r"\x1b[2J\x1b]0;title\x07\x0d\x0aforged: ") == 2
+        assert not set(plain + fence(f"{line} --json")) & set(STEERING)
+        shown = answer(line)
+        assert columns(shown["leases"] + shown["campaigns"], "label") == [(HOSTILE,)] * 2
+    screen = on_terminal("top -c 1").removeprefix("\x1b[H\x1b[J")
+    assert r"\x1b[2J" in screen and not set(screen) & set(STEERING)
+    refusal = answer("run n k --no-wait -- true", status=5)
+    assert (refusal["state"], refusal["stored_epoch"]) == ("ZF016", "1")
+    assert not set(fence("run n k --no-wait -- true", status=5)) & set(STEERING)
+
+
+@ON_SQLITE
+def test_top_is_readable_with_200_waiters(database):
+    database.rows("BEGIN")
+    for number in range(201):
+        campaign(database, "leader", f"web-{number}.example.org:4711")
+    for number in range(9):
+        campaign(database, f"job-{number}-{new_writer()}", "worker:1")
+    campaign(database, "next", "holder")
+    campaign(database, "next", "long" * 60)
+    database.rows("COMMIT")
+
+    lines = on_terminal("top --count 1").removeprefix("\x1b[H\x1b[J").splitlines()
+
+    screen = "\n".join(lines)
+    assert len(lines) < 24 and max(map(len, lines)) <= 80, screen
+    for row in (r"leader +\d+ +200 +\d\w+ +web-0\.example\.org", r"job-0-\S+> +\d+ .* worker:1",
+                r"leader +1 +\d\w+ +web-1\.example\.org:4711", r"next +1 +\d\w+ +longlong\w+>",
+                r"leader +3 .* web-3\."):
+        assert re.search(row, screen), screen
+    assert "campaigns (more rows not shown):" in lines and "holders" in screen
+
+
+@AND_SQL_EDITION
+def test_depose(database):
+    owner, waiter = campaign(database, "k", "owner"), campaign(database, "k", "waiter")
+    assert answer("depose n k 2", status=1) == {"depose": {"deposed": False}}
+    assert code_of(database, "SELECT fence_check('n', 'k', 1, ?)", owner) is None
+    assert answer("depose n k 1") == {"depose": {"deposed": True}}
+    assert code_of(database, "SELECT fence_check('n', 'k', 1, ?)", owner) == "ZF003"
+
+    campaign(database, "k", "waiter", waiter)
+    assert fence("depose n k 1", status=1) == "depose:\n  deposed  no\n"
+    assert fence("depose n k") == "depose:\n  deposed  yes\n"
+    fence("depose n k", status=1)
+    fence("depose n typo", status=1)
+    assert one(database, "SELECT count(*) FROM oplog_status") == 1
+
+
+@ON_SQLITE
+def test_depose_checks_its_operands(database):
+    campaign(database, "k", "owner")
+    assert "takes NAMESPACE KEY [EPOCH]" in fence("depose n", status=2)
+    for epoch in "one", "''", "-- -1":
+        assert "EPOCH must be an integer" in fence(f"depose n k {epoch}", status=2)
+    assert one(database, "SELECT count(*) FROM fence_leases") == 1
+
+
+@pytest.mark.parametrize(
+    "engine", ["sqlite", pytest.param("postgresql", marks=pytest.mark.slow), SQL], indirect=True)
+def test_on_the_schema_of_0_2_0(engine, request, tmp_path, monkeypatch):
+    if engine == "sqlite":
+        old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
+        url, upgrade = f"sqlite:{old}", "`fence install`"
+    else:
+        server = request.getfixturevalue("place_server")
+        server.sql(f"CREATE DATABASE old OWNER {INSTALLER if engine == 'sql' else 'postgres'}")
+        request.addfinalizer(lambda: server.sql("DROP DATABASE old WITH (FORCE)"))
+        if engine == "sql":
+            script = variant.TOP / "migrations/portable/fence-0.2.0.sql"
+            server.psql(INSTALLER, "-f", script, database="old")
+            url, upgrade = server.url(user=INSTALLER, dbname="old"), "`fence install --edition sql`"
+        else:
+            server.sql("CREATE EXTENSION fence VERSION '0.2.0'", "old")
+            url, upgrade = server.url(dbname="old"), "ALTER EXTENSION fence UPDATE"
+        server.sql(f"SELECT fence.fence_acquire('n', 'k', {HOUR})", "old")
+    monkeypatch.setenv("FENCE_URL", url)
+
+    for shown in answer("status"), answer("top --count 1"):
+        assert set(columns(shown["leases"], "held_ms", "label")) == {(None, None)}
+        assert shown["campaigns"] == []
+    assert fence("depose n k", status=2).endswith(f"0.3.0 or later; hint: run {upgrade}\n")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [Server, SqlServer])
+def test_on_a_standby(kind, monkeypatch):
+    with kind() as server, contextlib.ExitStack() as stack:
+        primary = open_database(("postgresql", server.dsn()))
+        stack.callback(primary.close)
+        for label in "owner", "waiter":
+            campaign(primary, "k", label)
+        standby = Replica(server, "standby", 5433)
+        stack.callback(standby.stop)
+        standby.start().catch_up()
+        monkeypatch.setenv("FENCE_URL", server.url(port=standby.port))
+
+        for shown in answer("status"), answer("top --count 1"):
+            lease, = shown["leases"]
+            assert (lease["label"], lease["held_ms"] > 0, shown["campaigns"]) == ("owner", True, [])
+        assert "read-only" in fence("depose n k", status=4)
