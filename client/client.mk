@@ -64,6 +64,7 @@ $(CXX_EXAMPLES): $(BUILD)/examples/%: $(BUILD)/obj/client/examples/cpp/%.o $(CLI
 	$(LINK_CLIENT)
 
 CMAKE_DIR = $(DESTDIR)$(LIBDIR)/cmake/Fence
+MONITORING := packaging/monitoring/queries.yml packaging/monitoring/alerts.yml
 install-client: client-built
 	install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR)/fence $(CLIENT_HEADERS)
 	install -D -m 644 -t $(DESTDIR)$(LIBDIR) $(CLIENT)/libfence_client.a $(CLIENT)/$(SONAME)
@@ -72,6 +73,7 @@ install-client: client-built
 	install -D -m 644 $(CLIENT)/fence.1 $(DESTDIR)$(PREFIX)/share/man/man1/fence.1
 	install -D -m 644 $(CLIENT)/fence.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/fence
 	install -D -m 644 $(BUILD)/fence.sql $(DESTDIR)$(PREFIX)/share/fence/fence.sql
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/fence/monitoring $(MONITORING)
 	install -d $(DESTDIR)$(LIBDIR)/pkgconfig $(CMAKE_DIR)
 	$(call fill,fence-client.pc,$(INCLUDEDIR),$(LIBDIR)) > $(DESTDIR)$(LIBDIR)/pkgconfig/fence-client.pc
 	$(call fill,FenceConfig.cmake,$(INCLUDEDIR),$(LIBDIR)) > $(CMAKE_DIR)/FenceConfig.cmake
@@ -81,7 +83,7 @@ uninstall-client:
 	rm -f $(CLIENT_HEADERS:client/include/%=$(DESTDIR)$(INCLUDEDIR)/%) \
 	  $(addprefix $(DESTDIR)$(LIBDIR)/,libfence_client.a libfence_client.so $(SONAME) pkgconfig/fence-client.pc) \
 	  $(addprefix $(DESTDIR)$(PREFIX)/,bin/fence share/man/man1/fence.1 share/bash-completion/completions/fence \
-	    share/fence/fence.sql) \
+	    share/fence/fence.sql $(MONITORING:packaging/%=share/fence/%)) \
 	  $(CMAKE_DIR)/FenceConfig.cmake $(CMAKE_DIR)/FenceConfigVersion.cmake
 
 # The Python and Node packages as they are once installed, for the tests and the benchmark.

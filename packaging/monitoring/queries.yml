@@ -1,0 +1,63 @@
+# Queries for prometheus-postgres-exporter --extend.query-path. They work with the extension and
+# with the SQL edition. docs/operations/monitoring.md has the set-up, and alerts.yml the rules.
+#
+# Only the keys in public.fence_watched get series of their own. Labels and writers get none,
+# because they change with each process. A standby cannot tell when a lease has expired, so it
+# reports nothing about leases.
+
+fence_database:
+  query: SELECT pg_is_in_recovery()::integer AS standby
+  metrics:
+    - standby: {usage: GAUGE, description: "1 on a standby, 0 on a primary"}
+
+# Subqueries and not joins, so that each watched key is found through the index.
+fence_key:
+  query: |
+    SELECT w.namespace, w.key,
+      (SELECT count(*) FROM fence.fence_leases AS l
+        WHERE l.namespace = w.namespace AND l.key = w.key) AS owned,
+      coalesce((SELECT s.epoch FROM fence.oplog_status AS s
+        WHERE s.namespace = w.namespace AND s.key = w.key), 0) AS epoch
+    FROM (SELECT DISTINCT namespace, key FROM public.fence_watched) AS w
+    WHERE NOT pg_is_in_recovery()
+  metrics:
+    - namespace: {usage: LABEL, description: "Namespace of a watched key"}
+    - key: {usage: LABEL, description: "Watched key"}
+    - owned: {usage: GAUGE, description: "1 if the key has a running lease, otherwise 0"}
+    - epoch: {usage: GAUGE, description: "Latest epoch of the key, or 0 if it has none"}
+
+# This reads the last lease of every key that fence_purge has not removed, so it is cached.
+fence_namespace:
+  cache_seconds: 600
+  query: |
+    SELECT namespace, count(*) AS leases, sum(waiters)::bigint AS waiters
+    FROM fence.fence_leases
+    WHERE NOT pg_is_in_recovery()
+    GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 100
+  metrics:
+    - namespace: {usage: LABEL, description: "One of the 100 namespaces with the most leases"}
+    - leases: {usage: GAUGE, description: "Running leases, up to 10 minutes ago"}
+    - waiters: {usage: GAUGE, description: "Waiters for leased keys, up to 10 minutes ago"}
+
+# The SQL edition counts no errors. Its view raises ZF012, which the server would log.
+fence_errors:
+  query: |
+    SELECT code, name, count AS total
+    FROM fence.fence_stat
+    WHERE (SELECT fence.fence_capabilities()->>'edition') IS DISTINCT FROM 'sql'
+      AND count IS NOT NULL
+  metrics:
+    - code: {usage: LABEL, description: "Error code"}
+    - name: {usage: LABEL, description: "Name of the code"}
+    - total: {usage: COUNTER, description: "Errors raised since the server started"}
+
+fence_doctor:
+  cache_seconds: 300
+  query: |
+    SELECT severity, count(d.object) AS findings
+    FROM (VALUES ('error'), ('warning'), ('info')) AS s(severity)
+    LEFT JOIN fence.fence_doctor() AS d USING (severity)
+    GROUP BY 1
+  metrics:
+    - severity: {usage: LABEL, description: "error, warning or info"}
+    - findings: {usage: GAUGE, description: "Findings of fence_doctor, up to 5 minutes ago"}

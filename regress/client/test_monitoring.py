@@ -1,0 +1,256 @@
+"""packaging/monitoring with Debian's exporter and promtool, set up as the runbook says.
+
+The alert rules are tested on what the exporter gave, so no metric is named only here."""
+import collections
+import contextlib
+import http.client
+import json
+import re
+import shutil
+
+import pytest
+import variant
+from commands import succeed
+from log_file import new_writer
+from pgserver import LOOPBACK, Server
+from program import LONGEST, Program, wait_until
+from replica import Replica
+from shard_database import code_of, one, open_database
+from sql_edition import INSTALLER, SqlServer
+from test_sql_examples import statements
+
+pytestmark = pytest.mark.slow
+
+EXPORTER = "prometheus-postgres-exporter"
+FILES = variant.TOP / "packaging/monitoring"
+RUNBOOK = variant.TOP / "docs/operations/monitoring.md"
+ALERTS = set(re.findall(r"alert: (\w+)", (FILES / "alerts.yml").read_text()))
+JOBS, TENANTS, HOUR = 1000, 120, 3_600_000
+LEADER = {"namespace": "cron", "key": "leader"}
+
+
+class Site:
+    """A healthy database with many job keys, and the key that the runbook watches."""
+
+    def __init__(self, server, folder):
+        self.server, self.folder = server, folder
+        self.is_sql_edition = isinstance(server, SqlServer)
+        role, *grants = (sql for _, sql, _ in statements(RUNBOOK, "PostgreSQL"))
+        server.sql(role)
+        dsn = server.dsn(user=INSTALLER) if self.is_sql_edition else server.dsn()
+        self.database = open_database(("postgresql", dsn))
+        for sql in grants:
+            self.database.rows(sql)
+        self.database.rows(f"""DO $$ BEGIN FOR i IN 1..{JOBS} LOOP
+            PERFORM fence_acquire(CASE WHEN i > {TENANTS} THEN 'jobs' ELSE 'tenant' || i END,
+                                  i::text, {HOUR});
+            COMMIT; END LOOP; END $$""")
+        server.sql("ANALYZE")
+
+    @contextlib.contextmanager
+    def exporter(self, **more):
+        """Gives a function that scrapes, and returns {series: value}."""
+        program = Program(
+            [EXPORTER, f"--web.listen-address={LOOPBACK}:0",
+             f"--extend.query-path={FILES}/queries.yml"], self.folder / "exporter.log",
+            {"DATA_SOURCE_NAME": self.server.dsn(user="prometheus", sslmode="disable", **more)})
+
+        def scrape():
+            connection = http.client.HTTPConnection(LOOPBACK, int(port), timeout=LONGEST)
+            with contextlib.closing(connection):
+                connection.request("GET", "/metrics")
+                response = connection.getresponse()
+                text = response.read().decode()
+            assert response.status == 200, text
+            return {name: float(value) for name, value in re.findall(
+                r"^((?:fence_|pg_exporter_last_scrape_error).*) (\S+)$", text, re.M)}
+
+        try:
+            port = wait_until(lambda: re.search(r'Listening on" address=\S+:([1-9]\d*)\n',
+                                                program.said()))[1]
+            yield scrape
+        finally:
+            program.end()
+
+    def scrape(self, **more):
+        """By a new exporter, which has nothing cached."""
+        with self.exporter(**more) as scrape:
+            return scrape()
+
+    def lead(self, lease_ms=HOUR):
+        self.database.rows("SELECT fence_depose('cron', 'leader')")
+        self.database.rows("SELECT fence_acquire('cron', 'leader', ?)", lease_ms)
+
+    def rows_read(self):
+        """A session reports its statistics before it leaves pg_stat_activity."""
+        wait_until(lambda: not self.server.sql(
+            "SELECT 1 FROM pg_stat_activity WHERE usename = 'prometheus'"))
+        self.database.rows("SELECT pg_stat_force_next_flush()")
+        return int(self.server.sql(
+            "SELECT sum(seq_tup_read + coalesce(idx_tup_fetch, 0)) FROM pg_stat_all_tables"
+            " WHERE schemaname = 'fence_internal'"))
+
+
+@pytest.fixture(name="site", scope="module", params=[Server, SqlServer])
+def make_site(request, tmp_path_factory):
+    for program in EXPORTER, "promtool":
+        if not shutil.which(program):
+            pytest.skip(f"{program} is not installed; run `scripts/deps monitoring`")
+    with request.param(conf={"autovacuum": "off"}) as server:
+        site = Site(server, tmp_path_factory.mktemp("monitoring"))
+        with contextlib.closing(site.database):
+            yield site
+
+
+def labels_of(series):
+    return dict(re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', series))
+
+
+def values(scraped, metric, **labels):
+    return [value for series, value in scraped.items()
+            if series.partition("{")[0] == metric and labels.items() <= labels_of(series).items()]
+
+
+def check_alerts(site, stories):
+    """stories: {instance: (a scrape for each minute, the alerts that fire in the end)}. An alert is
+    its name and some of its labels. No other may fire. One Prometheus sees all the instances."""
+    inputs, checks = [], []
+    for instance, (scrapes, alerts) in stories.items():
+        for series in sorted(set().union(*scrapes)):
+            metric, _, labels = series.partition("{")
+            inputs.append({
+                "series": f'{metric}{{job="postgres",instance="{instance}",{labels or "}"}',
+                "values": " ".join(str(scraped.get(series, "stale")) for scraped in scrapes)})
+        for labels, count in [({}, len(alerts)),
+                              *(({"alertname": alert, **more}, 1) for alert, more in alerts)]:
+            labels = "".join(f',{name}="{value}"' for name, value in labels.items())
+            checks.append({
+                "expr": f'count(ALERTS{{alertstate="firing",instance=~"{instance}|"{labels}}})'
+                        " or vector(0)",
+                "eval_time": f"{len(scrapes) - 1}m",
+                "exp_samples": [{"labels": "{}", "value": count}]})
+    path = site.folder / "stories.json"
+    path.write_text(json.dumps({"rule_files": [str(FILES / "alerts.yml")], "tests": [
+        {"interval": "1m", "input_series": inputs, "promql_expr_test": checks}]}))
+    assert "SUCCESS" in succeed("promtool", "test", "rules", path)
+
+
+def test_job_keys_get_no_series_and_are_not_read_at_each_scrape(site):
+    log = site.server.log()
+    before = site.rows_read()
+    site.scrape()
+    once = site.rows_read() - before
+    with site.exporter() as scrape:
+        *_, scraped = (scrape() for _ in range(4))
+    four_times = site.rows_read() - before - once
+
+    assert once >= JOBS and four_times - once < JOBS / 5
+    assert scraped["pg_exporter_last_scrape_error"] == 0
+    assert values(scraped, "fence_namespace_leases", namespace="jobs") == [JOBS - TENANTS]
+    codes = 0 if site.is_sql_edition else one(site.database, "SELECT count(*) FROM fence_stat")
+    assert collections.Counter(series.partition("{")[0] for series in scraped) == (
+        collections.Counter(
+            fence_database_standby=1, fence_key_owned=1, fence_key_epoch=1, fence_doctor_findings=3,
+            fence_namespace_leases=100, fence_namespace_waiters=100, fence_errors_total=codes,
+            pg_exporter_last_scrape_error=1))
+    assert not re.search("ERROR|FATAL|LOG", site.server.log().removeprefix(log))
+
+
+def test_each_alert_fires_and_stays_quiet_when_it_should(site):
+    database, server = site.database, site.server
+    assert f"{len(ALERTS)} rules found" in succeed("promtool", "check", "rules",
+                                                   FILES / "alerts.yml")
+
+    def refuse(times, code, call):
+        for _ in range(times):
+            assert code_of(database, f"SELECT {call}") == code
+        return scrape()
+
+    database.rows("CREATE TABLE item(id text PRIMARY KEY)")
+    database.rows("""SELECT fence_protect('item', 'jobs', '["id"]')""")
+    server.conf(fsync="on")  # or the doctor has a finding
+    with site.exporter() as scrape:
+        never_taken = scrape()
+        site.lead(100)
+        wait_until(lambda: not database.rows("SELECT 1 FROM fence_leases WHERE key = 'leader'"))
+        expired = scrape()
+        terms = []
+        for _ in range(5):
+            site.lead()
+            terms.append(scrape())
+        healthy = terms[-1]
+        late = f"fenced_append('cron', 'leader', 1, '{new_writer()}', 1, 'late')"
+        contended = refuse(20, "ZF016", "fence_acquire('cron', 'leader')")
+        few, many = refuse(2, "ZF001", late), refuse(20, "ZF001", late)
+        database.rows("SELECT fence_depose('cron', 'leader')")
+        deposed = scrape()
+        writer = new_writer()
+        database.rows("SELECT oplog_metadata_upsert('cron', 'leader', ?, ?)", 10**15, writer)
+        database.rows("SELECT fence_renew('cron', 'leader', ?, ?, ?)", 10**15, writer, HOUR)
+        jumped = scrape()
+        if not site.is_sql_edition:
+            database.rows("""ALTER TABLE fence_internal.record DISABLE TRIGGER guard_rows;
+                UPDATE fence_internal.record SET epoch = -5 WHERE key = '1';
+                ALTER TABLE fence_internal.record ENABLE ALWAYS TRIGGER guard_rows""")
+            assert code_of(database, "SELECT fence_acquire('tenant1', '1')") == "ZF019"
+        damaged = scrape()
+        database.rows("REVOKE SELECT ON fence_watched FROM prometheus")
+        no_table = scrape()
+        database.rows("GRANT SELECT ON fence_watched TO prometheus")
+    database.rows("REVOKE EXECUTE ON FUNCTION fence_doctor FROM prometheus")
+    with site.exporter() as scrape:
+        *_, no_doctor = scrape(), scrape()
+    database.rows("GRANT EXECUTE ON FUNCTION fence_doctor TO prometheus")
+    database.rows("GRANT TRIGGER ON item TO prometheus")
+    weakened = site.scrape()
+    database.rows("REVOKE TRIGGER ON item FROM prometheus")
+    database.rows("ALTER TABLE item DISABLE TRIGGER fence_truncate")
+    bypassed = site.scrape()
+    database.rows("ALTER TABLE item ENABLE ALWAYS TRIGGER fence_truncate")
+    server.conf(fsync="off")
+
+    replica = Replica(server, "standby", 5433)
+    try:
+        replica.start().catch_up()
+        with replica.connect() as connection:  # only now, because starting would flush every file
+            connection.execute("ALTER SYSTEM SET fsync = on")
+            connection.execute("SELECT pg_reload_conf()")
+        wait_until(lambda: replica.ask("SHOW fsync") == "on")
+        standby = site.scrape(port=replica.port)
+    finally:
+        replica.stop()
+    assert values(standby, "fence_database_standby") == [1]
+    assert values(standby, "fence_key_owned") == values(standby, "fence_namespace_leases") == []
+    assert standby["pg_exporter_last_scrape_error"] == 0
+    assert "ERROR" not in replica.folder.with_suffix(".log").read_text()
+
+    def refusals(code):
+        return [] if site.is_sql_edition else [("FenceRefusals", {"code": code})]
+
+    ownerless = [("FenceKeyWithoutOwner", LEADER)]
+    stories = {
+        "healthy": ([healthy] * 21, []),
+        "a standby": ([standby] * 21, []),
+        "never taken": ([never_taken] * 4, ownerless),
+        "every process is gone": ([expired] * 4, ownerless),
+        "deposed": ([deposed] * 4, ownerless),
+        "a short gap": ([many, deposed, deposed], []),
+        "three handovers": (terms[:4], []),
+        "four handovers": (terms, [("FenceFrequentHandovers", LEADER)]),
+        "calm again": (terms + [healthy] * 15, []),
+        "one jump of the epoch": ([many, jumped, jumped], []),
+        "contention and a few refusals": ([healthy] * 10 + [contended, few], []),
+        "many refusals": ([healthy] * 10 + [many], refusals("ZF001")),
+        "a damaged record": ([jumped, damaged], refusals("ZF019")),
+        "past refusals": ([healthy] + [many] * 12, []),
+        "a passing warning": ([weakened] * 6, []),
+        "a warning": ([weakened] * 17, [("FenceDoctorWarnings", {})]),
+        "an error": ([bypassed] * 2, [("FenceDoctorErrors", {"severity": "critical"})]),
+        "no grant on the table": ([no_table] * 7, [("FenceQueryFails", {})]),
+        "no grant on the doctor": ([no_doctor] * 7, [("FenceQueryFails", {})])}
+    alone = {"only a standby": ([standby] * 7, [("FenceNoPrimary", {})])}
+    check_alerts(site, stories)
+    check_alerts(site, alone)
+    fired = {alert for _, alerts in (stories | alone).values() for alert, _ in alerts}
+    assert ALERTS - fired == ({"FenceRefusals"} if site.is_sql_edition else set())
+    assert ALERTS == set(re.findall(r"`(Fence\w+)`", RUNBOOK.read_text()))
