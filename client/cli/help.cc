@@ -113,7 +113,7 @@ std::string help(const Command* command) {
   if (command == nullptr) {
     text = std::string("usage: fence COMMAND [OPERAND]... [OPTION]...\n") + purpose + "\n\n";
     for (const Command& one : commands) {
-      text += item(joined(one.name, one.operands), 30, one.summary);
+      text += item(joined(one.name, one.operands), 29, one.summary);
     }
   } else {
     text = "usage: fence " + with_options(*command, " [OPTION]...") + "\n" + command->summary +
