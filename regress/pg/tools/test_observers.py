@@ -183,5 +183,7 @@ def test_every_repeated_call_waits_for_the_standby_as_the_first_did():
 
         # The checkpointer tells the sessions that there is a standby to wait for.
         wait_until(lambda: waits("fence_namespace_set('probe', 'optional')"))
-        assert [call for call in CALLS if (waits(call), waits(call)) != (True, True)] == []
+        # A renewal and a refused poll are not flushed, so they have nothing to wait for.
+        flushed = [call for call in CALLS if not call.startswith(("fence_renew", "fence_campaign"))]
+        assert [call for call in flushed if (waits(call), waits(call)) != (True, True)] == []
         scene.close()

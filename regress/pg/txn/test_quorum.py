@@ -93,13 +93,13 @@ def cut_short(pair, *messages, how="cancel", before=None, **settings):
 
 def test_every_change_of_ownership_and_its_repeat_waits(pair, scene):
     pair.cut()
+    for call in "fence_campaign", "fence_resign":
+        assert cut_short(pair, query(f"SELECT fence.{call}('all', 'left', '{A}')")) == IN_DOUBT
     for call in CHANGES:
         if call.startswith("fenced_publish"):
             scene.ask(f"SELECT fence.fenced_append('all', 'staged', 1, '{A}', 1, 'entry')")
         for _ in range(2):
             assert cut_short(pair, query(f"SELECT fence.{call}")) == IN_DOUBT, call
-    for call in "fence_campaign", "fence_resign":
-        assert cut_short(pair, query(f"SELECT fence.{call}('all', 'left', '{A}')")) == IN_DOUBT
     assert A not in pair.primary.log()
 
 

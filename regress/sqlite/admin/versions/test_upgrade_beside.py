@@ -11,6 +11,7 @@ from fenced_process import IMPATIENT, assert_superseded
 pytestmark = pytest.mark.slow
 
 UPGRADE = "sql SELECT fence_install()"
+UPGRADED = "ok 6"
 READ = "sql SELECT count(*) FROM oplog_entries"
 # What the old process has prepared before: sqlite3 keeps the statements of these texts.
 UPDATE = "sql UPDATE account SET cents = cents + 1 WHERE id = 1"
@@ -54,7 +55,7 @@ def fixture_pair(versions):
 
 def test_the_old_version_without_a_transaction_is_refused(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     assert_refused(old)
     assert log_of(path) == [(1, 5), (2, 5)]
 
@@ -62,7 +63,7 @@ def test_the_old_version_without_a_transaction_is_refused(pair, path):
 def test_it_still_writes_to_tables_that_are_not_protected(pair, path):
     old, new = pair
     before = cents_of(path)
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     assert old.ask(UPDATE) == "ok None"
     assert cents_of(path) == before + 1
 
@@ -73,7 +74,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_is_refused_once_that_has_
     assert old.ask("sql BEGIN") == "ok None"
     count = old.ask(READ)
     if wal:
-        assert new.ask(UPGRADE) == "ok 5"
+        assert new.ask(UPGRADE) == UPGRADED
         assert old.ask(READ) == count
         for form in ("append", "insert"):
             assert old.ask(f"{form} {EPOCH} 50").startswith("error SQLITE_BUSY_SNAPSHOT ")
@@ -84,7 +85,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_is_refused_once_that_has_
         new.tell(UPGRADE)
         assert old.ask(READ) == count
         assert old.ask("sql COMMIT") == "ok None"
-        assert new.answer() == "ok 5"
+        assert new.answer() == UPGRADED
     assert_refused(old)
 
 
@@ -95,7 +96,7 @@ def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair,
     new.tell(UPGRADE)
     assert old.ask(f"append {EPOCH} 4") == "ok 4"
     assert old.ask("sql COMMIT") == "ok None"
-    assert new.answer() == "ok 5"
+    assert new.answer() == UPGRADED
     assert log_of(path) == [(1, 5), (2, 5), (3, 5), (4, 5)]
     assert_refused(old)
 
@@ -108,14 +109,14 @@ def test_an_open_write_transaction_is_busy_to_whoever_does_not_wait(pair, path, 
     assert impatient.ask(UPGRADE) == "error SQLITE_BUSY database is locked"
     assert format_of(path) == 1
     assert old.ask("sql COMMIT") == "ok None"
-    assert impatient.ask(UPGRADE) == "ok 5"
+    assert impatient.ask(UPGRADE) == UPGRADED
     assert_refused(old)
 
 
 def test_a_transaction_that_has_only_begun_is_refused(pair):
     old, new = pair
     assert old.ask("sql BEGIN") == "ok None"
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     assert_refused(old)
     assert old.ask("sql COMMIT") == "ok None"
 
@@ -123,7 +124,7 @@ def test_a_transaction_that_has_only_begun_is_refused(pair):
 def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_refused(pair, path):
     old, new = pair
     old.stop()
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
     old.thaw()
@@ -134,7 +135,7 @@ def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_refused(pair, p
 def test_an_owner_of_the_old_version_goes_on_under_the_new_one(pair, versions, path):
     """The claim is in the file: its writer, with the new library, need not claim again."""
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     old.kill()
     restarted = versions.new(writer=OWNER)
     assert restarted.ask(f"append {EPOCH} 3") == "ok 3"
@@ -158,7 +159,7 @@ WRITES = [
 
 def test_the_old_version_needs_an_assertion_for_a_protected_table(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     assert new.ask(PROTECT) == "ok None"
     before = contents(path)
     for write in WRITES:  # the first was prepared before
@@ -173,7 +174,7 @@ def test_the_old_version_needs_an_assertion_for_a_protected_table(pair, path):
 
 def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     before = cents_of(path)
     assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
     assert old.ask(UPDATE) == "ok None"
@@ -187,7 +188,7 @@ def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
 @pytest.mark.parametrize("path", ["wal"], indirect=True)  # else a reader holds up the protection
 def test_a_snapshot_of_before_the_protection_is_no_way_to_write(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     before = cents_of(path)
     assert old.ask("sql BEGIN") == "ok None"
     assert old.ask("sql SELECT count(*) FROM account") == "ok 3"
@@ -200,7 +201,7 @@ def test_a_snapshot_of_before_the_protection_is_no_way_to_write(pair, path):
 
 def test_the_owner_with_the_new_version_writes_where_the_old_one_cannot(pair, path):
     old, new = pair
-    assert new.ask(UPGRADE) == "ok 5"
+    assert new.ask(UPGRADE) == UPGRADED
     assert new.ask(PROTECT) == "ok None"
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     before = cents_of(path)
