@@ -184,7 +184,7 @@ check-sanitize: built  ## run the C++ tests under AddressSanitizer and UBSan
 	    regress/sqlite regress/client regress/core
 	@export BUILD=$(BUILD)/ubsan FENCE_COMMAND=$(ASAN)/client/fence; \
 	  $(call pytest,ubsan) -k 'not (specs or test_conformance and not [postgresql-)' \
-	    regress/pg/test_installcheck.py regress/conformance/test_conformance.py regress/client/test_cli.py
+	    regress/pg/test_installcheck.py regress/conformance/test_conformance.py regress/client/test_cli.py regress/client/test_cli_campaigns.py
 
 # Its run time is linked into the program and serves the library that this loads: clang 14's
 # does not start as a library.
