@@ -235,7 +235,7 @@ bool is_restored(Connection* connection, const Life& life) noexcept {
   const bool behind =
       life.incarnation < connection->incarnation_seen ||
       (life.incarnation == connection->incarnation_seen && life.counter < connection->counter_seen);
-  if (!behind) {
+  if (!behind && !connection->transaction.took_place) {  // a rollback is no restore
     note_life(connection, life);
   }
   return behind;

@@ -57,6 +57,7 @@ bool LeaseState::next_place(Connection* connection, int64_t* seq, Failure* failu
     return false;
   }
   *seq = ++home_.life.counter;
+  connection->transaction.took_place = connection->transaction.enlisted();
   return store_life(connection, home_, failure);
 }
 

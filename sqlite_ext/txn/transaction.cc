@@ -236,6 +236,7 @@ void Transaction::clear() noexcept {
   doomed_claim = 0;
   durable = false;
   began_life = false;
+  took_place = false;
   for_each_stack(this, [](AssertedKeys* stack) { stack->clear(); });
   if (layer(Layer::logs_end)) {
     logs.clear();

@@ -44,6 +44,8 @@ struct Transaction {
   bool durable = false;
   // It has begun a new incarnation, which a ROLLBACK would undo.
   bool began_life = false;
+  // It has raised the life's counter for a place in line, which a ROLLBACK would undo.
+  bool took_place = false;
   AssertedKeys keys;
   AssertedKeys claims;    // keys taken over or deleted, each with its position here, from 1
   AssertedKeys releases;  // keys that lose the owner of this epoch at COMMIT
