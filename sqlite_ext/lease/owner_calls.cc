@@ -120,7 +120,9 @@ bool resign(Connection* connection, OwnerCall call, bool* resigned, Failure* fai
         return false;
       }
       call.claimant.epoch = key.log.record.epoch;
-      const bool owns = may_release_key(key.log.ownership(), call.claimant);
+      // A key that only unfenced writes have made has no epoch, which any writer would match.
+      const bool owns = call.claimant.epoch != unfenced_epoch &&
+                        may_release_key(key.log.ownership(), call.claimant);
       if (owns && !can_flush) {
         return false;
       }
