@@ -11,6 +11,7 @@
 #include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/handover_store.h"
 #include "pg_ext/state/key_content.h"
+#include "pg_ext/state/lease_store.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/policy_store.h"
@@ -150,6 +151,7 @@ void lower_epoch(const RecordName& name, int64_t epoch, StoredRecord* record) {
   record->reset_last = end.last_ever();
   write_record(name, *record);
   remove_handover(name);  // its epoch can be claimed again
+  remove_lease(name);
 }
 
 }  // namespace

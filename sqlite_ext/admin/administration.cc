@@ -14,6 +14,7 @@
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/handover_store.h"
+#include "sqlite_ext/state/lease_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
@@ -156,8 +157,9 @@ bool reset_locked(Connection* connection, const LogName& name, int64_t epoch, in
   *before = log.record.epoch;
   set_owner({epoch, nobody.writer}, &log);
   log.record.reset_last = log.end.last_ever();
-  // The handover's epoch can be claimed again.
-  return store_record(connection, name, &log, failure) && drop_handover(connection, name, failure);
+  // The epoch of the handover and the lease can be claimed again.
+  return store_record(connection, name, &log, failure) &&
+         drop_handover(connection, name, failure) && drop_key_lease(connection, name, failure);
 }
 
 void log_reset(const LogName& name, int64_t before, int64_t epoch) noexcept {
