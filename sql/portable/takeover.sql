@@ -6,7 +6,7 @@ BEGIN
     WHERE (h.namespace, h.key, h.epoch) = (r.namespace, r.key, r.epoch) AND r.deleted_at IS NULL);
 END $$;
 
--- This transaction's assertion of the key, or all NULL. With one it passes the line, which may be waiting for it.
+-- This transaction's assertion of the key, or all NULL. After a claim or release it passes the line, which may be waiting for it.
 CREATE FUNCTION fence_internal.own_assertion(me fence_internal.claimant, OUT a fence_internal.assertion) LANGUAGE plpgsql AS $$
 BEGIN
   IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
@@ -106,7 +106,7 @@ BEGIN
     END IF;
     -- The campaigns defer to a later caller that has the turn lock, and that one waits for this one.
     has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
-      OR (fence_internal.own_assertion(me)).key IS NOT NULL);
+      OR (SELECT a.claimed OR a.released FROM fence_internal.own_assertion(me) AS a) IS TRUE);
     IF has_turn AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key)) OR fence_internal.is_first(me, ticket)) THEN
       attempt := fence_internal.lock_if_free(me, free_since, fence_internal.ms_since(free_since) + greatest(patience_ms, 20));
       EXIT WHEN attempt.locked;
@@ -196,7 +196,7 @@ BEGIN
   WHERE (c.namespace, c.key, c.writer) = (me.ns, me.key, me.writer) AND fence_internal.place_counts(c.seen, NULL) ORDER BY c.since LIMIT 1;
   free_ms := CASE left_ms WHEN 0 THEN fence_internal.free_ms(r) END;
   ahead := fence_internal.places_ahead(me, coalesce(place.since, 'infinity'), free_ms);
-  IF left_ms = 0 AND NOT owns AND (asserted.key IS NOT NULL OR true
+  IF left_ms = 0 AND NOT owns AND (asserted.claimed OR asserted.released OR true
     AND coalesce(ahead, 0) = 0  -- layer: keeps_line
     AND fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))  -- layer: acquirer_turn
   ) THEN
