@@ -2,12 +2,13 @@
 import re
 
 import minted
+from leases import Leases
 from model import MAX, Model, Refused, demand
 from tables import TABLES, Tables
 
 UUID = re.compile(r"(\{)?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})(?(1)\})")
 VIEWS = ("oplog_metadata", "oplog_entries", "oplog_status", "fenced_values", "fence_namespaces",
-         "fence_protected", "fence_leases", *TABLES)
+         "fence_protected", "fence_leases", "fence_candidates", *TABLES)
 OWNER = ["name", "key", "epoch", "writer"]
 # The kinds of a call's arguments (KINDS), then what it is: a read; a question of ownership,
 # which needs an epoch in every mode; alone, a transaction of its own; a statement about rows.
@@ -19,6 +20,10 @@ CALLS = {
     "try_fence_acquire": (["name", "key", "lease", "wait"], ""),
     "fence_renew": (OWNER + ["lease"], "owner"),
     "fence_release": (OWNER, "owner"),
+    "fence_campaign": (["name", "key", "writer", "term", "label"], "owner"),
+    "fence_resign": (["name", "key", "writer"], "owner"),
+    "fence_renew_many": (["owners", "lease"], ""),
+    "fence_depose": (["name", "key", "bound"], ""),
     "fenced_append": (OWNER + ["number", "bytes"], ""),
     "fenced_append_text": (OWNER + ["number", "utf8"], ""),
     "insert_fenced_append": ([], ""),
@@ -72,6 +77,9 @@ KINDS = {
     "text": lambda value: value is None or is_key(value, 0),
     "key": is_key, "keys": is_keys, "array": is_keys,
     "lease": lambda value: value == 0 or is_number(value, 100) and value <= 86400000,
+    "term": lambda value: is_number(value, 100) and value <= 86400000,
+    "label": lambda value: value is None or is_text(value, 0),
+    "owners": lambda value: isinstance(value, list),
     "wait": lambda value: is_number(value) and value <= 86400000,
     "utf8": lambda value: isinstance(value, bytes),
     "bound": lambda value: value is None or is_number(value),
@@ -95,7 +103,19 @@ def fingerprint(writer):
     return minted.fingerprint(found[2])
 
 
-class Contract(Tables, Model):
+def listed_owner(element):
+    """(where, epoch, fingerprint) of an element of fence_renew_many's array."""
+    demand(isinstance(element, dict))
+    namespace, key, epoch = (element.get(name) for name in ("namespace", "key", "epoch"))
+    if type(key) is int and -MAX - 1 <= key <= MAX:
+        key = str(key)
+    if isinstance(epoch, str) and epoch.isdigit() or type(epoch) is float and epoch.is_integer():
+        epoch = int(epoch)
+    demand(is_text(namespace) and is_key(key) and type(epoch) is int and is_number(epoch))
+    return (namespace, key), epoch, fingerprint(element.get("writer"))
+
+
+class Contract(Leases, Tables, Model):
     def call(self, name, *given):
         """A refused call leaves nothing behind; a doomed transaction refuses all that act."""
         is_a = CALLS[name][1]
@@ -117,6 +137,8 @@ class Contract(Tables, Model):
         demand(all(KINDS[kind](value) for kind, value in zip(kinds, given)))
         demand(name != "fenced_append_many" or len(given[4]) == len(given[5]))
         demand(name != "fenced_publish" or given[:2] != given[4:6])
+        if name == "fence_renew_many":
+            given[0] = [listed_owner(element) for element in given[0]]
         if "writer" in kinds:
             mode, at = self.namespace(given[0]).mode, kinds.index("writer")
             epoch = given[2] if "epoch" in kinds else 0

@@ -2,7 +2,21 @@
 refusal; None is "no entry" of a claim, and nothing of a statement."""
 
 OWNED = ("oplog_metadata_upsert", "n", "k", 5, "w1", None)
+HOUR = 3600000
 OPTIONAL = ("fence_namespace_set", "n", "optional", None)
+
+
+def won(epoch):
+    return {"owned": True, "epoch": epoch, "last": None, "remaining_ms": HOUR}
+
+
+def waits(position, remaining_ms=HOUR, label=None):
+    return {"owned": False, "position": position, "remaining_ms": remaining_ms, "label": label}
+
+
+def listed(key, epoch, writer):
+    return {"namespace": "n", "key": key, "epoch": epoch, "writer": writer}
+
 
 CASES = {
     "L1 the owner appends": [
@@ -249,6 +263,81 @@ CASES = {
         ("COMMIT", None),
         ("item", [(1, "k", 1, None)]),
         ("named", [("any", "g", 9, None)]),
+    ],
+    "campaigns take turns": [
+        ("fence_campaign", "n", "k", "w1", HOUR, "a", won(1)),
+        ("fence_campaign", "n", "k", "w2", HOUR, "b", waits(1, label="a")),
+        ("fence_campaign", "n", "k", "w3", HOUR, waits(2, label="a")),
+        ("fence_campaign", "n", "k", "w1", HOUR, "other", won(1)),
+        ("fence_leases", [("n", "k", 1, "e3e6ae2c", 2)]),
+        ("fence_resign", "n", "k", "w1", True),
+        ("fence_resign", "n", "k", "w1", False),
+        ("fence_campaign", "n", "k", "w3", HOUR, waits(2, 0)),
+        ("fence_acquire", "n", "k", HOUR, "ZF016"),
+        ("fence_campaign", "n", "k", "w2", HOUR, "b", won(2)),
+        ("fence_candidates", [("n", "k", 0, "b", 2), ("n", "k", 1, None, None)]),
+    ],
+    "a depose passes the line, and an assertion does not": [
+        ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
+        ("fence_campaign", "n", "k", "w2", HOUR, waits(1)),
+        OWNED,
+        ("BEGIN", None),
+        ("fence_assert", "n", "k", 5, "w1", None),
+        ("fence_acquire", "n", "k", HOUR, "ZF016"),
+        ("fence_campaign", "n", "k", "w3", HOUR, waits(2, 0)),
+        ("fence_depose", "n", "k", True),
+        ("fence_campaign", "n", "k", "w3", HOUR, won(6)),
+        ("COMMIT", None),
+    ],
+    "a waiter that claims the key resigns once": [
+        ("fence_campaign", "n", "k", "w2", HOUR, won(1)),
+        ("fence_campaign", "n", "k", "w1", HOUR, waits(1)),
+        OWNED,
+        ("fence_resign", "n", "k", "w1", True),
+        ("fence_resign", "n", "k", "w1", False),
+    ],
+    "a rollback takes only its own places": [
+        ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
+        ("fence_campaign", "n", "k", "w2", HOUR, waits(1)),
+        ("BEGIN", None),
+        ("fence_campaign", "n", "k", "w3", HOUR, waits(2)),
+        ("fence_campaign", "n", "k", "w3", HOUR, waits(2)),
+        ("ROLLBACK", None),
+        ("fence_campaign", "n", "k", "w4", HOUR, waits(2)),
+    ],
+    "a key without an epoch has nobody to resign": [
+        OPTIONAL,
+        ("fenced_append", "n", "k", None, None, 1, "a", 1),
+        ("fence_resign", "n", "k", "w1", False),
+        ("fence_depose", "n", "k", False),
+    ],
+    "a reset ends the lease": [
+        OWNED,
+        ("fence_renew_many", [listed("k", 5, "w1")], HOUR, []),
+        ("fence_reset", "n", "k", 4, 5),
+        OWNED,
+        ("fence_leases", []),
+    ],
+    "a batch renews what it can": [
+        OWNED,
+        ("fence_renew_many", [listed("k", 5, "w1"), listed("k", 5, "me")], HOUR, "ZF010"),
+        ("fence_leases", []),
+        ("fence_renew_many", [listed("k", 4, "w1"), listed("k", "5", "w1"), listed(7, 5, "w1")],
+         HOUR, [{"index": 0, "code": "ZF001"}, {"index": 2, "code": "ZF003"}]),
+        ("fence_leases", [("n", "k", 5, "e3e6ae2c", 0)]),
+    ],
+    "a depose opens the rows, and lets a purge remove the key": [
+        OWNED,
+        ("fence_protect", "item", "n", ["g"], None),
+        ("BEGIN", None),
+        ("fence_depose", "n", "k", 4, False),
+        ("row_insert", "item", 1, "k", 1, None, "ZF005"),
+        ("fence_depose", "n", "k", 5, True),
+        ("row_insert", "item", 1, "k", 1, None, None),
+        ("COMMIT", None),
+        ("fenced_append", "n", "k", 5, "w1", 1, "a", "ZF003"),
+        ("fence_purge", "n", 0, 1),
+        ("fence_campaign", "n", "k", "w1", HOUR, won(6)),
     ],
     "a transaction": [
         OWNED,

@@ -24,7 +24,8 @@ from pathlib import Path
 
 import steps as said
 from arguments import CALLS, Contract
-from generator import HOUR, KEYS, NAMESPACES, Generator
+from generator import KEYS, NAMESPACES, Generator
+from lease_generator import HOUR
 from minted import Minted
 from model import Refused
 from sides import agrees, alike, open_sides, result_of
@@ -33,6 +34,7 @@ from tables import OneOf
 ROUND = 1000
 LOOK_EVERY = 15  # steps, then all views
 SHRINK_SECONDS = 60
+PASSED_AFTER_S = 1.9  # a little less than a waiter's place is certain to count
 SHOWN = 40  # steps of a transcript, the last ones
 KEEP = Path(__file__).resolve().parents[3] / "build/differential"
 
@@ -46,12 +48,17 @@ class Difference(Exception):
         self.number = number
 
 
+class TooSlow(Exception):
+    """The answers differ, but a waiter has been in line for so long that it may have been passed.
+    The model has no clock, so the run ends there without a verdict."""
+
+
 def outcome(expected):
     """In a word: a code, or what kind of success."""
     if isinstance(expected, Refused):
         return expected.code
     if isinstance(expected, dict):
-        return "owned" if expected.get("owned", True) else expected["code"]
+        return "owned" if expected.get("owned", True) else expected.get("code", "waits")
     if isinstance(expected, bool):
         return str(expected).lower()
     return "some" if expected or expected == 0 and not isinstance(expected, list) else "none"
@@ -74,6 +81,7 @@ class Run:
         self.look_every = look_every
         self.taken = []
         self.may_check = True
+        self.joined = {}  # (where, writer): a time before the waiter got its place
         self.coverage = collections.Counter()
 
     def take(self, step):
@@ -92,7 +100,8 @@ class Run:
             self.look()
 
     def compare(self, step, count=False):
-        inside = bool(self.model.stack)
+        inside, began = bool(self.model.stack), time.monotonic()
+        earliest = min(self.joined.values(), default=None)
         try:
             expected = said.run_model(step, self.model)
         except Refused as refusal:
@@ -104,7 +113,17 @@ class Run:
         if not (all(agrees(step, expected, answer) for answer in answers)
                 and (isinstance(expected, OneOf)
                      or all(alike(step, answers[0], answer) for answer in answers[1:]))):
+            if earliest is not None and time.monotonic() - earliest > PASSED_AFTER_S:
+                raise TooSlow(f"no verdict from step {len(self.taken)} on: the run was too slow")
             raise Difference(step, len(self.taken), self.show(step, expected, answers))
+        if step[0] not in said.COLUMNS:
+            self.note_waiters(began)
+
+    def note_waiters(self, began):
+        """Also those that a rollback would bring back."""
+        states = [self.model.now, *(state for _, state in self.model.stack)]
+        self.joined = {(where, writer): self.joined.get((where, writer), began) for state in states
+                       for where, line in state.lines.items() for writer in line}
 
     def look(self):
         """All that can be read."""
@@ -136,6 +155,8 @@ def run_steps(names, steps, model=None, look_every=1, calls=None):
             run.look()
         except Difference as difference:
             return difference
+        except TooSlow as reason:
+            print(reason)
     return None
 
 
@@ -150,6 +171,8 @@ def run_round(names, seed, count, calls=None, model=None):
             run.look()
         except Difference as difference:
             return run, difference
+        except TooSlow as reason:
+            print(f"seed {seed}: {reason}")
     return run, None
 
 

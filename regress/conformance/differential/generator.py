@@ -3,6 +3,7 @@ every way to success is walked often; what is left over is wrong in all ways."""
 import random
 
 from arguments import CALLS
+from lease_generator import LeaseCalls
 from model import MAX
 from steps import TOKENS
 from tables import TABLES
@@ -15,19 +16,19 @@ PAYLOADS = ("", "a", "b", "ß", "\\x00")
 LONG = "y" * 3000  # beyond what PostgreSQL keeps in the row as it is
 BAD_NAMES = (None, "", "x" * 256, "€" * 86)
 BAD_KEYS = (None, "", "x" * 1025, "€" * 342)
-HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
 BAD_WRITERS = (None, "", "me", "{w1", "e3e6ae2c")
 
 OUTSIDE = {
     "oplog_metadata_upsert": 10, "try_oplog_metadata_upsert": 5, "oplog_metadata_upsert_many": 4,
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
     "fenced_drop_prefix": 4, "fenced_delete": 4, "fenced_put": 6, "fenced_remove": 5,
-    "fenced_publish": 7, "fence_namespace_set": 2, "fence_purge": 0.7, "fence_reset": 2.5,
+    "fenced_publish": 7, "fence_namespace_set": 2, "fence_purge": 1.2, "fence_reset": 2.5,
     "oplog_read": 4, "oplog_keys": 3, "BEGIN": 7, "fence_assert": 0.5, "fence_assert_many": 0.3,
     "fence_protect": 1.5, "fence_unprotect": 0.4, "row_insert": 3, "row_ignore": 0.6,
     "row_upsert": 0.6, "row_replace": 0.8, "row_update": 2, "row_update_replace": 0.6,
     "row_delete": 0.8, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 4,
     "fence_release": 4, "fenced_append_text": 4, "fenced_put_text": 4, "fence_assert_keys": 0.3,
+    "fence_campaign": 10, "fence_resign": 3, "fence_renew_many": 4, "fence_depose": 2.5,
 }
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
@@ -38,7 +39,8 @@ INSIDE = {
     "row_update_replace": 4, "row_delete": 3, "fence_assert_keys": 3, "fenced_append_text": 1,
     "oplog_metadata_upsert": 6, "try_oplog_metadata_upsert": 2, "oplog_metadata_upsert_many": 2,
     "fenced_delete": 2, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 3,
-    "fence_release": 5,
+    "fence_release": 5, "fence_campaign": 9, "fence_resign": 3, "fence_renew_many": 4,
+    "fence_depose": 4,
     **{call: 0.4 for call, (_, is_a) in CALLS.items() if "alone" in is_a},
 }
 DOOMED = {**{call: 1 for call in CALLS}, "COMMIT": 6, "ROLLBACK": 3, "SAVEPOINT": 2,
@@ -47,17 +49,22 @@ TAKE_NUMBERS = {call for call, (kinds, is_a) in CALLS.items()
                 if kinds[1:2] == ["key"] and is_a != "alone"}
 
 
-class Generator:
+class Generator(LeaseCalls):
     def __init__(self, seed, model, calls=None):
         self.random = random.Random(seed)
         self.model = model
         self.plan = []
+        self.count = 0  # of steps
+        self.joined = {}
         wanted = set(calls or CALLS)
         self.tables = [{call: weight for call, weight in table.items()
                         if call in wanted or call not in CALLS}
                        for table in (OUTSIDE, INSIDE, DOOMED)]
 
     def step(self):
+        self.count += 1
+        if dismissal := self.dismissal():
+            return dismissal
         # Half a plan's steps are followed by something else, which may well upset it.
         if self.plan and not self.model.stack and self.chance(0.7):
             return self.plan.pop(0)
@@ -168,19 +175,6 @@ class Generator:
                     self.pick(None, [{"key": "", "epoch": 1}], claims * 2,
                               [*claims, {"key": "new", "epoch": 2**63}]), self.writer()]
         return [namespace, claims, self.writer()]
-
-    def lease_ms(self):
-        return self.pick(None, -1, 99, 24 * HOUR + 1) if self.chance(0.04) else self.pick(
-            0, HOUR, 2 * HOUR)
-
-    def fence_acquire(self):
-        wait_ms = self.pick(None, -1, 24 * HOUR + 1) if self.chance(0.03) else 1
-        return [*self.where(), self.lease_ms(), *self.pick([], [0], [wait_ms])]
-
-    try_fence_acquire = fence_acquire
-
-    def fence_renew(self):
-        return [*self.written(), self.lease_ms()]
 
     def fenced_append(self):
         who = self.written()
@@ -422,6 +416,7 @@ class Generator:
 
     rollback = oplog_metadata = oplog_status = oplog_entries = commit
     fenced_values = fence_namespaces = fence_protected = fence_leases = item = named = commit
+    fence_candidates = commit
 
     def savepoint(self):
         return [self.pick("s", "t")]

@@ -8,9 +8,8 @@ nothing over from core/.
 """
 from typing import NamedTuple, Optional
 
-from minted import fingerprint, stand_in
-
 MAX = 2**63 - 1
+NO_LEASE = (None, None, 0)
 
 
 class Refused(Exception):
@@ -37,6 +36,9 @@ class Key(NamedTuple):
     mark: int = -1                # nothing is stored at or below it again
     last: int = -1                # greatest idx ever, trimmed ones too
     published: Optional[tuple] = None  # (target, expected_last, epoch, owner)
+    lease: tuple = NO_LEASE       # (epoch, writer, ms)
+    label: Optional[str] = None   # of the campaign that began this epoch
+    released: bool = False        # or deposed, at this epoch
 
     def standing(self):
         if self.writer is None and self.epoch == -1:
@@ -50,6 +52,9 @@ class Key(NamedTuple):
         """What a claim or an unfenced write goes on with."""
         return Key(self.epoch) if self.deleted else self
 
+    def is_disposable(self):
+        return self.deleted or self.released and self.last == -1 and not self.values
+
 
 class Namespace(NamedTuple):
     mode: str = "required"
@@ -62,9 +67,9 @@ class State(NamedTuple):
     keys: dict = {}        # (namespace, key): Key
     namespaces: dict = {}  # name: Namespace, those ever set or purged in
     asserted: dict = {}    # (namespace, key): epoch, in the open transaction
-    claims: tuple = ()     # what it has taken over or deleted, in order
+    claims: tuple = ()     # what it has taken over, deposed or deleted, in order
     releases: tuple = ()   # (where, epoch) of what it has released
-    leases: dict = {}      # (namespace, key): (epoch, writer, ms). None expires here.
+    lines: dict = {}       # (namespace, key): its waiting campaigns
     tables: dict = {}      # name: {id: row}
     protections: dict = {}  # of a table
 
@@ -105,9 +110,16 @@ class Model:
     def finish(self):
         """The end of a transaction that succeeds, also of a call in autocommit."""
         for where, epoch in self.now.releases:
-            if self.key(where).standing() == "owned" and self.key(where).epoch == epoch:
-                self.set_key(where, self.key(where)._replace(writer=None))
+            if self.key(where).epoch == epoch:
+                self.end_ownership(where)
         self.now = self.now._replace(asserted={}, claims=(), releases=())
+
+    def end_ownership(self, where):
+        """Returns whether there was one."""
+        owned = self.key(where).standing() == "owned"
+        if owned:
+            self.set_key(where, self.key(where)._replace(writer=None, released=True))
+        return owned
 
     def namespace(self, name):
         return self.now.namespaces.get(name, Namespace())
@@ -183,7 +195,9 @@ class Model:
             demand(epoch == key.epoch and key.standing() == "owned", "ZF001", deleted=key.gone(),
                    **known)
             demand(writer == key.writer, "ZF002", **known)
-        self.set_key(where, key.alive()._replace(epoch=epoch, writer=writer))
+        if epoch != key.epoch:
+            self.set_key(where, key.alive()._replace(epoch=epoch, writer=writer, label=None,
+                                                     released=False))
         self.note(where, epoch, claimed=epoch != key.epoch)
         return None if key.last == -1 else key.last
 
@@ -196,48 +210,6 @@ class Model:
     def oplog_metadata_upsert_many(self, namespace, claims, writer):
         return [{"key": one["key"], "last": self.oplog_metadata_upsert(
             (namespace, one["key"]), one["epoch"], writer)} for one in claims]
-
-    def remaining(self, where):
-        key, (*owner, ms) = self.key(where), self.now.leases.get(where, (None, None, 0))
-        return ms if key.standing() == "owned" and owner == [key.epoch, key.writer] else 0
-
-    def extend(self, where, lease_ms):
-        key, ms = self.key(where), max(lease_ms, self.remaining(where))
-        if lease_ms:
-            self.now = self.now._replace(
-                leases={**self.now.leases, where: (key.epoch, key.writer, ms)})
-        return {"remaining_ms": ms}
-
-    def fence_acquire(self, where, lease_ms, _wait_ms=0):
-        key, rule = self.key(where), self.namespace(where[0])
-        demand(rule.mode != "unfenced", "ZF012")
-        demand(not self.remaining(where) or (where, key.epoch) in self.now.releases, "ZF016",
-               stored_writer=key.writer, remaining_ms=self.remaining(where))
-        epoch = max(key.epoch, rule.floor, 0) + 1
-        demand(epoch <= MAX, "ZF011")
-        self.minted += 1
-        writer = stand_in(self.minted)
-        last = self.oplog_metadata_upsert(where, epoch, fingerprint(writer))
-        return {"epoch": epoch, "writer": writer, "last": last, **self.extend(where, lease_ms)}
-
-    def try_fence_acquire(self, *wanted):
-        try:
-            return {"owned": True, **self.fence_acquire(*wanted)}
-        except Refused as refusal:
-            demand(refusal.code == "ZF016", refusal.code)
-            return {"owned": False, **refusal.detail}
-
-    def fence_renew(self, where, epoch, writer, lease_ms):
-        self.enter(where, epoch, writer)
-        return self.extend(where, lease_ms)
-
-    def fence_release(self, where, epoch, writer):
-        key = self.key(where)
-        if (key.standing(), key.epoch, key.writer) != ("owned", epoch, writer):
-            return False
-        self.note(where, epoch)
-        self.now = self.now._replace(releases=(*self.now.releases, (where, epoch)))
-        return True
 
     def fenced_append(self, where, epoch, writer, idx, payload):
         self.append(where, epoch, writer, [(idx, payload)])
@@ -311,7 +283,7 @@ class Model:
     def fence_purge(self, namespace, older_than_ms):
         """There is no clock here: an age is 0, or more than any key reaches."""
         old = {where: key for where, key in self.now.keys.items()
-               if where[0] == namespace and key.deleted and older_than_ms == 0}
+               if where[0] == namespace and key.is_disposable() and older_than_ms == 0}
         for key in old.values():
             had = self.namespace(namespace)
             self.set_namespace(namespace, had._replace(floor=max(had.floor, key.epoch)))
@@ -323,7 +295,7 @@ class Model:
         key = self.key(where)
         demand(key.epoch >= 0, "ZF003", key=where[1])
         demand(epoch < key.epoch)
-        self.set_key(where, key._replace(epoch=epoch, writer=None))
+        self.set_key(where, key._replace(epoch=epoch, writer=None, released=False, lease=NO_LEASE))
         return key.epoch
 
     def oplog_read(self, where, from_idx=0, to_idx=None, at_most=None):
@@ -357,10 +329,6 @@ class Model:
     def fenced_values(self):
         return [(*where, name, *key.values[name]) for where, key in self.rows()
                 for name in sorted(key.values)]
-
-    def fence_leases(self):
-        return [(*where, key.epoch, key.writer, 0) for where, key in self.rows()
-                if self.remaining(where)]
 
     def fence_namespaces(self):
         return [(name, each.mode, each.identical_repeat, None,

@@ -10,6 +10,7 @@ from tables import UNIQUE, OneOf
 from engines import ENGINES, Done, Refusal, Rows  # found by steps
 
 BYTES = ("payload", "value")
+COUNTS = ("remaining_ms", "position")  # JSON members that are numbers, not strings
 TABLE = "CREATE TABLE {}(id {} PRIMARY KEY, g TEXT NOT NULL, n INTEGER NOT NULL, u INTEGER UNIQUE)"
 MEMORY = "/dev/shm"
 
@@ -134,7 +135,7 @@ def open_sides(names):
 def plain(value):
     """As JSON has it: numbers are strings."""
     if isinstance(value, dict):
-        return {name: str(item) if type(item) is int and name != "remaining_ms" else item
+        return {name: str(item) if type(item) is int and name not in COUNTS else item
                 for name, item in value.items()}
     return [plain(item) for item in value] if isinstance(value, list) else value
 

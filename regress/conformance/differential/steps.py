@@ -33,11 +33,13 @@ COLUMNS = {
     "fence_namespaces": "namespace, mode, identical_repeat, shard_space, floor",
     "fence_protected": "relation, namespace, key_columns, key",
     "fence_leases": "namespace, key, epoch, writer, waiters",
+    "fence_candidates": "namespace, key, position, label, epoch",
     **{table: ", ".join(tables.COLUMNS) for table in tables.TABLES},
 }
 # A view appears together with the call that fills it.
 VIEW_OF = {"fenced_values": "fenced_put", "fence_namespaces": "fence_namespace_set",
            "fence_protected": "fence_protect", "fence_leases": "fence_acquire",
+           "fence_candidates": "fence_campaign",
            **{table: "row_insert" for table in tables.TABLES}}
 
 
@@ -49,7 +51,7 @@ def applies(step, model):
     """False for what SQL itself refuses: a step may have lost the one that it needs."""
     if step[0] not in TRANSACTION:
         # PostgreSQL stores renewals and releases at COMMIT.
-        return step[0] != "fence_leases" or not model.stack
+        return step[0] not in ("fence_leases", "fence_candidates") or not model.stack
     if step[0] == "BEGIN":
         return not model.stack
     return bool(model.stack) and (step[0] not in ("ROLLBACK TO", "RELEASE")
@@ -70,6 +72,9 @@ def in_sql_edition(step, model):
 def for_model(kind, value):
     if kind == "writer":
         return WRITERS.get(value, value)
+    if kind == "owners" and isinstance(value, list):
+        return [{**one, "writer": for_model("writer", one["writer"])}
+                if isinstance(one, dict) and "writer" in one else one for one in value]
     if kind == "key" and isinstance(value, int):
         return str(value)
     if kind in ("bytes", "utf8") and value is not None:
@@ -141,8 +146,8 @@ def literal(kind, value, engine):
         return f"ARRAY[{', '.join(literal('any', one, engine) for one in value)}]::text[]"
     if kind == "array":
         return quoted(json.dumps([int(one) if one == "42" else one for one in value]))
-    if kind in ("keys", "columns"):
-        return quoted(json.dumps(value, ensure_ascii=False))
+    if kind in ("keys", "columns", "owners"):
+        return quoted(json.dumps(for_model(kind, value), ensure_ascii=False))
     if isinstance(value, bool):
         return str(int(value)) if engine == "sqlite" else str(value).lower()
     return str(value) if isinstance(value, int) else quoted(value)

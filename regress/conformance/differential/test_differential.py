@@ -84,6 +84,10 @@ OUTCOMES = {
     "fence_acquire": {"owned", "ZF009", "ZF010", "ZF012", "ZF016"},
     "try_fence_acquire": {"owned", "ZF009", "ZF010", "ZF012", "ZF016"},
     "fence_renew": OWNER | {"owned"},
+    "fence_campaign": {"owned", "waits", "ZF009", "ZF010", "ZF012"},
+    "fence_resign": {"true", "false", "ZF009", "ZF010", "ZF012"},
+    "fence_renew_many": {"some", "none", "ZF009", "ZF010"},
+    "fence_depose": {"true", "false", "ZF009", "ZF010", "ZF012"},
     "fence_release": {"true", "false", "ZF009", "ZF010", "ZF012"},
     "fenced_append": OWNER | {"some", "ZF013"},
     "fenced_append_text": {"some", "ZF001", "ZF010", "ZF013"},
@@ -124,6 +128,13 @@ def test_random_steps_have_the_same_answers(both):
         assert missed == set()
 
 
+@pytest.mark.parametrize("case", [case for case, steps in CASES.items()
+                                  if any(step[0] == "fence_campaign" for step in steps)])
+def test_the_sql_edition_answers_what_the_scenario_says(case, sql_server, monkeypatch):
+    monkeypatch.setenv("PGHOST", str(sql_server.folder))
+    assert fuzz.run_steps(["sql"], [step for *step, _ in CASES[case]]) is None
+
+
 def test_the_sql_edition_has_the_same_answers(sql_server, monkeypatch):
     monkeypatch.setenv("PGHOST", str(sql_server.folder))
     for seed in range(SEED, SEED + -(-STEPS // fuzz.ROUND)):
@@ -162,7 +173,23 @@ WRONG = {
         "self.now = self.release(name)._replace(asserted=self.now.asserted)"),
     "a doom that outlives its claim": ("len(self.now.claims) < self.doomed_by", "False"),
     "a claim that asserts nothing": ("self.note(where, epoch, claimed=epoch != key.epoch)", "pass"),
-    "an acquire despite a lease": ("demand(not self.remaining(where) or", "demand(True or"),
+    "an acquire despite a lease": ("demand(self.has_turn(where),", "demand(True,"),
+    "a campaign that passes the line": ("elif self.has_turn(where, writer):",
+                                        'elif not self.obstacle(where)["remaining_ms"]:'),
+    "a line that holds up its blocker": ("(passes or first == writer)", "first == writer"),
+    "a repeat at a new epoch": ('== ("owned", writer) and not', '== ("owned", None) and not'),
+    "a repeat after a resignation": (" and not self.is_released(where):", ":"),
+    "a winner that stays in line": ("        self.leave_line(where, writer)\n", ""),
+    "a label that outlives a claim": ("writer=writer, label=None,", "writer=writer,"),
+    "a batch that asserts": ("self.judge(where, epoch, writer)\n                self.extend",
+                             "self.enter(where, epoch, writer)\n                self.extend"),
+    "a batch that renews nothing": ("                self.extend(where, lease_ms)\n", ""),
+    "a depose of any epoch": ("if epoch not in (None, key.epoch):", "if False:"),
+    "a depose that opens no rows": ("self.note(where, max(key.epoch, 0), claimed=True)",
+                                    "self.note(where, None, claimed=True)"),
+    "a purge that keeps released keys": ("self.released and self.last", "False and self.last"),
+    "a purge of a released log": (" and self.last == -1 and not", " and not"),
+    "a purge of released values": (" and not self.values", ""),
     "a renewal that shortens": ("max(lease_ms, self.remaining(where))", "lease_ms"),
     "a release that is lost": ("for where, epoch in self.now.releases:", "for where, epoch in ():"),
     "the floor is lost": ("Key(key.epoch, key.writer, deleted=True)", "Key(deleted=True)"),
@@ -176,8 +203,8 @@ WRONG = {
     "values outlive the key": ("Key(key.epoch, key.writer, deleted=True)",
                                "Key(key.epoch, key.writer, deleted=True, values=key.values)"),
     "reset below the floor": ("demand(epoch < key.epoch)", "pass"),
-    "reset keeps the owner": ("key._replace(epoch=epoch, writer=None)",
-                              "key._replace(epoch=epoch)"),
+    "reset keeps the owner": ("key._replace(epoch=epoch, writer=None,",
+                              "key._replace(epoch=epoch,"),
     "keys above or at": ("key > (after or", "key >= (after or"),
     "keys that are deleted": ("and not one.deleted and key.startswith", "and key.startswith"),
     "a row without its key": ('return None if (protection.namespace, key)',
@@ -216,8 +243,9 @@ def wrong_model(old, new):
     """The contract with one rule changed."""
     rows, in_rows = wrong_part("tables.py", old, new)
     rest, in_rest = wrong_part("model.py", old, new)
-    assert in_rows + in_rest == 1, old
-    return type("Wrong", (rows["Tables"], rest["Model"]), {
+    leases, in_leases = wrong_part("leases.py", old, new)
+    assert in_rows + in_rest + in_leases == 1, old
+    return type("Wrong", (leases["Leases"], rows["Tables"], rest["Model"]), {
         name: value for name, value in vars(Contract).items() if not name.startswith("__")})
 
 
@@ -243,6 +271,15 @@ def test_the_fuzzer_notices_a_wrong_rule(rule):
 
 def test_and_none_where_no_rule_is_wrong():
     assert first_difference(wrong_model("ZF004", "ZF004"), rounds=10) is None
+
+
+def test_a_difference_counts_only_while_no_waiter_can_have_been_passed(monkeypatch):
+    wrong = wrong_model(*WRONG["a winner that stays in line"])
+    steps = [step for *step, _ in CASES["campaigns take turns"]]
+    monkeypatch.setattr(fuzz, "PASSED_AFTER_S", 3600)
+    assert fuzz.run_steps(["sqlite"], steps, model=wrong()) is not None
+    monkeypatch.setattr(fuzz, "PASSED_AFTER_S", 0)
+    assert fuzz.run_steps(["sqlite"], steps, model=wrong()) is None
 
 
 def test_a_shrunk_sequence_is_short_and_still_differs():

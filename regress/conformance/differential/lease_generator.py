@@ -1,0 +1,96 @@
+"""The part of generator.py that makes the calls about leases."""
+from steps import TOKENS
+
+HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
+LEASES = (0, HOUR, 2 * HOUR)
+BAD_LEASES = (None, -1, 99, 24 * HOUR + 1)
+CANDIDATES = ("w1", "w2", "w3", "w4", "w5")
+LABELS = (None, "", "host:1", "host:2", 'é "x" {y} \'z\'', "€" * 85)
+# A silent waiter is passed after two seconds, which the model cannot tell. So none stays for long.
+LONGEST_WAIT = 60  # steps
+BAD_MEMBERS = {
+    "namespace": (None, "", "x" * 256, 7, ["n"]),
+    "key": (None, "", "x" * 1025, True, 1.5, 2**63),
+    "epoch": (None, -1, "-1", 2**63, str(2**63), 1.5, "", "one", True),
+    "writer": (None, "", "me", "{w1", 1),
+}
+
+
+class LeaseCalls:
+    """For a Generator, whose `joined` has the number of the step at which each waiter came."""
+
+    def waiters(self):
+        return [(where, writer) for where, line in self.model.now.lines.items() for writer in line]
+
+    def dismissal(self):
+        """A step that ends a wait that has lasted long enough, or None."""
+        self.joined = {one: self.joined.get(one, self.count) for one in self.waiters()}
+        for (where, writer), since in self.joined.items():
+            if self.count - since > LONGEST_WAIT and not self.model.stack:
+                if self.model.namespace(where[0]).mode == "unfenced":
+                    return ["fence_namespace_set", where[0], "optional"]
+                return ["fence_resign", *where, TOKENS[writer]]
+        return None
+
+    def contested(self):
+        """A key: often one with a line, or with an owner."""
+        known = [where for where, _ in self.waiters()] if self.chance(0.6) else self.owned()
+        return self.pick(*known) if known and self.chance(0.6) else self.where()
+
+    def candidate(self, where):
+        """A writer: the owner's, a waiter's, or any."""
+        known = [*self.model.line(where), *filter(None, [self.model.key(where).writer])]
+        if known and self.chance(0.5):
+            return TOKENS[self.pick(*known)]
+        return self.pick(*CANDIDATES) if self.chance(0.7) else self.writer()
+
+    def lease_ms(self):
+        return self.pick(*BAD_LEASES) if self.chance(0.04) else self.pick(*LEASES)
+
+    def fence_acquire(self):
+        wait_ms = self.pick(None, -1, 24 * HOUR + 1) if self.chance(0.03) else 1
+        where = self.contested() if self.chance(0.4) else self.where()
+        return [*where, self.lease_ms(), *self.pick([], [0], [wait_ms])]
+
+    try_fence_acquire = fence_acquire
+
+    def fence_renew(self):
+        return [*self.written(), self.lease_ms()]
+
+    def fence_campaign(self):
+        where = self.contested()
+        writer = self.candidate(where)
+        lease_ms = self.lease_ms() if self.chance(0.2) else self.pick(HOUR, 2 * HOUR)
+        if self.chance(0.02):
+            return [*where, writer, lease_ms, self.pick("x" * 256, "€" * 86)]
+        # The contract does not say whether a poll can change the label of its place.
+        labels = {TOKENS[one]: [label] for one, label in self.model.line(where).items()}
+        return [*where, writer, lease_ms, *labels.get(writer, self.pick([], *zip(LABELS)))]
+
+    def fence_resign(self):
+        where = self.contested()
+        return [*where, self.candidate(where)]
+
+    def fence_depose(self):
+        where = self.contested()
+        stored = self.model.key(where).epoch
+        return [*where, *self.pick([], [None], [max(stored, 0)], [self.epoch_near(stored)])]
+
+    def listed_owner(self):
+        namespace, key, epoch, writer = self.fence_assert()
+        if epoch is not None and self.chance(0.4):
+            epoch = self.pick(str(epoch), float(epoch) if epoch < 1000 else epoch)
+        return {"namespace": namespace, "key": 42 if key == "42" and self.chance(0.5) else key,
+                "epoch": epoch, "writer": writer}
+
+    def fence_renew_many(self):
+        if self.chance(0.04):  # which of two bad arguments is named is nobody's promise
+            return [[], self.pick(*BAD_LEASES)]
+        owners = [self.listed_owner() for _ in range(self.random.randint(0, 5))]
+        if self.chance(0.12):
+            good, name = self.listed_owner(), self.pick(*BAD_MEMBERS)
+            lacking = {each: value for each, value in good.items() if each != name}
+            wrong = {**good, name: self.pick(*BAD_MEMBERS[name])}
+            owners.insert(self.random.randint(0, len(owners)),
+                          self.pick(wrong, wrong, wrong, lacking, self.pick(None, 1, [good])))
+        return [self.pick(None, {}, 1) if self.chance(0.02) else owners, self.pick(*LEASES)]

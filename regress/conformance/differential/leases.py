@@ -1,0 +1,135 @@
+"""What the contract says about leases, campaigns and deposing: one more part of the model.
+
+There is no clock here. No lease expires, and no waiter is passed or loses its place.
+"""
+from minted import fingerprint, stand_in
+from model import MAX, Refused, demand
+
+
+class Leases:
+    """For a Model: a key has its lease, and `now` has the lines."""
+
+    def remaining(self, where):
+        key = self.key(where)
+        *owner, ms = key.lease
+        return ms if key.standing() == "owned" and owner == [key.epoch, key.writer] else 0
+
+    def extend(self, where, lease_ms):
+        key, ms = self.key(where), max(lease_ms, self.remaining(where))
+        if lease_ms:
+            self.set_key(where, key._replace(lease=(key.epoch, key.writer, ms)))
+        return {"remaining_ms": ms}
+
+    def is_released(self, where):
+        """By the open transaction, so the record still names its owner."""
+        return (where, self.key(where).epoch) in self.now.releases
+
+    def obstacle(self, where):
+        """What a caller that does not get the key is told about its owner."""
+        ms = 0 if self.is_released(where) else self.remaining(where)
+        return {"remaining_ms": ms, "label": self.key(where).label if ms else None}
+
+    def line(self, where):
+        """{writer: label}, in order of arrival."""
+        return self.now.lines.get(where, {})
+
+    def set_line(self, where, line):
+        self.now = self.now._replace(lines={**self.now.lines, where: line})
+
+    def leave_line(self, where, writer):
+        line = self.line(where)
+        self.set_line(where, {other: label for other, label in line.items() if other != writer})
+        return writer in line
+
+    def has_turn(self, where, writer=None):
+        """A transaction that has changed the key's owner passes the line, which waits for it."""
+        passes = where in self.now.claims or self.is_released(where)
+        first = next(iter(self.line(where)), writer)
+        return not self.obstacle(where)["remaining_ms"] and (passes or first == writer)
+
+    def take(self, where, writer, lease_ms, label=None):
+        epoch = max(self.key(where).epoch, self.namespace(where[0]).floor, 0) + 1
+        demand(epoch <= MAX, "ZF011")
+        last = self.oplog_metadata_upsert(where, epoch, writer)
+        self.set_key(where, self.key(where)._replace(label=label))
+        return {"epoch": epoch, "last": last, **self.extend(where, lease_ms)}
+
+    # ---- calls ---------------------------------------------------------------------
+
+    def fence_acquire(self, where, lease_ms, _wait_ms=0):
+        demand(self.namespace(where[0]).mode != "unfenced", "ZF012")
+        demand(self.has_turn(where), "ZF016", **self.obstacle(where),
+               **{"stored_writer": self.key(where).writer} if self.remaining(where) else {})
+        writer = stand_in(self.minted + 1)
+        taken = self.take(where, fingerprint(writer), lease_ms)
+        self.minted += 1
+        return {"writer": writer, **taken}
+
+    def try_fence_acquire(self, *wanted):
+        try:
+            return {"owned": True, **self.fence_acquire(*wanted)}
+        except Refused as refusal:
+            demand(refusal.code == "ZF016", refusal.code)
+            return {"owned": False, **refusal.detail}
+
+    def fence_campaign(self, where, writer, lease_ms, label=None):
+        key = self.key(where)
+        if (key.standing(), key.writer) == ("owned", writer) and not self.is_released(where):
+            won = {"epoch": key.epoch, "last": None if key.last == -1 else key.last,
+                   **self.fence_renew(where, key.epoch, writer, lease_ms)}
+        elif self.has_turn(where, writer):
+            won = self.take(where, writer, lease_ms, label or None)
+        else:
+            if writer not in self.line(where):
+                self.set_line(where, {**self.line(where), writer: label or None})
+            return {"owned": False, "position": list(self.line(where)).index(writer) + 1,
+                    **self.obstacle(where)}
+        self.leave_line(where, writer)
+        return {"owned": True, **won}
+
+    def fence_renew(self, where, epoch, writer, lease_ms):
+        self.enter(where, epoch, writer)
+        return self.extend(where, lease_ms)
+
+    def fence_renew_many(self, owners, lease_ms):
+        refused = []
+        for index, (where, epoch, writer) in enumerate(owners):
+            try:
+                demand(self.namespace(where[0]).mode != "unfenced", "ZF012")
+                self.judge(where, epoch, writer)
+                self.extend(where, lease_ms)
+            except Refused as refusal:
+                refused.append({"index": index, "code": refusal.code})
+        return refused
+
+    def fence_release(self, where, epoch, writer):
+        key = self.key(where)
+        if (key.standing(), key.epoch, key.writer) != ("owned", epoch, writer):
+            return False
+        self.note(where, epoch)
+        self.now = self.now._replace(releases=(*self.now.releases, (where, epoch)))
+        return True
+
+    def fence_resign(self, where, writer):
+        left = self.leave_line(where, writer)
+        return self.fence_release(where, self.key(where).epoch, writer) or left
+
+    def fence_depose(self, where, epoch=None):
+        key = self.key(where)
+        demand(self.namespace(where[0]).mode != "unfenced", "ZF012")
+        if epoch not in (None, key.epoch):
+            return False
+        self.note(where, max(key.epoch, 0), claimed=True)
+        return self.end_ownership(where)
+
+    # ---- what they show ------------------------------------------------------------
+
+    def fence_leases(self):
+        return [(*where, key.epoch, key.writer, len(self.line(where)))
+                for where, key in self.rows() if self.remaining(where)]
+
+    def fence_candidates(self):
+        owners = [(*where, 0, key.label, key.epoch) for where, key in self.rows()
+                  if self.remaining(where)]
+        return sorted(owners + [(*where, position, label, None) for where in self.now.lines
+                                for position, label in enumerate(self.line(where).values(), 1)])
