@@ -2,7 +2,7 @@
 // docs/internals/testing.md says what the model leaves out.
 //
 // Each option of a process's loop is one indivisible transition. Its "Code:" lines name the
-// functions that implement it, or none if it happens outside Fence. On a copy in an empty folder:
+// functions that implement it, or none if it happens outside Fence. On a copy of this folder:
 //
 //   spin -search fence.pml                            checks every property
 //   spin -DWITHOUT=claim_lock -search -bfs fence.pml  finds a shortest counterexample
@@ -17,12 +17,16 @@
 #ifndef PROMOTIONS
 #define PROMOTIONS 1
 #endif
+#ifndef ALL_CALLS
+#define ALL_CALLS true  // false leaves out fence_renew_many and fence_depose
+#endif
 
 // ---- rules: the layers of core/base/layer.h, of which -DWITHOUT=rule removes one ----------------
 
 mtype:rule = {
   commit_check, claim_lock, claim_rechecks, claim_restores, ends_idle, lease_holds, lease_restart,
-  outdated_check, term_epochs, missed_leases, quorum, cancelled_wait
+  outdated_check, term_epochs, missed_leases, quorum, cancelled_wait, renewal_locks,
+  awaits_renewer, campaign_repeats, depose_epoch, honours_open
 }
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -43,7 +47,17 @@ mtype:property = {
   minted_epoch_is_new,
   // fence_acquire never takes a key while an acknowledged lease is running.
   lease_is_respected,
-  // Under policy quorum, a promotion loses no acknowledged claim or release.
+  // fence_renew_many and a takeover of the lease that it renews never both commit.
+  one_winner,
+  // A campaign by the owner's writer mints no epoch.
+  repeat_keeps_epoch,
+  // Once a depose has committed, the owner that it ended commits no change.
+  deposed_is_refused,
+  // A depose ends no other epoch than the one that it names.
+  depose_is_exact,
+  // Until its deadline, only a claim at a higher epoch evicts an uncommitted acquire or depose.
+  open_claim_is_spared,
+  // Under policy quorum, a promotion loses no acknowledged claim, release or depose.
   ownership_is_durable,
   // A paused client blocks no other session for ever, and sessions do not deadlock.
   no_endless_wait
@@ -53,121 +67,9 @@ mtype:property = {
 #endif
 #define require(name, holds) assert((holds) || (ONLY != 0 && ONLY != name))
 
-// ---- the servers --------------------------------------------------------------------------------
+#include "state.pml"
 
-#define NOBODY 0  // clients are numbered from 1, and each uses its number as its writer
-
-typedef Record {
-  byte epoch;
-  byte writer;
-  byte timeline;  // on which the epoch began
-  bool leased     // the lease row names this owner
-}
-
-Record logged;   // as of the primary's last commit record
-Record visible;  // what the primary's sessions read
-Record standby;  // `logged` at some earlier moment
-byte timeline;
-bool under_quorum;  // the policy
-
-// Sets of sessions have a bit for each.
-#define has(set, b) ((set & (1 << b)) != 0)
-#define add(set, b) set = set | (1 << b)
-#define remove(set, b) set = set & ~(1 << b)
-
-byte sharers;    // the set that has Share on the key
-byte exclusive;  // the session that has Exclusive
-byte unshipped;  // the set whose commit records the standby lacks
-
-// Every lease, and fence.failover_wait, lasts until the next tick of the clock.
-bool lease_runs;
-byte new_leases;  // the set whose uncommitted lease runs
-bool failover_wait_runs;
-
-mtype:step = { idle, paused, claim_queued, claim_locked, commit_queued, commit_checked, in_wal }
-mtype:change = { claim, acquire, same_claim, renewal, release, same_release }
-
-typedef Backend {
-  mtype:step step = idle;
-  mtype:change change;  // of ownership, which the transaction makes or confirms
-  bool in_block;
-  byte epoch;       // of that change
-  bool taken;       // it has written the record, which others cannot see yet
-  byte asserted;    // the epoch that its commit must check
-  bool replaced;    // its claim has replaced that assertion
-  bool wrote;       // it has appended under the asserted epoch
-  bool overtaken    // history: an entry was added after its claim read the end of the log
-}
-Backend backend[CLIENTS + 1];
-#define my backend[me]
-
-// History, which only the properties read. A promotion does not erase it.
-byte last_epoch, last_writer;  // of the last claim that committed on any primary
-byte acknowledged;             // the highest rank that a client was told of
-bool lease_promised;           // an acknowledged lease is running
-
-// Orders the states of a key: an epoch is claimed, and then perhaps released.
-#define rank(epoch, released) (2 * (epoch) + (released))
-#define rank_of(record) rank(record.epoch, record.writer == NOBODY)
-#define my_rank rank(my.epoch, my.change == release || my.change == same_release)
-#define max(a, b) ((a) > (b) -> (a) : (b))
-
-// ---- conditions ---------------------------------------------------------------------------------
-
-// The wall clock at a promotion is assumed to be above every epoch used before it.
-#define wall_clock (timeline * EPOCHS)
-#define highest_epoch (wall_clock + EPOCHS)
-
-#define is_in_force (visible.timeline == timeline || !layer(outdated_check))
-#define is_recorded(e) (visible.epoch == (e) && visible.writer == me)
-#define is_owner(e) (is_recorded(e) && is_in_force)
-// A claim on this timeline has ended any lease that the promotion lost.
-#define may_miss_lease (failover_wait_runs && visible.timeline != timeline)
-#define is_free (!(lease_runs && layer(lease_holds)) && !may_miss_lease)
-#define minted_epoch (max(visible.epoch, (layer(term_epochs) -> wall_clock : 0)) + 1)
-
-#define takes (my.change == acquire -> is_free && minted_epoch <= highest_epoch \
-                                     : my.epoch > visible.epoch)
-#define needs_check (my.asserted != 0 && !my.replaced && layer(commit_check))
-#define lost_earlier (my.asserted != 0 && !is_owner(my.asserted) && layer(claim_rechecks))
-#define waits_for_standby (under_quorum && my.change != 0 && has(unshipped, me) && layer(quorum))
-#define is_waiting(b) (backend[b].step == claim_queued || backend[b].step == commit_queued)
-
-byte i;  // for loops, which all leave the same value in it
-
-#define same(a, b) (a.epoch == b.epoch && a.writer == b.writer && a.leased == b.leased)
-inline copy(to, from) {
-  to.epoch = from.epoch; to.writer = from.writer; to.timeline = from.timeline;
-  to.leased = from.leased
-}
-
-inline drop_claim(b) {
-  backend[b].step = idle; backend[b].change = 0; backend[b].epoch = 0;
-  backend[b].taken = false; backend[b].overtaken = false; remove(new_leases, b);
-  exclusive = (exclusive == b -> NOBODY : exclusive)  // last, because b may be this variable
-}
-
-inline end_transaction(b) {
-  backend[b].in_block = false; backend[b].asserted = 0; backend[b].replaced = false;
-  backend[b].wrote = false; remove(sharers, b); remove(unshipped, b);
-  drop_claim(b)
-}
-
-// Others see the commit, and only then are its locks released.
-inline finish_commit(tells_client) {
-  if
-  :: my.taken || my.change == renewal || my.change == release ->
-    copy(visible, logged);
-    lease_runs = has(new_leases, me)
-  :: else
-  fi;
-  for (i : 1 .. CLIENTS) {
-    backend[i].overtaken = backend[i].overtaken || (my.wrote && backend[i].taken)
-  }
-  acknowledged = max(acknowledged, (tells_client -> my_rank : 0));
-  lease_promised = lease_promised || (tells_client && has(new_leases, me));
-  end_transaction(me)
-}
+// ---- transitions --------------------------------------------------------------------------------
 
 // A client and its backend. The client is arbitrary: it makes any call at any epoch, at any time.
 // A call that is refused at once changes nothing, so it needs no transition.
@@ -177,7 +79,7 @@ proctype Session(byte me) {
   // Code: pg_ext/txn/owned_write.cc OwnedWrite::check_owner
   // Code: pg_ext/txn/transaction.cc assert_owner
   :: d_step {
-    my.step == idle && !my.taken && my.asserted == 0 && is_owner(visible.epoch) ->
+    my.step == idle && my.change == 0 && my.asserted == 0 && is_owner(visible.epoch) ->
     my.in_block = true; my.asserted = visible.epoch; my.wrote = true
   }
 
@@ -205,11 +107,33 @@ proctype Session(byte me) {
   }
 
   // fence_acquire sleeps without the lock until the key looks free.
-  // Code: pg_ext/lease/acquire.cc wait_as_first look
+  // Code: pg_ext/lease/acquire.cc wait_as_first
+  // Code: pg_ext/lease/takeover.cc Takeover::is_free
   // Code: core/lease/lease.cc lease_remaining_ms
   // Code: pg_ext/state/failover.cc missed_lease_ms
   :: d_step {
     my.step == idle && my.change == 0 && is_free -> my.change = acquire; my.step = claim_queued
+  }
+
+  // A campaign takes a free key as fence_acquire does. By the owner's writer it is a renewal.
+  // Code: pg_ext/lease/campaign.cc poll repeat
+  // Code: core/lease/campaign.cc is_repeated_campaign
+  :: d_step {
+    my.step == idle && !my.in_block && (is_free || is_owner(visible.epoch)) ->
+    if
+    :: is_owner(visible.epoch) && layer(campaign_repeats) ->
+      my.change = renewal; my.epoch = visible.epoch; my.asserted = my.epoch; my.step = commit_queued
+    :: else ->
+      require(repeat_keeps_epoch, !is_free || !is_owner(visible.epoch));
+      my.change = acquire; my.step = claim_queued
+    fi
+  }
+
+  // A depose names the epoch that its caller has seen, and then locks the key like a claim.
+  // Code: pg_ext/lease/depose.cc lock
+  :: d_step {
+    ALL_CALLS && my.step == idle && my.change == 0 && visible.writer != NOBODY ->
+    my.change = depose; my.epoch = visible.epoch; my.step = claim_queued
   }
 
   // Exclusive waits for the commits in progress.
@@ -225,14 +149,20 @@ proctype Session(byte me) {
 
   // The claim looks again under the lock, reads the end of the log and writes the record.
   // Code: pg_ext/oplog/claim.cc take begin_epoch
-  // Code: pg_ext/lease/acquire.cc lock_if_free take
+  // Code: pg_ext/lease/takeover.cc Takeover::lock_if_free Takeover::take
+  // Code: pg_ext/lease/depose.cc run
+  // Code: core/lease/handover.cc may_depose
   // Code: core/lease/lease.cc mint_epoch
   // Code: pg_ext/state/failover.cc lost_epoch_floor
   :: d_step {
     my.step == claim_locked && !lost_earlier ->
     if
-    :: takes ->
+    :: takes && my.change == acquire && meets_renewer ->
+      exclusive = (exclusive == me -> NOBODY : exclusive); my.step = row_awaited
+    :: (takes && !(my.change == acquire && meets_renewer)) || deposes ->
       if
+      :: my.change == depose ->
+        require(depose_is_exact, my.epoch == visible.epoch); add(new_leases, me)
       :: my.change == acquire ->
         my.epoch = minted_epoch; add(new_leases, me);
         require(lease_is_respected, !lease_promised);
@@ -246,7 +176,21 @@ proctype Session(byte me) {
     fi
   }
 
-  // A renewal is only noted, and stored by the commit.
+  // The acquire has found an uncommitted batch renewal, and starts again when that has ended.
+  // Code: pg_ext/state/lease_store.cc find_renewer
+  :: d_step { my.step == row_awaited && !meets_renewer -> my.step = claim_queued }
+
+  // A batch renewal writes the lease at once, under Share, and asserts nothing. It then holds only
+  // the row. It skips a key that is locked, which changes nothing.
+  // Code: pg_ext/lease/renew_many.cc renew extend
+  :: d_step {
+    ALL_CALLS && my.step == idle && my.change == 0 && my.asserted == 0 && is_owner(visible.epoch) &&
+    (exclusive == NOBODY || !layer(renewal_locks)) && renewer == NOBODY ->
+    my.change = batch; my.epoch = visible.epoch; renewer = me; add(new_leases, me);
+    my.step = (my.in_block -> idle : commit_checked)
+  }
+
+  // A single renewal is only noted, and stored by the commit.
   // Code: pg_ext/lease/lease_calls.cc fence_pg_renew_lease
   :: d_step {
     my.step == idle && !my.in_block && is_owner(visible.epoch) ->
@@ -290,17 +234,25 @@ proctype Session(byte me) {
 
   // A waiter terminates a claimant that is idle. Any pause may exceed fence.evict_after.
   // Code: pg_ext/lock/watchdog.cc check_claimant
+  // Code: pg_ext/lock/lock_holders.cc honoured_until
   :: d_step {
-    is_waiting(me) && exclusive != NOBODY && layer(ends_idle) &&
-    (backend[exclusive].step == idle || backend[exclusive].step == paused) ->
-    end_transaction(exclusive)
+    is_waiting(me) && exclusive != NOBODY && is_idle(exclusive) && layer(ends_idle) &&
+    !(is_honoured && layer(honours_open)) ->
+    require(open_claim_is_spared, !is_honoured); evict(exclusive)
+  }
+
+  // So does whoever needs the row that an idle renewer holds.
+  // Code: pg_ext/lock/claim_wait.cc wait_for_open_claims
+  :: d_step {
+    (my.step == row_awaited || (my.step == commit_queued && my.change == renewal)) &&
+    meets_renewer && is_idle(renewer) && layer(ends_idle) -> evict(renewer)
   }
 
   // COMMIT. A key that the transaction has claimed is locked already and needs no check.
   // Code: pg_ext/txn/transaction.cc check_at_commit
   // Code: pg_ext/txn/commit.cc needs_check
   :: d_step {
-    my.step == idle && (my.taken || my.asserted != 0) ->
+    my.step == idle && (my.taken || my.asserted != 0 || my.change == batch) ->
     my.step = (needs_check -> commit_queued : commit_checked)
   }
 
@@ -309,7 +261,8 @@ proctype Session(byte me) {
   // Code: pg_ext/txn/lease_changes.cc store_renewal store_release
   // Code: core/state/ownership.cc judge_owner
   :: d_step {
-    my.step == commit_queued && exclusive == NOBODY && (my.change != release || sharers == 0) ->
+    my.step == commit_queued && exclusive == NOBODY && (my.change != release || sharers == 0) &&
+    !(my.change == renewal && meets_renewer) ->
     if
     :: my.change == release -> exclusive = me
     :: my.change == renewal -> add(sharers, me); add(new_leases, me)
@@ -327,9 +280,19 @@ proctype Session(byte me) {
   :: d_step {
     my.step == commit_checked ->
     require(no_stale_write, !my.wrote || (my.asserted == last_epoch && me == last_writer));
+    require(deposed_is_refused, !my.wrote || my.asserted != last_epoch || last_writer != NOBODY);
+    require(last_idx_is_final, !my.taken || !my.overtaken);
     if
-    :: my.taken ->
-      require(last_idx_is_final, !my.overtaken);
+    :: my.change == depose ->
+      logged.writer = NOBODY; logged.leased = false; lease_promised = false;
+      last_epoch = my.epoch; last_writer = NOBODY
+    :: my.taken && my.change != depose ->
+      if
+      :: my.change == acquire ->
+        require(one_winner, !lease_promised);
+        backend[renewer].overtaken = has(new_leases, renewer)
+      :: else
+      fi;
       require(epoch_rises, my.epoch > logged.epoch);
       require(epoch_rises, !under_quorum || my_rank > acknowledged);
       logged.epoch = my.epoch; logged.writer = me; logged.timeline = timeline;
@@ -337,6 +300,8 @@ proctype Session(byte me) {
       last_epoch = my.epoch; last_writer = me;
       lease_promised = false  // a claim at a chosen epoch may end a lease
     :: my.change == renewal -> logged.leased = true
+    :: my.change == batch ->
+      require(one_winner, !my.overtaken); logged.leased = logged.leased || is_mine(logged)
     :: my.change == release -> logged.writer = NOBODY; logged.leased = false; lease_promised = false
     :: else
     fi;

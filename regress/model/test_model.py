@@ -26,6 +26,12 @@ COUNTEREXAMPLES = [
     ("missed_leases", "lease_is_respected"),
     ("quorum", "ownership_is_durable"),
     ("cancelled_wait", "ownership_is_durable"),
+    ("renewal_locks", "one_winner"),
+    ("awaits_renewer", "one_winner"),
+    ("campaign_repeats", "repeat_keeps_epoch"),
+    ("commit_check", "deposed_is_refused"),
+    ("depose_epoch", "depose_is_exact"),
+    ("honours_open", "open_claim_is_spared"),
 ]
 
 needs_spin = pytest.mark.skipif(not shutil.which("spin"),
@@ -35,8 +41,9 @@ needs_spin = pytest.mark.skipif(not shutil.which("spin"),
 def search(folder, spin_flags, compiler_flags, model=TEXT):
     """The verifier's report. It stores whole states, so no hash collision can hide one."""
     (folder / "fence.pml").write_text(model)
+    shutil.copy(Path(__file__).with_name("state.pml"), folder)
     for command in (["spin", *spin_flags, "-a", "fence.pml"],
-                    ["gcc", *compiler_flags, "-DSAFETY", "-DMEMLIM=1024", "-o", "pan", "pan.c"],
+                    ["gcc", *compiler_flags, "-DSAFETY", "-DMEMLIM=1536", "-o", "pan", "pan.c"],
                     ["./pan", "-w22"]):
         done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
@@ -49,8 +56,12 @@ def names(kind):
 
 
 @needs_spin
-def test_every_property_holds_in_every_state(tmp_path):
-    report = search(tmp_path, [], ["-O1"])
+@pytest.mark.parametrize("bounds", [
+    "-DALL_CALLS=false", "-DEPOCHS=1", "-DPROMOTIONS=0 -DEPOCHS=3",
+    pytest.param("", marks=pytest.mark.long, id="whole")])
+def test_every_property_holds_in_every_state(tmp_path, bounds):
+    """The whole model has three times as many states as its first part."""
+    report = search(tmp_path, bounds.split(), ["-O1"])
     print(report)
     assert "Full statespace search" in report and ", errors: 0\n" in report
     # The verifier reports no errors also when it has run out of depth or memory.
