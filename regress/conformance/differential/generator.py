@@ -43,8 +43,8 @@ INSIDE = {
     "fence_depose": 4,
     **{call: 0.4 for call, (_, is_a) in CALLS.items() if "alone" in is_a},
 }
-DOOMED = {**{call: 1 for call in CALLS}, "COMMIT": 6, "ROLLBACK": 3, "SAVEPOINT": 2,
-          "ROLLBACK TO": 6, "RELEASE": 1}
+DOOMED = {**{call: 2 if is_a == "rows" else 1 for call, (_, is_a) in CALLS.items()},
+          "COMMIT": 6, "ROLLBACK": 3, "SAVEPOINT": 2, "ROLLBACK TO": 6, "RELEASE": 1}
 TAKE_NUMBERS = {call for call, (kinds, is_a) in CALLS.items()
                 if kinds[1:2] == ["key"] and is_a != "alone"}
 
@@ -312,7 +312,9 @@ class Generator(LeaseCalls):
             return self.written()
         where = self.pick(*owned)
         epoch, token = owned[where].epoch, TOKENS[owned[where].writer]
-        if self.chance(0.15):
+        if self.chance(0.02):
+            return [*where, epoch, self.pick(*BAD_WRITERS)]
+        if self.chance(0.22):
             return [*where, min(max(epoch + self.pick(-1, 0, 1), 0), MAX), self.pick(*WRITERS)]
         return [*where, epoch, token]
 
@@ -323,7 +325,7 @@ class Generator(LeaseCalls):
         owned += [key] if key not in BAD_KEYS else []
         keys = [self.pick(*owned) if owned and self.chance(0.95) else self.where()[1]
                 for _ in range(self.random.randint(0, 3))]
-        return [namespace, None if self.chance(0.02) else keys, epoch, writer]
+        return [namespace, None if self.chance(0.06) else keys, epoch, writer]
 
     fence_assert_keys = fence_assert_many
 
@@ -332,7 +334,7 @@ class Generator(LeaseCalls):
     def fence_protect(self):
         columns, key = self.pick((["g"], None), (["g"], None), (["g", "n"], None), (["id"], None),
                                  ([], "k"))
-        if self.chance(0.05):
+        if self.chance(0.08):
             columns, key = self.pick((["g"], "k"), ([], None), ([], ""), (["g", "g"], None),
                                      (["missing"], None), (None, "k"))
         namespace = self.pick(None, "", "x" * 256) if self.chance(0.02) else self.pick(*NAMESPACES)

@@ -1,4 +1,5 @@
 """The part of generator.py that makes the calls about leases."""
+from model import MAX
 from steps import TOKENS
 
 HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
@@ -34,15 +35,16 @@ class LeaseCalls:
 
     def contested(self):
         """A key: often one with a line, or with an owner."""
-        known = [where for where, _ in self.waiters()] if self.chance(0.6) else self.owned()
-        return self.pick(*known) if known and self.chance(0.6) else self.where()
+        if self.waiters() and self.chance(0.5):
+            return self.pick(*self.waiters())[0]
+        return self.pick(*self.owned()) if self.owned() and self.chance(0.5) else self.where()
 
     def candidate(self, where):
         """A writer: the owner's, a waiter's, or any."""
         known = [*self.model.line(where), *filter(None, [self.model.key(where).writer])]
-        if known and self.chance(0.5):
+        if known and self.chance(0.4):
             return TOKENS[self.pick(*known)]
-        return self.pick(*CANDIDATES) if self.chance(0.7) else self.writer()
+        return self.pick(None, "", "me") if self.chance(0.05) else self.pick(*CANDIDATES)
 
     def lease_ms(self):
         return self.pick(*BAD_LEASES) if self.chance(0.04) else self.pick(*LEASES)
@@ -74,6 +76,8 @@ class LeaseCalls:
     def fence_depose(self):
         where = self.contested()
         stored = self.model.key(where).epoch
+        if self.chance(0.04):
+            return [*where, self.pick(-1, -MAX)]
         return [*where, *self.pick([], [None], [max(stored, 0)], [self.epoch_near(stored)])]
 
     def listed_owner(self):

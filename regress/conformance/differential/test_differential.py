@@ -115,10 +115,19 @@ OUTCOMES = {
 }
 
 
+def whole_round(names, seed):
+    """A round that was too slow for a verdict is repeated, so that the coverage stays the same."""
+    for _ in range(5):
+        run, difference = fuzz.run_round(names, seed, fuzz.ROUND)
+        if difference or len(run.taken) == fuzz.ROUND:
+            break
+    return run, difference
+
+
 def test_random_steps_have_the_same_answers(both):
     coverage = collections.Counter()
     for seed in range(SEED, SEED + -(-STEPS // fuzz.ROUND)):
-        run, difference = fuzz.run_round(both, seed, fuzz.ROUND)
+        run, difference = whole_round(both, seed)
         assert difference is None, f"fuzz.py --seed {seed} --steps {fuzz.ROUND}\n{difference}"
         coverage.update(run.coverage)
     fuzz.print_coverage(coverage)
@@ -138,7 +147,7 @@ def test_the_sql_edition_answers_what_the_scenario_says(case, sql_server, monkey
 def test_the_sql_edition_has_the_same_answers(sql_server, monkeypatch):
     monkeypatch.setenv("PGHOST", str(sql_server.folder))
     for seed in range(SEED, SEED + -(-STEPS // fuzz.ROUND)):
-        _, difference = fuzz.run_round(["sqlite", "sql"], seed, fuzz.ROUND)
+        _, difference = whole_round(["sqlite", "sql"], seed)
         assert difference is None, \
             f"fuzz.py --engines sqlite,sql --seed {seed} --steps {fuzz.ROUND}\n{difference}"
 
