@@ -1,4 +1,4 @@
-"""Processes of contender.py compete for the lease on one key, on both engines."""
+"""Processes of contender.py compete for the lease on one key."""
 import contextlib
 import itertools
 import json
@@ -15,6 +15,7 @@ import variant
 from pgserver import Server
 from program import wait_until
 from shard_database import open_database
+from sql_edition import APP, INSTALLER
 
 pytestmark = pytest.mark.slow
 
@@ -33,24 +34,33 @@ Event = namedtuple("Event", "process what epoch time detail")
 
 
 class Contest:
-    def __init__(self, start, place, lease_ms, count=CONTENDERS):
+    def __init__(self, start, place, lease_ms, count=CONTENDERS, role="acquirer"):
         self.start, self.place, self.lease_ms = start, place, lease_ms
-        self.programs, self.read_to, self.seen = [], Counter(), []
+        self.sql_edition = f"user={APP}" in str(place[1]).split()
+        self.programs, self.read_to, self.seen = {}, Counter(), []  # programs: their roles
         self.ask("CREATE TABLE counter(value bigint)", "INSERT INTO counter VALUES (0)",
-                 "CREATE TABLE turn(epoch bigint, value bigint)",
+                 "CREATE TABLE turn(epoch bigint, by_deposer integer, value bigint)",
                  "SELECT fence_protect('counter', 'count', '[]', 'k')",
                  "SELECT fence_protect('turn', 'count', '[]', 'k')")
-        self.alive = [self.spawn() for _ in range(count)]
-        wait_until(lambda: len(self.events("ready")) == count)
+        self.contenders = [self.spawn(role) for _ in range(count)]
+        self.deposers = [self.spawn("deposer")] if role == "mixer" else []
+        wait_until(lambda: len(self.events("ready")) == len(self.alive))
+
+    @property
+    def alive(self):
+        return self.contenders + self.deposers
 
     def ask(self, *statements):
-        with contextlib.closing(open_database(self.place)) as database:
+        place = (self.place[0], f"{self.place[1]} user={INSTALLER}") if self.sql_edition \
+            else self.place
+        with contextlib.closing(open_database(place)) as database:
             return [database.rows(statement) for statement in statements][-1]
 
-    def spawn(self):
-        self.programs.append(self.start(sys.executable, Path(__file__).with_name("contender.py"),
-                                        self.lease_ms, *self.place, takes_orders=True))
-        return self.programs[-1]
+    def spawn(self, role):
+        program = self.start(sys.executable, Path(__file__).with_name("contender.py"), role,
+                             self.lease_ms, *self.place, takes_orders=True)
+        self.programs[program] = role
+        return program
 
     def tell_all(self, order):
         for program in self.alive:
@@ -76,20 +86,24 @@ class Contest:
     # ---- violations: each list is empty unless Fence is wrong, however slow the machine is -------
 
     def displaced(self):
-        """Owners that had neither released nor let their lease expire when another acquired."""
+        """Owners that had neither released, nor been deposed, nor let their lease expire when
+        another acquired. So a renewal and a takeover have both succeeded."""
         until = {event.epoch: event.detail for event in self.events("renewed")}
         for event in self.events("releases"):
             until[event.epoch] = min(until[event.epoch], event.time)
-        return [event for event in self.events("acquired")
-                if event.time + ROUNDING_S < until.get(event.epoch - 1, 0)]
+        early = [event for event in self.events("acquired")
+                 if event.time + ROUNDING_S < until.get(event.epoch - 1, 0)]
+        deposed = self.ask("SELECT epoch FROM turn WHERE by_deposer = 1")
+        return [event for event in early if (event.epoch - 1,) not in deposed]
 
     def shared_epochs(self):
         owners = Counter(event.epoch for event in self.events("acquired"))
         return [epoch for epoch, count in owners.items() if count > 1]
 
     def lost_updates(self):
-        acknowledged = {(event.epoch, event.detail) for event in self.events("wrote")}
-        turns = self.ask("SELECT epoch, value FROM turn ORDER BY epoch")
+        acknowledged = {(event.epoch, event.detail) for what in ("wrote", "corrected")
+                        for event in self.events(what)}
+        turns = self.ask("SELECT epoch, value FROM turn ORDER BY epoch, by_deposer, value")
         return [*(acknowledged - set(turns)),
                 *(turn for number, turn in enumerate(turns, 1) if turn[1] != number)]
 
@@ -98,7 +112,8 @@ class Contest:
         assert self.shared_epochs() == []
         assert self.lost_updates() == []
         assert self.ask("SELECT value FROM counter") == self.ask("SELECT count(*) FROM turn")
-        assert self.ask("SELECT * FROM fence_verify(NULL, NULL) WHERE severity = 'error'") == []
+        if not self.sql_edition:  # which has no fence_verify
+            assert self.ask("SELECT * FROM fence_verify(NULL, NULL) WHERE severity = 'error'") == []
 
     def shares(self):
         """Each contender's turns, as a multiple of an equal share."""
@@ -107,9 +122,10 @@ class Contest:
 
     # ---- faults: each returns when it is over ----------------------------------------------------
 
-    def freeze_owner(self, program, stage):
+    def freeze_owner(self, program, stage, meanwhile=lambda: None):
         program.order(f"stop {stage}")
         program.wait_until_stopped()
+        meanwhile()
         self.wait_for("wrote")
         program.thaw()
 
@@ -125,8 +141,29 @@ class Contest:
 
     def kill_anywhere(self, program):
         program.kill()
-        self.alive[self.alive.index(program)] = self.spawn()
-        self.programs[-1].order("go")
+        peers = self.deposers if program in self.deposers else self.contenders
+        peers[peers.index(program)] = successor = self.spawn(self.programs[program])
+        successor.order("go")
+
+    def depose(self, times=1):
+        for _ in range(times):
+            since = time.monotonic()
+            self.deposers[0].order("depose")
+            wait_until(partial(self.events, "corrected", since))
+
+    def stop_deposer(self):
+        """With its depose uncommitted, which keeps everybody else waiting."""
+        [deposer] = self.deposers
+        deposer.order("stop between read and write")
+        deposer.order("depose")
+        deposer.wait_until_stopped()
+        return deposer
+
+    def freeze_deposer(self):
+        deposer, since = self.stop_deposer(), time.monotonic()
+        time.sleep(2 * self.lease_ms / 1000)
+        deposer.thaw()
+        wait_until(lambda: self.events("corrected", since))
 
     def linger(self, program, meanwhile=lambda: None):
         """The others wait for longer than a lease lasts, so only renewals keep them out."""
@@ -163,13 +200,24 @@ def server_to_restart(wal_level):
         yield server
 
 
-@pytest.mark.parametrize("engine, wal_level", [("sqlite", None), ("postgresql", "replica"),
-                                               ("postgresql", "logical")])
-def test_no_update_is_lost_among_faults(start, engine, make_place, own_server):
+@pytest.mark.expects_in_log("is not a PostgreSQL")  # a session ended while it was being evicted
+@pytest.mark.parametrize("engine, wal_level, role", [
+    ("sqlite", None, "mixer"), ("postgresql", "replica", "mixer"), ("sql", None, "mixer"),
+    ("postgresql", "logical", "acquirer"),
+    *(pytest.param(*one, marks=pytest.mark.long) for one in [
+        ("sqlite", None, "acquirer"), ("postgresql", "logical", "mixer")])])
+def test_no_update_is_lost_among_faults(start, engine, make_place, own_server, role):
     place = (engine, own_server.dsn()) if own_server else make_place()
-    contest, chance = Contest(start, place, SHORT_LEASE_MS), random.Random(1)
-    faults = [partial(contest.freeze_owner, stage=stage) for stage in STAGES[engine]]
+    contest, chance = Contest(start, place, SHORT_LEASE_MS, role=role), random.Random(1)
+    stages = STAGES[place[0]]
+    faults = [partial(contest.freeze_owner, stage=stage) for stage in stages]
     faults += [contest.freeze_anywhere, contest.kill_owner, contest.kill_anywhere, contest.linger]
+    if contest.deposers:
+        faults += [partial(contest.freeze_owner, stage=stage, meanwhile=contest.depose)
+                   for stage in stages[:2]]
+        faults += [partial(contest.linger, meanwhile=contest.depose), lambda _: contest.depose(10),
+                   lambda _: contest.freeze_deposer(),
+                   lambda _: contest.kill_anywhere(contest.stop_deposer())]
     if own_server:
         faults += [partial(contest.linger, meanwhile=partial(own_server.restart, mode))
                    for mode in ("immediate", "fast")]
@@ -178,15 +226,23 @@ def test_no_update_is_lost_among_faults(start, engine, make_place, own_server):
     for number, fault in enumerate(itertools.cycle(faults)):
         if number >= len(faults) and time.monotonic() > end:
             break
-        fault(chance.choice(contest.alive))
+        fault(chance.choice(contest.contenders))
         contest.wait_for("wrote")
+    if contest.deposers:
+        wait_until(lambda: contest.events("deposed") or contest.depose())
+        wait_until(lambda: len({event.detail for event in contest.events("acquired")}) == 2)
     contest.end()
 
     errors = Counter(event.detail for event in contest.events("error"))
-    print(f"{len(contest.events('wrote'))} turns, {number} faults, {errors}")
+    print(f"{len(contest.events('wrote'))} turns, {len(contest.events('deposed'))} deposed,"
+          f" {number} faults, {errors}")
     contest.check()
     assert errors["ZF001"] + errors["ZF003"] > 0, "no thawed owner was refused"
-    assert set(errors) <= {"ZF001", "ZF003", "not the owner at release", "connection lost"}
+    # A deposer waits for the rows of an owner whose commit waits for it. The owner must lose.
+    assert {event.detail for event in contest.events("error")
+            if contest.programs[event.process] == "deposer"} <= {"connection lost"}
+    assert set(errors) <= {"ZF001", "ZF003", "not the owner at release", "connection lost",
+                           *(["40P01"] if contest.deposers else [])}
 
 
 @pytest.mark.parametrize("engine, stage", [(one, stage) for one in STAGES for stage in STAGES[one]])
@@ -229,4 +285,13 @@ def test_without_the_check_of_ownership_an_update_is_lost(start, make_place):
     contest = Contest(start, make_place(lacking(variant.OWNERSHIP_CHECK)), SHORT_LEASE_MS, count=2)
     contest.tell_all("go")
     contest.freeze_owner(contest.alive[0], "between read and write")
+    wait_until(contest.lost_updates)
+
+
+@pytest.mark.long
+def test_without_the_check_of_ownership_a_deposed_owner_undoes_a_correction(start, make_place):
+    contest = Contest(start, make_place(lacking(variant.OWNERSHIP_CHECK)), LONG_LEASE_MS, count=2,
+                      role="mixer")
+    contest.tell_all("go")
+    contest.freeze_owner(contest.alive[0], "between read and write", meanwhile=contest.depose)
     wait_until(contest.lost_updates)
