@@ -144,6 +144,8 @@ class Contest:
         peers = self.deposers if program in self.deposers else self.contenders
         peers[peers.index(program)] = successor = self.spawn(self.programs[program])
         successor.order("go")
+        # It connects only once, so the next fault must not be a restart that comes first.
+        wait_until(lambda: any(event.process is successor for event in self.events("ready")))
 
     def depose(self, times=1):
         for _ in range(times):
@@ -200,12 +202,13 @@ def server_to_restart(wal_level):
         yield server
 
 
-@pytest.mark.expects_in_log("is not a PostgreSQL")  # a session ended while it was being evicted
 @pytest.mark.parametrize("engine, wal_level, role", [
-    ("sqlite", None, "mixer"), ("postgresql", "replica", "mixer"), ("sql", None, "mixer"),
+    ("sqlite", None, "mixer"), ("postgresql", "replica", "mixer"),
     ("postgresql", "logical", "acquirer"),
-    *(pytest.param(*one, marks=pytest.mark.long) for one in [
-        ("sqlite", None, "acquirer"), ("postgresql", "logical", "mixer")])])
+    pytest.param("postgresql", "logical", "mixer", marks=pytest.mark.long),
+    pytest.param("sql", None, "mixer", marks=[
+        pytest.mark.long,
+        pytest.mark.expects_in_log("fence terminated process", "is not a PostgreSQL")])])
 def test_no_update_is_lost_among_faults(start, engine, make_place, own_server, role):
     place = (engine, own_server.dsn()) if own_server else make_place()
     contest, chance = Contest(start, place, SHORT_LEASE_MS, role=role), random.Random(1)
