@@ -325,6 +325,9 @@ class Generator(LeaseCalls):
         owned += [key] if key not in BAD_KEYS else []
         keys = [self.pick(*owned) if owned and self.chance(0.95) else self.where()[1]
                 for _ in range(self.random.randint(0, 3))]
+        if self.model.now.asserted and self.chance(0.15):  # perhaps at another epoch
+            namespace, asserted = self.pick(*self.model.now.asserted)
+            keys.append(asserted)
         return [namespace, None if self.chance(0.06) else keys, epoch, writer]
 
     fence_assert_keys = fence_assert_many

@@ -34,7 +34,9 @@ class LeaseCalls:
         return None
 
     def contested(self):
-        """A key: often one with a line, or with an owner."""
+        """A key: often one that the transaction has released, or one with a line or an owner."""
+        if self.model.now.releases and self.chance(0.7):
+            return self.pick(*self.model.now.releases)[0]
         if self.waiters() and self.chance(0.5):
             return self.pick(*self.waiters())[0]
         return self.pick(*self.owned()) if self.owned() and self.chance(0.5) else self.where()
@@ -42,7 +44,7 @@ class LeaseCalls:
     def candidate(self, where):
         """A writer: the owner's, a waiter's, or any."""
         known = [*self.model.line(where), *filter(None, [self.model.key(where).writer])]
-        if known and self.chance(0.4):
+        if known and self.chance(0.8 if self.model.is_released(where) else 0.4):
             return TOKENS[self.pick(*known)]
         return self.pick(None, "", "me") if self.chance(0.05) else self.pick(*CANDIDATES)
 
