@@ -61,6 +61,14 @@ BEGIN
         AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key)));
 END $$;
 
+-- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for that one, and it waits for this one.
+CREATE FUNCTION fence_internal.later_has_turn(me fence_internal.claimant, own_ticket integer) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key)) AND EXISTS (SELECT FROM fence_internal.lock AS l GROUP BY l.pid
+    HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key) AND l.ticket > own_ticket)
+      AND bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)));
+END $$;
+
 -- How much longer an acquire waits. While left_ms is 0, another claim is waited for until a paused one would have been evicted.
 CREATE FUNCTION fence_internal.patience_ms(began timestamptz, wait_ms bigint, left_ms bigint) RETURNS bigint LANGUAGE sql
 RETURN greatest(wait_ms, CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END) - fence_internal.ms_since(began);
@@ -104,8 +112,7 @@ BEGIN
         ahead := fence_internal.places_ahead(me, began, fence_internal.free_ms(r));
       END IF;
     END IF;
-    -- The campaigns defer to a later caller that has the turn lock, and that one waits for this one.
-    has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
+    has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
       OR (SELECT a.claimed OR a.released FROM fence_internal.own_assertion(me) AS a) IS TRUE);
     IF has_turn AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key)) OR fence_internal.is_first(me, ticket)) THEN
       attempt := fence_internal.lock_if_free(me, free_since, fence_internal.ms_since(free_since) + greatest(patience_ms, 20));
@@ -196,16 +203,18 @@ BEGIN
   WHERE (c.namespace, c.key, c.writer) = (me.ns, me.key, me.writer) AND fence_internal.place_counts(c.seen, NULL) ORDER BY c.since LIMIT 1;
   free_ms := CASE left_ms WHEN 0 THEN fence_internal.free_ms(r) END;
   ahead := fence_internal.places_ahead(me, coalesce(place.since, 'infinity'), free_ms);
+  -- A caller of fence_acquire keeps the turn lock until it commits, and may have to be evicted before that.
   IF left_ms = 0 AND NOT owns AND (asserted.claimed OR asserted.released OR true
     AND coalesce(ahead, 0) = 0  -- layer: keeps_line
-    AND fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))  -- layer: acquirer_turn
+    AND (fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key)) OR fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)))  -- layer: acquirer_turn
   ) THEN
     -- As if it had waited already, so that it evicts a claimant that is due.
     attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
     IF attempt.locked THEN
       r := attempt.r;
       IF ahead IS NOT NULL OR fence_internal.has_holders(r.holder) THEN
-        PERFORM fence_internal.leave_line(me, free_ms), CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, 0) END;
+        PERFORM fence_internal.leave_line(me, free_ms),
+          CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after')) END;
       END IF;
       taken := fence_internal.take_next(me, r, writer, lease_ms, label);
       RETURN jsonb_build_object('owned', true, 'epoch', taken.minted::text, 'last', taken.last::text, 'remaining_ms', lease_ms);
@@ -250,7 +259,8 @@ BEGIN
   me.epoch := coalesce(r.epoch, 0);
   owned := r.writer IS NOT NULL AND r.deleted_at IS NULL;
   -- The assertion opens the key's protected rows. A write to the log checks the record, too.
-  PERFORM fence_internal.replace_assertion(me), CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, 0) END,
+  PERFORM fence_internal.replace_assertion(me),
+    CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after')) END,
     fence_internal.end_ownership(me.ns, me.key), pg_advisory_xact_lock_shared(fence_internal.deadline_lock(@depose_honoured_ms));
   RAISE LOG '%', fence_internal.escaped(format('role %s called fence_depose for key %s in namespace %s, which %s', to_json(fence_internal.caller()),
     to_json(me.key), to_json(me.ns), CASE WHEN owned THEN 'was owned at epoch ' || r.epoch ELSE 'had no owner' END));

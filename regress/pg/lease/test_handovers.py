@@ -82,6 +82,36 @@ def test_an_uncommitted_acquire_is_evicted_after_its_lease(scene, second):
     scene.wait_for_exit(pid)
 
 
+def waiting_acquire(scene, by, ms):
+    """Starts a fence_acquire, and returns once it is in line."""
+    waiters = "SELECT waiters FROM fence.fence_leases WHERE key = %s"
+    before = scene.ask(waiters, scene.key)
+    asked = Background(call, scene, by, "fence_acquire('n', {key}, {ms}, 20000)", ms)
+    wait_until(lambda: scene.ask(waiters, scene.key) > before)
+    return asked
+
+
+@pytest.mark.slow
+@evicts
+@pytest.mark.parametrize("ending", ["released", "paused"])
+def test_a_campaign_comes_next_after_a_caller_that_waited_inside_a_transaction(scene, ending):
+    leader, first, standby, last = (session(scene) for _ in range(4))
+    assert call(scene, leader, TAKE["campaign"])["owned"]
+    first.execute("BEGIN")
+    acquired = waiting_acquire(scene, first, 500)
+    assert not call(scene, standby, TAKE["campaign"])["owned"]
+    behind = waiting_acquire(scene, last, HOUR) if ending == "released" else None
+    call(scene, leader, "fence_resign('n', {key}, {writer})")
+    writer = acquired.get()["writer"]
+    if behind:
+        assert not any(call(scene, standby, TAKE["campaign"])["owned"] for _ in for_seconds(0.2))
+        first.execute(f"SELECT fence.fence_resign('n', '{scene.key}', '{writer}'); COMMIT")
+    wait_until(lambda: call(scene, standby, TAKE["campaign"])["owned"], 10)
+    if behind:
+        call(scene, standby, "fence_resign('n', {key}, {writer})")
+        assert behind.get()["epoch"] == "4"
+
+
 @pytest.mark.slow
 @evicts
 @pytest.mark.parametrize("first", [TAKE["acquire"], "fence_depose('n', {key})"],
@@ -182,16 +212,24 @@ def test_a_depose_refuses_the_owners_open_transaction_and_is_logged(scene):
 
 
 @evicts
-def test_a_depose_evicts_an_idle_owner_whose_row_it_then_writes(scene):
+@pytest.mark.parametrize("busy", [False, True], ids=["idle", "busy"])
+@pytest.mark.parametrize("text", [TAKE["campaign"], "fence_depose('n', {key})"],
+                         ids=["campaign", "depose"])
+def test_the_owner_is_evicted_for_a_successor_that_writes_its_row(scene, text, busy):
     make_table(scene.server)
     scene.claim(1)
     write(scene, 1, "before")
-    frozen, deposer = scene.connect(), session(scene)
+    frozen, successor = scene.connect(), session(scene, evict_after=1000 if busy else 200)
     frozen.execute(f"BEGIN; {assert_sql(scene, 1)}; {update_sql(scene, 'late')}")
-    deposer.execute("SET lock_timeout = '10s'")
-    with deposer.transaction():
-        assert call(scene, deposer, "fence_depose('n', {key})") is True
-        deposer.execute(update_sql(scene, "corrected"))
+    if busy:
+        pid = frozen.info.backend_pid
+        Background(frozen.execute, "SELECT pg_sleep(0.3)")
+        wait_until(lambda: scene.ask("SELECT state_change > xact_start AND query LIKE '%%sleep%%'"
+                                     " FROM pg_stat_activity WHERE pid = %s", pid))
+    successor.execute("SET lock_timeout = '10s'")
+    with successor.transaction():
+        call(scene, successor, text)
+        successor.execute(update_sql(scene, "corrected"))
     assert rows(scene) == [(1, "corrected")]
 
 
