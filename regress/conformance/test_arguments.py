@@ -147,6 +147,7 @@ LARGE: dict[str, Probe] = {
         lambda db, n: db.batch(1000, -(-n // 1000) - 4),
     "Claims in one call":
         lambda db, n: db.error("oplog_metadata_upsert_many", "n", array("0", n), WRITER),
+    "Leases in one renewal": lambda db, n: db.error("fence_renew_many", array("0", n)),
     "Keys in one assertion":
         lambda db, n: db.error("fence_assert_many", "n", array("null", n), 1, WRITER),
     "Elements in a list of shards":
@@ -154,7 +155,7 @@ LARGE: dict[str, Probe] = {
     "Bytes in a JSON argument":
         lambda db, n: db.error("shard_release", "s", EXECUTOR, '["' + "x" * (n - 4) + '"]'),
 }
-LITTLE_MEMORY = ("Claims in one call", "Elements in a list of shards")
+LITTLE_MEMORY = ("Claims in one call", "Leases in one renewal", "Elements in a list of shards")
 
 
 def probed(rows: dict[str, Probe]) -> list[tuple[str, str]]:

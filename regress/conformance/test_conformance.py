@@ -59,7 +59,7 @@ def test_output_is_as_expected(engine, path):
     assert problem is None, problem
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("database, name", [("sql", name) for name in NEEDS_EXTENSION])
 def test_an_excluded_file_would_fail(engine, name):
     path, = run.find_files(run.HERE, [name])

@@ -1,4 +1,7 @@
-"""Every public call in every calling context on the extension, at both levels of WAL."""
+"""Every public call in every calling context on the extension, at both levels of WAL.
+
+check-asserts runs the long tests of this file too, so CI need not run them twice.
+"""
 import functools
 
 import calls
@@ -39,7 +42,7 @@ def test_every_call_in_a_loop(failures):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("host, name", [
     (level, name) for level in ("logical", "replica") for name in CONTEXTS
     if (level, name) != ("logical", "loop")], indirect=["host"], scope="module")
@@ -52,7 +55,7 @@ def test_every_call(host, failures, name):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @LOGICAL
 def test_the_doctor_in_each_repetition(failures):
     assert failures(CONTEXTS["loop"], {"doctor": calls.DOCTOR}) == ""

@@ -42,6 +42,7 @@ HOMES = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("case", HOMES, ids=doctor.label)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)

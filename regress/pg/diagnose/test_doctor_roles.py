@@ -68,6 +68,7 @@ ROLES = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("case", ROLES, ids=doctor.label)
 def test_weakness_of_a_role_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
