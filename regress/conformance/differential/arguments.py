@@ -2,7 +2,7 @@
 import re
 
 import minted
-from leases import Leases
+from lease_model import Leases
 from model import MAX, Model, Refused, demand
 from tables import TABLES, Tables
 

@@ -252,7 +252,7 @@ def wrong_model(old, new):
     """The contract with one rule changed."""
     rows, in_rows = wrong_part("tables.py", old, new)
     rest, in_rest = wrong_part("model.py", old, new)
-    leases, in_leases = wrong_part("leases.py", old, new)
+    leases, in_leases = wrong_part("lease_model.py", old, new)
     assert in_rows + in_rest + in_leases == 1, old
     return type("Wrong", (leases["Leases"], rows["Tables"], rest["Model"]), {
         name: value for name, value in vars(Contract).items() if not name.startswith("__")})
