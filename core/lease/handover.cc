@@ -1,5 +1,7 @@
 #include "core/lease/handover.h"
 
+#include <algorithm>
+
 #include "core/base/escape.h"
 #include "core/base/layer.h"
 
@@ -10,7 +12,10 @@ const Reason bad_label = {Code::out_of_range, "label %f",
                           "pass at most 255 bytes of text, such as host:pid, or NULL"};
 }  // namespace reasons
 
-Label::Label(std::string_view text) noexcept : size_(text.copy(bytes_, sizeof bytes_)) {}
+// string_view::copy would need libstdc++, which the extensions do not link.
+Label::Label(std::string_view text) noexcept : size_(std::min(text.size(), sizeof bytes_)) {
+  std::copy_n(text.data(), size_, bytes_);
+}
 
 bool Handover::describes(const Record& record) const noexcept {
   return record.epoch == epoch &&
