@@ -47,7 +47,7 @@ bool may_purge(const RecordName& name, const StoredRecord& record, TimestampTz b
   }
   return may_purge_released(record.ownership(), read_handover(name).handover, before / 1000,
                             find_log_end(name, record).last_ever()) &&
-         has_no_content(name);
+         (has_no_content(name) || !layer(Layer::purge_keeps_logs));
 }
 
 // Removes the record, unless somebody is at the key, or it is in use again. Returns whether it

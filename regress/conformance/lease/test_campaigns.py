@@ -2,11 +2,14 @@
 import contextlib
 import itertools
 import json
+import os
+import signal
 import threading
 import time
 import uuid
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import fenced_file
 import psycopg
@@ -149,6 +152,32 @@ def test_a_poll_of_a_held_key_writes_nothing(connect):
     assert client.rows(written) == before
 
 
+@contextlib.contextmanager
+def held_up(acquirer, observer):
+    """Stops a waiting backend that has noticed that it is next, or it would simply be faster than
+    a poll. It is stopped while it sleeps, because then it holds no lightweight lock."""
+    if not isinstance(acquirer.connection, psycopg.Connection):
+        yield
+        return
+    pid = acquirer.connection.info.backend_pid
+    locks = "SELECT count(*) FROM pg_locks WHERE pid = ? AND locktype = 'advisory'"
+    wait_until(lambda: observer.rows(locks, pid) == [(3,)])
+
+    def stops_asleep():
+        os.kill(pid, signal.SIGCONT)
+        wait_until(lambda: Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] == "S")
+        os.kill(pid, signal.SIGSTOP)
+        wait_until(lambda: Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] == "T")
+        event = observer.rows("SELECT wait_event FROM pg_stat_activity WHERE pid = ?", pid)
+        return event[0][0] in ("Extension", "PgSleep")
+
+    try:
+        wait_until(stops_asleep)
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
 def test_campaigns_and_acquirers_take_turns_in_order_of_arrival(connect):
     client, acquirer, (leader, before, after) = connect(), connect(), (new_writer() for _ in "abc")
     client.poll(leader)
@@ -160,12 +189,9 @@ def test_campaigns_and_acquirers_take_turns_in_order_of_arrival(connect):
         client.on_key("fence_resign", leader)
         assert not client.poll(after)["owned"]
         assert client.poll(before)["epoch"] == "2"
-        if isinstance(client.connection, psycopg.Connection):  # it has noticed that it is next
-            locks = ("SELECT count(*) FROM pg_locks WHERE pid = ? AND locktype = 'advisory'",
-                     acquirer.connection.info.backend_pid)
-            wait_until(lambda: client.rows(*locks)[0][0] == 3)
-        client.on_key("fence_resign", before)
-        assert not client.poll(after)["owned"]
+        with held_up(acquirer, client):
+            client.on_key("fence_resign", before)
+            assert not client.poll(after)["owned"]
         assert waiting.result(30)["epoch"] == "3"
 
 
