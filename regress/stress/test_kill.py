@@ -118,6 +118,8 @@ def holds(path):
     tables = [name for kind, name, _, sql in schema if kind == "table" and "VIRTUAL" not in sql]
     rows = {name: connection.execute(f"SELECT * FROM {name}").fetchall() for name in tables}
     rows["fence_control_v1"] = [row[:1] + row[2:] for row in rows["fence_control_v1"]]
+    if "fence_handover_v1" in rows:  # without the time of the upgrade
+        rows["fence_handover_v1"] = [row[:3] + row[4:] for row in rows["fence_handover_v1"]]
     connection.close()
     return set(schema), rows
 
