@@ -71,6 +71,7 @@ def test_ages_have_units_and_follow_the_clock_of_the_database(database, monkeypa
                       age, age)
     library, = Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
     monkeypatch.setenv("LD_PRELOAD", str(library))
+    monkeypatch.setenv("ASAN_OPTIONS", "verify_asan_link_order=0", prepend=":")
     monkeypatch.setenv("FAKETIME", "+30d")
     monkeypatch.setenv("FAKETIME_DONT_FAKE_MONOTONIC", "1")
 
