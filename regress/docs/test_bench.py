@@ -48,7 +48,7 @@ def test_what_was_not_measured_is_not_met():
     assert judge({}, "k", "= 0") == ("", "not measured")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_run_leaves_figures_and_their_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "append", "batch", "traces", "acquire",
                            "quorum", "sql_edition", "campaigns"],

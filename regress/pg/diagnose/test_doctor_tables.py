@@ -112,6 +112,7 @@ TABLES = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("case", TABLES, ids=doctor.label)
 def test_weakness_of_a_table_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
