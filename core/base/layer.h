@@ -68,6 +68,10 @@ enum class Layer {
   assert_inside,       // an assertion needs an open transaction
   row_check,           // a row of a protected table is changed under its key only
   moved_row,           // a row that moves to another key needs that one, too
+  owned_columns,       // a change to one of the owner's columns needs the row's key
+  missing_column,      // and so does every UPDATE while one of them is missing
+  override_ends,       // an override ends with its transaction or savepoint
+  test_name,           // only a database that is named for tests is reset
   victim_check,        // SQLite: a row that REPLACE would delete needs its key
   protection_check,    // SQLite: a protected table that lost its triggers is noticed
   file_check,          // SQLite: the triggers of an attached file open nothing

@@ -31,6 +31,8 @@ inline constexpr int64_t most_asserted_keys = 10'000'000;
 inline constexpr int64_t most_reported_shards = 1'000'000;
 // As many as a primary key has on PostgreSQL.
 inline constexpr int most_key_columns = 32;
+// As many as a table has on PostgreSQL.
+inline constexpr int most_owned_columns = 1600;
 // Homes, and participants: each grant goes through all names.
 inline constexpr int most_members = 1024;
 

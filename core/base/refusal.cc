@@ -143,8 +143,8 @@ void put_template(const char* text, const Refusal& refusal, TextSink* out) noexc
         break;
       case 'u':
         out->put(
-            "; for a migration, run fence_unprotect, the change and fence_protect in one "
-            "transaction");
+            "; a writer that owns no key needs fence_protect_columns, fence_depose or "
+            "fence_override");
         break;
       default:
         return;  // an unfinished template: nothing sensible can follow

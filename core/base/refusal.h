@@ -32,7 +32,7 @@ const CodeRule& rule_of(Code code) noexcept;
 //   %e  the asserted epoch                   %s  the stored epoch
 //   %w  the stored writer's fingerprint      %m  the name of a home
 //   %n  a number                             %f  a few words of the case
-//   %u  advice for migrations                %v  as %f, with braces: for PostgreSQL only
+//   %u  the ways without a key               %v  as %f, with braces: for PostgreSQL only
 // Neither contains a brace: a reader of SQLite's message finds the JSON at the first one.
 struct Reason {
   Code code;

@@ -30,6 +30,11 @@ const ListRule key_columns = {
     most_key_columns,
     {Code::out_of_range, "%f",
      "pass an array of distinct names such as [\"id\"], or [] together with a constant key"}};
+const ListRule columns = {
+    "columns",
+    most_owned_columns,
+    {Code::out_of_range, "%f",
+     "pass an array of distinct names such as [\"state\"], or NULL for all columns"}};
 const ListRule homes = {
     "homes",
     most_members,

@@ -41,6 +41,7 @@ extern const ListRule owners;
 extern const ListRule idxs;
 extern const ListRule keys;
 extern const ListRule key_columns;
+extern const ListRule columns;
 extern const ListRule homes;
 extern const ListRule participants;
 }  // namespace lists

@@ -23,7 +23,7 @@ DECLARE
     coalesce('key "' || fence_internal.plain(ns, @shown_name_bytes) || '/' || fence_internal.plain(key, @shown_name_bytes) || '"', 'the key'),
     coalesce('namespace "' || fence_internal.plain(ns, @shown_name_bytes) || '"', 'the namespace'),
     facts->>'asserted_epoch', facts->>'stored_epoch', facts->>'stored_writer', facts->>'n', fence_internal.plain(facts->>'f', 512),
-    '; for a migration, run fence_unprotect, the change and fence_protect in one transaction'];
+    '; a writer that owns no key needs fence_protect_columns, fence_depose or fence_override'];
   detail text COLLATE "C" := json_build_object('code', reason[1], 'namespace', ns, 'key', key,
     'asserted_epoch', facts->>'asserted_epoch', 'stored_epoch', facts->>'stored_epoch',
     'asserted_writer', facts->'asserted_writer', 'stored_writer', facts->'stored_writer',
