@@ -75,6 +75,7 @@ enum class Layer {
   victim_check,        // SQLite: a row that REPLACE would delete needs its key
   protection_check,    // SQLite: a protected table that lost its triggers is noticed
   file_check,          // SQLite: the triggers of an attached file open nothing
+  settings_lock,       // PostgreSQL: a change of a table's settings waits for its open writers
   truncate_check,      // PostgreSQL: a protected table is not truncated
   shard_epoch_check,   // a shard is acted for at its epoch only
   shard_writer_check,  // and by its owner's writer only

@@ -7,6 +7,7 @@ UPDATE pg_init_privs SET initprivs = ARRAY[makeaclitem(p.proowner, p.proowner, '
 FROM pg_proc AS p WHERE (classoid, objoid) = (p.tableoid, p.oid) AND p.oid = 'fence.fence_key("any")'::regprocedure;
 \changes fence--0.2.0.sql ../../sql/pg/install.sql
 SELECT pg_catalog.pg_extension_config_dump('fence_internal.handover', '');
+SELECT pg_catalog.pg_extension_config_dump('fence_internal.protected_setting', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)');
 -- So that fence_purge finds the keys that are released already. It does not work on distributed keys.
 INSERT INTO fence_internal.handover SELECT namespace, key, epoch, now(), true FROM fence_internal.record
 WHERE to_regclass('fence_internal.distributed') IS NULL AND epoch >= 0 AND deleted_at IS NULL AND writer = decode(repeat('00', 16), 'hex');

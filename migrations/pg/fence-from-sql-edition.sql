@@ -66,7 +66,8 @@ BEGIN
     WHERE schema = 'fence_replaced'::regnamespace
         AND (name = 'fence_config' OR (kind, name) IN (SELECT kind, name FROM named WHERE schema = 'fence'::regnamespace))
       OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, value,
-        lease, handover, campaign, assertion, namespace, setting, protected, access, lineage, timeline, term_began, wait_began, upgraded_branch, claimant}'))
+        lease, handover, campaign, assertion, namespace, setting, protected, warned, override, access, lineage,
+        timeline, term_began, wait_began, upgraded_branch, claimant}'))
     UNION SELECT g.tableoid, g.oid FROM pg_trigger AS g JOIN pg_proc AS p ON p.oid = g.tgfoid
     WHERE p.pronamespace = 'fence_internal_replaced'::regnamespace
     UNION SELECT tableoid, oid FROM pg_namespace WHERE nspname IN ('fence_replaced', 'fence_internal_replaced')
@@ -158,6 +159,7 @@ BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = installer) THEN
     PERFORM fence.fence_grant_writer(installer);
     EXECUTE format('GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect, fence.fence_purge, fence.fence_install,'
+      ' fence.fence_protect_columns, fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset,'
       ' fence.fence_adopt, fence.fence_declare_restore, fence.fence_lineage_accept, fence.fence_doctor TO %I', installer);
     RAISE NOTICE 'role % may still write in all namespaces, but only a superuser can now grant that to others', quote_ident(installer);
   END IF;
@@ -191,17 +193,28 @@ BEGIN
 
   -- A schema-only copy may have tables that are not yet on the list.
   protections := (SELECT jsonb_agg(p) FROM (
-    SELECT * FROM fence_internal_replaced.declared
-    UNION ALL SELECT * FROM fence_internal_replaced.protected
-    WHERE relation IN (SELECT oid FROM pg_class EXCEPT SELECT relation FROM fence_internal_replaced.declared)) AS p);
+    SELECT relation, coalesce(d.namespace, l.namespace) AS namespace, coalesce(d.key_columns, l.key_columns) AS key_columns,
+      coalesce(d.key, l.key) AS key, coalesce(d.subscriber, l.subscriber) AS subscriber,
+      CASE WHEN l.mode IS NULL THEN d.columns ELSE l.columns END AS columns, coalesce(l.inserts, d.inserts) AS inserts, l.mode,
+      (SELECT max(w.at) FROM fence_internal_replaced.warned AS w WHERE w.relation = l.relation) AS warned_at
+    FROM fence_internal_replaced.declared AS d FULL JOIN fence_internal_replaced.protected AS l USING (relation)
+    WHERE relation IN (SELECT oid FROM pg_class)) AS p);
   PERFORM set_config('client_min_messages', 'warning', true);
   DROP SCHEMA fence_replaced, fence_internal_replaced CASCADE;
   PERFORM set_config('client_min_messages', callers_messages, true);
-  FOR one IN SELECT * FROM jsonb_to_recordset(protections) AS p(relation regclass, namespace text, key_columns jsonb, key text, subscriber text) LOOP
+  FOR one IN SELECT * FROM jsonb_to_recordset(protections) AS p(relation regclass, namespace text, key_columns jsonb, key text, subscriber text,
+    columns jsonb, inserts text, mode text, warned_at timestamptz)
+  LOOP
     BEGIN
       PERFORM fence.fence_protect(one.relation, one.namespace, one.key_columns, one.key, subscriber => one.subscriber);
+      IF one.columns IS NOT NULL OR one.inserts <> 'owner' OR one.mode = 'warn' OR one.warned_at IS NOT NULL THEN
+        INSERT INTO fence_internal.protected_setting SELECT p.relation, p.protected_as, NULL, 'owner', coalesce(one.mode, 'refuse'), one.warned_at
+        FROM fence_internal.protected AS p WHERE p.relation = one.relation;
+        PERFORM fence.fence_protect_columns(one.relation, one.columns, one.inserts);
+      END IF;
     EXCEPTION WHEN SQLSTATE 'ZF012' THEN
-      RAISE USING ERRCODE = 'ZF012', MESSAGE = replace(SQLERRM, 'this table', format('table %s', one.relation)),
+      RAISE USING ERRCODE = 'ZF012', MESSAGE = replace(replace(SQLERRM, 'this table', format('table %s', one.relation)),
+          'these columns', format('the columns of table %s', one.relation)),
         HINT = 'change the table or call fence_unprotect for it, and run this script again';
     END;
   END LOOP;

@@ -74,7 +74,7 @@ FENCE_FUNCTION(fence_pg_guard) {
   const Oid table = RelationGetRelid(trigger->tg_relation);
   if (table == relations().lineage.table || table == relations().install.table ||
       table == relations().protected_table.table || table == relations().home.table ||
-      table == relations().policy.table) {
+      table == relations().policy.table || table == relations().protected_setting.table) {
     CacheInvalidateRelcache(trigger->tg_relation);  // sessions take notice
   }
   return TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ? row_of(trigger) : PointerGetDatum(nullptr);

@@ -1,8 +1,10 @@
 // What an administrator says about the state: that it lives in this database from now
 // on (fence_adopt, fence_declare_restore), or that a failover lost nothing (fence_lineage_accept).
+#include "pg_ext/admin/adoption.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/protect/protected_table.h"
+#include "pg_ext/state/failover.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/protection_store.h"
@@ -51,9 +53,7 @@ Relation lock_lineage() {
   return open_table(relations().lineage, ShareRowExclusiveLock);
 }
 
-// The rest of the call is a transaction that is flushed like a claim.
-void add_row(Relation table, const LineageRow& row) {
-  begin_own_transaction();
+void insert_lineage(Relation table, const LineageRow& row) {
   pg_uuid_t install;
   static_assert(sizeof install.data == sizeof row.identity.install, "a UUID has 16 bytes");
   std::memcpy(install.data, row.identity.install, sizeof install.data);
@@ -69,6 +69,12 @@ void add_row(Relation table, const LineageRow& row) {
   nulls[lineage_columns - 2] = row.accepted_from == no_timeline;
   CacheInvalidateRelcache(table);
   insert_row(table, values, nulls);
+}
+
+// The rest of the call is a transaction that is flushed like a claim.
+void add_row(Relation table, const LineageRow& row) {
+  begin_own_transaction();
+  insert_lineage(table, row);
 }
 
 // What must fire in every mode of session_replication_role.
@@ -195,6 +201,27 @@ int64_t adopt(bool declared) {
 }
 
 }  // namespace
+
+void restart_lineage() {
+  if (whereabouts().away == nullptr && !may_have_lost_commits() &&
+      begin_term().cause == Term::Cause::install) {
+    return;
+  }
+  Relation table = lock_lineage();
+  mend_triggers();
+  renew_install();
+  RowWriter rows(relations().lineage);
+  for_each_row(relations().lineage, [&](TupleTableSlot* row) { rows.remove(row->tts_tid); });
+  rows.end();
+  LineageRow first;
+  first.generation = 1;
+  first.timeline = term_number(restart_term(first.generation));
+  first.identity = whereabouts().own;
+  insert_lineage(table, first);
+  check_home({});
+  adopt_protections();
+  table_close(table, NoLock);
+}
 
 FENCE_FUNCTION(fence_pg_adopt) {
   static_cast<void>(fcinfo);

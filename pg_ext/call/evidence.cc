@@ -21,7 +21,7 @@ namespace fence {
 
 namespace {
 
-constexpr char magic[16] = "fence evidence2";
+constexpr char magic[16] = "fence evidence3";
 constexpr char prefix[] = "fence_";
 
 EvidenceFile* mapped = nullptr;
@@ -253,8 +253,8 @@ bool take_slot(EvidenceSlot* slot, uint64_t ticket) {
   return false;
 }
 
-EvidenceSlot* slot_of(EvidenceFile* file, uint64_t ticket) {
-  return &file->slots[ticket % evidence_slots];
+EvidenceSlot* slot_of(EvidenceFile* file, const EvidenceRing& ring, uint64_t ticket) {
+  return &file->slots[ring.first_slot + ticket % ring.slots];
 }
 
 bool is_text(const char* bytes, int size) { return pg_verify_mbstr(PG_UTF8, bytes, size, true); }
@@ -266,11 +266,14 @@ void note_refusal(const Refusal& refusal) {
   if (file == nullptr) {
     return;
   }
-  const uint64_t ticket = pg_atomic_fetch_add_u64(&file->next, 1);
+  const EvidenceRing& ring =
+      refusal.code() == Code::not_asserted ? unasserted_ring : ownership_ring;
+  const uint64_t ticket = pg_atomic_fetch_add_u64(&file->next[ring.number], 1);
   Evidence evidence;
   fill(refusal, ticket, &evidence);
+  evidence.order = ticket + pg_atomic_read_u64(&file->next[1 - ring.number]);
   const Seal checksum = checksum_of(evidence);
-  EvidenceSlot* slot = slot_of(file, ticket);
+  EvidenceSlot* slot = slot_of(file, ring, ticket);
   if (!take_slot(slot, ticket)) {
     return;
   }
@@ -288,8 +291,9 @@ void count_error(Code code) {
   }
 }
 
-bool read_evidence(EvidenceFile* file, uint64_t ticket, Evidence* evidence) {
-  EvidenceSlot* slot = slot_of(file, ticket);
+bool read_evidence(EvidenceFile* file, const EvidenceRing& ring, uint64_t ticket,
+                   Evidence* evidence) {
+  EvidenceSlot* slot = slot_of(file, ring, ticket);
   if (pg_atomic_read_u64(&slot->state) != done_state(ticket)) {
     return false;
   }

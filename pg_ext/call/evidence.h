@@ -18,7 +18,16 @@ namespace fence {
 // under pg_stat_tmp, which base backups leave out, mapped by whoever has something to note.
 // It lives as long as the server runs, also past the crash of a session.
 
-constexpr int evidence_slots = 512;
+// A run of slots that is filled in a circle. ZF005 has its own, because one careless program would
+// displace every refusal of a superseded owner.
+struct EvidenceRing {
+  int number;
+  uint64_t first_slot;
+  uint64_t slots;
+};
+constexpr EvidenceRing ownership_ring = {0, 0, 512};
+constexpr EvidenceRing unasserted_ring = {1, ownership_ring.slots, 128};
+
 constexpr int evidence_codes = 22;  // Code, from 0
 
 // One refusal, in a form that needs nothing of the session it comes from.
@@ -26,7 +35,8 @@ struct Evidence {
   TimestampTz at;
   int64_t asserted_epoch;
   int64_t stored_epoch;
-  uint64_t ticket;  // how many were noted before
+  uint64_t ticket;  // how many were noted before in its ring
+  uint64_t order;   // and in both
   int32_t pid;
   Oid role;
   uint8_t code;
@@ -53,9 +63,9 @@ struct EvidenceSlot {
 struct EvidenceFile {
   char magic[16];
   uint64_t size;
-  pg_atomic_uint64 next;  // ticket
+  pg_atomic_uint64 next[2];  // ticket of each ring
   pg_atomic_uint64 counts[evidence_codes];
-  EvidenceSlot slots[evidence_slots];
+  EvidenceSlot slots[ownership_ring.slots + unasserted_ring.slots];
 };
 
 // Both answer nullptr where there is none, and raise nothing. The file of this database,
@@ -68,12 +78,11 @@ EvidenceFile* find_evidence_file(bool* unusable);
 void note_refusal(const Refusal& refusal);
 
 // An error of class ZF that goes out to the client, of whatever code.
-// ZF005 is counted but not kept in the ring, where one careless program would displace every
-// refusal of a superseded owner.
 void count_error(Code code);
 
 // The evidence with that ticket, if it is still there and whole.
-bool read_evidence(EvidenceFile* file, uint64_t ticket, Evidence* evidence);
+bool read_evidence(EvidenceFile* file, const EvidenceRing& ring, uint64_t ticket,
+                   Evidence* evidence);
 
 }  // namespace fence
 

@@ -7,6 +7,7 @@
 
 extern "C" {
 #include "mb/pg_wchar.h"
+#include "utils/guc.h"
 }
 
 namespace fence {
@@ -108,6 +109,17 @@ void render(const Refusal& refusal, Texts* texts) {
 
 void raise_error(const Refusal& refusal) { raise_refusal(refusal, {}); }
 
+void raise_warning(const Refusal& refusal) {
+  Texts texts;
+  render(refusal, &texts);
+  ereport(WARNING, (errcode(sqlstate_of(refusal.code())),
+                    errmsg_internal("%s (role %s, application %s)", texts.message,
+                                    quoted_for_client(GetUserNameFromId(GetOuterUserId(), false)),
+                                    quoted_for_client(application_name)),
+                    errdetail_internal("%s", texts.detail), errhint("%s", texts.hint),
+                    errhidestmt(true), errhidecontext(true)));
+}
+
 void amend_error(const Refusal& refusal) {
   Texts texts;
   render(refusal, &texts);
@@ -145,15 +157,32 @@ void raise_doomed(const Refusal& first) {
   raise(Code::transaction_refused, texts);
 }
 
-void log_depose(std::string_view ns, std::string_view key, const Maybe<int64_t>& ended_epoch) {
+namespace {
+
+// put_call continues the line after the role.
+template <typename PutCall>
+void log_call(PutCall put_call) {
   char text[message_capacity];
   TextSink sink(text, sizeof text);
   sink.put("role ");
   put_quoted(GetUserNameFromId(GetUserId(), false), &sink);
   sink.put(' ');
-  put_deposed(ns, key, ended_epoch, &sink);
+  put_call(&sink);
   // The statement may have a writer in it.
   ereport(LOG_SERVER_ONLY, (errmsg_internal("%s", text), errhidestmt(true), errhidecontext(true)));
+}
+
+}  // namespace
+
+void log_depose(std::string_view ns, std::string_view key, const Maybe<int64_t>& ended_epoch) {
+  log_call([&](TextSink* out) { put_deposed(ns, key, ended_epoch, out); });
+}
+
+void log_override(const char* table) {
+  log_call([&](TextSink* out) {
+    out->put("called fence_override for table ");
+    put_quoted(table, out);
+  });
 }
 
 void log_reset(std::string_view ns, std::string_view key, int64_t before, int64_t epoch) {

@@ -17,6 +17,9 @@ namespace fence {
 // The same for a transaction that cannot commit any more (ZF009).
 [[noreturn]] void raise_doomed(const Refusal& first);
 
+// The same as a WARNING, which also names the role and the application.
+void raise_warning(const Refusal& refusal);
+
 // For a context callback of an error that is on its way: makes it this refusal.
 void amend_error(const Refusal& refusal);
 
@@ -34,6 +37,8 @@ const char* quoted_for_client(std::string_view name);
 void log_reset(std::string_view ns, std::string_view key, int64_t before, int64_t epoch);
 // Likewise, with the role. ended_epoch is unknown if the key had no owner.
 void log_depose(std::string_view ns, std::string_view key, const Maybe<int64_t>& ended_epoch);
+// Likewise. table: its qualified name.
+void log_override(const char* table);
 
 // One LOG line about a refusal of ownership, and what fence_refusals shows of it: both
 // survive whatever becomes of the error. Says nothing that lets a reader of the log write as

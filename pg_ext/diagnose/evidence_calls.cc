@@ -1,5 +1,7 @@
 // What the views fence_refusals and fence_stat stand on. They work on a standby, and show
 // what is there now, whatever the snapshot.
+#include <initializer_list>
+
 #include "pg_ext/call/evidence.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/txn/access.h"
@@ -37,7 +39,7 @@ const ReturnSetInfo* begin_rows(FunctionCallInfo call) {
 
 void put_evidence(const Evidence& one, const ReturnSetInfo* result) {
   Row row;
-  row.add(Int64GetDatum(static_cast<int64_t>(one.ticket)));
+  row.add(Int64GetDatum(static_cast<int64_t>(one.order)));
   row.add(TimestampTzGetDatum(one.at));
   row.add(Int32GetDatum(one.pid));
   row.add(ObjectIdGetDatum(one.role));
@@ -63,11 +65,13 @@ FENCE_FUNCTION(fence_pg_refusals) {
   if (file == nullptr) {
     return 0;
   }
-  const uint64_t end = pg_atomic_read_u64(&file->next);
-  for (uint64_t ticket = end < evidence_slots ? 0 : end - evidence_slots; ticket < end; ++ticket) {
-    Evidence one;
-    if (read_evidence(file, ticket, &one) && may_read({one.ns, one.namespace_size})) {
-      put_evidence(one, result);
+  for (const EvidenceRing& ring : {ownership_ring, unasserted_ring}) {
+    const uint64_t end = pg_atomic_read_u64(&file->next[ring.number]);
+    for (uint64_t ticket = end < ring.slots ? 0 : end - ring.slots; ticket < end; ++ticket) {
+      Evidence one;
+      if (read_evidence(file, ring, ticket, &one) && may_read({one.ns, one.namespace_size})) {
+        put_evidence(one, result);
+      }
     }
   }
   return 0;

@@ -1,10 +1,10 @@
 // fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
 #include "core/base/argument.h"
-#include "pg_ext/base/compat.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/call/json_argument.h"
 #include "pg_ext/protect/protected_table.h"
+#include "pg_ext/protect/table_argument.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/state/protection_store.h"
@@ -17,9 +17,8 @@ extern "C" {
 #include "catalog/catalog.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablecmds.h"
+#include "commands/trigger.h"
 #include "storage/lmgr.h"
-#include "utils/syscache.h"
-#include "utils/varlena.h"
 }
 
 namespace fence {
@@ -96,15 +95,9 @@ void check_own_protection(Relation part, Relation table) {
   }
 }
 
-// A name that exists as it is given comes before what it spells in SQL, such as "Id" or ID.
 void respell_column(Relation table, Protection* protection, int i) {
   NameData* name = &protection->column[i];
-  List* parts = NIL;
-  if (find_column(table, NameStr(*name)) == InvalidAttrNumber &&
-      SplitIdentifierString(pstrdup(NameStr(*name)), '.', &parts) && list_length(parts) == 1 &&
-      find_column(table, static_cast<const char*>(linitial(parts))) != InvalidAttrNumber) {
-    namestrcpy(name, static_cast<const char*>(linitial(parts)));
-  }
+  namestrcpy(name, spelled_column(table, pstrdup(NameStr(*name))));
   for (int j = 0; j < i; ++j) {
     if (strcmp(NameStr(*name), NameStr(protection->column[j])) == 0) {
       ListFault fault;
@@ -161,13 +154,6 @@ void check_can_protect(Relation table, const List* tree, Protection* protection)
 
 namespace {
 
-Oid relation_argument(const Arguments& arguments) {
-  if (arguments.is_null(0)) {
-    arguments.refuse(reasons::bad_relation);
-  }
-  return DatumGetObjectId(arguments.datum(0));
-}
-
 // A JSON array of different names.
 void read_key_columns(const Arguments& arguments, int argument, Protection* wanted) {
   const auto take = [&](const JsonElement& element, std::string_view* name) {
@@ -222,25 +208,11 @@ void check_has_space(Oid table, const Protection& wanted) {
   }
 }
 
-bool exists(Oid table) { return SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)); }
-
-// EXECUTE on the call is half of the right to it.
-void check_owns(Oid table) {
-  if (!exists(table)) {
-    ereport(ERROR, (errcode(ERRCODE_UNDEFINED_TABLE),
-                    errmsg("relation with OID %u does not exist", table)));
-  }
-  if (!compat::owns_relation(table, GetUserId())) {
-    aclcheck_error(ACLCHECK_NOT_OWNER, get_relkind_objtype(get_rel_relkind(table)),
-                   get_rel_name(table));
-  }
-}
-
-List* lock_own_tree(Oid table) {
-  check_owns(table);
-  LockRelationOid(table, AccessExclusiveLock);
-  check_owns(table);  // it may have been given away, or dropped, while the lock was waited for
-  return lock_tree(table);
+// Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
+// first, because upgrading a weaker one could deadlock.
+LOCKMODE lock_for_protect(Oid table) {
+  return OidIsValid(get_trigger_oid(table, "fence_rows", true)) ? AccessExclusiveLock
+                                                                : ShareRowExclusiveLock;
 }
 
 void check_not_in_use(const List* tree, const char* call) {
@@ -262,11 +234,12 @@ FENCE_FUNCTION(fence_pg_protect) {
   Protection wanted = read_wanted(&arguments);
   check_may_administer();
   check_home(wanted.ns);
-  const List* tree = lock_own_tree(table);
+  const List* tree = lock_own_tree(table, lock_for_protect(table));
   Protection before;
   read_protection(table, &before);
   wanted.exists = before.exists;
   wanted.row = before.row;
+  wanted.settings = before.settings;
   Relation relation = relation_open(table, NoLock);
   check_can_protect(relation, tree, &wanted);
   check_has_space(table, wanted);
@@ -282,10 +255,10 @@ FENCE_FUNCTION(fence_pg_unprotect) {
   check_not_doomed();
   const Oid table = relation_argument(Arguments(fcinfo));
   check_may_administer();
-  const bool there = exists(table);
+  const bool there = relation_exists(table);
   const List* tree = NIL;
   if (there) {
-    tree = lock_own_tree(table);
+    tree = lock_own_tree(table, AccessExclusiveLock);
     check_not_in_use(tree, "fence_unprotect");
   }
   Protection protection;

@@ -31,15 +31,18 @@ void make_known() {
 }
 
 // The nearest that has a row, going up from the table.
-void read_nearest(Relation table, Protection* found) {
-  read_protection(RelationGetRelid(table), found);
+Oid read_nearest(Relation table, Protection* found) {
+  Oid nearest = RelationGetRelid(table);
+  read_protection(nearest, found);
   if (found->exists || !table->rd_rel->relispartition) {
-    return;
+    return nearest;
   }
-  const List* ancestors = get_partition_ancestors(RelationGetRelid(table));
+  const List* ancestors = get_partition_ancestors(nearest);
   for (int i = 0; i < list_length(ancestors) && !found->exists; ++i) {
-    read_protection(list_nth_oid(ancestors, i), found);
+    nearest = list_nth_oid(ancestors, i);
+    read_protection(nearest, found);
   }
+  return nearest;
 }
 
 [[noreturn]] void raise_lost_key(Relation table, const char* column, const char* what) {
@@ -68,6 +71,32 @@ void take_columns(Relation table, const Protection& protection, ProtectedTable* 
   entry->columns = protection.columns;
 }
 
+// A virtual generated column has no value to compare, so a generated column counts as missing.
+void take_settings(Relation table, const ProtectionSettings& settings, ProtectedTable* entry) {
+  entry->inserts = settings.inserts;
+  entry->mode = settings.mode;
+  entry->frees_columns = settings.lists_columns;
+  if (!settings.lists_columns) {
+    return;
+  }
+  const size_t most = sizeof(AttrNumber) * static_cast<size_t>(entry->columns + settings.columns);
+  auto* numbers = static_cast<AttrNumber*>(palloc(most));
+  size_t count = 0;
+  for (int i = 0; i < entry->columns; ++i) {
+    numbers[count++] = entry->attribute[i];
+  }
+  for (int i = 0; i < settings.columns && layer(Layer::owned_columns); ++i) {
+    const AttrNumber attribute = find_column(table, settings.column[i]);
+    if (attribute != InvalidAttrNumber &&
+        TupleDescAttr(RelationGetDescr(table), attribute - 1)->attgenerated == '\0') {
+      numbers[count++] = attribute;
+    } else if (layer(Layer::missing_column)) {
+      entry->frees_columns = false;
+    }
+  }
+  entry->owned_numbers.set({reinterpret_cast<const char*>(numbers), count * sizeof *numbers});
+}
+
 void take_space(ProtectedTable* entry) {
   entry->shards = 0;
   entry->space_text.set({});
@@ -83,12 +112,13 @@ void look_up(Relation table, ProtectedTable* entry) {
   entry->generation = 0;  // an error leaves it so
   const uint64_t before = protection_generation();
   Protection found;
-  read_nearest(table, &found);
+  entry->root = read_nearest(table, &found);
   entry->is_protected = found.exists;
   entry->restored = found.restored;
   entry->authority = found.authority;
   entry->subscriber = found.subscriber;
   take_columns(table, found, entry);
+  take_settings(table, found.settings, entry);
   entry->ns_text.set(found.ns);
   entry->key_text.set(found.key);
   take_space(entry);

@@ -34,12 +34,24 @@ struct ProtectedTable {
   int columns;  // 0: the key is constant
   AttrNumber attribute[most_key_columns];
   Oid type[most_key_columns];
+  Oid root;  // the table that is in the registry
+  Inserts inserts;
+  ProtectMode mode;
+  // The numbers of the key's columns and the owner's, if an UPDATE of the others is free.
+  bool frees_columns;
+  KeptText owned_numbers;
   KeptText ns_text;
   KeptText key_text;  // the constant one
   // Of the namespace; 0 shards: it is bound to no space.
   int shards;
   KeptText space_text;
 
+  int owned_count() const {
+    return static_cast<int>(owned_numbers.view().size() / sizeof(AttrNumber));
+  }
+  const AttrNumber* owned() const {
+    return reinterpret_cast<const AttrNumber*>(owned_numbers.view().data());
+  }
   std::string_view ns() const { return ns_text.view(); }
   std::string_view constant_key() const { return key_text.view(); }
   std::string_view space() const { return space_text.view(); }
@@ -61,9 +73,8 @@ AttrNumber find_column(Relation table, const char* name);
 
 // The two triggers on a protected table and on each of its partitions.
 
-// The table, first, and all its partitions, with nobody else at any of them to the end of the
-// transaction.
-List* lock_tree(Oid table);
+// The table, first, and all its partitions, each locked to the end of the transaction.
+List* lock_tree(Oid table, LOCKMODE lock);
 
 // The name of a trigger that somebody else has given one of Fence's names, or nullptr.
 const char* find_foreign_trigger(const List* tree);
@@ -72,6 +83,10 @@ const char* find_foreign_trigger(const List* tree);
 // ALWAYS. tree: from lock_tree.
 void make_protection_triggers(const List* tree, const Protection& protection);
 void drop_protection_triggers(const List* tree);
+
+// Repeats the columns and inserts in the table's definition, for schema-only copies. The caller
+// has a lock on the table.
+void declare_settings(Oid table, const ProtectionSettings& settings);
 
 // Makes them where they are not right, and locks the table only then. Returns how many were not.
 int mend_protection_triggers(Oid table);

@@ -8,12 +8,13 @@
 
 extern "C" {
 #include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "commands/trigger.h"
 #include "nodes/makefuncs.h"
 #include "nodes/parsenodes.h"
-#include "parser/parse_func.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
 #include "tcop/deparse_utility.h"
@@ -39,10 +40,11 @@ constexpr TriggerShape rows = {"fence_rows", "check_row",
 constexpr TriggerShape truncates = {"fence_truncate", "refuse_truncate",
                                     TRIGGER_TYPE_BEFORE | TRIGGER_TYPE_TRUNCATE};
 
+// Not by name resolution, which needs USAGE on the schema.
 Oid function_of(const TriggerShape& shape) {
-  List* name =
-      list_make2(makeString(pstrdup("fence_internal")), makeString(pstrdup(shape.function)));
-  return LookupFuncName(name, 0, nullptr, false);
+  return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(shape.function),
+                         PointerGetDatum(buildoidvector(nullptr, 0)),
+                         ObjectIdGetDatum(get_namespace_oid("fence_internal", false)));
 }
 
 // A role that was only granted TRIGGER on the table can put another trigger in the place of one by
@@ -70,6 +72,27 @@ char* definition_of(const Protection& protection) {
   json.put_name(authority_name(protection.authority));
   json.put(",\"subscriber\":");
   json.put_name(subscriber_name(protection.subscriber));
+  json.put("}");
+  return DatumGetCString(DirectFunctionCall1(jsonb_out, json.as_jsonb()));
+}
+
+// The argument of the root's fence_truncate, for the same purpose; empty for the defaults. Unlike
+// the constraint trigger, this one can be replaced without blocking readers.
+const char* definition_of(const ProtectionSettings& settings) {
+  if (!settings.lists_columns && settings.inserts == Inserts::owner) {
+    return "";
+  }
+  JsonResult json;
+  json.put("{\"inserts\":");
+  json.put_name(inserts_name(settings.inserts));
+  if (settings.lists_columns) {
+    json.put(",\"columns\":[");
+    for (int i = 0; i < settings.columns; ++i) {
+      json.next_element();
+      json.put_name(settings.column[i]);
+    }
+    json.put("]");
+  }
   json.put("}");
   return DatumGetCString(DirectFunctionCall1(jsonb_out, json.as_jsonb()));
 }
@@ -108,10 +131,11 @@ Found find(Oid oid, const TriggerShape& shape) {
 // As CREATE TRIGGER would, with the rights of Fence's owner: the function is nobody else's. Not
 // by a statement: event triggers would see a table that is half protected. On a partitioned
 // table the server makes those of the partitions.
-void create(Oid table, const TriggerShape& shape, List* arguments = NIL) {
+void create(Oid table, const TriggerShape& shape, const char* definition = "") {
   auto* statement = makeNode(CreateTrigStmt);
+  statement->replace = !is_constraint(shape);
   statement->trigname = pstrdup(shape.name);
-  statement->args = arguments;
+  statement->args = *definition == '\0' ? NIL : list_make1(makeString(pstrdup(definition)));
   statement->isconstraint = is_constraint(shape);
   statement->row = TRIGGER_FOR_ROW(shape.type);
   statement->timing = shape.type & TRIGGER_TYPE_TIMING_MASK;
@@ -138,7 +162,7 @@ void drop_if_there(Oid table, const TriggerShape& shape) {
 
 void enable(Oid oid, const TriggerShape& shape) {
   Relation table = table_open(oid, NoLock);
-  compat::enable_trigger_always(table, shape.name, AccessExclusiveLock);
+  compat::enable_trigger_always(table, shape.name, ShareRowExclusiveLock);
   table_close(table, NoLock);
   CommandCounterIncrement();
 }
@@ -174,7 +198,7 @@ void make_rows(const List* tree, const Protection& protection) {
     }
   }
   if (!all_made) {
-    create(list_nth_oid(tree, 0), rows, list_make1(makeString(definition_of(protection))));
+    create(list_nth_oid(tree, 0), rows, definition_of(protection));
   }
 }
 
@@ -210,10 +234,19 @@ void complete(Oid table, bool restore) {
 
 }  // namespace
 
-// Takes the strongest lock first, because upgrading a weaker one later could deadlock.
-List* lock_tree(Oid table) {
-  LockRelationOid(table, AccessExclusiveLock);
-  return find_all_inheritors(table, AccessExclusiveLock, nullptr);
+List* lock_tree(Oid table, LOCKMODE lock) {
+  LockRelationOid(table, lock);
+  return find_all_inheritors(table, lock, nullptr);
+}
+
+// A trigger that is missing or modified is left for fence_doctor to report.
+void declare_settings(Oid table, const ProtectionSettings& settings) {
+  const Found found = find(table, truncates);
+  const char* definition = definition_of(settings);
+  if (found.as_made && strcmp(found.definition, definition) != 0) {
+    LockRelationOid(table, ShareRowExclusiveLock);
+    as_owner_of_fence([&] { create(table, truncates, definition); });
+  }
 }
 
 const char* find_foreign_trigger(const List* tree) {
@@ -237,6 +270,7 @@ void make_protection_triggers(const List* tree, const Protection& protection) {
       make_truncate(list_nth_oid(tree, i));
     }
   });
+  declare_settings(list_nth_oid(tree, 0), protection.settings);
 }
 
 int mend_protection_triggers(Oid table) {
@@ -249,7 +283,7 @@ int mend_protection_triggers(Oid table) {
   Protection protection;
   read_protection(table, &protection);
   if (weak > 0 || !is_defined_as(table, protection)) {
-    make_protection_triggers(lock_tree(table), protection);
+    make_protection_triggers(lock_tree(table, AccessExclusiveLock), protection);
   }
   return weak;
 }
@@ -263,6 +297,11 @@ void complete_protection_triggers(Oid table, bool restore) {
       complete(list_nth_oid(tree, i), restore);
     }
   });
+  Protection protection;
+  read_protection(table, &protection);
+  if (restore && protection.exists) {
+    declare_settings(table, protection.settings);
+  }
 }
 
 void drop_protection_triggers(const List* tree) {

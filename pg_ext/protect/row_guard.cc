@@ -7,9 +7,11 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
 #include "pg_ext/call/arguments.h"
+#include "pg_ext/call/evidence.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/protect/protected_table.h"
+#include "pg_ext/protect/unasserted.h"
 #include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/subscription.h"
 #include "pg_ext/table/relations.h"
@@ -30,26 +32,21 @@ namespace fence {
 // Holds the bytes of one row's key, as far as they do not stand in the row.
 class RowKey {
  public:
-  // The key of the row, until this object or the row goes. ZF010 where it is no key.
+  // The key of the row, until this object or the row goes. See fault() first.
   std::string_view of(const ProtectedTable& table, TupleTableSlot* row);
+  // Why it is no key, or nullptr.
+  const char* fault() const { return fault_; }
 
  private:
   std::string_view part(const ProtectedTable& table, int i, TupleTableSlot* row);
   std::string_view text_of(Oid type, Datum value);
 
+  const char* fault_ = nullptr;
   CompositeKey composite_;
   char buffer_[40];  // a number or a UUID
 };
 
 namespace {
-
-[[noreturn]] void refuse(const ProtectedTable& table, const char* fault) {
-  Refusal refusal;
-  refusal.reason = &reasons::bad_row_key;
-  refusal.ns = table.ns();
-  refusal.fault = fault;
-  raise_error(refusal);
-}
 
 size_t put_uuid(const pg_uuid_t* uuid, char* out) {
   constexpr char digits[] = "0123456789abcdef";
@@ -90,7 +87,8 @@ std::string_view RowKey::part(const ProtectedTable& table, int i, TupleTableSlot
   bool is_null = false;
   const Datum value = slot_getattr(row, table.attribute[i], &is_null);
   if (is_null) {
-    refuse(table, "is NULL");
+    fault_ = "is NULL";
+    return {};
   }
   return text_of(table.type[i], value);
 }
@@ -101,8 +99,8 @@ std::string_view RowKey::of(const ProtectedTable& table, TupleTableSlot* row) {
   }
   if (table.columns == 1) {
     const std::string_view text = part(table, 0, row);
-    if (text.empty() || text.size() > longest_key) {
-      refuse(table, describe(text.empty() ? NameFault::empty : NameFault::key_too_long));
+    if (fault_ == nullptr && (text.empty() || text.size() > longest_key)) {
+      fault_ = describe(text.empty() ? NameFault::empty : NameFault::key_too_long);
     }
     return text;
   }
@@ -111,8 +109,8 @@ std::string_view RowKey::of(const ProtectedTable& table, TupleTableSlot* row) {
     composite_.add(part(table, i, row));
   }
   const NameFault fault = composite_.fault();
-  if (fault != NameFault::none) {
-    refuse(table, describe(fault));
+  if (fault_ == nullptr && fault != NameFault::none) {
+    fault_ = describe(fault);
   }
   return composite_.text();
 }
@@ -135,6 +133,25 @@ bool is_same_key(const ProtectedTable& table, TupleTableSlot* left, TupleTableSl
 }
 
 namespace {
+
+// Compares bytes, because an operator may call different values equal, and some types have none.
+// Values are detoasted only if their stored forms differ.
+bool changes_owned_column(const ProtectedTable& table, TupleTableSlot* before,
+                          TupleTableSlot* after) {
+  for (int i = 0; i < table.owned_count(); ++i) {
+    const AttrNumber attribute = table.owned()[i];
+    bool was_null = false;
+    bool is_null = false;
+    const Datum a = slot_getattr(before, attribute, &was_null);
+    const Datum b = slot_getattr(after, attribute, &is_null);
+    const FormData_pg_attribute* column = TupleDescAttr(before->tts_tupleDescriptor, attribute - 1);
+    if (was_null != is_null || (!is_null && !datumIsEqual(a, b, column->attbyval, column->attlen) &&
+                                !datum_image_eq(a, b, column->attbyval, column->attlen))) {
+      return true;
+    }
+  }
+  return false;
+}
 
 const Reason not_this_way = {
     Code::configuration,
@@ -254,8 +271,33 @@ const Reason& why_not_open(const ProtectedTable& table) {
   return table.shards > 0 ? reasons::shard_not_asserted : reasons::no_space_of_table;
 }
 
-void check_key(const TriggerData* trigger, const ProtectedTable& table, std::string_view key) {
-  if (is_open(table, key) || !layer(Layer::row_check)) {
+// Whether a write without an assertion may go on. If it is reported, then with that warning.
+bool passes(const TriggerData* trigger, const ProtectedTable& table, Refusal warning) {
+  UnassertedWrite write;
+  write.overridden = is_overridden(table.root);
+  write.is_insert = TRIGGER_FIRED_BY_INSERT(trigger->tg_event);
+  write.has_valid_key = !warning.key.empty();
+  const Outcome outcome = judge_unasserted(write, table.inserts, table.mode);
+  if (outcome == Outcome::reported && note_warned_write(table.root)) {
+    warning.fault = get_rel_name(table.root);
+    raise_warning(warning);
+  }
+  return outcome != Outcome::refused;
+}
+
+void check_key(const TriggerData* trigger, const ProtectedTable& table, TupleTableSlot* row) {
+  RowKey row_key;
+  const std::string_view key = row_key.of(table, row);
+  if (row_key.fault() != nullptr) {
+    if (!passes(trigger, table, about({table.ns(), {}}, reasons::warned_bad_key))) {
+      Refusal refusal = about({table.ns(), {}}, reasons::bad_row_key);
+      refusal.fault = row_key.fault();
+      raise_error(refusal);
+    }
+    return;
+  }
+  if (is_open(table, key) || !layer(Layer::row_check) ||
+      passes(trigger, table, about({table.ns(), key}, reasons::warned_write))) {
     return;
   }
   Refusal refusal = about({table.ns(), key}, why_not_open(table));
@@ -263,17 +305,20 @@ void check_key(const TriggerData* trigger, const ProtectedTable& table, std::str
     refusal.space = table.space();
     refusal.shard = shard_of(key, table.shards);
   }
+  note_refusal(refusal);
   raise_for(trigger->tg_relation, refusal);
 }
 
 void check_row(const TriggerData* trigger, const ProtectedTable& table) {
-  RowKey before;
-  const std::string_view key = before.of(table, trigger->tg_trigslot);
-  check_key(trigger, table, key);
-  if (TRIGGER_FIRED_BY_UPDATE(trigger->tg_event) && layer(Layer::moved_row) &&
+  const bool updates = TRIGGER_FIRED_BY_UPDATE(trigger->tg_event);
+  if (updates && table.frees_columns &&
+      !changes_owned_column(table, trigger->tg_trigslot, trigger->tg_newslot)) {
+    return;
+  }
+  check_key(trigger, table, trigger->tg_trigslot);
+  if (updates && layer(Layer::moved_row) &&
       !is_same_key(table, trigger->tg_trigslot, trigger->tg_newslot)) {
-    RowKey after;
-    check_key(trigger, table, after.of(table, trigger->tg_newslot));
+    check_key(trigger, table, trigger->tg_newslot);
   }
 }
 
@@ -315,7 +360,9 @@ FENCE_FUNCTION(fence_pg_refuse_truncate) {
   }
   const ProtectedTable* table = protection_of(fcinfo, trigger);
   // A replicated TRUNCATE passes like any applied change. Refusing it would stop the subscription.
-  if (!is_applied(*table) && layer(Layer::truncate_check)) {
+  if (!is_applied(*table) && layer(Layer::truncate_check) &&
+      !passes(trigger, *table, about({table->ns(), {}}, reasons::warned_truncate))) {
+    note_refusal(about({table->ns(), {}}, reasons::no_truncate));
     raise_for(trigger->tg_relation, about({}, reasons::no_truncate));
   }
   PG_RETURN_POINTER(nullptr);

@@ -14,6 +14,9 @@ void mint_past_records(std::string_view ns, std::string_view space);
 // The same for a namespace that is bound to it, of which only the floor has risen to that.
 void mint_past_floor(std::string_view ns, std::string_view space, int64_t floor);
 
+// Makes the space as new, after fence_test_reset has removed its shards and executors.
+void restart_space(std::string_view space);
+
 }  // namespace fence
 
 #endif

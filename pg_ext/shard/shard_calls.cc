@@ -37,6 +37,15 @@ void make_shards(std::string_view space, const SpaceRow& row, int64_t floor, int
   writer.end();
 }
 
+void begin_space(std::string_view space, int shards, int64_t now_ms, SpaceRow* row) {
+  row->shards = shards;
+  row->boot = current_boot();
+  row->due_ms = INT64_MAX;
+  const int64_t floor = lost_epoch_floor();  // a failover may have lost the whole space
+  row->incarnation = Max(row->incarnation, floor + 1);
+  make_shards(space, *row, floor, now_ms);
+}
+
 // Other times hold from the next renewal on; what they make due is found then.
 void set_times(int64_t lease_ms, int64_t revoke_ms, int64_t now_ms, SpaceRow* row) {
   row->lease_ms = lease_ms;
@@ -68,17 +77,21 @@ FENCE_FUNCTION(fence_pg_space_create) {
     raise_error(reasons::other_shard_count, row.shards);
   }
   if (!exists) {
-    row.shards = static_cast<int>(shards);
-    row.boot = current_boot();
-    row.due_ms = INT64_MAX;
-    const int64_t floor = lost_epoch_floor();  // a failover may have lost the whole space
-    row.incarnation = Max(row.incarnation, floor + 1);
-    make_shards(space, row, floor, now_ms);
+    begin_space(space, static_cast<int>(shards), now_ms, &row);
   }
   set_times(lease_ms, revoke_ms, exists ? now_ms : INT64_MAX, &row);
   write_space(space, row);
   flush_with_this_transaction();
   PG_RETURN_VOID();
+}
+
+void restart_space(std::string_view space) {
+  const SpaceRow before = find_space(space);
+  SpaceRow row;
+  row.row = before.row;
+  begin_space(space, before.shards, boottime_ms(), &row);
+  set_times(before.lease_ms, before.revoke_ms, INT64_MAX, &row);
+  write_space(space, row);
 }
 
 // (space, key)

@@ -57,20 +57,6 @@ LineageRow row_of(TupleTableSlot* slot) {
   return row;
 }
 
-// Calls take(row) for each row that is committed, or this transaction's own.
-template <typename Take>
-void scan_all(const OwnTable& own, Take take) {
-  Relation table = open_table(own, AccessShareLock);
-  TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
-  while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
-    take(row);
-  }
-  table_endscan(scan);
-  ExecDropSingleTupleTableSlot(row);
-  table_close(table, AccessShareLock);
-}
-
 // The rows of the greatest generation, in the memory of the call.
 struct Rows {
   LineageRow* all = nullptr;
@@ -97,7 +83,7 @@ DatabaseIdentity find_identity(int* installs) {
   DatabaseIdentity own{};
   own.system_identifier = GetSystemIdentifier();
   own.database = MyDatabaseId;
-  scan_all(relations().install, [&](TupleTableSlot* row) {
+  for_each_row(relations().install, [&](TupleTableSlot* row) {
     slot_getallattrs(row);
     std::memcpy(own.install, DatumGetUUIDP(row->tts_values[0])->data, sizeof own.install);
     ++*installs;
@@ -142,7 +128,7 @@ const Whereabouts& whereabouts() {
   // Counted before the look: what changes meanwhile is looked at next time.
   const uint64_t before = settings_generation();
   Rows rows;
-  scan_all(relations().lineage, [&](TupleTableSlot* slot) { rows.add(row_of(slot)); });
+  for_each_row(relations().lineage, [&](TupleTableSlot* slot) { rows.add(row_of(slot)); });
   int installs = 0;
   const DatabaseIdentity own = find_identity(&installs);
   const uint32_t term =
@@ -158,7 +144,7 @@ const Whereabouts& whereabouts() {
 
 void renew_install() {
   RowWriter table(relations().install);
-  scan_all(relations().install, [&](TupleTableSlot* row) { table.remove(row->tts_tid); });
+  for_each_row(relations().install, [&](TupleTableSlot* row) { table.remove(row->tts_tid); });
   Datum install = OidFunctionCall0(F_GEN_RANDOM_UUID);
   bool is_null = false;
   table.store({}, &install, &is_null);

@@ -116,28 +116,35 @@ Datum renumber_key(TupleTableSlot* row) {
 
 }  // namespace
 
-bool is_of_dropped_table(TupleTableSlot* row) {
+bool is_of_dropped_table(const OwnTable& own, TupleTableSlot* row) {
   slot_getallattrs(row);
   const Oid table = DatumGetObjectId(row->tts_values[column_relation]);
   if (get_rel_name(table) == nullptr) {
     return true;
   }
-  if (bytes_at(row, column_protected_as) == qualified_name(table)) {
+  const bool of_settings = &own == &relations().protected_setting;
+  if (bytes_at(row, of_settings ? settings_protected_as_column : int{column_protected_as}) ==
+      qualified_name(table)) {
     return false;
   }
-  Protection known;
-  read_protection(table, &known);
-  return known.exists || !OidIsValid(get_trigger_oid(table, "fence_rows", true));  // else renamed
+  const bool known = find_current_row(
+      own, [&](IndexScan* scan) { scan->equal_oid(table); }, [](TupleTableSlot*) {});
+  return known || !OidIsValid(get_trigger_oid(table, "fence_rows", true));  // else renamed
 }
 
 void read_protection(Oid table, Protection* found) {
   IndexScan scan(relations().protected_table);
   scan.equal_oid(table);
   scan.begin(SnapshotSelf);
+  const char* protected_as = nullptr;
   if (scan.next()) {
     read_row(scan.row(), found);
+    protected_as = kept(scan.row(), column_protected_as).data();
   }
   scan.end();
+  if (protected_as != nullptr) {
+    found->settings = read_protection_settings(table, protected_as);
+  }
 }
 
 void write_protection(Oid table, const Protection& protection) {
@@ -166,9 +173,15 @@ void write_protection(Oid table, const Protection& protection) {
   store_row(registry, protection.row, values, nulls);
   CacheInvalidateRelcache(registry);
   table_close(registry, NoLock);
+  if (ItemPointerIsValid(&protection.settings.row)) {
+    ProtectionSettings renamed = protection.settings;
+    renamed.protected_as = qualified_name(table);
+    write_protection_settings(table, renamed);
+  }
 }
 
 void remove_protection(const Protection& protection) {
+  remove_protection_settings(protection.settings);
   RowWriter registry(relations().protected_table);
   registry.remove(protection.row);
   registry.end();

@@ -3,7 +3,7 @@
 #define FENCE_PG_EXT_PROTECTION_STORE_H
 
 #include "core/protect/protection.h"
-#include "pg_ext/base/server.h"
+#include "pg_ext/state/protection_settings_store.h"
 
 namespace fence {
 
@@ -21,6 +21,7 @@ struct Protection {
   Subscriber subscriber = Subscriber::refuse;
   bool restored = false;  // it came with a dump, and nobody has called fence_adopt since
   ItemPointerData row{};
+  ProtectionSettings settings;
 };
 
 // Of that very table: a partition has no row of its own. As committed now, or made by this
@@ -33,8 +34,8 @@ void write_protection(Oid table, const Protection& protection);
 void remove_protection(const Protection& protection);
 
 // For a row that arrives by replication. A table is named in it, but a dropped one appears as the
-// publisher's OID, which may belong to any table here.
-bool is_of_dropped_table(TupleTableSlot* row);
+// publisher's OID, which may belong to any table here. own: the registry or the table of settings.
+bool is_of_dropped_table(const OwnTable& own, TupleTableSlot* row);
 
 // What came with a dump is at home here from now on.
 void adopt_protections();

@@ -84,8 +84,9 @@ bool find_same_key(const OwnTable& own, Relation table, TupleTableSlot* row, Tup
 // a conflict is real, and stops the worker.
 void remove_own_set_up(const OwnTable* own, const TriggerData* trigger) {
   const Relations& all = relations();
-  if (!is_one_of(own, {&all.ns, &all.access, &all.protected_table, &all.shard_space, &all.shard,
-                       &all.home, &all.external_scope, &all.policy, &all.handover})) {
+  if (!is_one_of(
+          own, {&all.ns, &all.access, &all.protected_table, &all.shard_space, &all.shard, &all.home,
+                &all.external_scope, &all.policy, &all.handover, &all.protected_setting})) {
     return;
   }
   TupleTableSlot* old = table_slot_create(trigger->tg_relation, nullptr);
@@ -121,13 +122,15 @@ bool admit_replicated(const TriggerData* trigger) {
   if (!is_mirroring()) {
     raise_error(not_a_mirror);
   }
-  if (MySubscription->binary && is_one_of(own, {&all.lineage, &all.protected_table, &all.access})) {
+  if (MySubscription->binary &&
+      is_one_of(own, {&all.lineage, &all.protected_table, &all.protected_setting, &all.access})) {
     raise_error(binary_mode);
   }
   if (!TRIGGER_FIRED_BY_INSERT(trigger->tg_event)) {
     return true;
   }
-  if (own == &all.protected_table && is_of_dropped_table(trigger->tg_trigslot)) {
+  if (is_one_of(own, {&all.protected_table, &all.protected_setting}) &&
+      is_of_dropped_table(*own, trigger->tg_trigslot)) {
     return false;
   }
   remove_own_set_up(own, trigger);

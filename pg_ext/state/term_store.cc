@@ -9,7 +9,7 @@
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/state/lineage.h"
 #include "pg_ext/state/policy_store.h"
-#include "pg_ext/table/relations.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
 #include "access/generic_xlog.h"
@@ -102,6 +102,27 @@ Term access_term(int64_t generation, TermAccess access) {
   table_endscan(scan);
   ExecDropSingleTupleTableSlot(row);
   table_close(table, AccessShareLock);
+  return term;
+}
+
+Term restart_term(int64_t generation) {
+  Term term;
+  term.site = {generation, GetWALInsertionTimeLine(), this_server()};
+  term.began_us = wall_clock_us();
+  Datum values[term_columns] = {Int64GetDatum(1),
+                                Int64GetDatum(generation),
+                                Int64GetDatum(term.site.timeline),
+                                Int64GetDatum(term.site.server),
+                                Int64GetDatum(term.copies),
+                                Int64GetDatum(term.began_us),
+                                Int64GetDatum(static_cast<int64_t>(term.cause)),
+                                Int64GetDatum(term.accepted)};
+  bool nulls[term_columns] = {};
+  ItemPointerData replaced{};
+  for_each_row(relations().term, [&](TupleTableSlot* row) { replaced = row->tts_tid; });
+  RowWriter table(relations().term);
+  table.store(replaced, values, nulls);
+  table.end();
   return term;
 }
 

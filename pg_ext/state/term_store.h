@@ -16,6 +16,9 @@ Term access_term(int64_t generation, TermAccess access);
 // The term in force, stored if it is new.
 const Term& begin_term();
 
+// Replaces the stored term by that of a new installation, inside the transaction.
+Term restart_term(int64_t generation);
+
 // The path of the file that the promotion to the site's timeline wrote.
 const char* history_file(const Site& site);
 

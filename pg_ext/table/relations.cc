@@ -53,7 +53,8 @@ const OwnTable* find_known(Oid relation) {
                               &known.policy,
                               &known.term,
                               &known.handover,
-                              &known.campaign}) {
+                              &known.campaign,
+                              &known.protected_setting}) {
     if (relation == own->table || relation == own->key) {
       return own;
     }
@@ -178,6 +179,7 @@ const Relations& relations() {
   if (OidIsValid(get_relname_relid(shapes::handover.name, schema))) {
     found.handover = find(shapes::handover, schema);
     found.campaign = find(shapes::campaign, schema);
+    found.protected_setting = find(shapes::protected_setting, schema);
   }
   find_spread(&found, schema);
   found.access = find(found.format() == 1 ? shapes::access_of_format_1 : shapes::access, schema);

@@ -40,6 +40,7 @@ struct Relations {
   OwnTable term;                  // likewise
   OwnTable handover;              // (namespace, key); not in the schema of 0.2.0
   OwnTable campaign;              // (namespace, key, since, writer); likewise, and unlogged
+  OwnTable protected_setting;     // (relation); not in the schema of 0.2.0
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
@@ -60,6 +61,7 @@ constexpr int lineage_columns = 7;
 constexpr int install_columns = 1;
 constexpr int term_columns = 8;
 constexpr int protected_columns = 9;
+constexpr int protected_setting_columns = 6;
 constexpr int shard_space_columns = 10;
 constexpr int shard_columns = 8;
 constexpr int executor_columns = 8;
@@ -199,6 +201,20 @@ bool is_own_row(TupleTableSlot* row);
 // False if no other transaction has updated, deleted or locked the row. True says nothing.
 inline bool may_be_replaced(TupleTableSlot* row) {
   return (ExecFetchSlotHeapTuple(row, false, nullptr)->t_data->t_infomask & HEAP_XMAX_INVALID) == 0;
+}
+
+// Calls take(row) for each row that is committed, or this transaction's own.
+template <typename Take>
+void for_each_row(const OwnTable& own, Take take) {
+  Relation table = open_table(own, AccessShareLock);
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
+  while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
+    take(row);
+  }
+  table_endscan(scan);
+  ExecDropSingleTupleTableSlot(row);
+  table_close(table, AccessShareLock);
 }
 
 // One row of Fence's own tables, as it is committed now.

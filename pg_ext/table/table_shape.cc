@@ -40,6 +40,8 @@ constexpr ColumnShape term_shape[term_columns] = {{INT8OID}, {INT8OID}, {INT8OID
 constexpr ColumnShape protected_shape[protected_columns] = {
     {REGCLASSOID}, {TEXTOID}, {TEXTARRAYOID}, {TEXTOID, true}, {TEXTOID},
     {TEXTOID},     {TEXTOID}, {INT2ARRAYOID}, {UUIDOID}};
+constexpr ColumnShape protected_setting_shape[protected_setting_columns] = {
+    {REGCLASSOID}, {TEXTOID}, {TEXTARRAYOID, true}, {TEXTOID}, {TEXTOID}, {TIMESTAMPTZOID, true}};
 constexpr ColumnShape shard_space_shape[shard_space_columns] = {
     {TEXTOID}, {INT8OID}, {INT8OID},  {INT8OID}, {INT8OID},
     {INT8OID}, {INT8OID}, {BYTEAOID}, {INT4OID}, {INT8OID}};
@@ -277,6 +279,11 @@ const TableShape install = {"install", install_shape, install_columns, {"install
 const TableShape term = {"term", term_shape, term_columns, {"term_pkey", {1}}, {}};
 const TableShape protected_table = {
     "protected", protected_shape, protected_columns, {"protected_pkey", {1}}, {}};
+const TableShape protected_setting = {"protected_setting",
+                                      protected_setting_shape,
+                                      protected_setting_columns,
+                                      {"protected_setting_pkey", {1}},
+                                      {}};
 const TableShape shard_space = {
     "shard_space", shard_space_shape, shard_space_columns, {"shard_space_pkey", {1}}, {}};
 const TableShape shard = {

@@ -40,6 +40,7 @@ extern const TableShape lineage;
 extern const TableShape install;
 extern const TableShape term;
 extern const TableShape protected_table;
+extern const TableShape protected_setting;
 extern const TableShape shard_space;
 extern const TableShape shard;
 extern const TableShape executor;

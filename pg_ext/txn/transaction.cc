@@ -51,9 +51,7 @@ void on_transaction_end(XactEvent event, void*) {
       break;
     case XACT_EVENT_PRE_PREPARE:
       raise_if_doomed();
-      if ((!state.assertions.empty() || !state.unfenced.empty() || !state.released.empty() ||
-           state.claimed || state.shuts_out || state.renews_rows || state.awaits_standbys) &&
-          layer(Layer::prepare_check)) {
+      if (has_used_keys() && layer(Layer::prepare_check)) {
         raise_error(not_prepared);
       }
       break;
@@ -239,6 +237,11 @@ void refuse(const Refusal& refusal) {
 }
 
 bool has_assertions() { return !state.assertions.empty(); }
+
+bool has_used_keys() {
+  return !state.assertions.empty() || !state.unfenced.empty() || !state.released.empty() ||
+         state.claimed || state.shuts_out || state.renews_rows || state.awaits_standbys;
+}
 
 const Claimant* find_asserted(std::string_view ns, std::string_view key, bool outside_space) {
   Assertion* found = state.assertions.find_key(ns, key);

@@ -21,6 +21,8 @@ void check_not_doomed();
 [[noreturn]] void refuse(const Refusal& refusal);
 
 bool has_assertions();
+// Whether it has claimed, asserted, written, renewed or released anything.
+bool has_used_keys();
 // Under which ownership that key is among them; nullptr: it is not. Good until the next assertion.
 // outside_space: that is enough as long as the namespace is in no shard space, also at commit.
 const Claimant* find_asserted(std::string_view ns, std::string_view key, bool outside_space);

@@ -5,6 +5,7 @@
 \ir state/entry-partitions.sql
 \ir state/homes.sql
 \ir state/leases.sql
+\ir state/protected-settings.sql
 \ir state/policy.sql
 \ir state/term.sql
 \ir state/guards.sql
@@ -21,6 +22,7 @@
 \ir admin/lineage.sql
 \ir admin/policy.sql
 \ir protect/protect.sql
+\ir protect/settings.sql
 \ir protect/partitions.sql
 \ir diagnose/weaknesses.sql
 \ir protect/ddl-guard.sql

@@ -28,6 +28,25 @@ BEGIN
   RETURN fence.fence_capabilities()->>'format';
 END $$;
 
+CREATE FUNCTION fence.fence_test_reset() RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  -- The rule of is_named_for_tests in core/protect/settings.cc.
+  IF current_database() COLLATE "C" !~* E'(^|[^a-z\\u0080-\\U0010ffff])test' THEN
+    PERFORM fence_internal.refuse(@not_for_tests, facts => jsonb_build_object('f', current_database()));
+  END IF;
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'reset a database'), fence_internal.require(
+    NOT EXISTS (SELECT FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id()), @reset_after_calls);
+  -- Waits for the open transactions that have written state. TRUNCATE would create and flush dozens of files for
+  -- each test, and block readers.
+  LOCK fence_internal.lineage, fence_internal.record, fence_internal.entry, fence_internal.value, fence_internal.lease,
+    fence_internal.handover, fence_internal.campaign IN EXCLUSIVE MODE;
+  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s', name), ';')
+    FROM unnest('{lineage, record, entry, value, lease, handover, campaign, namespace}'::text[]) AS name);
+  PERFORM fence.fence_install(), fence_internal.check_home(NULL), setval('fence_internal.term_began', 0), setval('fence_internal.wait_began', 0),
+    CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE') THEN fence_internal.set_privileges() END;
+END $$;
+
 CREATE FUNCTION fence.fence_config(name text, value bigint DEFAULT NULL) RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   rule fence_internal.config;

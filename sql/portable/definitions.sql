@@ -12,6 +12,7 @@
 \ir renew-many.sql
 \ir logs.sql
 \ir protect.sql
+\ir unasserted.sql
 \ir views.sql
 \ir admin.sql
 \ir doctor.sql

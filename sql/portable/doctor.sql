@@ -14,7 +14,8 @@ END $$;
 CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text,
   repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
   WITH protected AS (
-    SELECT p.relation, listed.name, t.arguments, format('SELECT fence.fence_protect(%L, %s)', p.relation, t.arguments) AS repair
+    SELECT p.relation, listed.name, listed.columns, listed.inserts, listed.mode, p.namespace, p.key, p.subscriber, t.arguments,
+      format('SELECT fence.fence_protect(%L, %s)', p.relation, t.arguments) AS repair
     FROM fence_internal.protection AS p JOIN fence_internal.protected AS listed USING (relation),
       format('%L, %L, %L, subscriber => %L', p.namespace, to_jsonb(p.key_columns), p.key, p.subscriber) AS t(arguments)
   ), expected(relation, name, function, repair) AS (
@@ -38,11 +39,28 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   WHERE g.tgenabled IS DISTINCT FROM 'A'
   UNION ALL SELECT 'error', 'table ' || p.relation, 'protection is incomplete because ' || fence_internal.table_fault(p.relation), '-- undo that change'
   FROM protected AS p WHERE fence_internal.table_fault(p.relation) IS NOT NULL
+  UNION ALL SELECT 'error', 'table ' || p.relation, format('table has lost the owner''s column %s, so every UPDATE needs an assertion'
+      ' (the repair leaves it out; list its new name if it was renamed)', c.missing),
+    format('SELECT fence.fence_protect_columns(%L, %L, %L)', p.relation, c.present, p.inserts)
+  FROM protected AS p JOIN pg_class ON pg_class.oid = p.relation, LATERAL (
+    SELECT string_agg(quote_ident(k.name), ', ' ORDER BY k.place) FILTER (WHERE a.attnum IS NULL),
+      coalesce(jsonb_agg(k.name ORDER BY k.place) FILTER (WHERE a.attnum IS NOT NULL), '[]')
+    FROM unnest(p.columns) WITH ORDINALITY AS k(name, place)
+    LEFT JOIN pg_attribute AS a ON a.attrelid = p.relation AND a.attname = k.name AND a.attnum > 0 AND a.attgenerated = '') AS c(missing, present)
+  WHERE c.missing IS NOT NULL
+  UNION ALL SELECT 'warning', 'table ' || p.relation, 'table is in mode warn, so writes without an assertion are accepted'
+      ' (repair once warned_at in fence_protected_settings stops moving)', format('SELECT fence.fence_protect_mode(%L, ''refuse'')', p.relation)
+  FROM protected AS p JOIN pg_class AS c ON c.oid = p.relation WHERE p.mode = 'warn'
+  UNION ALL SELECT 'info', 'table ' || p.relation, format('table has one constant key for all rows, which equals the name of its column %I'
+      ' (the repair takes each row''s key from that column)', p.key),
+    format('SELECT fence.fence_protect(%L, %L, %L, subscriber => %L)', p.relation, p.namespace, jsonb_build_array(p.key), p.subscriber)
+  FROM protected AS p JOIN pg_attribute AS a ON a.attrelid = p.relation AND a.attname = p.key AND a.attnum > 0
   UNION ALL SELECT DISTINCT 'warning', 'table ' || p.relation, 'a role with the TRIGGER privilege can replace fence_truncate', p.repair
   FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a
     WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
   UNION ALL SELECT 'error', 'table ' || p.name, 'table has taken the name of a protected table, but is not protected',
-    format('SELECT fence.fence_protect(%L, %s)', p.name, p.arguments)
+    format('SELECT fence.fence_protect(%L, %s)', p.name, p.arguments) || CASE WHEN p.columns IS NOT NULL OR p.inserts <> 'owner'
+      THEN format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns), p.inserts) ELSE '' END
   FROM protected AS p JOIN pg_class AS c ON c.oid::regclass::text = p.name
   WHERE c.relkind IN ('r', 'p') AND c.oid NOT IN (SELECT relation FROM protected)
   UNION ALL SELECT 'warning', 'table ' || coalesce(p.name, p.relation::text), 'protected table was dropped',

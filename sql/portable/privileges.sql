@@ -2,8 +2,8 @@
 CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
   REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
   -- Views, triggers and fence_protect call these as their user. With the installer's privileges, check_row and
-  -- pending_trim read only the caller's own assertions, register requires the table's owner, and may_replicate
-  -- answers only a replication worker.
+  -- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
+  -- answers only a replication worker, and the others require the table's owner.
   GRANT USAGE ON SCHEMA fence_internal TO PUBLIC;
   GRANT EXECUTE ON FUNCTION fence_internal.check_row, fence_internal.register, fence_internal.refuse_write, fence_internal.drop_triggers,
     fence_internal.tree, fence_internal.table_fault, fence_internal.joined, fence_internal.refuse, fence_internal.require,
@@ -11,7 +11,8 @@ CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
     fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
     fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
     fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
-    fence_internal.place_counts TO PUBLIC;
+    fence_internal.place_counts, fence_internal.check_update, fence_internal.passes, fence_internal.own_protection,
+    fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
   GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
   SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
     FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role

@@ -34,6 +34,7 @@ BEGIN
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
+-- If inserts is NULL, it only returns whether the key is not asserted.
 CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[], inserts boolean DEFAULT false)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -47,13 +48,17 @@ BEGIN
     END IF;
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
   END LOOP;
-  IF fence_internal.may_replicate(relation) THEN
+  IF inserts IS NULL THEN
+    RETURN true;
+  ELSIF fence_internal.may_replicate(relation) THEN
     RETURN false;
   END IF;
   -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
-  IF NOT (inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
-    AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE'))
+  IF inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
+    AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE')
   THEN
+    RETURN false;
+  ELSIF NOT fence_internal.passes(relation, CASE WHEN octet_length(row_key) BETWEEN 1 AND @longest_key THEN row_key END, inserts, false) THEN
     PERFORM fence_internal.refuse(CASE WHEN fence_internal.is_replication_worker() THEN @not_replicated ELSE @not_asserted END,
       ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
       jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
@@ -63,40 +68,84 @@ END $$;
 
 -- The function of all these triggers. Only TRUNCATE gets this far.
 CREATE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+  root regclass := coalesce(pg_partition_root(TG_RELID), TG_RELID);
 BEGIN
-  IF NOT fence_internal.may_replicate(coalesce(pg_partition_root(TG_RELID), TG_RELID)) THEN
+  IF NOT (fence_internal.may_replicate(root) OR fence_internal.passes(root, NULL, false, true)) THEN
     PERFORM fence_internal.refuse(@no_truncate, TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
   END IF;
   RETURN NULL;
 END $$;
 
 -- The arguments of the triggers are the namespace, the constant key or '', and 'apply' if a subscription may write
--- the table. The key columns are those in the WHEN clause, under their present names.
+-- the table. The key columns are those in the WHEN clause, under their present names. See also declare_settings.
 CREATE VIEW fence_internal.declared AS
-SELECT g.tgrelid::regclass AS relation, t.args[1] AS namespace, ARRAY(SELECT (SELECT a.attname::text FROM pg_attribute AS a
+WITH own AS NOT MATERIALIZED (SELECT g.tgrelid, g.tgname, g.tgqual, ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
+    FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m) AS args
+  FROM pg_trigger AS g WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0)
+SELECT g.tgrelid::regclass AS relation, g.args[1] AS namespace, ARRAY(SELECT (SELECT a.attname::text FROM pg_attribute AS a
   WHERE a.attrelid = g.tgrelid AND a.attnum = m[1]::integer)
-    FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(t.args[2], '') AS key,
-  coalesce(t.args[3], 'refuse') AS subscriber, g.tgrelid::regclass::text AS name
-FROM pg_trigger AS g, LATERAL (SELECT ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
-  FROM regexp_matches(encode(g.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m)) AS t(args)
-WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgname = 'fence_insert' AND g.tgparentid = 0;
+    FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') AS m) AS key_columns, nullif(g.args[2], '') AS key,
+  coalesce(g.args[3], 'refuse') AS subscriber, g.tgrelid::regclass::text AS name,
+  nullif(t.args[5], '')::text[] AS columns, coalesce(t.args[4], 'owner') AS inserts, 'refuse' AS mode
+FROM own AS g LEFT JOIN own AS t ON (t.tgrelid, t.tgname) = (g.tgrelid, 'fence_truncate') WHERE g.tgname = 'fence_insert';
 
 CREATE VIEW fence_internal.protection AS
 SELECT p.relation, p.namespace, coalesce(d.key_columns, p.key_columns) AS key_columns, p.key, p.subscriber
 FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation);
 
--- Makes the list agree with the table's triggers, and returns whether the table was on it.
-CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- For the table's owner: its row on the list, or in a schema-only copy what its triggers declare, or all NULL.
+CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_internal.protected) SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  listed boolean;
+  declared fence_internal.protected;
 BEGIN
   IF EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target AND NOT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE')) THEN
     RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
+  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
+  SELECT * INTO p FROM fence_internal.protected AS listed WHERE listed.relation = target;
+  IF NOT FOUND THEN
+    p := declared;
+  END IF;
+  p.key_columns := coalesce(declared.key_columns, p.key_columns);
+END $$;
+
+-- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether the table was on it.
+CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  kept text := (fence_internal.own_protection(target)).mode;
+  listed boolean;
+BEGIN
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
-  INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared AS d WHERE d.relation = target;
+  INSERT INTO fence_internal.protected SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts, kept
+  FROM fence_internal.declared AS d WHERE d.relation = target;
+  IF NOT FOUND THEN
+    DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
+  END IF;
   RETURN listed;
+END $$;
+
+-- Puts inserts and columns into the fourth and fifth argument of the root's fence_truncate, where a schema-only
+-- copy finds them. Unlike the other triggers, this one can be replaced without blocking readers.
+CREATE FUNCTION fence_internal.declare_settings(root regclass, ns text, columns text[], inserts text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format('CREATE OR REPLACE TRIGGER fence_truncate BEFORE TRUNCATE ON %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L, %3$L, %4$L, %5$L);'
+    ' ALTER TABLE %1$s ENABLE ALWAYS TRIGGER fence_truncate', root, ns, '', inserts, coalesce(columns::text, ''));
+END $$;
+
+-- The columns that a JSON array names. One with exactly the given name comes before the one that the name spells in SQL.
+CREATE FUNCTION fence_internal.column_names(relation regclass, list jsonb, argument text, most integer, longest integer, reason text[], ns text)
+RETURNS text[] LANGUAGE plpgsql AS $$
+DECLARE
+  names text[] := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
+      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name)
+        ORDER BY a.attname <> k.name LIMIT 1), k.name)
+    FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name));
+BEGIN
+  PERFORM fence_internal.check_list(list, argument, most, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, longest),
+    CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END) FROM fence_internal.elements(list) AS k), reason, ns);
+  RETURN names;
 END $$;
 
 -- A table and its partitions.
@@ -142,18 +191,12 @@ DECLARE
   names text[];
   old_key text;
   new_key text;
+  earlier record;
   one record;
 BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation), fence_internal.checked(namespace, @longest_name, @bad_namespace);
-  -- A column with exactly the given name comes before the one that the name spells in SQL.
-  names := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
-      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name)
-        ORDER BY a.attname <> k.name LIMIT 1), k.name)
-    FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(key_columns) AS e) AS k(name));
-  PERFORM fence_internal.check_list(key_columns, 'key_columns', @most_key_columns, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, 63),
-      CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END)
-        FROM fence_internal.elements(key_columns) AS k), @key_columns, namespace),
-    CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, @longest_key, @bad_constant_key, namespace) END,
+  names := fence_internal.column_names(relation, key_columns, 'key_columns', @most_key_columns, 63, @key_columns, namespace);
+  PERFORM CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, @longest_key, @bad_constant_key, namespace) END,
     fence_internal.require((key IS NULL) <> (names = '{}'), CASE WHEN key IS NULL THEN @no_key ELSE @two_keys END, namespace),
     fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), @bad_authority, namespace),
     fence_internal.require(subscriber IN ('refuse', 'apply'), @bad_subscriber, namespace);
@@ -161,8 +204,12 @@ BEGIN
     PERFORM fence_internal.lacks(format('fence_protect with by => %L', $5));
   END IF;
 
+  -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come first,
+  -- because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
-    EXECUTE format('LOCK %s', relation);
+    earlier := fence_internal.own_protection(relation);
+    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', relation, CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END);
+    earlier := fence_internal.own_protection(relation);
   END IF;
   fault := coalesce(fence_internal.table_fault(relation), (SELECT f.words FROM unnest(names) WITH ORDINALITY AS k(name, place)
     LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attname = k.name AND a.attnum > 0, LATERAL (SELECT CASE
@@ -188,15 +235,19 @@ BEGIN
   FOR one IN
     SELECT relation AS target, 'fence_' || t.event AS name,
       format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
-      format(t.condition, format('fence_internal.check_row(%L, %L, ', relation, namespace), old_key, new_key)) AS definition
-    FROM (VALUES ('insert', '%1$s%3$s, true)'), ('delete', '%1$s%2$s)'),
-      ('update', '%1$s%2$s) OR %2$s IS DISTINCT FROM %3$s AND %1$s%3$s)')) AS t(event, condition)
+      format(t.condition, format('%L, %L', relation, namespace), old_key, new_key)) AS definition
+    FROM (VALUES ('insert', 'fence_internal.check_row(%1$s, %3$s, true)'), ('delete', 'fence_internal.check_row(%1$s, %2$s)'),
+      ('update', 'CASE WHEN %2$s IS DISTINCT FROM %3$s OR fence_internal.check_row(%1$s, %2$s, NULL)'
+        ' THEN fence_internal.check_update(%1$s, %2$s, %3$s, OLD, NEW) END')) AS t(event, condition)
     UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
       FROM fence_internal.tree(relation) AS c
   LOOP
     EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
       one.definition, namespace, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END, one.target, one.name);
   END LOOP;
+  IF earlier.columns IS NOT NULL OR earlier.inserts = 'anyone' THEN
+    PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
+  END IF;
   -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
   FOR one IN SELECT c.oid::regclass AS target, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
     FROM fence_internal.tree(relation) AS c, aclexplode(c.relacl) AS a WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner

@@ -15,7 +15,8 @@ BEGIN
     chr(63), 'g'), '; hint: ', chr(63) || ' hint: ') || CASE WHEN length(shown) < length(name) THEN '...' ELSE '' END;
 END $$;
 
--- facts has members of the detail, and the number n and the words f that a message may need.
+-- facts has members of the detail, and the number n and the words f that a message may need. With the
+-- member warning, it raises a WARNING whose message ends in that text.
 CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, facts jsonb DEFAULT '{}')
 RETURNS void STABLE LANGUAGE plpgsql AS $$
 DECLARE
@@ -31,8 +32,12 @@ DECLARE
 BEGIN
   detail := left(detail, -1) || coalesce(', "remaining_ms" : ' || (facts->>'remaining_ms')
     || ', "label" : ' || coalesce(facts->'label', 'null')::text, '') || '}';
-  RAISE USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words), HINT = format(reason[3], VARIADIC words),
-    DETAIL = CASE WHEN detail ~ '[^ -~]' THEN fence_internal.escaped(detail) ELSE detail END;
+  detail := CASE WHEN detail ~ '[^ -~]' THEN fence_internal.escaped(detail) ELSE detail END;
+  IF facts->>'warning' IS NULL THEN
+    RAISE USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words), HINT = format(reason[3], VARIADIC words), DETAIL = detail;
+  END IF;
+  RAISE WARNING USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words) || fence_internal.escaped(facts->>'warning'),
+    HINT = format(reason[3], VARIADIC words), DETAIL = detail;
 END $$;
 
 -- NULL is not ok.

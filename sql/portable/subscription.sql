@@ -37,7 +37,7 @@ BEGIN
 END $$;
 
 CREATE FUNCTION fence_internal.logged_tables() RETURNS SETOF regclass STABLE LANGUAGE sql AS $$
-  SELECT ('fence_internal.' || name)::regclass FROM unnest('{record, entry, value, lease, handover, namespace, setting, protected, access, lineage}'::text[]) AS name
+  SELECT ('fence_internal.' || name)::regclass FROM unnest('{record, entry, value, lease, handover, namespace, setting, protected, warned, access, lineage}'::text[]) AS name
 $$;
 
 CREATE FUNCTION fence_internal.check_subscription_complete() RETURNS void LANGUAGE plpgsql AS $$

@@ -81,7 +81,17 @@ CREATE TABLE fence_internal.setting(name text COLLATE "C" PRIMARY KEY, value big
 CREATE TABLE fence_internal.protected(
   relation regclass PRIMARY KEY, namespace text COLLATE "C" NOT NULL, key_columns text[] NOT NULL, key text COLLATE "C",
   subscriber text NOT NULL DEFAULT 'refuse',
-  name text);  -- qualified, as it was at fence_protect
+  name text,  -- qualified, as it was at fence_protect
+  columns text[], inserts text NOT NULL DEFAULT 'owner', mode text NOT NULL DEFAULT 'refuse');
+
+-- When a table was last written in mode warn. Its latest row counts.
+CREATE TABLE fence_internal.warned(relation regclass NOT NULL, at timestamptz NOT NULL) WITH (vacuum_truncate = false);
+ALTER TABLE fence_internal.warned REPLICA IDENTITY FULL;
+
+-- The calls of fence_override. No trigger removes a row at commit, because SET CONSTRAINTS could fire it early.
+-- A dump may bring the row to a cluster that repeats the transaction id, but not its start.
+CREATE UNLOGGED TABLE fence_internal.override(xact xid8, began timestamptz, relation regclass,
+  PRIMARY KEY (xact, began, relation)) WITH (vacuum_truncate = false);
 
 -- A NULL namespace means all of them. Without a replica identity, a published table refuses DELETE.
 CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE "C", may_write boolean NOT NULL);

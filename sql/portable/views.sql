@@ -41,11 +41,14 @@ BEGIN
       FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = r.holder & ~65535
       LEFT JOIN fence_internal.sessions() AS a ON a.pid = l.pid$v$),
     ('fence_protected', $v$SELECT relation, namespace, key_columns, key, 'epoch' AS by, subscriber FROM fence_internal.protection$v$),
+    ('fence_protected_settings', $v$SELECT p.*, (SELECT max(w.at) FROM fence_internal.warned AS w WHERE w.relation = p.relation) AS warned_at
+      FROM fence_internal.protected AS p$v$),
     ('fence_namespaces', $v$SELECT namespace, 'required' AS mode, false AS identical_repeat, NULL::text AS shard_space, floor
       FROM fence_internal.namespace$v$)) AS v(name, query)
   LOOP
-    query := format('SELECT * FROM (%s) AS shown WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '''')
-      OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace)', one.query);
+    query := format('SELECT %s FROM (%s) AS shown WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '''')
+      OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace)',
+      CASE one.name WHEN 'fence_protected_settings' THEN 'relation, columns, inserts, mode, warned_at' ELSE '*' END, one.query);
     EXECUTE 'CREATE VIEW fence_internal.draft AS ' || query;
     IF pg_get_viewdef(to_regclass('fence_internal.draft')) IS DISTINCT FROM pg_get_viewdef(to_regclass('fence.' || one.name)) THEN
       EXECUTE format('CREATE OR REPLACE VIEW fence.%I WITH (security_barrier) AS %s', one.name, query);

@@ -1,9 +1,9 @@
 -- A schema-only copy has the triggers of protected tables, but not the registry's rows. fence_protect
--- leaves each table's settings in the argument of its trigger for this purpose.
+-- leaves each table's settings in the arguments of its triggers for this purpose.
 CREATE FUNCTION fence.fence_install() RETURNS integer
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 BEGIN ATOMIC
-  INSERT INTO fence_internal.protected
+  WITH registered AS (INSERT INTO fence_internal.protected
   SELECT g.tgrelid, d.namespace, d.key_columns, d.key, d.by, d.subscriber, format('%I.%I', n.nspname, c.relname),
     ARRAY(SELECT coalesce(a.attnum, 0::smallint) FROM unnest(d.key_columns) WITH ORDINALITY AS k(name, place)
       LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = g.tgrelid AND a.attname = k.name ORDER BY k.place),
@@ -12,8 +12,25 @@ BEGIN ATOMIC
   JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace,
     jsonb_to_record(convert_from(rtrim(g.tgargs, E'\\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
   WHERE g.tgfoid = 'fence_internal.check_row()'::regprocedure AND g.tgparentid = 0 AND g.tgnargs = 1
+  ON CONFLICT DO NOTHING RETURNING relation, protected_as)
+  INSERT INTO fence_internal.protected_setting
+  SELECT r.relation, r.protected_as, d.columns, d.inserts, 'refuse'
+  FROM registered AS r JOIN pg_catalog.pg_trigger AS g ON (g.tgrelid, g.tgname, g.tgnargs) = (r.relation::oid, 'fence_truncate', 1),
+    jsonb_to_record(nullif(convert_from(rtrim(g.tgargs, E'\\x00'), 'UTF8'), '')::jsonb) AS d(columns text[], inserts text)
   ON CONFLICT DO NOTHING;
   SELECT (fence.fence_capabilities()->>'format')::integer;
 END;
 COMMENT ON FUNCTION fence.fence_install() IS
-'Completes a schema-only copy by registering each table that has the triggers of fence_protect, with its original settings. It changes nothing in other databases, and returns the storage format. For administrators.';
+'Completes a schema-only copy by registering each table that has the triggers of fence_protect, with its original settings but in mode refuse. It changes nothing in other databases, and returns the storage format. For administrators.';
+
+CREATE FUNCTION fence_internal.erase_state() RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_test_reset';
+COMMENT ON FUNCTION fence_internal.erase_state() IS 'Does all of fence_test_reset but the completion of a schema-only copy';
+
+CREATE FUNCTION fence.fence_test_reset() RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+  SELECT fence_internal.erase_state();
+  SELECT fence.fence_install();
+END;
+COMMENT ON FUNCTION fence.fence_test_reset() IS
+'Readies a test database: adopts a clone, completes a schema-only copy, and removes all keys, logs, values, leases, floors, executors and record locks, so that epochs restart at 1. Protection, grants, namespace settings, shard spaces and scopes stay. Raises ZF012 unless a word in the database''s name begins with test, or if the transaction has used a key. For administrators.';

@@ -48,6 +48,7 @@ BEGIN ATOMIC
     ('fence_assert_shard',         'write', false, false),
     ('fence_key',                  'read',  false, false),
     ('fence_protected',            'read',  false, false),
+    ('fence_protected_settings',   'read',  false, false),
     -- Shards
     ('executor_register',          'write', false, false),
     ('executor_renew',             'write', false, false),

@@ -223,6 +223,7 @@ BEGIN ATOMIC
       UNION ALL SELECT * FROM fence_internal.setting_faults()
       UNION ALL SELECT * FROM fence_internal.standby_faults()
       UNION ALL SELECT * FROM fence_internal.namespace_faults()
+      UNION ALL SELECT * FROM fence_internal.protection_choices()
       UNION ALL SELECT * FROM fence_internal.waiter_faults()
       UNION ALL SELECT * FROM fence_internal.shard_faults()
       UNION ALL SELECT * FROM fence_internal.home_faults()

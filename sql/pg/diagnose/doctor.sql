@@ -7,6 +7,7 @@ VALUES ('record', ''), ('trim_mark', ''), ('value', ''), ('namespace', ''), ('li
   ('shard_space', ''), ('shard', ''), ('executor', ''),
   ('home', ''), ('incarnation', ''), ('external_scope', ''), ('token_floor', ''), ('lease', ''), ('policy', ''), ('handover', ''),
   ('protected', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
+  ('protected_setting', 'WHERE relation OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class)'),
   ('access', 'WHERE role OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_roles)')
 UNION ALL
 SELECT c.relname::text COLLATE "default", '' FROM pg_catalog.pg_class AS c

@@ -15,7 +15,7 @@ SELECT r.at, r.pid, pg_catalog.pg_get_userbyid(r.role) AS role, r.application_na
   r.asserted_epoch, r.asserted_writer, r.stored_epoch, r.stored_writer
 FROM fence_internal.refusals() AS r ORDER BY r.number;
 COMMENT ON VIEW fence.fence_refusals IS
-'The latest 512 refused claims, writes and assertions, oldest first, with the session and the asserted and stored owner. Writers appear as fingerprints. Rows survive a rollback but not a server restart.';
+'The latest 512 refusals of ownership and the latest 128 writes to protected tables without an assertion, oldest first, with the session and the asserted and stored owner. Writers appear as fingerprints. Rows survive a rollback but not a server restart.';
 
 CREATE VIEW fence.fence_stat AS
 SELECT s.code, s.name, s.count FROM fence_internal.stat() AS s;

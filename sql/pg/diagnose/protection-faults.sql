@@ -39,7 +39,7 @@ CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DE
 RETURNS text STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT format('SELECT fence.fence_protect(%L, %L', format('%I.%I', n.nspname, c.relname), p.namespace)
-    || CASE WHEN p.key IS NULL THEN format(', %L', to_jsonb(coalesce($2, p.key_columns))) ELSE format(', key => %L', p.key) END
+    || CASE WHEN p.key IS NULL OR $2 IS NOT NULL THEN format(', %L', to_jsonb(coalesce($2, p.key_columns))) ELSE format(', key => %L', p.key) END
     || CASE WHEN coalesce($4, p.authority) <> 'epoch' THEN format(', by => %L', coalesce($4, p.authority)) ELSE '' END
     || CASE WHEN coalesce($3, p.subscriber) <> 'refuse' THEN format(', subscriber => %L', coalesce($3, p.subscriber)) ELSE '' END
     || ')'
@@ -134,6 +134,34 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.key_faults() IS 'Returns findings about the key columns of protected tables';
 
+CREATE FUNCTION fence_internal.column_faults()
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name),
+    string_agg(quote_ident(c.name), ', ' ORDER BY c.place) FILTER (WHERE a.attnum IS NULL),
+    format('SELECT fence.fence_protect_columns(%L, %L, %L)', t.name,
+      coalesce(jsonb_agg(c.name ORDER BY c.place) FILTER (WHERE a.attnum IS NOT NULL), '[]'), s.inserts)
+  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
+  LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
+  GROUP BY t.protected, t.part, t.name, s.inserts HAVING count(a.attnum) < count(*);
+END;
+COMMENT ON FUNCTION fence_internal.column_faults() IS 'Returns findings about the columns that fence_protect_columns has listed';
+
+-- Not among the protection_faults, because the DDL guard refuses every statement on a table that has one of those.
+CREATE FUNCTION fence_internal.protection_choices()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'mode_warn', format('table %s', t.name), NULL, format('SELECT fence.fence_protect_mode(%L, ''refuse'')', t.name)
+  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  WHERE s.mode = 'warn'
+  UNION ALL
+  SELECT 'constant_key', format('table %s', t.name), quote_ident(p.key), fence_internal.protect_call(p.relation, ARRAY[p.key])
+  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.part = p.relation
+  JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = p.key AND a.attnum > 0;
+END;
+COMMENT ON FUNCTION fence_internal.protection_choices() IS 'Returns fence_doctor findings about how tables were chosen to be protected';
+
 -- tgtype: 29 is after INSERT, UPDATE and DELETE of each row, 34 before TRUNCATE. A constraint
 -- trigger cannot be put in the place of one by a role that has no more than TRIGGER.
 CREATE FUNCTION fence_internal.protection_trigger_faults()
@@ -163,7 +191,7 @@ BEGIN ATOMIC
   SELECT NULL, s.part, CASE WHEN s.has_rows THEN 'unregistered' ELSE 'detached' END, format('table %s', s.name), NULL, s.repair
   FROM (
     SELECT g.tgrelid AS part, format('%I.%I', n.nspname, c.relname) AS name, bool_or(g.tgfoid = 'fence_internal.check_row()'::regprocedure) AS has_rows,
-      CASE WHEN bool_or(g.tgnargs = 1) THEN 'SELECT fence.fence_install()'
+      CASE WHEN bool_or(g.tgnargs = 1 AND g.tgname = 'fence_rows') THEN 'SELECT fence.fence_install()'
         ELSE string_agg(format('DROP TRIGGER %I ON %I.%I', g.tgname, n.nspname, c.relname), '; ' ORDER BY g.tgname) END AS repair
     FROM pg_catalog.pg_trigger AS g JOIN pg_catalog.pg_class AS c ON c.oid = g.tgrelid JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
     WHERE g.tgfoid IN ('fence_internal.check_row()'::regprocedure, 'fence_internal.refuse_truncate()'::regprocedure) AND g.tgparentid = 0
@@ -185,6 +213,7 @@ BEGIN ATOMIC
   FROM (
     SELECT * FROM fence_internal.protected_table_faults()
     UNION ALL SELECT * FROM fence_internal.key_faults()
+    UNION ALL SELECT * FROM fence_internal.column_faults()
     UNION ALL SELECT * FROM fence_internal.protection_trigger_faults()
     UNION ALL SELECT NULL, NULL, 'function', format('function fence_internal.%s()', p.name), NULL, p.repair
     FROM fence_internal.function_faults() AS p WHERE p.name IN ('check_row', 'refuse_truncate')

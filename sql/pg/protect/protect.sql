@@ -12,7 +12,7 @@ COMMENT ON FUNCTION fence_internal.refuse_truncate() IS 'Trigger function of pro
 CREATE FUNCTION fence.fence_protect(relation regclass, namespace text, key_columns jsonb DEFAULT '[]', key text DEFAULT NULL, by text DEFAULT 'epoch', subscriber text DEFAULT 'refuse')
 RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_protect';
 COMMENT ON FUNCTION fence.fence_protect(regclass, text, jsonb, text, text, text) IS
-'Protects a table and all of its partitions, so that TRUNCATE, and any write to a row whose key the transaction has not asserted, raises ZF005. A row''s key comes from key_columns (a JSON array of NOT NULL columns of the types that fence_key accepts) or is the constant key; by is epoch, shard, delegation or any, and subscriber is refuse or apply for logically replicated changes. The call is for the table''s owner, locks the table exclusively, repairs the triggers if repeated, and raises ZF012 if the table cannot be protected.';
+'Protects a table and all of its partitions, so that TRUNCATE, and any write to a row whose key the transaction has not asserted, raises ZF005. A row''s key comes from key_columns (a JSON array of NOT NULL columns of the types that fence_key accepts) or is the constant key; by is epoch, shard, delegation or any, and subscriber is refuse or apply for logically replicated changes. The call is for the table''s owner, blocks its writers until commit, and raises ZF012 if the table cannot be protected. A repeated call also blocks readers, repairs the triggers and keeps the table''s settings.';
 
 CREATE FUNCTION fence.fence_unprotect(relation regclass)
 RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_unprotect';
