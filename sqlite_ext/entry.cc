@@ -34,9 +34,10 @@ SqlFunction fence_campaign, fence_resign, fence_renew_many, fence_depose;
 // protect/
 SqlFunction fence_key, fence_protect, fence_unprotect, fence_assert, fence_assert_many,
     fence_assert_shard;
+SqlFunction fence_protect_columns, fence_protect_mode, fence_override;
 // admin/
 SqlFunction fence_install, fence_repair, fence_version, fence_capabilities, fence_config,
-    fence_namespace_set, fence_policy_set, fence_purge, fence_reset, fence_anchor;
+    fence_namespace_set, fence_policy_set, fence_purge, fence_reset, fence_anchor, fence_test_reset;
 
 namespace {
 
@@ -88,8 +89,12 @@ constexpr struct {
     {"fence_purge", 2, 2, direct, fence_purge},
     {"fence_reset", 3, 3, direct, fence_reset},
     {"fence_anchor", 0, 0, direct, fence_anchor},
+    {"fence_test_reset", 0, 0, direct, fence_test_reset},
     {"fence_protect", 2, 6, direct, fence_protect},
     {"fence_unprotect", 1, 1, direct, fence_unprotect},
+    {"fence_protect_columns", 2, 3, direct, fence_protect_columns},
+    {"fence_protect_mode", 2, 2, direct, fence_protect_mode},
+    {"fence_override", 1, 1, direct, fence_override},
     {"fence_assert", 4, 4, direct, fence_assert},
     {"fence_assert_many", 4, 4, direct, fence_assert_many},
     {"fence_assert_keys", 4, 4, direct, fence_assert_many},

@@ -1,4 +1,5 @@
 -- Format 5 to format 6. It runs between sql/sqlite/lease/campaigns.sql and campaign-triggers.sql.
+-- sql/sqlite/protect/settings.sql follows them.
 
 -- So that fence_purge finds the keys that are released already.
 INSERT INTO main.fence_handover_v1(namespace, key, epoch, at_ms, released)

@@ -57,7 +57,7 @@ class Sqlite:
     @contextlib.contextmanager
     def session(self):
         with tempfile.TemporaryDirectory() as folder:
-            with contextlib.closing(self.connect(os.path.join(folder, "log.db"))) as connection:
+            with contextlib.closing(self.connect(os.path.join(folder, "test.db"))) as connection:
                 connection.execute("PRAGMA foreign_keys = ON")
                 connection.execute("SELECT fence_install()")
                 # No holder of a record lock loses it because a file runs slowly.
@@ -145,7 +145,8 @@ class SqliteSession:
                "fenced_put_text", "fenced_remove", "fence_release", "fence_resign",
                "fence_depose", "identical_repeat", "recalled",
                "recovery"}
-    JSON = {"delegation_grant", "delegation_renew", "delegation_renew_all", "executor_register",
+    JSON = {"columns",
+            "delegation_grant", "delegation_renew", "delegation_renew_all", "executor_register",
             "executor_renew", "home_set_name", "key_columns", "membership_activate",
             "membership_current", "membership_drain_status", "membership_install",
             "membership_stage", "oplog_metadata_upsert_many", "try_oplog_metadata_upsert",
@@ -158,7 +159,8 @@ class SqliteSession:
     # SQLITE_AUTH and SQLITE_CONSTRAINT_FUNCTION. Every other refusal is SQLITE_ERROR.
     RESULT_CODES = {**{f"ZF{number:03}": 23 for number in (1, 2, 3, 4, 5, 7, 8, 9, 20)},
                     "ZF013": 1043}
-    TABLES = ("control", "setting", "namespace", "meta", "oplog", "value", "protected")
+    TABLES = ("control", "setting", "namespace", "meta", "oplog", "value", "protected",
+              "protected_setting")
 
     def __init__(self, connection):
         self.connection = connection
@@ -212,7 +214,7 @@ class Postgresql:
     @contextlib.contextmanager
     def session(self):
         import psycopg  # pylint: disable=import-outside-toplevel (SQLite needs none of it)
-        database = f"conformance_{uuid.uuid4().hex}"
+        database = f"test_conformance_{uuid.uuid4().hex}"
         with psycopg.connect(dbname="postgres", autocommit=True) as administrator:
             administrator.execute(f"CREATE DATABASE {database}")
             try:

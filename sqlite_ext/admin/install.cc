@@ -63,7 +63,7 @@ bool store_new_rows(Connection* connection, int64_t format, Failure* failure) no
 // *format: that of a schema-only copy, which has the tables of one format and no row in any of
 // them. It stays 0 for every other file.
 bool find_empty_copy(Connection* connection, int64_t* format, Failure* failure) noexcept {
-  constexpr int tables_of_format[file_format] = {6, 7, 10, 16, 18, 20};
+  constexpr int tables_of_format[file_format] = {6, 7, 10, 16, 18, 21};
   int tables = 0;
   for (const char* table : own_tables) {
     OwnRows rows(connection);
@@ -147,7 +147,7 @@ bool upgrade(Connection* connection, WriteProgress* progress, Failure* failure) 
   FENCE_FAILPOINT("upgrade.tables_made");
   return store_control(connection, control, true, failure) &&
          (before >= delegations_format || insert_home(connection, control.seal_key, failure)) &&
-         write_protect_calls(connection, failure);
+         write_protect_calls(connection, control.format, failure);
 }
 
 bool complete_or_upgrade(Connection* connection, WriteProgress* progress,
@@ -201,6 +201,12 @@ bool install_in_transaction(Connection* connection, Failure* failure) noexcept {
 }
 
 }  // namespace
+
+bool complete_copy(Connection* connection, WriteProgress* progress, Failure* failure) noexcept {
+  int64_t copied_format = 0;
+  return find_empty_copy(connection, &copied_format, failure) &&
+         (copied_format == 0 || install_locked(connection, progress, failure));
+}
 
 void fence_install(sqlite3_context* context, int, sqlite3_value**) {
   Connection* connection = connection_of(context);

@@ -19,6 +19,9 @@ bool check_may_change_schema(Connection* connection, Failure* failure) noexcept;
 // The marker, made anew behind the triggers.
 bool make_marker(Connection* connection, Failure* failure) noexcept;
 
+// What fence_install does, but only in a schema-only copy. Under main's write lock.
+bool complete_copy(Connection* connection, WriteProgress* progress, Failure* failure) noexcept;
+
 // What fence_repair does under main's write lock. Adds the objects that it made to *count.
 bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
                    Failure* failure) noexcept;

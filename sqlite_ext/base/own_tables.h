@@ -9,11 +9,13 @@ inline constexpr char own_prefix[] = "fence_";
 
 // In the order in which the formats added them.
 inline constexpr const char* own_tables[] = {
-    "fence_control_v1", "fence_setting_v1",    "fence_namespace_v1", "fence_meta_v1",
-    "fence_oplog_v1",   "fence_value_v1",      "fence_protected_v1", "fence_shard_space_v1",
-    "fence_shard_v1",   "fence_executor_v1",   "fence_home_v1",      "fence_life_v1",
-    "fence_scope_v1",   "fence_delegation_v1", "fence_waiter_v1",    "fence_token_floor_v1",
-    "fence_request_v1", "fence_lease_v1",      "fence_handover_v1",  "fence_campaign_v1",
+    "fence_control_v1",     "fence_setting_v1",     "fence_namespace_v1",
+    "fence_meta_v1",        "fence_oplog_v1",       "fence_value_v1",
+    "fence_protected_v1",   "fence_shard_space_v1", "fence_shard_v1",
+    "fence_executor_v1",    "fence_home_v1",        "fence_life_v1",
+    "fence_scope_v1",       "fence_delegation_v1",  "fence_waiter_v1",
+    "fence_token_floor_v1", "fence_request_v1",     "fence_lease_v1",
+    "fence_handover_v1",    "fence_campaign_v1",    "fence_protected_setting_v1",
 };
 
 }  // namespace fence

@@ -13,6 +13,7 @@ constexpr uint64_t protection_kind = 5;
 constexpr uint64_t space_kind = 6;
 constexpr uint64_t shard_kind = 7;
 constexpr uint64_t executor_kind = 8;
+constexpr uint64_t table_settings_kind = 18;
 
 void add_number(SipHash128* hash, int64_t number) noexcept {
   hash->add_u64(static_cast<uint64_t>(number));
@@ -94,6 +95,20 @@ Seal seal_protection(const SealKey& seal_key, const StoredProtection& protection
   hash.add_text(protection.key.value);
   hash.add_text(authority_name(protection.authority));
   hash.add_text(subscriber_name(protection.subscriber));
+  return hash.finish();
+}
+
+Seal seal_table_settings(const SealKey& seal_key, std::string_view relation,
+                         const TableSettings& settings) noexcept {
+  SipHash128 hash(seal_key.bytes);
+  hash.add_u64(table_settings_kind);
+  hash.add_text(relation);
+  hash.add_u64(settings.columns.known ? 1 : 0);
+  hash.add_text(settings.columns.value);
+  hash.add_text(inserts_name(settings.inserts));
+  hash.add_text(protect_mode_name(settings.mode));
+  hash.add_u64(settings.warned_ms.known ? 1 : 0);
+  hash.add_u64(static_cast<uint64_t>(settings.warned_ms.value));
   return hash.finish();
 }
 

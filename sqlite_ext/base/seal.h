@@ -11,6 +11,7 @@
 #include "core/base/boot_id.h"
 #include "core/hash/siphash.h"
 #include "core/protect/protection.h"
+#include "core/protect/settings.h"
 #include "core/shard/shard_space.h"
 #include "core/state/mode.h"
 #include "core/state/ownership.h"
@@ -69,6 +70,20 @@ Seal seal_value(const SealKey& seal_key, std::string_view ns, std::string_view k
 Seal seal_namespace(const SealKey& seal_key, std::string_view ns, const NamespaceRule& rule,
                     std::string_view space) noexcept;
 
+// A row of fence_protected_setting_v1.
+struct TableSettings {
+  Maybe<std::string_view> columns;  // a JSON array of names; unknown: all
+  Inserts inserts = Inserts::owner;
+  ProtectMode mode = ProtectMode::refuse;
+  Maybe<int64_t> warned_ms;
+
+  // Whether some writes need no assertion, even in mode refuse.
+  bool is_shared() const noexcept { return columns.known || inserts == Inserts::anyone; }
+};
+
+Seal seal_table_settings(const SealKey& seal_key, std::string_view relation,
+                         const TableSettings& settings) noexcept;
+
 // A protected table without its seal, as fence_protected_v1 has it.
 struct StoredProtection {
   std::string_view relation;
@@ -77,6 +92,7 @@ struct StoredProtection {
   Maybe<std::string_view> key;
   Authority authority = Authority::epoch;
   Subscriber subscriber = Subscriber::refuse;
+  TableSettings settings;  // stored and sealed separately
 };
 
 Seal seal_protection(const SealKey& seal_key, const StoredProtection& protection) noexcept;

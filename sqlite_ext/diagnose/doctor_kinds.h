@@ -36,6 +36,10 @@ enum class Weakness : unsigned char {
   protected_shape,
   protected_unfenced,
   protected_spaceless,
+  protected_warns,
+  protected_column_missing,
+  protected_key_constant,
+  protection_columns,
   protection_elsewhere,
   protection_missing,
   protection_changed,
@@ -140,6 +144,16 @@ inline constexpr WeaknessRule weakness_rules[] = {
     {Weakness::protected_spaceless, "error",
      "is protected by shard under namespace %s, which is not bound to a shard space, so all writes "
      "are refused"},
+    {Weakness::protected_warns, "warning",
+     "is in mode warn, so writes without an assertion are not refused (repair once warned_at in "
+     "fence_protected_settings has stopped moving)"},
+    {Weakness::protected_column_missing, "error",
+     "no longer has the owner's column %s, so every UPDATE needs an assertion (after the repair, "
+     "list the columns again)"},
+    {Weakness::protected_key_constant, "warning",
+     "has the constant key %s, which is also the name of a column, so all rows have one owner"},
+    {Weakness::protection_columns, "error",
+     "is missing or out of date, so every UPDATE needs an assertion"},
     {Weakness::protection_elsewhere, "error",
      "belongs to protected table %s but is attached to another table"},
     {Weakness::protection_missing, "error",

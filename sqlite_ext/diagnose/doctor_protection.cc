@@ -48,6 +48,7 @@ class ProtectionDoctor {
                      bool elsewhere) noexcept;
   bool look_at_part(const StoredProtection& stored, const TableState& state, ProtectionPart part,
                     bool elsewhere) noexcept;
+  void look_at_settings(const StoredProtection& stored, const TableState& state) noexcept;
   bool look_at_namespace(const StoredProtection& stored) noexcept;
   bool look_at_objects(bool temporary) noexcept;
 
@@ -131,8 +132,12 @@ bool ProtectionDoctor::look_at(const ProtectionRow& row) noexcept {
     look_at_fault(stored, state);
     return true;
   }
-  return look_at_parts(stored, state, true) && look_at_parts(stored, state, false) &&
-         look_at_namespace(stored);
+  if (!look_at_parts(stored, state, true) || !look_at_parts(stored, state, false) ||
+      !look_at_namespace(stored)) {
+    return false;
+  }
+  look_at_settings(stored, state);
+  return true;
 }
 
 // Protected by what stands there now, where fence_protect takes that; else the protection is
@@ -151,8 +156,8 @@ bool ProtectionDoctor::look_at_changed(const ProtectionRow& row) noexcept {
   }
   TextList columns;
   bool possible = false;
-  if (!read_stored_columns(connection_, row.stored.key_columns, &arena_, &columns, &possible,
-                           failure_)) {
+  if (!read_stored_columns(connection_, row.stored.key_columns, lists::key_columns, &arena_,
+                           &columns, &possible, failure_)) {
     return false;
   }
   possible &= row.possible && judge_key_choice(row.stored.key.known, columns.count) == nullptr;
@@ -200,7 +205,7 @@ void ProtectionDoctor::look_at_renamed(const StoredProtection& stored,
   TableShape shape;
   ProtectionSql sql;
   if (!shape.read(connection_, table, nullptr, failure_) ||
-      !sql.make(connection_, stored, shape, file_, failure_)) {
+      !sql.make(connection_, stored, shape, file_, KeyFunction::deferring, failure_)) {
     return;
   }
   const std::string_view name = shortened_name(stored.relation);
@@ -266,6 +271,13 @@ bool ProtectionDoctor::look_at_part(const StoredProtection& stored, const TableS
     }
     return !failure_->failed();
   }
+  if (part == ProtectionPart::columns && stored.settings.columns.known) {
+    if (state.sql().missing_column().empty()) {
+      add_part(Weakness::protection_columns, type, name, stored.relation, "");
+      protect(stored, stored.relation);
+    }
+    return !failure_->failed();
+  }
   const bool of_replace = part == ProtectionPart::replace || part == ProtectionPart::displace;
   add_part(is_index     ? Weakness::protection_blob_index
            : of_replace ? Weakness::protection_uncovered
@@ -274,6 +286,29 @@ bool ProtectionDoctor::look_at_part(const StoredProtection& stored, const TableS
            type, name, stored.relation, "");
   protect(stored, stored.relation);
   return !failure_->failed();
+}
+
+void ProtectionDoctor::look_at_settings(const StoredProtection& stored,
+                                        const TableState& state) noexcept {
+  const std::string_view table = stored.relation;
+  if (const std::string_view column = shortened_name(state.sql().missing_column());
+      !column.empty()) {
+    add_table(Weakness::protected_column_missing, table);
+    diagnosis_->detail("%.*s", size_of(column), column.data());
+    diagnosis_->repair("SELECT fence_protect_columns(%.*Q, NULL, %Q)", size_of(table), table.data(),
+                       inserts_name(stored.settings.inserts));
+  }
+  if (stored.settings.mode == ProtectMode::warn) {
+    add_table(Weakness::protected_warns, table);
+    diagnosis_->repair("SELECT fence_protect_mode(%.*Q, 'refuse')", size_of(table), table.data());
+  }
+  if (stored.key.known && state.shape().find_column(stored.key.value) >= 0) {
+    const std::string_view key = shortened_name(stored.key.value);
+    add_table(Weakness::protected_key_constant, table);
+    diagnosis_->detail("%.*s", size_of(key), key.data());
+    diagnosis_->repair(
+        "-- if each row has its own key, call fence_protect with that column in key_columns");
+  }
 }
 
 bool ProtectionDoctor::look_at_namespace(const StoredProtection& stored) noexcept {

@@ -17,7 +17,8 @@ struct NumberedCursor {
   int64_t end;
 };
 
-// Table: range(Evidence, NumberedCursor*), put(Evidence, number, context, column).
+// Table: range(Evidence, NumberedCursor*), after(Evidence, number), put(Evidence, number, context,
+// column).
 template <typename Table>
 struct NumberedTable : VirtualTable {
   static NumberedCursor* cursor_of(sqlite3_vtab_cursor* cursor) noexcept {
@@ -46,7 +47,7 @@ struct NumberedTable : VirtualTable {
     return SQLITE_OK;
   }
   static int next(sqlite3_vtab_cursor* cursor) noexcept {
-    ++cursor_of(cursor)->at;
+    cursor_of(cursor)->at = Table::after(evidence_of(cursor), cursor_of(cursor)->at);
     return SQLITE_OK;
   }
   static int eof(sqlite3_vtab_cursor* cursor) noexcept {
@@ -97,8 +98,11 @@ struct RefusalsTable : NumberedTable<RefusalsTable> {
       " asserted_writer TEXT, stored_epoch INTEGER, stored_writer TEXT)";
 
   static void range(const Evidence& evidence, NumberedCursor* cursor) noexcept {
-    cursor->at = evidence.first();
+    cursor->at = evidence.first_from(0);
     cursor->end = evidence.end();
+  }
+  static int64_t after(const Evidence& evidence, int64_t number) noexcept {
+    return evidence.first_from(number + 1);
   }
   // Calls in the same statement may push out the row at which it stands: NULLs.
   static void put(const Evidence& evidence, int64_t number, sqlite3_context* context,
@@ -136,6 +140,7 @@ struct StatTable : NumberedTable<StatTable> {
     cursor->at = 1;
     cursor->end = Evidence::code_count;
   }
+  static int64_t after(const Evidence&, int64_t number) noexcept { return number + 1; }
   static void put(const Evidence& evidence, int64_t number, sqlite3_context* context,
                   int column) noexcept {
     const CodeRule& rule = rule_of(static_cast<Code>(number));

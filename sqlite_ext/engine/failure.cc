@@ -1,6 +1,6 @@
 #include "sqlite_ext/engine/failure.h"
 
-#include <cstring>
+#include <algorithm>
 #include <new>
 
 #include "core/base/escape.h"
@@ -166,33 +166,48 @@ std::string_view KeptEvidence::key() const noexcept {
 }
 
 Evidence::~Evidence() {
-  for (int64_t i = 0; ring_ != nullptr && i < most_kept; ++i) {
-    sqlite3_free(ring_[i]);
+  for (int i = 0; i < size_; ++i) {
+    sqlite3_free(kept_[i]);
   }
-  sqlite3_free(ring_);
+  sqlite3_free(kept_);
 }
 
 void Evidence::keep(const Refusal& refusal) noexcept {
-  if (ring_ == nullptr) {
-    constexpr size_t size = sizeof(KeptEvidence*) * most_kept;
-    ring_ = static_cast<KeptEvidence**>(sqlite3_malloc64(size));
-    if (ring_ == nullptr) {
-      return;
-    }
-    std::memset(ring_, 0, size);
+  if (kept_ == nullptr) {
+    kept_ = static_cast<KeptEvidence**>(
+        sqlite3_malloc64(sizeof(KeptEvidence*) * (most_kept + most_unasserted)));
   }
-  KeptEvidence* made = make_evidence(refusal);
+  KeptEvidence* made = kept_ == nullptr ? nullptr : make_evidence(refusal);
   if (made == nullptr) {
     return;
   }
-  KeptEvidence*& place = ring_[end_ % most_kept];
-  sqlite3_free(place);
-  place = made;
-  ++end_;
+  const bool unasserted = made->code == Code::not_asserted;
+  if (unasserted ? unasserted_ == most_unasserted : size_ - unasserted_ == most_kept) {
+    KeptEvidence** oldest = std::find_if(kept_, kept_ + size_, [&](const KeptEvidence* one) {
+      return (one->code == Code::not_asserted) == unasserted;
+    });
+    sqlite3_free(*oldest);
+    std::copy(oldest + 1, kept_ + size_, oldest);
+  } else {
+    ++size_;
+    unasserted_ += unasserted ? 1 : 0;
+  }
+  made->number = end_++;
+  kept_[size_ - 1] = made;
+}
+
+KeptEvidence** Evidence::place_of(int64_t number) const noexcept {
+  return std::partition_point(kept_, kept_ + size_,
+                              [&](const KeptEvidence* one) { return one->number < number; });
+}
+
+int64_t Evidence::first_from(int64_t number) const noexcept {
+  KeptEvidence** place = place_of(number);
+  return place == kept_ + size_ ? end_ : (*place)->number;
 }
 
 const KeptEvidence* Evidence::find(int64_t number) const noexcept {
-  return number < first() || number >= end_ ? nullptr : ring_[number % most_kept];
+  return number < end_ && first_from(number) == number ? *place_of(number) : nullptr;
 }
 
 }  // namespace fence

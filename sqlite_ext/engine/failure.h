@@ -60,6 +60,7 @@ class Failure {
 // One refused claim or write; its names lie behind it in the same memory.
 // Each is allocated separately, so that one refusal does not reserve memory for a full ring.
 struct KeptEvidence {
+  int64_t number = 0;
   int64_t at = 0;  // milliseconds since 1970
   Code code = Code::none;
   Maybe<int64_t> asserted_epoch;
@@ -75,7 +76,9 @@ struct KeptEvidence {
 
 class Evidence {
  public:
-  static constexpr int64_t most_kept = 512;
+  static constexpr int most_kept = 512;
+  // ZF005 has places of its own, so that a careless program cannot push out the other refusals.
+  static constexpr int most_unasserted = 128;
   static constexpr int code_count = static_cast<int>(Code::lease_not_found) + 1;
 
   Evidence() = default;
@@ -90,14 +93,18 @@ class Evidence {
   // Where there is no memory it is left out: that must not become another error.
   void keep(const Refusal& refusal) noexcept;
 
-  // Refusals are numbered from 0; those from first() to before end() may be kept still.
-  int64_t first() const noexcept { return end_ > most_kept ? end_ - most_kept : 0; }
+  // Refusals are numbered from 0. Returns the first from this number on that is kept, or end().
+  int64_t first_from(int64_t number) const noexcept;
   int64_t end() const noexcept { return end_; }
   // nullptr: it gave way to a newer one.
   const KeptEvidence* find(int64_t number) const noexcept;
 
  private:
-  KeptEvidence** ring_ = nullptr;  // most_kept places, once there was a refusal
+  KeptEvidence** place_of(int64_t number) const noexcept;
+
+  KeptEvidence** kept_ = nullptr;  // in order; has all its places once there was a refusal
+  int size_ = 0;
+  int unasserted_ = 0;
   int64_t end_ = 0;
   int64_t counts_[code_count] = {};
 };

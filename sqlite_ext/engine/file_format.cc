@@ -108,8 +108,6 @@ bool check_installed(Connection* connection, Failure* failure) noexcept {
   return read_format(connection, &format, failure) && check_format(format, failure);
 }
 
-namespace {
-
 bool check_supports(Connection* connection, int64_t least_format, const char* feature,
                     Failure* failure) noexcept {
   static const Reason too_old = {Code::configuration,
@@ -127,8 +125,6 @@ bool check_supports(Connection* connection, int64_t least_format, const char* fe
   }
   return !refusal.refused();
 }
-
-}  // namespace
 
 bool check_leases_format(Connection* connection, Failure* failure) noexcept {
   return check_supports(connection, leases_format, "leases or keys longer than 255 bytes", failure);

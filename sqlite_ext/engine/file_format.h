@@ -24,6 +24,8 @@ constexpr int64_t receipts_format = 5;
 constexpr int64_t leases_format = 5;
 // And campaigns and labels.
 constexpr int64_t campaigns_format = 6;
+// And the settings of protected tables.
+constexpr int64_t table_settings_format = 6;
 
 // Is main's text stored as UTF-8? Else it is UTF-16.
 bool is_utf8_file(Connection* connection, bool* utf8, Failure* failure) noexcept;
@@ -57,6 +59,9 @@ constexpr bool is_known_format(int64_t format) noexcept {
 bool check_installed(Connection* connection, Failure* failure) noexcept;
 bool check_format(int64_t format, Failure* failure) noexcept;
 
+// Fails with ZF012, which names the feature, in a file of an older format.
+bool check_supports(Connection* connection, int64_t least_format, const char* feature,
+                    Failure* failure) noexcept;
 // Fails with ZF012 in a file older than leases_format.
 bool check_leases_format(Connection* connection, Failure* failure) noexcept;
 // Likewise for campaigns_format.

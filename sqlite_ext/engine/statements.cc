@@ -56,7 +56,7 @@ constexpr const char* texts[] = {
     " 'fence_value_v1', 'fence_protected_v1', 'fence_shard_space_v1', 'fence_shard_v1',"
     " 'fence_executor_v1', 'fence_home_v1', 'fence_life_v1', 'fence_scope_v1',"
     " 'fence_delegation_v1', 'fence_waiter_v1', 'fence_token_floor_v1', 'fence_request_v1',"
-    " 'fence_lease_v1', 'fence_handover_v1', 'fence_campaign_v1'))",
+    " 'fence_lease_v1', 'fence_handover_v1', 'fence_campaign_v1', 'fence_protected_setting_v1'))",
     "SELECT format FROM main.fence_control_v1",
     "SELECT c.format, c.seal_key, c.generation, n.mode, n.identical_repeat, n.shard_space, "
     "n.floor, n.seal"
@@ -122,6 +122,13 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_protected_v1 SET namespace = ?2, key_columns = ?3, key = ?4,"
     " authority = ?5, subscriber = ?6, seal = ?7 WHERE relation = +?1",
     "DELETE FROM main.fence_protected_v1 WHERE relation = +?1",
+    "SELECT columns, inserts, mode, warned_ms, seal FROM main.fence_protected_setting_v1"
+    " WHERE relation = +?1",
+    "INSERT INTO main.fence_protected_setting_v1(relation, columns, inserts, mode, warned_ms, seal)"
+    " VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+    "UPDATE main.fence_protected_setting_v1 SET columns = ?2, inserts = ?3, mode = ?4,"
+    " warned_ms = ?5, seal = ?6 WHERE relation = +?1",
+    "DELETE FROM main.fence_protected_setting_v1 WHERE relation = +?1",
     "SELECT space, shards, lease_ms, revoke_ms, incarnation, revision, due_ms, boot, seal"
     " FROM main.fence_shard_space_v1 WHERE space = +?1",
     "INSERT INTO main.fence_shard_space_v1(space, shards, lease_ms, revoke_ms, incarnation,"

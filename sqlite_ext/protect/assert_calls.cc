@@ -3,6 +3,8 @@
 //
 // No lock is taken: SQLite lets a snapshot become a writer's only where nobody has committed
 // since, so what holds in it holds for the write, too; and who stops between the two blocks nobody.
+#include <new>
+
 #include "core/base/argument.h"
 #include "core/base/layer.h"
 #include "core/base/name.h"
@@ -295,18 +297,39 @@ void make_key(int count, sqlite3_value** values, CompositeKey* key, Failure* fai
   }
 }
 
-}  // namespace
-
-void fence_key(sqlite3_context* context, int count, sqlite3_value** values) {
+bool return_key(sqlite3_context* context, int count, sqlite3_value** values,
+                Failure* failure) noexcept {
   CompositeKey key;
-  Failure failure;
-  make_key(count, values, &key, &failure);
-  if (failure.failed()) {
-    failure.raise(context);
-    return;
+  make_key(count, values, &key, failure);
+  if (failure->failed()) {
+    return false;
   }
   sqlite3_result_text(context, key.text().data(), static_cast<int>(key.text().size()),
                       SQLITE_TRANSIENT);
+  return true;
+}
+
+}  // namespace
+
+void fence_key(sqlite3_context* context, int count, sqlite3_value** values) {
+  Failure failure;
+  if (!return_key(context, count, values, &failure)) {
+    failure.raise(context);
+  }
+}
+
+void fence_row_key(sqlite3_context* context, int count, sqlite3_value** values) {
+  Failure failure;
+  if (return_key(context, count, values, &failure)) {
+    return;
+  }
+  void* memory = sqlite3_malloc(sizeof(Refusal));
+  if (memory == nullptr) {
+    sqlite3_result_error_nomem(context);
+    return;
+  }
+  sqlite3_result_pointer(context, new (memory) Refusal(failure.refusal()), key_refusal_type,
+                         sqlite3_free);
 }
 
 }  // namespace fence

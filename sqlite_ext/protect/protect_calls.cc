@@ -23,12 +23,21 @@ const Reason no_replication = {
     Code::configuration, "subscriber must be 'refuse' because SQLite has no logical replication",
     "omit the argument, or pass 'refuse'"};
 
+// Where the wanted protection comes from. Only a caller's has spelled names and lacks the settings.
+enum class Source : unsigned char {
+  caller,
+  registry,
+  copy,  // a schema-only copy, which has no shard spaces yet
+};
+
 struct ProtectCall {
+  explicit ProtectCall(Arena* memory) noexcept : arena(memory) {}
+
   StoredProtection wanted;
   TextList columns;
-  Arena arena;
+  Arena* arena;
   bool has_reader = false;
-  bool replayed = false;  // in a schema-only copy, which has no shard spaces yet
+  Source source = Source::caller;
 };
 
 bool refuse(const Reason& reason, const char* fault, Failure* failure) noexcept {
@@ -49,19 +58,11 @@ bool refuse_about(const Reason& reason, std::string_view words, Arena* arena,
   return false;
 }
 
-bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept {
-  if (sqlite3_value_type(value) != SQLITE_TEXT ||
-      !read_bytes(value, reasons::bad_relation, relation, failure)) {
-    return refuse(reasons::bad_relation, "", failure);
-  }
-  return is_utf8(*relation) || refuse(reasons::relation_not_utf8, "", failure);
-}
-
 bool read_columns(Connection* connection, sqlite3_value* value, ProtectCall* call,
                   Failure* failure) noexcept {
   return read_json(value, &call->wanted.key_columns, failure) &&
-         read_key_columns(connection, call->wanted.key_columns, &call->arena, &call->columns,
-                          failure);
+         read_column_list(connection, call->wanted.key_columns, lists::key_columns, call->arena,
+                          &call->columns, failure);
 }
 
 // (by, subscriber), of which the call may have none.
@@ -126,9 +127,9 @@ bool check_names_free(const SchemaRows& schema, const ProtectionSql& sql, const 
   return true;
 }
 
-// Takes the row of a table that was renamed to this one out: its triggers stand here.
-bool forget_renamed(Connection* connection, const ProtectionRow* rows, const SchemaRows& schema,
-                    const char* table, Failure* failure) noexcept {
+// Finds the row of a table that was renamed to this one: its triggers stand here.
+bool find_renamed(const ProtectionRow* rows, const SchemaRows& schema, const char* table,
+                  const ProtectionRow** renamed, Failure* failure) noexcept {
   for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
     const std::string_view old = row->stored.relation;
     if (old.empty() || schema.find(old, true) != nullptr) {
@@ -142,9 +143,8 @@ bool forget_renamed(Connection* connection, const ProtectionRow* rows, const Sch
     }
     const SchemaObject* trigger = schema.find(name, false);
     sqlite3_free(name);
-    if (trigger != nullptr && same_name(trigger->table, table) &&
-        !remove_protection(connection, old, failure)) {
-      return false;
+    if (trigger != nullptr && same_name(trigger->table, table)) {
+      *renamed = row;
     }
   }
   return true;
@@ -154,7 +154,7 @@ bool forget_renamed(Connection* connection, const ProtectionRow* rows, const Sch
 // format knows none.
 bool check_has_space(Connection* connection, ProtectCall* call, const char* table,
                      Failure* failure) noexcept {
-  if (call->wanted.authority == Authority::epoch || call->replayed) {
+  if (call->wanted.authority == Authority::epoch || call->source != Source::caller) {
     return true;
   }
   NamespaceState state;
@@ -170,7 +170,7 @@ bool check_has_space(Connection* connection, ProtectCall* call, const char* tabl
   if (state.space.bound()) {
     return true;
   }
-  refuse_about(reasons::no_space_of_table, shortened_name(table), &call->arena, failure);
+  refuse_about(reasons::no_space_of_table, shortened_name(table), call->arena, failure);
   failure->name_key(call->wanted.ns, {});
   return false;
 }
@@ -179,69 +179,66 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
                     Failure* failure) noexcept {
   Control control;
   ProtectionRow* rows = nullptr;
+  const ProtectionRow* renamed = nullptr;
   SchemaRows schema;
   TableShape shape;
   ProtectionSql sql;
   if (!read_control(connection, &control, failure) || !check_protects(control, failure) ||
-      !read_protections(connection, control, &call->arena, &rows, failure) ||
+      !read_protections(connection, control, call->arena, &rows, failure) ||
       !schema.read(connection, failure) ||
-      !(call->replayed ? shape.read(connection, call->wanted.relation, nullptr, failure)
-                       : read_spelled_table(connection, &call->wanted, &call->columns, &shape,
-                                            &call->arena, failure)) ||
-      !sql.make(connection, call->wanted, shape, identity_of(control.seal_key), failure)) {
+      !(call->source != Source::caller
+            ? shape.read(connection, call->wanted.relation, nullptr, failure)
+            : read_spelled_table(connection, &call->wanted, &call->columns, &shape, call->arena,
+                                 failure)) ||
+      (shape.exists() && !find_renamed(rows, schema, shape.name(), &renamed, failure))) {
+    return false;
+  }
+  const ProtectionRow* before = shape.exists() ? find_protection(rows, shape.name()) : nullptr;
+  const ProtectionRow* earlier = renamed == nullptr ? before : renamed;
+  if (call->source == Source::caller && earlier != nullptr) {
+    call->wanted.settings = earlier->stored.settings;
+  }
+  const KeyFunction key_function =
+      control.format < table_settings_format ? KeyFunction::raising : KeyFunction::deferring;
+  if (!sql.make(connection, call->wanted, shape, identity_of(control.seal_key), key_function,
+                failure)) {
     return false;
   }
   if (sql.fault() != nullptr) {
     // The original was broken too. The table refuses writes, and fence_doctor says why.
-    return call->replayed ||
-           refuse_about(reasons::cannot_protect, sql.fault(), &call->arena, failure);
+    return call->source == Source::copy ||
+           refuse_about(reasons::cannot_protect, sql.fault(), call->arena, failure);
   }
   if (!check_has_space(connection, call, shape.name(), failure) ||
-      !check_names_free(schema, sql, shape.name(), &call->arena, failure) ||
+      !check_names_free(schema, sql, shape.name(), call->arena, failure) ||
       (call->has_reader && !check_no_index(connection, Parts::on, shape.name(), failure))) {
     return false;
   }
   progress->partial = true;
-  const ProtectionRow* before = find_protection(rows, shape.name());
   StoredProtection stored = call->wanted;
   stored.relation = before == nullptr ? std::string_view(shape.name()) : before->stored.relation;
   stored.key_columns = sql.key_columns();
-  if (!forget_renamed(connection, rows, schema, shape.name(), failure) ||
-      !remove_protections(connection, rows, shape.name(), before, failure) ||
+  if ((renamed != nullptr &&
+       !remove_protection(connection, control, renamed->stored.relation, failure)) ||
+      !remove_protections(connection, control, rows, shape.name(), before, failure) ||
       !drop_parts(connection, Parts::on, shape.name(), failure)) {
     return false;
   }
   const OpenReader way_out(connection->db);  // not before: with one SQLite drops no index
   return make_parts(connection, sql, failure) &&
-         store_protection(connection, control.seal_key, stored, before != nullptr, failure) &&
-         (call->replayed || write_protect_calls(connection, failure)) &&
+         store_protection(connection, control, stored, before != nullptr, failure) &&
+         (call->source == Source::copy ||
+          write_protect_calls(connection, control.format, failure)) &&
          prepare_end(connection, failure);
 }
 
 bool unprotect_locked(Connection* connection, std::string_view relation, bool has_reader,
                       Arena* arena, WriteProgress* progress, Failure* failure) noexcept {
-  Control control;
-  ProtectionRow* rows = nullptr;
-  if (!read_control(connection, &control, failure) || !check_protects(control, failure) ||
-      !read_protections(connection, control, arena, &rows, failure)) {
+  NamedProtection found;
+  if (!find_named_protection(connection, relation, arena, &found, failure)) {
     return false;
   }
-  const ProtectionRow* row = find_protection(rows, relation);
-  if (row == nullptr) {
-    // A table of exactly that name must not make another one lose its protection.
-    TableShape named;
-    if (!named.read(connection, relation, nullptr, failure)) {
-      return false;
-    }
-    row = named.exists() ? nullptr : find_protection(rows, spelled_table(relation, arena));
-  }
-  if (arena->failed()) {
-    failure->out_of_memory();
-    return false;
-  }
-  if (row == nullptr) {
-    return refuse_about(reasons::not_protected, shortened_name(relation), arena, failure);
-  }
+  const ProtectionRow* row = found.row;
   if (has_reader && !check_no_index(connection, Parts::on_and_of, row->stored.relation, failure)) {
     return false;
   }
@@ -251,16 +248,8 @@ bool unprotect_locked(Connection* connection, std::string_view relation, bool ha
     failure->out_of_memory();
   }
   return table != nullptr && drop_parts(connection, Parts::on_and_of, table, failure) &&
-         remove_protections(connection, rows, table, nullptr, failure) &&
-         write_protect_calls(connection, failure);
-}
-
-template <typename Write>
-bool change_protection(Connection* connection, Write write, Failure* failure) noexcept {
-  const auto judge = [](Failure*) { return true; };
-  const bool done = run_write(connection, judge, write, failure);
-  connection->protected_tables.forget();
-  return done;
+         remove_protections(connection, found.control, found.rows, table, nullptr, failure) &&
+         write_protect_calls(connection, found.control.format, failure);
 }
 
 // *found: the view has a row of that number. No statement stays open, since it would keep
@@ -277,7 +266,7 @@ bool read_listed(Connection* connection, int number, ProtectCall* call, bool* fo
     return !failure->failed();
   }
   const auto kept = [&](int column) {
-    const char* copy = call->arena.copy(rows.text(column));
+    const char* copy = call->arena->copy(rows.text(column));
     return copy == nullptr ? std::string_view() : std::string_view(copy);
   };
   StoredProtection* wanted = &call->wanted;
@@ -287,8 +276,13 @@ bool read_listed(Connection* connection, int number, ProtectCall* call, bool* fo
   if (!rows.is_null(3)) {
     wanted->key = kept(3);
   }
-  call->replayed = true;
-  if (call->arena.failed()) {
+  // The view of an older format ends before these, which then read as NULL.
+  if (!rows.is_null(5)) {
+    wanted->settings.columns = kept(5);
+  }
+  parse_inserts(rows.text(6), &wanted->settings.inserts);
+  call->source = Source::copy;
+  if (call->arena->failed()) {
     failure->out_of_memory();
     return false;
   }
@@ -298,12 +292,64 @@ bool read_listed(Connection* connection, int number, ProtectCall* call, bool* fo
 
 }  // namespace
 
-bool write_protect_calls(Connection* connection, Failure* failure) noexcept {
+bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept {
+  if (sqlite3_value_type(value) != SQLITE_TEXT ||
+      !read_bytes(value, reasons::bad_relation, relation, failure)) {
+    return refuse(reasons::bad_relation, "", failure);
+  }
+  return is_utf8(*relation) || refuse(reasons::relation_not_utf8, "", failure);
+}
+
+bool find_named_protection(Connection* connection, std::string_view relation, Arena* arena,
+                           NamedProtection* found, Failure* failure) noexcept {
+  if (!read_control(connection, &found->control, failure) ||
+      !check_protects(found->control, failure) ||
+      !read_protections(connection, found->control, arena, &found->rows, failure)) {
+    return false;
+  }
+  found->row = find_protection(found->rows, relation);
+  if (found->row == nullptr) {
+    // A table of exactly that name must not make another one lose its protection.
+    TableShape named;
+    if (!named.read(connection, relation, nullptr, failure)) {
+      return false;
+    }
+    found->row =
+        named.exists() ? nullptr : find_protection(found->rows, spelled_table(relation, arena));
+  }
+  if (arena->failed()) {
+    failure->out_of_memory();
+    return false;
+  }
+  if (found->row == nullptr) {
+    refuse_about(reasons::not_protected, shortened_name(relation), arena, failure);
+  }
+  return found->row != nullptr;
+}
+
+bool protect_again(Connection* connection, const StoredProtection& wanted, bool has_reader,
+                   Arena* arena, WriteProgress* progress, Failure* failure) noexcept {
+  ProtectCall call(arena);
+  call.wanted = wanted;
+  call.has_reader = has_reader;
+  call.source = Source::registry;
+  return protect_locked(connection, &call, progress, failure);
+}
+
+bool write_protect_calls(Connection* connection, int64_t format, Failure* failure) noexcept {
+  const bool has_settings = format >= table_settings_format;
   OwnRows rows(connection);
-  if (!rows.start("SELECT group_concat(printf('(%%Q, %%Q, %%Q, %%Q, %%Q)', relation, namespace,"
-                  " key_columns, key, authority), ', ')"
-                  " FROM (SELECT * FROM main.fence_protected_v1 ORDER BY relation)",
-                  {}, failure) ||
+  if (!rows.start(
+          has_settings
+              ? "SELECT ', columns, inserts) AS VALUES ' || group_concat(printf("
+                "'(%%Q, %%Q, %%Q, %%Q, %%Q, %%Q, %%Q)', relation, namespace, key_columns, key,"
+                " authority, columns, ifnull(inserts, 'owner')), ', ') FROM (SELECT * FROM"
+                " main.fence_protected_v1 LEFT JOIN main.fence_protected_setting_v1"
+                " USING (relation) ORDER BY relation)"
+              : "SELECT ') AS VALUES ' || group_concat(printf('(%%Q, %%Q, %%Q, %%Q, %%Q)',"
+                " relation, namespace, key_columns, key, authority), ', ')"
+                " FROM (SELECT * FROM main.fence_protected_v1 ORDER BY relation)",
+          {}, failure) ||
       !rows.step(failure)) {
     return false;
   }
@@ -311,7 +357,7 @@ bool write_protect_calls(Connection* connection, Failure* failure) noexcept {
          (rows.is_null(0) ||
           run_own(connection,
                   "CREATE VIEW main.fence_protect_calls(relation, namespace, key_columns, key,"
-                  " \"by\") AS VALUES %.*s",
+                  " \"by\"%.*s",
                   rows.text(0), failure));
 }
 
@@ -325,7 +371,8 @@ bool replay_protect_calls(Connection* connection, WriteProgress* progress,
             view.step(failure);
   }
   for (int number = 0; found; ++number) {
-    ProtectCall call;
+    Arena arena;
+    ProtectCall call(&arena);
     if (!read_listed(connection, number, &call, &found, failure)) {
       return false;
     }
@@ -339,7 +386,8 @@ bool replay_protect_calls(Connection* connection, WriteProgress* progress,
 
 void fence_protect(sqlite3_context* context, int count, sqlite3_value** values) {
   Connection* connection = connection_of(context);
-  ProtectCall call;
+  Arena arena;
+  ProtectCall call(&arena);
   call.has_reader = may_have_reader(connection->db);
   Failure failure;
   const CallScope scope(connection, &failure);

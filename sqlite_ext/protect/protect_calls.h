@@ -7,8 +7,35 @@
 
 namespace fence {
 
+bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept;
+
+// The table that a call names, among all that are protected.
+struct NamedProtection {
+  Control control;
+  ProtectionRow* rows = nullptr;
+  const ProtectionRow* row = nullptr;
+};
+
+// ZF012 if it is not protected.
+bool find_named_protection(Connection* connection, std::string_view relation, Arena* arena,
+                           NamedProtection* found, Failure* failure) noexcept;
+
+// Protects a table again, with other settings. has_reader: see may_have_reader. A failure points
+// into the arena. Under main's write lock.
+bool protect_again(Connection* connection, const StoredProtection& wanted, bool has_reader,
+                   Arena* arena, WriteProgress* progress, Failure* failure) noexcept;
+
+// Runs write(WriteProgress*, Failure*), which changes how a table is protected.
+template <typename Write>
+bool change_protection(Connection* connection, Write write, Failure* failure) noexcept {
+  const auto judge = [](Failure*) { return true; };
+  const bool done = run_write(connection, judge, write, failure);
+  connection->protected_tables.forget();
+  return done;
+}
+
 // Makes the view from the registry. Under main's write lock.
-bool write_protect_calls(Connection* connection, Failure* failure) noexcept;
+bool write_protect_calls(Connection* connection, int64_t format, Failure* failure) noexcept;
 
 // Protects each table that the view lists. Under main's write lock.
 bool replay_protect_calls(Connection* connection, WriteProgress* progress,

@@ -1,101 +1,13 @@
 #include "sqlite_ext/protect/protected_tables.h"
 
-#include <cstring>
-
 #include "core/base/layer.h"
 #include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
-
-namespace {
-
-// The first SQLite that can name its schemas without a statement.
-constexpr int names_schemas = 3039000;
-constexpr int first_attached = 2;  // 0 is main, 1 is temp
-
-}  // namespace
-
-// What cannot be read is no fenced file, or one to which nothing can be written now.
-bool AttachedCopies::is_copy(Connection* connection, const char* schema,
-                             const SealKey& seal_key) noexcept {
-  OwnRows rows(connection);
-  Failure unread;
-  return rows.start("SELECT seal_key FROM \"%.*w\".fence_control_v1", schema, &unread) &&
-         rows.step(&unread) &&
-         rows.blob(0) ==
-             std::string_view(reinterpret_cast<const char*>(seal_key.bytes), sizeof seal_key.bytes);
-}
-
-bool AttachedCopies::judge(Connection* connection, const char* schema, const SealKey& seal_key,
-                           bool* copy, Failure* failure) noexcept {
-  if (sqlite3_txn_state(connection->db, schema) != SQLITE_TXN_WRITE) {
-    return true;
-  }
-  for (const Name* one = judged_; one != nullptr; one = one->next) {
-    if (std::strcmp(one->text, schema) == 0) {
-      *copy |= one->copy;
-      return true;
-    }
-  }
-  auto* name = arena_.make<Name>();
-  const char* text = arena_.copy(schema);
-  if (arena_.failed()) {
-    failure->out_of_memory();
-    return false;
-  }
-  *name = {judged_, text, is_copy(connection, text, seal_key)};
-  judged_ = name;
-  *copy |= name->copy;
-  return true;
-}
-
-bool AttachedCopies::find_written(Connection* connection, const SealKey& seal_key, bool* found,
-                                  Failure* failure) noexcept {
-  *found = false;
-  if (sqlite3_libversion_number() >= names_schemas) {
-    const char* schema = nullptr;
-    for (int i = first_attached; (schema = sqlite3_db_name(connection->db, i)) != nullptr; ++i) {
-      if (!judge(connection, schema, seal_key, found, failure)) {
-        return false;
-      }
-    }
-    return true;
-  }
-  Use use(connection, Sql::database_list);
-  while (use.step()) {
-    std::string_view schema;
-    if (sqlite3_column_int(use.get(), 0) < first_attached || !read_text(use.get(), 1, &schema)) {
-      continue;
-    }
-    char* text = sqlite3_mprintf("%.*s", static_cast<int>(schema.size()), schema.data());
-    const bool judged = text != nullptr && judge(connection, text, seal_key, found, failure);
-    sqlite3_free(text);
-    if (!judged) {
-      failure->out_of_memory();
-      return false;
-    }
-  }
-  if (use.rc() != SQLITE_OK) {
-    failure->pass_on(connection->db, use.rc());
-  }
-  return use.rc() == SQLITE_OK;
-}
-
-bool AttachedCopies::none_attached(sqlite3* db) noexcept {
-  return sqlite3_libversion_number() >= names_schemas &&
-         sqlite3_db_name(db, first_attached) == nullptr;
-}
-
-void AttachedCopies::forget() noexcept {
-  judged_ = nullptr;
-  arena_.clear();
-}
 
 namespace reasons {
 const Reason table_unsound = {
@@ -132,8 +44,22 @@ bool refuse(const Reason& reason, const char* fault, Failure* failure) noexcept 
 
 bool TableState::read(Connection* connection, const ProtectionRow& row, const FileIdentity& file,
                       const SchemaRows& schema, Failure* failure) noexcept {
-  if (!shape_.read(connection, row.stored.relation, &schema, failure) ||
-      !sql_.make(connection, row.stored, shape_, file, failure)) {
+  has_columns_ = row.stored.settings.columns.known;
+  if (!shape_.read(connection, row.stored.relation, &schema, failure)) {
+    return false;
+  }
+  // An upgrade leaves the triggers of a release in place, so both functions are right.
+  const char* name = arena_.adopt(sqlite3_mprintf("%s%s_%s", protection_prefix, shape_.name(),
+                                                  part_name(ProtectionPart::remove)));
+  if (name == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
+  const SchemaObject* trigger = schema.find(name, false);
+  const bool raising =
+      trigger != nullptr && trigger->sql.find(", fence_key(OLD.") != std::string_view::npos;
+  if (!sql_.make(connection, row.stored, shape_, file,
+                 raising ? KeyFunction::raising : KeyFunction::deferring, failure)) {
     return false;
   }
   if (sql_.fault() == nullptr) {
@@ -160,8 +86,8 @@ const char* TableState::describe() noexcept {
     return sql_.fault();
   }
   for (int i = 0; i < protection_parts; ++i) {
-    if (part_[i] != PartState::fits) {
-      const auto part = static_cast<ProtectionPart>(i);
+    const auto part = static_cast<ProtectionPart>(i);
+    if (part_[i] != PartState::fits && (part != ProtectionPart::columns || !has_columns_)) {
       const std::string_view name = shortened_name(sql_.name(part));
       return arena_.adopt(sqlite3_mprintf(
           "its %s %.*s %s", part == ProtectionPart::noblob ? "index" : "trigger",
@@ -170,6 +96,12 @@ const char* TableState::describe() noexcept {
     }
   }
   return nullptr;
+}
+
+bool TableState::compares_columns() const noexcept {
+  return has_columns_ &&
+         (!layer(Layer::missing_column) ||
+          (sql_.missing_column().empty() && part(ProtectionPart::columns) == PartState::fits));
 }
 
 bool ProtectedTables::refresh(Connection* connection, Failure* failure) noexcept {
@@ -234,6 +166,9 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
     entry->ns = row->stored.ns;
     entry->fault = fault;
     entry->authority = row->stored.authority;
+    entry->inserts = row->stored.settings.inserts;
+    entry->mode = row->stored.settings.mode;
+    entry->compares_columns = state.compares_columns();
     entries_ = entry;
   }
   if (arena_.failed()) {
@@ -352,17 +287,19 @@ bool ProtectedTables::find_rule(Connection* connection, std::string_view relatio
   if (last_ == nullptr || last_->relation != relation) {
     last_ = find(relation);
   }
-  if (last_ == nullptr || last_->authority == Authority::epoch) {
+  if (last_ == nullptr) {
     return true;
   }
-  if (last_->authority == Authority::delegation) {
-    rule->authority = Authority::delegation;
+  *rule = {last_->authority,       {}, 0, last_->relation, last_->inserts, last_->mode,
+           last_->compares_columns};
+  if (last_->authority == Authority::epoch || last_->authority == Authority::delegation) {
     return true;
   }
   if (!read_binding(connection, last_, failure)) {
     return false;
   }
-  *rule = {last_->authority, last_->space.name(), last_->shards};
+  rule->space = last_->space.name();
+  rule->shards = last_->shards;
   return true;
 }
 

@@ -59,6 +59,9 @@ class TableState {
   PartState part(ProtectionPart part) const noexcept { return part_[static_cast<size_t>(part)]; }
   // nullptr: all is as fence_protect makes it. Lives as long as this object.
   const char* describe() noexcept;
+  // Whether its trigger for columns notices every change of the owner's columns. If not, the table
+  // is still sound, and every UPDATE needs an assertion.
+  bool compares_columns() const noexcept;
 
   const ProtectionSql& sql() const noexcept { return sql_; }
   const TableShape& shape() const noexcept { return shape_; }
@@ -69,14 +72,19 @@ class TableState {
   TableShape shape_;
   ProtectionSql sql_;
   PartState part_[protection_parts] = {};
+  bool has_columns_ = false;
   Arena arena_;
 };
 
 // What opens the rows of a table.
 struct TableRule {
   Authority authority = Authority::epoch;
-  std::string_view space;  // of its namespace, where shards matter; empty: it is bound to none
-  int shards = 0;          // of that space
+  std::string_view space;     // of its namespace, where shards matter; empty: it is bound to none
+  int shards = 0;             // of that space
+  std::string_view relation;  // as it is stored; empty: the table is not protected
+  Inserts inserts = Inserts::owner;
+  ProtectMode mode = ProtectMode::refuse;
+  bool compares_columns = false;
 };
 
 // What a connection remembers of them, for as long as the schema does not change.
@@ -122,6 +130,9 @@ class ProtectedTables {
     std::string_view ns;
     const char* fault;  // nullptr: as fence_protect left it
     Authority authority;
+    Inserts inserts;
+    ProtectMode mode;
+    bool compares_columns;
     // Read anew in each transaction: a namespace can be bound without any change of the schema.
     bool space_known;
     int shards;
@@ -154,9 +165,16 @@ extern const Reason table_unsound;  // %f: the table and what is wrong with it
 // fence_check_v1(table, namespace, key, file[, rowid]) -> 1: has the transaction asserted that key
 // of the namespace? ZF005 where it has not, ZF010 for a value that is no key, ZF012 for a table
 // of another file than main and for a row numbered -1, ZF020 where the table is not as
-// fence_protect left it; ZF009 in a doomed transaction. Takes no lock.
+// fence_protect left it; ZF009 in a doomed transaction. Takes no lock. An override or the table's
+// settings may let the row pass without an assertion, and a sixth argument says that it is
+// inserted.
 inline constexpr const char* row_check_name = "fence_check_v1";
 int register_row_check(Connection* connection) noexcept;
+
+// fence_row_key_v1(column, …): as fence_key, but for an invalid key it returns a pointer of this
+// type to the Refusal.
+inline constexpr const char* key_refusal_type = "fence_key_refusal";
+void fence_row_key(sqlite3_context* context, int count, sqlite3_value** values);
 
 // Is it what these calls find on this connection?
 bool row_check_reached(Connection* connection) noexcept;

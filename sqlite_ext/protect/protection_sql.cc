@@ -1,5 +1,7 @@
 #include "sqlite_ext/protect/protection_sql.h"
 
+#include <algorithm>
+
 #include "core/base/layer.h"
 #include "core/base/name.h"
 #include "core/hash/siphash.h"
@@ -11,7 +13,7 @@ namespace fence {
 
 namespace {
 
-constexpr const char* part_names[] = {"insert", "number",   "replace", "update",
+constexpr const char* part_names[] = {"insert", "number",   "replace", "update", "columns",
                                       "move",   "displace", "delete",  "noblob"};
 
 constexpr const char* unasked = "ZF020 guard_broken: the check of Fence was not made";
@@ -35,16 +37,18 @@ FileIdentity identity_of(const SealKey& seal_key) noexcept {
 
 bool ProtectionSql::make(Connection* connection, const StoredProtection& protection,
                          const TableShape& shape, const FileIdentity& file,
-                         Failure* failure) noexcept {
+                         KeyFunction key_function, Failure* failure) noexcept {
   protection_ = &protection;
   shape_ = &shape;
   file_ = file.text;
+  key_function_ = key_function;
   if (!shape.exists()) {
     fault_ = "it does not exist in database main";
     return true;
   }
   fault_ = shape.kind_fault();
-  if (fault_ == nullptr && !take_columns(connection, failure)) {
+  if (fault_ == nullptr &&
+      (!take_columns(connection, failure) || !take_owned_columns(connection, failure))) {
     return false;
   }
   if (fault_ == nullptr) {
@@ -67,8 +71,8 @@ const char* ProtectionSql::put_words(const char* format, std::string_view name) 
 bool ProtectionSql::take_columns(Connection* connection, Failure* failure) noexcept {
   TextList names;
   bool sound = false;
-  if (!read_stored_columns(connection, protection_->key_columns, &arena_, &names, &sound,
-                           failure)) {
+  if (!read_stored_columns(connection, protection_->key_columns, lists::key_columns, &arena_,
+                           &names, &sound, failure)) {
     return false;
   }
   sqlite3_str* json = sqlite3_str_new(connection->db);
@@ -89,6 +93,32 @@ bool ProtectionSql::take_columns(Connection* connection, Failure* failure) noexc
   }
   sqlite3_str_appendall(json, key_count_ == 0 ? "[]" : "]");
   key_columns_ = arena_.adopt(sqlite3_str_finish(json));
+  return true;
+}
+
+bool ProtectionSql::take_owned_columns(Connection* connection, Failure* failure) noexcept {
+  const Maybe<std::string_view>& json = protection_->settings.columns;
+  TextList names;
+  bool sound = true;
+  if (json.known && !read_stored_columns(connection, json.value, lists::columns, &arena_, &names,
+                                         &sound, failure)) {
+    return false;
+  }
+  owned_ = arena_.make<int>(most_key_columns + static_cast<size_t>(names.count));
+  if (owned_ == nullptr) {
+    failure->out_of_memory();
+    return false;
+  }
+  owned_count_ = static_cast<int>(std::copy_n(key_, key_count_, owned_) - owned_);
+  missing_column_ = sound ? std::string_view() : json.value;
+  for (int i = 0; i < names.count && missing_column_.empty(); ++i) {
+    const int column = shape_->find_column(names.items[i]);
+    if (column < 0 || shape_->column(column).generated) {
+      missing_column_ = names.items[i];
+    } else if (std::count(key_, key_ + key_count_, column) == 0 && layer(Layer::owned_columns)) {
+      owned_[owned_count_++] = column;
+    }
+  }
   return true;
 }
 
@@ -152,11 +182,13 @@ bool ProtectionSql::numbers_key() const noexcept {
 }
 
 bool ProtectionSql::looks_for_rowid() const noexcept {
-  return shape_->has_rowid() && !rowid_is_key() && layer(Layer::victim_check);
+  return shape_->has_rowid() && (!rowid_is_key() || protection_->settings.is_shared()) &&
+         layer(Layer::victim_check);
 }
 
+// In a shared table, a write without the key could replace another row of that key.
 bool ProtectionSql::looks_for(const UniqueIndex& unique) const noexcept {
-  return !holds_key(unique) && layer(Layer::victim_check);
+  return (!holds_key(unique) || protection_->settings.is_shared()) && layer(Layer::victim_check);
 }
 
 bool ProtectionSql::has_victims() const noexcept {
@@ -173,7 +205,8 @@ void ProtectionSql::put_key(sqlite3_str* sql, const char* row) const noexcept {
     sqlite3_str_appendf(sql, "%.*Q", static_cast<int>(key.size()), key.data());
     return;
   }
-  const char* before = key_count_ == 1 ? "" : "fence_key(";
+  const char* function = key_function_ == KeyFunction::raising ? "fence_key(" : "fence_row_key_v1(";
+  const char* before = key_count_ == 1 ? "" : function;
   for (int i = 0; i < key_count_; ++i) {
     sqlite3_str_appendf(sql, "%s%s.\"%w\"", before, row, shape_->column(key_[i]).name);
     before = ", ";
@@ -182,7 +215,8 @@ void ProtectionSql::put_key(sqlite3_str* sql, const char* row) const noexcept {
 }
 
 // An authorizer may have SQLite put NULL in the place of a function.
-void ProtectionSql::put_check(sqlite3_str* sql, const char* row, const char* rowid) const noexcept {
+void ProtectionSql::put_check(sqlite3_str* sql, const char* row, const char* rowid,
+                              bool is_open_insert) const noexcept {
   const std::string_view ns = protection_->ns;
   sqlite3_str_appendf(sql, " SELECT CASE WHEN fence_check_v1(%Q, %.*Q, ", shape_->name(),
                       static_cast<int>(ns.size()), ns.data());
@@ -190,6 +224,9 @@ void ProtectionSql::put_check(sqlite3_str* sql, const char* row, const char* row
   sqlite3_str_appendf(sql, ", '%s'", file_);
   if (rowid != nullptr) {
     sqlite3_str_appendf(sql, ", %s.%s", row, rowid);
+  }
+  if (is_open_insert) {
+    sqlite3_str_appendall(sql, rowid == nullptr ? ", NULL, 'insert'" : ", 'insert'");
   }
   sqlite3_str_appendf(sql, ") IS NOT 1 THEN RAISE(ABORT, %Q) END", unasked);
 }
@@ -268,11 +305,23 @@ void ProtectionSql::put_rowid_names(sqlite3_str* sql, const char** comma) const 
   }
 }
 
-void ProtectionSql::put_key_columns(sqlite3_str* sql) const noexcept {
+// Of the first `count` of owned_.
+void ProtectionSql::put_columns(sqlite3_str* sql, int count) const noexcept {
   const char* comma = " ";
-  for (int i = 0; i < key_count_; ++i) {
-    put_column(sql, key_[i], &comma);
+  for (int i = 0; i < count; ++i) {
+    put_column(sql, owned_[i], &comma);
   }
+}
+
+// A chain of ORs would exceed SQLite's limit on the depth of expressions in a wide table.
+void ProtectionSql::put_changed(sqlite3_str* sql, int count) const noexcept {
+  sqlite3_str_appendall(sql, " WHEN CASE");
+  for (int i = 0; i < count; ++i) {
+    const char* name = shape_->column(owned_[i]).name;
+    sqlite3_str_appendf(sql, " WHEN fence_same_v1(OLD.\"%w\", NEW.\"%w\") IS NOT 1 THEN 1", name,
+                        name);
+  }
+  sqlite3_str_appendall(sql, " END");
 }
 
 void ProtectionSql::put_unique_columns(sqlite3_str* sql) const noexcept {
@@ -297,6 +346,8 @@ bool ProtectionSql::needs(ProtectionPart part) const noexcept {
       return has_victims();
     case ProtectionPart::number:
       return numbers_key() || looks_for_rowid();
+    case ProtectionPart::columns:
+      return protection_->settings.columns.known && missing_column_.empty() && owned_count_ > 0;
     case ProtectionPart::move:
       return key_count_ > 0 && layer(Layer::moved_row);
     case ProtectionPart::noblob:
@@ -308,33 +359,46 @@ bool ProtectionSql::needs(ProtectionPart part) const noexcept {
 
 // UPDATE OF keeps the expensive lookups out of updates that can neither move nor displace a row.
 void ProtectionSql::put_event(sqlite3_str* sql, ProtectionPart part) const noexcept {
-  constexpr const char* events[] = {"BEFORE INSERT", "AFTER INSERT",     "BEFORE INSERT",
-                                    "BEFORE UPDATE", "BEFORE UPDATE OF", "BEFORE UPDATE OF",
-                                    "BEFORE DELETE"};
+  constexpr const char* events[] = {"BEFORE INSERT",    "AFTER INSERT",     "BEFORE INSERT",
+                                    "BEFORE UPDATE",    "BEFORE UPDATE OF", "BEFORE UPDATE OF",
+                                    "BEFORE UPDATE OF", "BEFORE DELETE"};
   sqlite3_str_appendf(sql, " %s", events[index(part)]);
-  if (part == ProtectionPart::move) {
-    put_key_columns(sql);
+  if (part == ProtectionPart::columns || part == ProtectionPart::move) {
+    put_columns(sql, part == ProtectionPart::move ? key_count_ : owned_count_);
   } else if (part == ProtectionPart::displace) {
     put_unique_columns(sql);
   }
   sqlite3_str_appendf(sql, " ON \"%w\"", shape_->name());
+}
+
+// With columns, the trigger for all updates still fires, and asks whether it can leave the check to
+// the trigger for columns. Otherwise nothing would notice a renamed column or a new unique index.
+void ProtectionSql::put_condition(sqlite3_str* sql, ProtectionPart part) const noexcept {
+  const bool has_columns = protection_->settings.columns.known;
   // A row that SQLite numbers has -1 before it comes.
   if (part == ProtectionPart::insert && numbers_key()) {
     sqlite3_str_appendf(sql, " WHEN NEW.%s <> -1", shape_->rowid_name());
   } else if (part == ProtectionPart::number && !numbers_key()) {
     sqlite3_str_appendf(sql, " WHEN NEW.%s = -1", shape_->rowid_name());
+  } else if (part == ProtectionPart::update && has_columns) {
+    sqlite3_str_appendf(sql, " WHEN fence_columns_v1(%Q, '%s') IS NOT 1", shape_->name(), file_);
+  } else if (part == ProtectionPart::columns || (part == ProtectionPart::move && has_columns)) {
+    put_changed(sql, part == ProtectionPart::move ? key_count_ : owned_count_);
   }
 }
 
 void ProtectionSql::put_trigger(sqlite3_str* sql, ProtectionPart part) const noexcept {
   put_event(sql, part);
+  put_condition(sql, part);
   sqlite3_str_appendall(sql, " BEGIN");
   if (part == ProtectionPart::replace || part == ProtectionPart::displace) {
     put_victims(sql, part == ProtectionPart::displace);
   } else {
-    const bool leaves = part == ProtectionPart::update || part == ProtectionPart::remove;
+    const bool comes = part == ProtectionPart::insert || part == ProtectionPart::number;
     const bool numbered = part == ProtectionPart::number && looks_for_rowid();
-    put_check(sql, leaves ? "OLD" : "NEW", numbered ? shape_->rowid_name() : nullptr);
+    put_check(sql, comes || part == ProtectionPart::move ? "NEW" : "OLD",
+              numbered ? shape_->rowid_name() : nullptr,
+              comes && protection_->settings.inserts == Inserts::anyone);
     sqlite3_str_appendall(sql, ";");
   }
   sqlite3_str_appendall(sql, " END");

@@ -95,6 +95,7 @@ enum class ProtectionPart : unsigned char {
   number,    // AFTER INSERT: the same, where SQLite may give it the number that its key is made of
   replace,   // BEFORE INSERT: rows that REPLACE would delete, for which no trigger fires
   update,    // BEFORE UPDATE: the row as it is
+  columns,   // BEFORE UPDATE OF its key and the owner's columns: the same, if one changes
   move,      // BEFORE UPDATE OF its key: the row as it will be
   displace,  // BEFORE UPDATE OF what is unique: rows that UPDATE OR REPLACE would delete
   remove,    // BEFORE DELETE
@@ -115,17 +116,26 @@ struct FileIdentity {
 };
 FileIdentity identity_of(const SealKey& seal_key) noexcept;
 
+// The function that makes a key of several columns in a trigger.
+enum class KeyFunction : unsigned char {
+  raising,    // fence_key, as up to format 5: nothing can write a row with an invalid key
+  deferring,  // fence_row_key_v1, which leaves that decision to the check
+};
+
 class ProtectionSql {
  public:
   // Makes the statements for a table that shape describes. False: failed. Where the table cannot
   // be protected, fault() says why.
   bool make(Connection* connection, const StoredProtection& protection, const TableShape& shape,
-            const FileIdentity& file, Failure* failure) noexcept;
+            const FileIdentity& file, KeyFunction key_function, Failure* failure) noexcept;
 
   // The rest of a sentence, or nullptr.
   const char* fault() const noexcept { return fault_; }
   // A key column that the table does not have, which may be the fault; else empty.
   std::string_view lost_column() const noexcept { return lost_column_; }
+
+  // One of the owner's columns that the table does not have, or that is now generated; else empty.
+  std::string_view missing_column() const noexcept { return missing_column_; }
 
   // The unique index that is the fault, or nullptr.
   const UniqueIndex* blind_unique() const noexcept { return blind_unique_; }
@@ -142,6 +152,7 @@ class ProtectionSql {
   static constexpr size_t index(ProtectionPart part) noexcept { return static_cast<size_t>(part); }
 
   bool take_columns(Connection* connection, Failure* failure) noexcept;
+  bool take_owned_columns(Connection* connection, Failure* failure) noexcept;
   // One of the words of fault(), with a name in it.
   const char* put_words(const char* format, std::string_view name) noexcept;
   void judge_shape() noexcept;
@@ -156,15 +167,18 @@ class ProtectionSql {
 
   void put_key(sqlite3_str* sql, const char* row) const noexcept;
   // row: NEW, OLD or v. rowid: its name, where the row's number is to be looked at, too.
-  void put_check(sqlite3_str* sql, const char* row, const char* rowid) const noexcept;
+  void put_check(sqlite3_str* sql, const char* row, const char* rowid,
+                 bool is_open_insert = false) const noexcept;
   void put_victims(sqlite3_str* sql, bool of_update) const noexcept;
   void put_unique(sqlite3_str* sql, const UniqueIndex& unique) const noexcept;
   void put_other_row(sqlite3_str* sql) const noexcept;
   void put_column(sqlite3_str* sql, int column, const char** comma) const noexcept;
   void put_rowid_names(sqlite3_str* sql, const char** comma) const noexcept;
-  void put_key_columns(sqlite3_str* sql) const noexcept;
+  void put_columns(sqlite3_str* sql, int count) const noexcept;
+  void put_changed(sqlite3_str* sql, int count) const noexcept;
   void put_unique_columns(sqlite3_str* sql) const noexcept;
   void put_event(sqlite3_str* sql, ProtectionPart part) const noexcept;
+  void put_condition(sqlite3_str* sql, ProtectionPart part) const noexcept;
   void put_trigger(sqlite3_str* sql, ProtectionPart part) const noexcept;
   void make_part(ProtectionPart part) noexcept;
   bool needs(ProtectionPart part) const noexcept;
@@ -174,9 +188,13 @@ class ProtectionSql {
   const char* file_ = nullptr;
   int key_[most_key_columns];  // numbers of columns
   int key_count_ = 0;
+  int* owned_ = nullptr;  // the columns of the key, and then the other ones of the owner
+  int owned_count_ = 0;
+  KeyFunction key_function_ = KeyFunction::raising;
   Arena arena_;
   const char* fault_ = nullptr;
   std::string_view lost_column_;
+  std::string_view missing_column_;
   const UniqueIndex* blind_unique_ = nullptr;
   const char* key_columns_ = nullptr;
   const char* stored_[protection_parts] = {};

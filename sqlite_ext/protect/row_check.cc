@@ -1,6 +1,8 @@
 // fence_check_v1: what the triggers of protected tables ask about each row. Its name carries a
 // version: a file written for a later check refuses this build, and without the extension no
 // statement that would fire such a trigger can be prepared.
+#include <cmath>
+
 #include "core/base/layer.h"
 #include "core/base/number.h"
 #include "core/hash/ring_hash.h"
@@ -8,6 +10,7 @@
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/protect/unasserted.h"
 #include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/log_store.h"
 
@@ -42,6 +45,7 @@ class RowKey {
         break;
       case SQLITE_NULL:
         fault_ = "is NULL";
+        refusal_ = static_cast<const Refusal*>(sqlite3_value_pointer(value, key_refusal_type));
         break;
       default:
         fault_ = "is a BLOB";
@@ -50,6 +54,8 @@ class RowKey {
 
   // Why nobody could own it, or nullptr.
   const char* fault() const noexcept { return fault_; }
+  // The same for a key of several columns, if fence_row_key_v1 has said why.
+  const Refusal* refusal() const noexcept { return refusal_; }
   std::string_view text() const noexcept { return text_; }
 
   // Is it asserted? What is, can be owned; so what its text is made of is asked of others only.
@@ -80,39 +86,43 @@ class RowKey {
   char number_[24];
   std::string_view text_;
   const char* fault_ = nullptr;
+  const Refusal* refusal_ = nullptr;
 };
 
-enum Argument : int { arg_table, arg_namespace, arg_key, arg_file, arg_rowid, argument_count };
+enum Argument : int {
+  arg_table,
+  arg_namespace,
+  arg_key,
+  arg_file,
+  arg_rowid,
+  arg_insert,
+  argument_count
+};
 
-void refuse_about_key(const Reason& reason, const char* fault, std::string_view ns,
-                      std::string_view key, Failure* failure) noexcept {
-  Refusal refusal;
-  refusal.reason = &reason;
-  refusal.fault = fault;
-  refusal.ns = ns;
-  refusal.key = key;
-  failure->refuse(refusal);
-}
-
-bool check_can_own(int count, sqlite3_value** values, const RowKey& key, std::string_view ns,
-                   Failure* failure) noexcept {
-  if (key.fault() != nullptr) {
-    refuse_about_key(reasons::bad_row_key, key.fault(), ns, {}, failure);
-  } else if (count > arg_rowid && sqlite3_value_type(values[arg_rowid]) == SQLITE_INTEGER &&
-             sqlite3_value_int64(values[arg_rowid]) == -1) {
+bool check_numbered(int count, sqlite3_value** values, Failure* failure) noexcept {
+  if (count > arg_rowid && sqlite3_value_type(values[arg_rowid]) == SQLITE_INTEGER &&
+      sqlite3_value_int64(values[arg_rowid]) == -1) {
     failure->refuse(row_unnumbered);
   }
   return !failure->failed();
 }
 
-struct CheckedRow {
-  std::string_view table;
-  std::string_view ns;
-  std::string_view key;
-  std::string_view file;
-  bool key_asserted = false;
-  char shown[104];  // the table, in a message
-};
+bool check_invalid_key(Connection* connection, CheckedRow* row, const RowKey& key,
+                       Failure* failure) noexcept {
+  TableRule rule;
+  if (!connection->protected_tables.find_rule(connection, row->table, &rule, failure)) {
+    return false;
+  }
+  if (admit_unasserted(connection, row, rule, failure) || failure->failed()) {
+    return !failure->failed();
+  }
+  Refusal refusal;
+  refusal.reason = &reasons::bad_row_key;
+  refusal.fault = key.fault();
+  refusal.ns = row->ns;
+  failure->refuse(key.refusal() == nullptr ? refusal : *key.refusal());
+  return false;
+}
 
 bool refuse_unasserted(CheckedRow* row, const TableRule& rule, int shard,
                        Failure* failure) noexcept {
@@ -171,9 +181,11 @@ bool check_asserted(Connection* connection, CheckedRow* row, Failure* failure) n
   if (rule.shards > 0 && shards.find(rule.space, ShardText(shard).view()) != nullptr) {
     return true;
   }
-  return row->key_asserted && opens_by_epoch(rule.authority)
-             ? rule.shards == 0 || check_has_shard(connection, *row, failure)
-             : refuse_unasserted(row, rule, shard, failure);
+  if (row->key_asserted && opens_by_epoch(rule.authority)) {
+    return rule.shards == 0 || check_has_shard(connection, *row, failure);
+  }
+  return admit_unasserted(connection, row, rule, failure) ||
+         (!failure->failed() && refuse_unasserted(row, rule, shard, failure));
 }
 
 // A key that is asserted opens the row of most tables, and what is asked of these is not more.
@@ -218,34 +230,99 @@ void check_row(sqlite3_context* context, int count, sqlite3_value** values) noex
   RowKey key(values[arg_key]);
   row.key_asserted = key.is_asserted(connection->transaction.keys, row.ns);
   row.key = key.text();
+  row.has_valid_key = key.fault() == nullptr;
+  row.is_insert = count > arg_insert;
   Failure failure;
   if (check_not_doomed(connection, &failure) &&
-      check_can_own(count, values, key, row.ns, &failure) &&
-      check_authority(connection, &row, &failure)) {
+      (row.has_valid_key || check_invalid_key(connection, &row, key, &failure)) &&
+      check_numbered(count, values, &failure) &&
+      (!row.has_valid_key || check_authority(connection, &row, &failure))) {
     sqlite3_result_int(context, 1);
     return;
   }
-  if (failure.dooms()) {
-    doom(connection, failure.refusal());
+  if (failure.code() == Code::not_asserted) {
+    connection->evidence.keep(failure.refusal());
   }
-  failure.raise(context);
+  fail_assertion(context, connection, failure);
 }
+
+// fence_columns_v1(table, file): can the check of this UPDATE be left to the trigger for columns?
+void check_columns(sqlite3_context* context, int, sqlite3_value** values) noexcept {
+  auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
+  if (connection->probe.active) {
+    ++connection->probe.functions;
+    return;
+  }
+  const std::string_view table = text_of(values[0]);
+  TableRule rule;
+  Failure failure;
+  if (!writes_main(*connection) ||
+      (check_not_doomed(connection, &failure) &&
+       check_shared_table(connection, table, text_of(values[1]), &rule, &failure))) {
+    sqlite3_result_int(context, rule.compares_columns ? 1 : 0);
+  } else {
+    fail_assertion(context, connection, failure);
+  }
+}
+
+// sqlite3_value_blob comes first, so that a text is not converted to another encoding.
+std::string_view bytes_of(sqlite3_value* value) noexcept {
+  const auto* bytes = static_cast<const char*>(sqlite3_value_blob(value));
+  return {bytes, bytes == nullptr ? 0 : static_cast<size_t>(sqlite3_value_bytes(value))};
+}
+
+bool is_same(sqlite3_value* left, sqlite3_value* right) noexcept {
+  const int type = sqlite3_value_type(left);
+  if (type != sqlite3_value_type(right)) {
+    return false;
+  }
+  if (type == SQLITE_INTEGER) {
+    return sqlite3_value_int64(left) == sqlite3_value_int64(right);
+  }
+  if (type == SQLITE_FLOAT) {
+    const double one = sqlite3_value_double(left);
+    const double other = sqlite3_value_double(right);
+    return one == other && std::signbit(one) == std::signbit(other);
+  }
+  return bytes_of(left) == bytes_of(right);
+}
+
+// fence_same_v1(old, new): do they have the same type and bytes? IS would apply a collation, and
+// take 1 for 1.0.
+void compare_values(sqlite3_context* context, int, sqlite3_value** values) noexcept {
+  auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
+  connection->probe.functions += connection->probe.active ? 1 : 0;
+  sqlite3_result_int(context, is_same(values[0], values[1]) ? 1 : 0);
+}
+
+constexpr struct {
+  const char* name;
+  int arity;
+  void (*function)(sqlite3_context*, int, sqlite3_value**);
+} trigger_functions[] = {
+    {row_check_name, arg_rowid, check_row},      {row_check_name, arg_insert, check_row},
+    {row_check_name, argument_count, check_row}, {"fence_columns_v1", 2, check_columns},
+    {"fence_same_v1", 2, compare_values},        {"fence_row_key_v1", -1, fence_row_key},
+};
 
 }  // namespace
 
 bool row_check_reached(Connection* connection) noexcept {
-  return functions_reached(connection,
-                           "SELECT fence_check_v1(0, 0, 0, 0), fence_check_v1(0, 0, 0, 0, 0)", 2);
+  return functions_reached(
+      connection,
+      "SELECT fence_check_v1(0, 0, 0, 0), fence_check_v1(0, 0, 0, 0, 0),"
+      " fence_check_v1(0, 0, 0, 0, 0, 0), fence_columns_v1(0, 0), fence_same_v1(0, 0)",
+      5);
 }
 
 int register_row_check(Connection* connection) noexcept {
-  // The function can only refuse, so it is safe to run under trusted_schema = OFF.
+  // They can only refuse or report a write, so they are safe to run under trusted_schema = OFF.
   const int flags = SQLITE_UTF8 | (layer(Layer::innocuous) ? SQLITE_INNOCUOUS : 0);
-  for (const int arity : {static_cast<int>(arg_rowid), static_cast<int>(argument_count)}) {
+  for (const auto& one : trigger_functions) {
     ++connection->references;
     const int rc =
-        sqlite3_create_function_v2(connection->db, row_check_name, arity, flags, connection,
-                                   check_row, nullptr, nullptr, release_connection);
+        sqlite3_create_function_v2(connection->db, one.name, one.arity, flags, connection,
+                                   one.function, nullptr, nullptr, release_connection);
     if (rc != SQLITE_OK) {
       return rc;
     }

@@ -50,12 +50,14 @@ std::string_view spelled_column(std::string_view text, Arena* arena) noexcept {
   return rest.empty() && !name.empty() ? name : text;
 }
 
-// Rewrites key_columns with the real names, so that stored ones are never taken as spellings.
-bool respell_columns(const TableShape& shape, StoredProtection* wanted, TextList* columns,
-                     Arena* arena, Failure* failure) noexcept {
-  constexpr size_t capacity = most_key_columns * (6 * longest_name + 3) + 3;
-  char* json = arena->make<char>(capacity);
-  TextSink sink(json, json == nullptr ? 0 : capacity);
+}  // namespace
+
+// The real names are stored, so that stored ones are never taken as spellings.
+bool respell_columns(const TableShape& shape, const ListRule& rule, TextList* columns,
+                     std::string_view* json, Arena* arena, Failure* failure) noexcept {
+  const size_t capacity = static_cast<size_t>(columns->count) * (6 * longest_name + 4) + 3;
+  char* text = arena->make<char>(capacity);
+  TextSink sink(text, text == nullptr ? 0 : capacity);
   sink.put('[');
   for (int i = 0; i < columns->count; ++i) {
     std::string_view* name = &columns->items[i];
@@ -63,23 +65,20 @@ bool respell_columns(const TableShape& shape, StoredProtection* wanted, TextList
     for (int j = 0; j < i; ++j) {
       if (same_name(columns->items[j], *name)) {
         ListFault fault;
-        refuse_list(fault.of_element(lists::key_columns, i, "is a duplicate"), arena, failure);
-        failure->name_key(wanted->ns, {});
-        return false;
+        return refuse_list(fault.of_element(rule, i, "is a duplicate"), arena, failure);
       }
     }
-    sink.put(i == 0 ? "" : ",");
-    sink.put_json(*name);
+    const int column = shape.find_column(*name);
+    sink.put(i == 0 ? "" : ", ");
+    sink.put_json(column < 0 ? *name : shape.column(column).name);
   }
   sink.put(']');
-  wanted->key_columns = {json, sink.size()};
+  *json = {text, sink.size()};
   if (arena->failed()) {
     failure->out_of_memory();
   }
   return !arena->failed();
 }
-
-}  // namespace
 
 std::string_view spelled_table(std::string_view text, Arena* arena) noexcept {
   std::string_view rest = text;
@@ -101,7 +100,10 @@ bool read_spelled_table(Connection* connection, StoredProtection* wanted, TextLi
       return false;
     }
   }
-  return respell_columns(*shape, wanted, columns, arena, failure);
+  if (!respell_columns(*shape, lists::key_columns, columns, &wanted->key_columns, arena, failure)) {
+    failure->name_key(wanted->ns, {});
+  }
+  return !failure->failed();
 }
 
 }  // namespace fence

@@ -14,6 +14,11 @@ namespace fence {
 // no such name, or where the arena has failed.
 std::string_view spelled_table(std::string_view text, Arena* arena) noexcept;
 
+// Replaces each name by the one that it spells, unless a column has exactly that name. *json: the
+// list with the names as the schema has them. ZF010 if two turn out to be the same.
+bool respell_columns(const TableShape& shape, const ListRule& rule, TextList* columns,
+                     std::string_view* json, Arena* arena, Failure* failure) noexcept;
+
 // Reads the shape of the table that a call names, and puts the real names of the table and its key
 // columns into `wanted`.
 bool read_spelled_table(Connection* connection, StoredProtection* wanted, TextList* columns,

@@ -3,11 +3,18 @@
 #include "core/base/layer.h"
 #include "core/base/name.h"
 #include "sqlite_ext/base/row.h"
+#include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
+
+namespace reasons {
+const Reason protection_modified = {
+    Code::guard_broken, "protection settings of this table were modified outside Fence",
+    "call fence_protect for the table again (fence_doctor lists every problem)"};
+}  // namespace reasons
 
 namespace {
 
@@ -25,6 +32,9 @@ enum Column : int {
   col_subscriber,
   col_seal,
 };
+
+// Columns of Sql::read_table_settings.
+enum SettingsColumn : int { set_columns, set_inserts, set_mode, set_warned_ms, set_seal };
 
 bool keep_text(sqlite3_stmt* row, int column, Arena* arena, std::string_view* kept) noexcept {
   std::string_view text;
@@ -63,6 +73,63 @@ void take_row(sqlite3_stmt* row, const SealKey& seal_key, Arena* arena,
   found->possible = possible;
   found->sealed =
       possible && (!layer(Layer::record_seal) || seal == seal_protection(seal_key, *stored));
+}
+
+// Settings that Fence has not stored are left out, so the strictest ones apply after a repair.
+void take_settings(sqlite3_stmt* row, const SealKey& seal_key, Arena* arena,
+                   ProtectionRow* found) noexcept {
+  TableSettings settings;
+  std::string_view inserts;
+  std::string_view mode;
+  Seal seal{};
+  settings.columns.known = sqlite3_column_type(row, set_columns) != SQLITE_NULL;
+  settings.warned_ms.known = sqlite3_column_type(row, set_warned_ms) != SQLITE_NULL;
+  const bool sealed =
+      (!settings.columns.known || keep_text(row, set_columns, arena, &settings.columns.value)) &&
+      read_text(row, set_inserts, &inserts) && parse_inserts(inserts, &settings.inserts) &&
+      read_text(row, set_mode, &mode) && parse_protect_mode(mode, &settings.mode) &&
+      (!settings.warned_ms.known || read_integer(row, set_warned_ms, &settings.warned_ms.value)) &&
+      read_16_bytes(row, set_seal, seal.bytes) &&
+      (!layer(Layer::record_seal) ||
+       seal == seal_table_settings(seal_key, found->stored.relation, settings));
+  found->stored.settings = sealed ? settings : TableSettings();
+  found->sealed &= sealed;
+}
+
+// Adds the settings to a row that has its relation. *there: the table has a row of settings.
+bool read_settings(Connection* connection, const Control& control, Arena* arena, ProtectionRow* row,
+                   bool* there, Failure* failure) noexcept {
+  *there = false;
+  if (control.format < table_settings_format) {
+    return true;
+  }
+  Use use(connection, Sql::read_table_settings);
+  if (use.ready()) {
+    bind_field(use.get(), 1, text_field(row->stored.relation));
+  }
+  *there = use.step();
+  if (*there) {
+    take_settings(use.get(), control.seal_key, arena, row);
+  }
+  if (use.rc() != SQLITE_OK) {
+    refuse_unreadable(connection, use.rc(), failure);
+  } else if (arena->failed()) {
+    failure->out_of_memory();
+  }
+  return use.rc() == SQLITE_OK && !arena->failed();
+}
+
+bool write_settings(Connection* connection, Sql sql, std::string_view relation,
+                    const TableSettings& settings, const Field& seal, Failure* failure) noexcept {
+  Row row;
+  row.kind = "protected setting";
+  row.add(text_field(relation));
+  row.add(settings.columns.known ? text_field(settings.columns.value) : Field());
+  row.add(text_field(inserts_name(settings.inserts)));
+  row.add(text_field(protect_mode_name(settings.mode)));
+  row.add(settings.warned_ms.known ? integer_field(settings.warned_ms.value) : Field());
+  row.add(seal);
+  return write_row(connection, sql, row, failure);
 }
 
 bool write_protection(Connection* connection, Sql sql, const StoredProtection& protection,
@@ -104,8 +171,11 @@ bool read_protections(Connection* connection, const Control& control, Arena* are
       *end = row;
       end = &row->next;
     }
-    if (arena->failed()) {
+    if (row == nullptr || arena->failed()) {
       failure->out_of_memory();
+      return false;
+    }
+    if (bool there = false; !read_settings(connection, control, arena, row, &there, failure)) {
       return false;
     }
   }
@@ -129,15 +199,64 @@ const ProtectionRow* find_protection(const ProtectionRow* rows,
   return found;
 }
 
-bool store_protection(Connection* connection, const SealKey& seal_key,
+bool store_protection(Connection* connection, const Control& control,
                       const StoredProtection& protection, bool there, Failure* failure) noexcept {
-  const Seal seal = seal_protection(seal_key, protection);
+  const Seal seal = seal_protection(control.seal_key, protection);
   return write_protection(connection, there ? Sql::update_protection : Sql::insert_protection,
-                          protection, blob_field(seal.bytes, sizeof seal.bytes), failure);
+                          protection, blob_field(seal.bytes, sizeof seal.bytes), failure) &&
+         store_table_settings(connection, control, protection.relation, protection.settings,
+                              failure);
+}
+
+bool store_table_settings(Connection* connection, const Control& control, std::string_view relation,
+                          const TableSettings& settings, Failure* failure) noexcept {
+  Arena arena;
+  ProtectionRow before;
+  before.stored.relation = relation;
+  bool there = false;
+  if (!read_settings(connection, control, &arena, &before, &there, failure)) {
+    return false;
+  }
+  if (settings.is_shared() || settings.mode != ProtectMode::refuse || settings.warned_ms.known) {
+    const Seal seal = seal_table_settings(control.seal_key, relation, settings);
+    return write_settings(connection,
+                          there ? Sql::update_table_settings : Sql::insert_table_settings, relation,
+                          settings, blob_field(seal.bytes, sizeof seal.bytes), failure);
+  }
+  Row gone;
+  gone.kind = "protected setting gone";
+  gone.add(text_field(relation));
+  return !there || (write_settings(connection, Sql::update_table_settings, relation, settings,
+                                   blob_field("", 0), failure) &&
+                    write_row(connection, Sql::delete_table_settings, gone, failure));
+}
+
+bool store_warning(Connection* connection, std::string_view relation, Failure* failure) noexcept {
+  Control control;
+  Arena arena;
+  ProtectionRow row;
+  row.stored.relation = relation;
+  row.sealed = true;
+  bool there = false;
+  if (!look_at_control(connection, &control, failure) ||
+      !read_settings(connection, control, &arena, &row, &there, failure)) {
+    return false;
+  }
+  if (!there || !row.sealed) {
+    failure->refuse(reasons::protection_modified);
+    return false;
+  }
+  Maybe<int64_t>* warned = &row.stored.settings.warned_ms;
+  const int64_t now = now_ms();
+  if (warned->known && warned->value <= now && warned->value > now - warned_interval_ms) {
+    return true;
+  }
+  *warned = now;
+  return store_table_settings(connection, control, relation, row.stored.settings, failure);
 }
 
 // The trigger lets the seal be emptied only beside values that can be, which it may not have.
-bool remove_protection(Connection* connection, std::string_view relation,
+bool remove_protection(Connection* connection, const Control& control, std::string_view relation,
                        Failure* failure) noexcept {
   StoredProtection gone;
   gone.relation = relation;
@@ -147,23 +266,25 @@ bool remove_protection(Connection* connection, std::string_view relation,
   Row row;
   row.kind = "protected gone";
   row.add(text_field(relation));
-  return write_protection(connection, Sql::update_protection, gone, blob_field("", 0), failure) &&
+  return store_table_settings(connection, control, relation, {}, failure) &&
+         write_protection(connection, Sql::update_protection, gone, blob_field("", 0), failure) &&
          write_row(connection, Sql::delete_protection, row, failure);
 }
 
-bool remove_protections(Connection* connection, const ProtectionRow* rows, std::string_view table,
-                        const ProtectionRow* kept, Failure* failure) noexcept {
+bool remove_protections(Connection* connection, const Control& control, const ProtectionRow* rows,
+                        std::string_view table, const ProtectionRow* kept,
+                        Failure* failure) noexcept {
   for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
     if (row != kept && same_name(row->stored.relation, table) &&
-        !remove_protection(connection, row->stored.relation, failure)) {
+        !remove_protection(connection, control, row->stored.relation, failure)) {
       return false;
     }
   }
   return true;
 }
 
-bool read_key_columns(Connection* connection, std::string_view json, Arena* arena,
-                      TextList* columns, Failure* failure) noexcept {
+bool read_column_list(Connection* connection, std::string_view json, const ListRule& rule,
+                      Arena* arena, TextList* columns, Failure* failure) noexcept {
   const auto take = [&](const JsonElement& element, std::string_view* name) {
     Taken taken = take_name(element, name);
     for (int i = 0; taken.fault == nullptr && i < columns->count; ++i) {
@@ -171,13 +292,13 @@ bool read_key_columns(Connection* connection, std::string_view json, Arena* aren
     }
     return taken;
   };
-  return read_list(connection, json, lists::key_columns, take, arena, columns, failure);
+  return read_list(connection, json, rule, take, arena, columns, failure);
 }
 
-bool read_stored_columns(Connection* connection, std::string_view json, Arena* arena,
-                         TextList* columns, bool* sound, Failure* failure) noexcept {
+bool read_stored_columns(Connection* connection, std::string_view json, const ListRule& rule,
+                         Arena* arena, TextList* columns, bool* sound, Failure* failure) noexcept {
   Failure fault;
-  *sound = read_key_columns(connection, json, arena, columns, &fault);
+  *sound = read_column_list(connection, json, rule, arena, columns, &fault);
   if (arena->failed()) {
     failure->out_of_memory();
   }

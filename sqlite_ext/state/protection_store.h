@@ -1,4 +1,5 @@
-// The rows of fence_protected_v1: which tables are protected, and by what.
+// The rows of fence_protected_v1 and fence_protected_setting_v1: which tables are protected, and
+// how.
 #ifndef FENCE_SQLITE_EXT_PROTECTION_STORE_H
 #define FENCE_SQLITE_EXT_PROTECTION_STORE_H
 
@@ -21,6 +22,10 @@ struct ProtectionRow {
   bool sound() const noexcept { return possible && sealed; }
 };
 
+namespace reasons {
+extern const Reason protection_modified;
+}  // namespace reasons
+
 // ZF012 where the format of the file knows no protected tables.
 bool check_protects(const Control& control, Failure* failure) noexcept;
 
@@ -33,21 +38,27 @@ bool read_protections(Connection* connection, const Control& control, Arena* are
 const ProtectionRow* find_protection(const ProtectionRow* rows, std::string_view relation) noexcept;
 
 // Stores one, sealed; there: in the place of the one that has its name.
-bool store_protection(Connection* connection, const SealKey& seal_key,
+bool store_protection(Connection* connection, const Control& control,
                       const StoredProtection& protection, bool there, Failure* failure) noexcept;
+// Stores only its settings.
+bool store_table_settings(Connection* connection, const Control& control, std::string_view relation,
+                          const TableSettings& settings, Failure* failure) noexcept;
+// Sets warned_at to now, unless it was set less than warned_interval_ms ago.
+bool store_warning(Connection* connection, std::string_view relation, Failure* failure) noexcept;
 // Whatever else its row holds.
-bool remove_protection(Connection* connection, std::string_view relation,
+bool remove_protection(Connection* connection, const Control& control, std::string_view relation,
                        Failure* failure) noexcept;
 // All that have the name of that table, but for kept.
-bool remove_protections(Connection* connection, const ProtectionRow* rows, std::string_view table,
-                        const ProtectionRow* kept, Failure* failure) noexcept;
+bool remove_protections(Connection* connection, const Control& control, const ProtectionRow* rows,
+                        std::string_view table, const ProtectionRow* kept,
+                        Failure* failure) noexcept;
 
-// Reads the columns of a key, a JSON array of different names.
-bool read_key_columns(Connection* connection, std::string_view json, Arena* arena,
-                      TextList* columns, Failure* failure) noexcept;
+// Reads the columns of a key or of the owner, a JSON array of different names.
+bool read_column_list(Connection* connection, std::string_view json, const ListRule& rule,
+                      Arena* arena, TextList* columns, Failure* failure) noexcept;
 // The same where anything else is no error, but makes *sound false.
-bool read_stored_columns(Connection* connection, std::string_view json, Arena* arena,
-                         TextList* columns, bool* sound, Failure* failure) noexcept;
+bool read_stored_columns(Connection* connection, std::string_view json, const ListRule& rule,
+                         Arena* arena, TextList* columns, bool* sound, Failure* failure) noexcept;
 
 }  // namespace fence
 

@@ -16,6 +16,7 @@ const char* const current =
 #include "sql/sqlite/lease/leases.inc"
 #include "sql/sqlite/lease/campaigns.inc"
 #include "sql/sqlite/lease/campaign-triggers.inc"
+#include "sql/sqlite/protect/settings.inc"
     ;
 
 const char* const steps[] = {
@@ -32,6 +33,7 @@ const char* const steps[] = {
 #include "sql/sqlite/lease/campaigns.inc"
 #include "migrations/sqlite/0.2.0--0.3.0.inc"
 #include "sql/sqlite/lease/campaign-triggers.inc"
+#include "sql/sqlite/protect/settings.inc"
 };
 // clang-format on
 

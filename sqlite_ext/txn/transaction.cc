@@ -25,8 +25,9 @@ const Reason judges_locks = {
 
 template <typename Act>
 void for_each_stack(Transaction* transaction, Act act) noexcept {
-  for (AssertedKeys* stack : {&transaction->keys, &transaction->claims, &transaction->releases,
-                              &transaction->shards, &transaction->locks}) {
+  for (AssertedKeys* stack :
+       {&transaction->keys, &transaction->claims, &transaction->releases, &transaction->shards,
+        &transaction->locks, &transaction->overrides, &transaction->warned}) {
     act(stack);
   }
 }
@@ -151,7 +152,9 @@ struct TransactionTable : VirtualTable {
   }
 
   static int savepoint(sqlite3_vtab* table, int number) noexcept {
-    connection_of(table)->transaction.level = number + 1;
+    Transaction& transaction = connection_of(table)->transaction;
+    transaction.level = number + 1;
+    transaction.statement_compared = false;  // a statement that fires triggers opens a savepoint
     return SQLITE_OK;
   }
 
@@ -233,6 +236,8 @@ void Transaction::clear() noexcept {
   level = 0;
   journal_settled = false;
   tables_compared = false;
+  statement_compared = false;
+  reported.clear();
   doomed_claim = 0;
   durable = false;
   began_life = false;

@@ -40,6 +40,8 @@ struct Transaction {
   bool journal_settled = false;
   // The schema was compared with what is remembered of protected tables.
   bool tables_compared = false;
+  // The same, in the current statement. Only writes without an assertion need that.
+  bool statement_compared = false;
   // It changes ownership, so its COMMIT is flushed.
   bool durable = false;
   // It has begun a new incarnation, which a ROLLBACK would undo.
@@ -51,6 +53,10 @@ struct Transaction {
   AssertedKeys releases;  // keys that lose the owner of this epoch at COMMIT
   AssertedKeys shards;    // by their space and their number as text
   AssertedKeys locks;     // delegations, each with when it ends (see DelegationEnd)
+  // Protected tables, by their stored name and with an empty namespace.
+  AssertedKeys overrides;
+  AssertedKeys warned;    // whose warned_at is up to date
+  AssertedKeys reported;  // to sqlite3_log, which no ROLLBACK TO undoes
   KnownLogs logs;
 
   bool enlisted() const noexcept { return carrier != nullptr; }
