@@ -16,11 +16,13 @@ ACQUIRED = "'n', 'lease', {epoch}, '{writer}'"
 # A lease and a configured namespace each come with a key.
 KEYS = "keys namespaces held released"
 
+ERASES = {"fence_test_reset": "removes the state that the other calls need"}
 UNMEASURED = {"pg": {"fence_distribute": "needs Citus, and works once, before the first claim",
-                     "fence_declare_restore": "supersedes the owner that the other calls need"},
+                     "fence_declare_restore": "supersedes the owner that the other calls need",
+                     **ERASES},
               "sqlite": dict.fromkeys(("fence", "fence_statements", "fence_transaction",
                                        "fence_main_transaction"),
-                                      "a module that only Fence itself uses")}
+                                      "a module that only Fence itself uses") | ERASES}
 
 
 class Call(NamedTuple):
@@ -69,7 +71,7 @@ READS = [
           "WHERE space = 's' ORDER BY shard LIMIT 3", "WHERE space = 'small'"),
     *view("executors", "executors", "WHERE space = 'small'"),
     *view("fence_namespaces", "namespaces", "WHERE namespace = 'n7'"),
-    *view("fence_protected", "tables"),
+    *view("fence_protected", "tables"), *view("fence_protected_settings", "tables"),
     call("SELECT * FROM fence_protected WHERE relation = 'guarded'::regclass", engine="pg",
          label="fence_protected of one table"),
     *view("fence_refusals"), *view("fence_stat"),
@@ -145,6 +147,11 @@ ADMINISTRATION = [
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "", "pg"),
     # SQLite reads its whole schema after any change to it.
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "tables", "sqlite"),
+    admin("fence_protect_columns('guarded', '[]'); fence_protect_columns('guarded', NULL)", "", "pg"),
+    admin("fence_protect_columns('guarded', '[]'); fence_protect_columns('guarded', NULL)", "tables",
+          "sqlite"),
+    admin("fence_protect_mode('guarded', 'warn'); fence_protect_mode('guarded', 'refuse')"),
+    admin("BEGIN; fence_override('guarded'); COMMIT"),
     admin("fence_install()", "tables"), admin("fence_repair()", "tables", "sqlite"),
     admin("fence_anchor(); fence_config('recall_grace', 300)", engine="sqlite"),
     admin("fence_adopt(); fence_lineage_accept()", "tables", "pg"),

@@ -44,6 +44,7 @@ TARGETS = [
     ("… 8 clients", "pg.quorum.clients8.time_ratio", "<= 1.1"),
     ("protected table, CPU: INSERT", "protect.insert.cpu_ratio", "<= 1.35"),
     ("… UPDATE", "protect.update.cpu_ratio", "<= 1.40"),
+    ("… UPDATE of other columns", "protect.other_columns.cpu_ratio", "<= 1.3"),
     ("… one row vs FOR UPDATE by hand", "protect.one_row.cpu_over_for_update", "<= 1.1"),
     ("unprotected table, CPU (0.03 allowed for noise)", "plain.insert.cpu_ratio", "<= 1.03"),
     *((f"append through fencedb vs the bare driver: {driver}", f"clients.{driver}.ratio", "<= 1.1")

@@ -79,8 +79,30 @@ def one_row(server: Server, scale: Scale, report: Report) -> None:
                  "One client, synchronous_commit off.")
 
 
+def other_columns(stage: Stage, scale: Scale, report: Report, figure: str, rows: int) -> None:
+    """For either edition."""
+    tables = "plain", "fenced"
+    for table in tables:
+        stage.sql(f"CREATE TABLE runs_{table}(id bigint PRIMARY KEY, state text, result jsonb, priority bigint);"
+                  f" INSERT INTO runs_{table} SELECT i, 'queued', '{{}}', 0 FROM generate_series(1, {rows}) AS i")
+    stage.sql(f"""SELECT fence.fence_protect('runs_fenced', '{NAMESPACE}', '["id"]');"""
+              """ SELECT fence.fence_protect_columns('runs_fenced', '["state", "result"]')""")
+
+    def one_round(table: str) -> dict[str, float]:
+        stage.sql(f"VACUUM runs_{table}")
+        return {"update": spent(stage.session, f"UPDATE runs_{table} SET priority = priority + 1") / rows}
+
+    interleave(tables, 1, one_round)
+    plain, fenced = (one.update for one in interleave(tables, scale.long_rounds, one_round).values())
+    report.table(f"UPDATE of a column that is not the owner's, {rows:,} rows, no assertion",
+                 ("plain, CPU ns per row", "protected", "ratio"),
+                 [(plain.median, fenced.median, report.note(figure, fenced / plain))])
+
+
 def run(server, scale, report):
     one_row(server, scale, report)
+    with Stage(server) as stage:
+        other_columns(stage, scale, report, "protect.other_columns.cpu_ratio", scale.rows)
     rows, around = [], []
     for shape, (end, share) in SHAPES.items():
         if end and not scale.thorough:

@@ -3,7 +3,7 @@
 # mypy: disable-error-code="import, misc"
 from typing import Iterator
 
-from parts import acquire, locks
+from parts import acquire, locks, protect
 from parts.append import SYNC, scale_for
 from pgserver import Server
 from report import Report
@@ -116,6 +116,8 @@ def run(server: Server, scale: Scale, report: Report) -> None:
         prepare(edition)
         rows = [row for case in CASES for row in rows_of(stage, edition, scale, report, case)]
         beside_other_locks(edition, scale, report)
+        protect.other_columns(edition, scale, report, "sql_edition.other_columns.cpu_ratio",
+                              scale.rows // 10)
     report.table("The SQL edition", ("what", "clients", "synchronous_commit", "variant", "CPU µs",
                                      "vs baseline", "per second", "vs baseline"), rows,
                  "A role that is no superuser installs the SQL edition, and another, with a grant"

@@ -244,6 +244,8 @@ class SqlEdition:
         with server.database() as database, Pooler(server) as pooler:
             server.sql(f"ALTER DATABASE {database} SET search_path = public, fence;"
                        " GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect,"
+                       " fence.fence_protect_columns, fence.fence_protect_mode,"
+                       " fence.fence_override, fence.fence_test_reset,"
                        f" fence.fence_purge TO {APP}", database)
             with psycopg.connect(pooler.dsn(APP, database), autocommit=True,
                                  prepare_threshold=None) as connection:

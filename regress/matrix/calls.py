@@ -43,7 +43,7 @@ class Call(NamedTuple):
 
     @property
     def is_insert(self):
-        return self.sql.startswith("INSERT")
+        return self.sql.startswith(("INSERT", "UPDATE"))
 
 
 SCHEMA = """
@@ -157,6 +157,10 @@ def protect(name):
     return f"""fence_protect('{name}', $ns, '["k"]')"""
 
 
+def protected(name):
+    return f"CREATE TABLE {name}(k text NOT NULL, v int); SELECT {protect(name)}"
+
+
 PROTECTION = {
     "assert": Call(f"fence_assert({OWNER})", "", CLAIM, needs=BLOCK),
     "assert many": Call("fence_assert_many($ns, jsonb_build_array('k', 'k' || $1), 1, $a)", "",
@@ -172,6 +176,18 @@ PROTECTION = {
     "protect": Call(by_turns("fence_unprotect('turns')", protect("turns")), "",
                     f"{table('turns')}; SELECT {protect('turns')}",
                     refused={"open": "ZF012", "shared": "database table is locked"}),
+    "protect columns": Call(by_turns("""fence_protect_columns('owned', '["v"]')""",
+                                     "fence_protect_columns('owned', NULL)"), "", protected("owned"),
+                            refused={"open": "ZF012", "shared": "database table is locked"}),
+    "protect mode": Call(by_turns("fence_protect_mode('modes', 'warn')",
+                                  "fence_protect_mode('modes', 'refuse')"), "", protected("modes")),
+    "free update": Call("UPDATE free SET v = $1 RETURNING v", "$1", stored="v FROM free",
+                        setup=f"{protected('free')}; SELECT fence_protect_columns('free', '[]',"
+                              " 'anyone'); INSERT INTO free VALUES ('k', 0)"),
+    "override": Call("INSERT INTO opened SELECT 'k' FROM fence_override('opened') RETURNING k", "k",
+                     protected("opened"), stored="count(*) FROM opened", needs=BLOCK,
+                     sqlite={"sql": "SELECT fence_override('opened');"
+                                    " INSERT INTO opened(k) VALUES ('k') RETURNING k"}),
     "guard": Call("fence_guard_ddl($1 % 2 = 1)", only=PG),
 }
 
@@ -269,6 +285,7 @@ REFUSALS = {
                              setup=f"{table('shut')}; SELECT {protect('shut')}"),
     "negative idx": Call(f"fenced_append({OWNER}, 0 - $1, 'p')", setup=CLAIM, error="ZF010"),
     "no citus": Call("fence_distribute()", error="ZF012", only=PG),
+    "not for tests": Call("fence_test_reset()", error="ZF012"),
     "other bytes": Call(f"fenced_append({OWNER}, 1, 'q')", setup=ONE_ENTRY, error="ZF013"),
     "leased": Call("fence_acquire($ns, 'k')", setup=LEASED, error="ZF016"),
 }
@@ -293,6 +310,7 @@ VIEWS = {
     **view("fence_namespaces", OURS,
            f"{CLAIM}; SELECT fenced_delete({OWNER}); SELECT fence_purge($ns, 0)"),
     **view("fence_protected", OURS, f"{table('listed')}; SELECT {protect('listed')}"),
+    **view("fence_protected_settings", "CAST(relation AS text) = 'shown'", protected("shown")),
     **view("fence_grants", OURS, "SELECT fence_grant_writer('app', $ns)", only=PG),
     **view("fence_refusals", OURS, REFUSED, sqlite={"sql": OWN_REFUSAL}),
     **view("fence_stat", "code = 'ZF003' AND count > 0", beside=f"SELECT fence_check({OWNER})",
@@ -337,7 +355,8 @@ KEEPS = {
                     KEY),
     **dict.fromkeys(["poll", "renew many"], ROW),
     "claim many": 2 * EPOCH, "insert": 2 * CALLBACK, "copy": 4 * CALLBACK, "assert lock": CALLBACK,
-    "protect": 4 * ROW, "guard": 6 * ROW,
+    "protect": 4 * ROW, "protect columns": 2 * ROW, "protect mode": ROW, "free update": ROW,
+    "guard": 6 * ROW,
 }
 
 

@@ -67,6 +67,10 @@ class Database:
         with self.connect(SUPERUSER) as db:
             return release.answers(db, release.PORTABLE_QUERIES)
 
+    def settings(self):
+        return self.rows(SUPERUSER, "SELECT relation::text, columns, inserts, mode, warned_at"
+                                    " FROM fence_protected_settings ORDER BY 1")
+
     def findings(self, user=INSTALLER):
         return self.rows(user, "SELECT severity, object, problem FROM fence_doctor() ORDER BY 2, 3")
 

@@ -102,6 +102,16 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
     assert_fenced(old)
 
 
+def test_the_triggers_of_a_release_follow_the_new_settings(old):
+    assert install(old) == ""
+    update = "UPDATE job SET v = {} RETURNING v".format
+    old.execute(INSTALLER, f"BEGIN; SELECT fence_override('job'); {update(5)}; COMMIT")
+    assert old.ask(APP, update(5)) == "ZF005"
+    old.execute(INSTALLER, """SELECT fence_protect_columns('job', '["v"]')""")
+    assert [old.ask(APP, update(v)) for v in (5, 6)] == [5, "ZF005"]
+    assert_fenced(old)
+
+
 def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
     own = f"""
         CREATE VIEW report AS SELECT *, fence_version(), fence_fingerprint('{A}') FROM oplog_status;

@@ -123,6 +123,19 @@ def test_what_was_changed_after_the_setup_is_kept(old):
     assert old.ask("auditor", "SELECT count(*) FROM fence_grants") == 3
 
 
+@pytest.mark.expects_in_log("not_asserted")
+def test_the_settings_of_protected_tables_are_kept(old):
+    old.execute(INSTALLER, """
+        SELECT fence_protect_columns('job', '["v"]', 'anyone'), fence_protect_mode('job', 'warn');
+        SELECT fence_protect_columns('part', '[]')""")
+    old.execute(APP, "UPDATE job SET v = 5")
+    before = old.settings()
+    assert "ERROR" not in attempt(old)
+    assert old.settings() == before and before[1][-1] is not None
+    assert old.ask(INSTALLER, "SELECT fence_protect_mode('job', 'refuse')") == ""
+    assert [old.ask(APP, f"UPDATE job SET v = {v} RETURNING v") for v in (5, 6)] == [5, "ZF005"]
+
+
 def test_rows_that_a_trim_or_delete_had_to_leave_do_not_return(old):
     with old.connect(SUPERUSER) as locker, old.connect(APP) as db:
         locker.execute("BEGIN; SELECT FROM fence_internal.entry FOR SHARE;"

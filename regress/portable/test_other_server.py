@@ -66,13 +66,14 @@ def wait_for_log(database, words):
 def test_a_cutover_loses_nothing_and_ends_the_publishers_writes(pair, prepare):
     old, new = pair
     prepare(old, new)
+    old.execute(INSTALLER, """SELECT fence_protect_columns('job', '["v"]', 'anyone')""")
     with writers_at_work(old):
         subscribe(old.server, new.server)
         assert new.ask(INSTALLER, claim("early", 1, A)) == "ZF007"
         catch_up(old.server, new.server)
     old.execute(APP, claim("o-1", 10**6, A) + ";" + OWNERS_UPDATE.replace("7", "1000000", 1))
     catch_up(old.server, new.server)
-    assert new.views() == old.views()
+    assert (new.views(), new.settings()) == (old.views(), old.settings())
     assert new.ask(APP, "SELECT v FROM job") == 2
     assert new.ask(INSTALLER, "SELECT fence_config('evict_after')") == 700
     assert new.ask(APP, "SELECT fence_capabilities()")["fencing"] is False

@@ -55,7 +55,7 @@ class SqlServer(Server):
     @contextlib.contextmanager
     def database(self, install: bool = True) -> Iterator[str]:
         """The name of a new database, which is dropped in the end."""
-        name = f"edition{next(NUMBERS)}"
+        name = f"test_edition{next(NUMBERS)}"
         self.create_database(name, install)
         try:
             yield name

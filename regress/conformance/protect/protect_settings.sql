@@ -4,9 +4,9 @@
 
 SELECT oplog_metadata_upsert('jobs', 'a', 1, :w1);
 SELECT oplog_metadata_upsert('jobs', 'b', 1, :w2);
-CREATE TABLE job (id TEXT UNIQUE, state TEXT, "Step" INTEGER, cancel INTEGER, twice INTEGER GENERATED ALWAYS AS (cancel * 2) STORED);
+CREATE TABLE job (id TEXT NOT NULL, state TEXT, "Step" INTEGER, cancel INTEGER, twice INTEGER GENERATED ALWAYS AS (cancel * 2) STORED);
 CREATE TABLE other (id TEXT NOT NULL PRIMARY KEY, v INTEGER);
-INSERT INTO job VALUES ('a', 'running', 1, 0), ('b', 'running', 1, 0), (NULL, 'orphan', 1, 0);
+INSERT INTO job VALUES ('a', 'running', 1, 0), ('b', 'running', 1, 0), ('', 'orphan', 1, 0);
 INSERT INTO other VALUES ('a', 1);
 
 -- The table must be protected.
@@ -36,16 +36,15 @@ SELECT fence_protect_columns('job', '["twice"]', 'anyone');
 SELECT fence_protect_mode(NULL, 'warn');
 SELECT fence_protect_mode('job', NULL);
 SELECT fence_protect_mode('job', 'off');
-SELECT fence_override('job');
 BEGIN;
 SELECT fence_override(NULL);
 ROLLBACK;
-SELECT columns, inserts, mode FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts, mode FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 UPDATE job SET cancel = 1 WHERE id = 'a';
 
 -- With columns, anyone may change the others, and write the present value of a listed one.
 SELECT fence_protect_columns('job', '["\"Step\"", "STATE"]');
-SELECT columns, inserts, mode FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts, mode FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 UPDATE job SET cancel = 1;
 UPDATE job SET id = 'a', state = 'running', "Step" = 1, cancel = 2 WHERE id = 'a';
 UPDATE job SET state = 'done' WHERE id = 'a';
@@ -53,10 +52,10 @@ UPDATE job SET state = 'RUNNING' WHERE id = 'a';
 UPDATE job SET state = NULL WHERE id = 'a';
 UPDATE job SET "Step" = 2, cancel = 3 WHERE id = 'a';
 UPDATE job SET id = 'z' WHERE id = 'a';
-UPDATE job SET state = 'found' WHERE id IS NULL;
+UPDATE job SET state = 'found' WHERE id = '';
 DELETE FROM job WHERE id = 'a';
 INSERT INTO job VALUES ('c', 'queued', 0, 0);
-SELECT id, state, "Step", cancel FROM job ORDER BY coalesce(id, '');
+SELECT id, state, "Step", cancel FROM job ORDER BY id;
 
 -- The owner writes every column of its own rows, and the unlisted ones of other rows.
 BEGIN;
@@ -72,9 +71,8 @@ COMMIT;
 
 -- Anyone may insert a row with a valid key, which then belongs to the owner of that key.
 SELECT fence_protect_columns('job', '["state", "id"]', 'anyone');
-SELECT columns, inserts FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 INSERT INTO job VALUES ('c', 'queued', 0, 0);
-INSERT INTO job VALUES (NULL, 'queued', 0, 0);
 INSERT INTO job VALUES ('', 'queued', 0, 0);
 UPDATE job SET "Step" = 5 WHERE id = 'c';
 UPDATE job SET state = 'running' WHERE id = 'c';
@@ -83,7 +81,7 @@ DELETE FROM job WHERE id = 'c';
 
 -- Each call sets both settings. With [] the owner keeps the key, DELETE and INSERT.
 SELECT fence_protect_columns('job', '[]');
-SELECT columns, inserts FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 UPDATE job SET state = 'running' WHERE id = 'c';
 UPDATE job SET id = 'd' WHERE id = 'c';
 DELETE FROM job WHERE id = 'c';
@@ -91,7 +89,7 @@ INSERT INTO job VALUES ('d', 'queued', 0, 0);
 
 -- With NULL every UPDATE needs an assertion, even one that changes nothing.
 SELECT fence_protect_columns('job', NULL, 'anyone');
-SELECT columns, inserts FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 UPDATE job SET cancel = cancel WHERE id = 'c';
 INSERT INTO job VALUES ('d', 'queued', 0, 0);
 
@@ -120,7 +118,7 @@ BEGIN;
 SELECT fence_override('job');
 SELECT fence_override('job');
 UPDATE job SET state = 'migrated';
-UPDATE job SET id = 'e' WHERE id IS NULL;
+UPDATE job SET id = 'e' WHERE id = '';
 DELETE FROM job WHERE id = 'd';
 SAVEPOINT s;
 UPDATE other SET v = 2;
@@ -173,7 +171,7 @@ SAVEPOINT s;
 UPDATE job SET state = 'lost' WHERE id = 'a';
 ROLLBACK TO s;
 COMMIT;
-SELECT columns, inserts, mode, warned_at FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts, mode, warned_at FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 BEGIN;
 SAVEPOINT s;
 UPDATE job SET state = 'lost' WHERE id = 'a';
@@ -183,8 +181,8 @@ COMMIT;
 SELECT relation FROM fence_protected_settings WHERE warned_at IS NOT NULL;
 
 -- Every write passes, but a superseded owner that asserts is refused, and so are other tables.
-INSERT INTO job VALUES (NULL, 'orphan', 0, 0);
-UPDATE job SET id = 'g' WHERE id IS NULL;
+INSERT INTO job VALUES ('', 'orphan', 0, 0);
+UPDATE job SET id = 'g' WHERE id = '';
 DELETE FROM job WHERE id = 'e';
 SELECT oplog_metadata_upsert('jobs', 'a', 2, :w2);
 BEGIN;
@@ -207,5 +205,5 @@ SELECT fence_protect_mode('job', 'warn');
 SELECT fence_unprotect('job');
 SELECT relation FROM fence_protected_settings;
 SELECT fence_protect('job', 'jobs', '["id"]');
-SELECT columns, inserts, mode, warned_at FROM fence_protected_settings WHERE relation = 'job';
+SELECT columns, inserts, mode, warned_at FROM fence_protected_settings WHERE CAST(relation AS text) = 'job';
 UPDATE job SET cancel = 6 WHERE id = 'a';

@@ -120,6 +120,18 @@ def test_ring_keeps_the_newest(scene):
     assert counts(scene) == {"ZF001": SLOTS + 88}
 
 
+def test_unasserted_writes_are_noted_and_displace_no_other_refusal(scene):
+    scene.observer.execute("""CREATE TABLE careless(id text NOT NULL);
+                              SELECT fence.fence_protect('careless', 'n', '["id"]')""")
+    refuse(scene)
+    for number in range(SLOTS):
+        assert Background(scene.observer.execute, f"INSERT INTO careless VALUES ({number})").get() == "ZF005"
+    refuse(scene)
+    assert scene.observer.execute("SELECT code, key FROM fence.fence_refusals").fetchall() == [
+        ("ZF001", scene.key), *(("ZF005", str(number)) for number in range(SLOTS - 128, SLOTS)),
+        ("ZF001", scene.key)]
+
+
 def test_many_sessions_at_once(scene):
     """Counts are exact, and what is read meanwhile is whole."""
     sessions, each = 8, 300

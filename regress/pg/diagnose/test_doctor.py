@@ -66,7 +66,8 @@ OWN = [
 
 PLACE = "array_position(extconfig, 'fence_internal.{}'::regclass::oid)"
 ALL_DUMPED = ("record", "entry", "trim_mark", "value", "namespace", "lineage", "protected", "shard_space", "shard", "executor",
-              "home", "incarnation", "external_scope", "token_floor", "access", "lease", "policy", "handover")
+              "home", "incarnation", "external_scope", "token_floor", "access", "lease", "policy", "handover",
+              "protected_setting")
 EXTENSION = [
     Case("not_member", "ALTER EXTENSION fence DROP TABLE fence_internal.access;",
          [("error", "table fence_internal.access", "no longer a member of the extension"),
@@ -137,7 +138,8 @@ NAMESPACES = [
 CASES = OWN + EXTENSION + SETTINGS + NAMESPACES
 # Tests of their own, in these files.
 ALONE = {"update_outstanding", "no_synchronous_standby", "old_snapshot_threshold", "subscription", "writer_owns_extension",
-         "policy_local", "quorum_without_standby", "long_acquire"}
+         "policy_local", "quorum_without_standby", "long_acquire",
+         "column_missing", "mode_warn", "constant_key"}
 
 
 @pytest.fixture(name="healthy", scope="module")

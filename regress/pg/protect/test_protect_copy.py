@@ -23,8 +23,11 @@ CREATE TABLE leader(id int PRIMARY KEY, task text);
 SELECT fence.fence_protect('accounts', 'n', '["id"]', subscriber => 'apply');
 SELECT fence.fence_protect('"Odd name"', 'n', '["a", "b"]');
 SELECT fence.fence_protect('leader', 'n', key => 'leader');
+SELECT fence.fence_protect_columns('accounts', '["balance"]');
+SELECT fence.fence_protect_columns('"Odd name"', '[]'), fence.fence_protect_mode('leader', 'warn');
 """
 REGISTRY = "SELECT t.*::text FROM fence_internal.protected AS t ORDER BY 1"
+SETTINGS = "SELECT t::text FROM fence.fence_protected_settings AS t ORDER BY 1"
 TRIGGERS = """SELECT tgrelid::regclass::text, tgname, tgenabled, tgtype, tgfoid::regproc::text
     FROM pg_trigger WHERE tgname ~ '^fence_' ORDER BY 1, 2"""
 WEAK = "SELECT count(*) FROM pg_trigger WHERE tgname ~ '^fence_' AND tgenabled <> 'A'"
@@ -60,7 +63,7 @@ def assert_sql(key, epoch):
 def test_copy_is_protected(server, databases, way):
     source, target = databases
     WHOLE[way](server, source, target)
-    for query in (REGISTRY, TRIGGERS, "TABLE accounts", 'TABLE "Odd name"'):
+    for query in (REGISTRY, SETTINGS, TRIGGERS, "TABLE accounts", 'TABLE "Odd name"'):
         assert seen(server, target, query) == seen(server, source, query), query
     assert len(seen(server, target, TRIGGERS)) == 12
     with server.connect(dbname=target) as copy:
@@ -160,7 +163,7 @@ def test_every_order_that_the_dump_allows_restores(server, databases):
         server.sql(f"CREATE DATABASE {target}")
         assert run(server, "pg_restore", "--exit-on-error", "-L", server.folder / "order",
                    "-d", target, file) == (0, ""), order
-        for query in (REGISTRY, TRIGGERS, "TABLE accounts", 'TABLE "Odd name"'):
+        for query in (REGISTRY, SETTINGS, TRIGGERS, "TABLE accounts", 'TABLE "Odd name"'):
             assert seen(server, target, query) == seen(server, source, query), query
     assert early, "no order had rows between a trigger and the registry"
 
@@ -175,6 +178,8 @@ def test_a_schema_only_copy_works_after_fence_install(server, prepared):
             assert outcome(copy, "SELECT fence.fence_install()") == 3
         listed = "SELECT t::text FROM fence.fence_protected AS t ORDER BY 1"
         assert seen(server, target, listed) == seen(server, source, listed)
+        assert seen(server, target, SETTINGS) == [
+            (row.replace("warn", "refuse"),) for row, in seen(server, source, SETTINGS)]
         assert seen(server, target, "SELECT * FROM fence_internal.protection_faults()") == []
         assert outcome(copy, "INSERT INTO accounts VALUES (1, 10)") == "ZF005"
         assert outcome(copy, claim_sql("1", 1)) is None

@@ -12,11 +12,12 @@ pytestmark = pytest.mark.slow
 A = owner(1)
 SET_UP = [traffic.SECTIONS, traffic.PROTECT, "SELECT fence.shard_space_create('s', 4)",
           "SELECT fence.fence_namespace_set('open', 'optional')",
+          "SELECT fence.fence_protect_columns('sections', '[]')",
           "SELECT fence.fence_grant_reader('pg_monitor')",
           "SELECT fence.delegation_scope_set('x', 'external')",
           "SELECT fence.membership_install(2, '[\"local\"]')"]
 STATE = ("record", "entry", "trim_mark", "value", "namespace", "access", "shard_space", "shard",
-         "executor", "home", "incarnation", "external_scope", "token_floor")
+         "executor", "home", "incarnation", "external_scope", "token_floor", "protected_setting")
 
 
 @pytest.fixture(name="pair")
@@ -46,6 +47,7 @@ def state(server):
 def test_a_cutover_loses_nothing(pair, tmp_path, prepare):
     old, new = pair
     prepare(old, new)
+    old.sql("SELECT fence.fence_protect_columns('sections', NULL, 'anyone')")
     old.sql(f"SELECT fence.executor_register('s', '{A}', '{A}', 'host')")
     with traffic.Traffic(old.dsn(), tmp_path) as calls:
         calls.advance()
