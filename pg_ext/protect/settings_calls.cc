@@ -39,7 +39,7 @@ Protection lock_protection(Oid table) {
 
 [[noreturn]] void refuse_column(const char* name, const char* fault) {
   Refusal refusal = about({}, reasons::bad_owned_column);
-  refusal.fault = psprintf("column %s %s", quote_identifier(name), fault);
+  refusal.fault = psprintf("column \"%s\" %s", name, fault);
   raise_error(refusal);
 }
 
@@ -53,7 +53,7 @@ void resolve_columns(Oid oid, ProtectionSettings* settings) {
       refuse_column(name, "does not exist");
     }
     if (TupleDescAttr(RelationGetDescr(table), attribute - 1)->attgenerated != '\0') {
-      refuse_column(name, "is generated");
+      refuse_column(name, "is a generated column");
     }
     if (bms_is_member(attribute, listed)) {
       ListFault fault;

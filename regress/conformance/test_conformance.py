@@ -35,8 +35,9 @@ NEEDS_EXTENSION = {
     "shards_claims": "shards",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
-EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | {"campaigns"},
-            "not_upgraded_0_2_0": {"campaigns"}, "sql": NEEDS_EXTENSION}
+NEEDS_0_3_0 = {"campaigns", "protect_settings", "test_reset"}
+EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0,
+            "not_upgraded_0_2_0": NEEDS_0_3_0, "sql": NEEDS_EXTENSION}
 
 
 @pytest.fixture(name="engine")
@@ -54,6 +55,7 @@ def engine_of(database, request, monkeypatch):
                  marks=[] if database in QUICK else pytest.mark.slow)
     for database in DATABASES for path in run.find_files(run.HERE, [])
     if path.stem not in EXCLUDED.get(database, ())])
+@pytest.mark.expects_in_log('not_asserted: table "job" was written')  # mode warn
 def test_output_is_as_expected(engine, path):
     problem = run.check_file(engine, path, update=False)
     assert problem is None, problem

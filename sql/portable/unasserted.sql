@@ -130,7 +130,8 @@ BEGIN
   END IF;
   EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);
   PERFORM fence_internal.refuse(@bad_owned_column,
-    facts => jsonb_build_object('f', format('column %I %s', k.name, CASE WHEN a.attnum IS NULL THEN 'does not exist' ELSE 'is generated' END)))
+    facts => jsonb_build_object('f', format('column "%s" %s', k.name, CASE WHEN a.attnum IS NULL THEN 'does not exist'
+      ELSE 'is a generated column' END)))
   FROM unnest(names) AS k(name), LATERAL (SELECT min(attnum) AS attnum, min(attgenerated::text) AS generated FROM pg_attribute
     WHERE attrelid = relation AND attname::text = k.name AND attnum > 0 AND NOT attisdropped) AS a
   WHERE a.generated IS DISTINCT FROM '';

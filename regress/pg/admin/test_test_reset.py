@@ -34,6 +34,7 @@ EXTENSION_STATE = f"""
     {REGISTER};
     SELECT delegation_scope_set('x', 'external');
     SELECT delegation_grant('x', 'k', '{A}', 60000, 0)"""
+PARTITIONS = {"fence.entry_partitions": 2}
 EMPTIED = "oplog_status oplog_entries fenced_values fence_leases fence_candidates".split()
 
 
@@ -56,13 +57,13 @@ class Databases:
 @pytest.fixture(name="filled", scope="module", params=["extension", "sql"])
 def server_with_a_filled_database(request):
     """The database is named live."""
-    with Server() if request.param == "extension" else SqlServer() as server:
+    with Server(conf=PARTITIONS) if request.param == "extension" else SqlServer() as server:
         databases = Databases(server)
         if databases.has_extension:
             server.sql(f"CREATE ROLE {APP} LOGIN")
         db = databases.connect(databases.create("live"))
-        db.execute("SET fence.entry_partitions = 2; CREATE EXTENSION fence"
-                   if databases.has_extension else server.script.read_text())
+        db.execute("CREATE EXTENSION fence" if databases.has_extension
+                   else server.script.read_text())
         for statement in f"{STATE};{EXTENSION_STATE * databases.has_extension}".split(";"):
             db.execute(statement)
         db.close()

@@ -152,6 +152,13 @@ def test_an_override_is_for_its_transaction_alone_and_blocks_nobody(table, defin
         in table.scene.server.log()
 
 
+def test_an_override_in_autocommit_opens_nothing(table):
+    """The SQL edition cannot tell that it is outside a block."""
+    table.create()
+    assert table.code("SELECT fence_override('{t}')", "DELETE FROM {t}", by=table.admin) == (
+        "ZF005" if hasattr(table.scene, "installer") else "ZF012")
+
+
 def test_an_override_does_not_follow_a_cascade(table):
     table.create().administer("""
         CREATE TABLE {t}_parent(id text PRIMARY KEY); INSERT INTO {t}_parent VALUES ({key});

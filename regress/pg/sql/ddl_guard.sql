@@ -161,6 +161,24 @@ RESET ROLE;
 SELECT id, amount, w FROM job;
 SELECT severity, object, problem FROM fence.fence_doctor() WHERE object ~ 'job|part|guard';
 
+-- A listed column stays, and mode warn forbids no DDL.
+RESET ROLE;
+CREATE TABLE listed(id int PRIMARY KEY, state text, note text);
+ALTER TABLE listed OWNER TO guard_owner;
+SELECT fence.fence_protect('listed', 'guard', '["id"]'), fence.fence_protect_columns('listed', '["state"]'),
+  fence.fence_protect_mode('listed', 'warn');
+SET ROLE guard_owner;
+ALTER TABLE listed DROP state CASCADE;
+ALTER TABLE listed RENAME state TO phase;
+ALTER TABLE listed DROP note;
+-- The restored trigger carries the settings for a schema-only copy.
+DROP TRIGGER fence_truncate ON listed;
+SELECT encode(tgargs, 'escape') FROM pg_trigger WHERE tgrelid = 'listed'::regclass AND tgname = 'fence_truncate';
+RESET ROLE;
+SELECT fence.fence_unprotect('listed');
+DROP TABLE listed;
+SET ROLE guard_owner;
+
 -- A superuser is warned, and goes on.
 ALTER TABLE job DISABLE TRIGGER ALL;
 -- P31.

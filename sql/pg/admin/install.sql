@@ -27,10 +27,11 @@ CREATE FUNCTION fence_internal.erase_state() RETURNS void LANGUAGE c AS 'MODULE_
 COMMENT ON FUNCTION fence_internal.erase_state() IS 'Does all of fence_test_reset but the completion of a schema-only copy';
 
 CREATE FUNCTION fence.fence_test_reset() RETURNS void
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-BEGIN ATOMIC
-  SELECT fence_internal.erase_state();
-  SELECT fence.fence_install();
-END;
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM fence_internal.erase_state();
+  PERFORM fence.fence_install();
+END
+$$;
 COMMENT ON FUNCTION fence.fence_test_reset() IS
 'Readies a test database: adopts a clone, completes a schema-only copy, and removes all keys, logs, values, leases, floors, executors and record locks, so that epochs restart at 1. Protection, grants, namespace settings, shard spaces and scopes stay. Raises ZF012 unless a word in the database''s name begins with test, or if the transaction has used a key. For administrators.';
