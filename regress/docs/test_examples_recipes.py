@@ -1,9 +1,14 @@
-"""examples/recipes: a frozen worker overwrites its successor's invoice, unless Fence is on."""
+"""examples/recipes: a frozen worker overwrites what was stored meanwhile, unless Fence is on."""
+import contextlib
 import importlib.util
+import os
+import sqlite3
 import sys
 
+import fenced_file
 import psycopg
 import pytest
+import transcript
 import variant
 from node_modules import node_path
 from program import LONGEST, wait_until
@@ -11,6 +16,8 @@ from program import LONGEST, wait_until
 pytestmark = pytest.mark.examples
 
 RECIPES = variant.TOP / "examples/recipes"
+DJANGO = RECIPES / "django_runs"
+IMPLEMENTATIONS = ["extension", "SQL edition", "SQLite"]
 both_ways = pytest.mark.parametrize("fence, cents", [("off", 100), ("on", 150)])
 
 
@@ -84,3 +91,98 @@ def test_sqlalchemy_and_alembic(db, page_server, start, fence, cents):
 
     assert finish(first) == ("superseded by a later run\n" if fence == "on" else "billed 100\n")
     assert db.execute("SELECT * FROM invoice").fetchall() == [(7, cents)]
+
+
+class DjangoProject:
+    """The Django recipe on an empty database. `db` is an administrator's connection to it."""
+
+    def __init__(self, start, db, variables):
+        self.start, self.db = start, db
+        self.variables = {**variables, **transcript.packages()}
+
+    def manage(self, role, *words):
+        return self.start(sys.executable, DJANGO / "manage.py", *words,
+                          environment={**self.variables, "PGUSER": role})
+
+    def post(self, path):
+        request = f"django.test.Client().post('{path}', HTTP_HOST='localhost')"
+        return finish(self.manage(
+            "runs_app", "shell", "-c", f"import django.test; print({request}.content.decode())"))
+
+    def runs(self):
+        return self.db.execute("SELECT state, words FROM runs_run ORDER BY id").fetchall()
+
+
+@pytest.fixture(name="project", params=IMPLEMENTATIONS)
+def django_project(request, start, tmp_path):
+    if not all(map(importlib.util.find_spec, ("django", "psycopg2"))):
+        pytest.skip("Django or psycopg2 is not installed; run `scripts/deps drivers`")
+    if request.param == "SQLite":
+        path = tmp_path / "runs.db"
+        with contextlib.closing(fenced_file.connect(path, isolation_level=None)) as db:
+            yield DjangoProject(start, db, {"SQLITE": str(path)})
+        return
+    server = request.getfixturevalue("page_server")
+
+    def run_script(path, *options):
+        server.output([server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", *options,
+                       "-f", path], env=server.environment())
+
+    if request.param == "SQL edition":
+        server.sql("DROP EXTENSION fence; DROP SCHEMA IF EXISTS fence, fence_internal;"
+                   " CREATE ROLE installer LOGIN; GRANT CREATE ON DATABASE fence TO installer")
+        run_script(variant.built("fence.sql"), "-U", "installer")
+    run_script(DJANGO / "setup.sql")
+    with server.connect(options="-c search_path=public,fence") as db:
+        yield DjangoProject(start, db, server.variables())
+    for name in server.sql("SELECT datname FROM pg_database WHERE datname ~ '^test'").split():
+        server.sql(f"DROP DATABASE {name} WITH (FORCE)")
+
+
+def test_django_migrates_existing_rows_and_keeps_the_protection(project):
+    finish(project.manage("runs_owner", "migrate", "runs", "0002"))
+    project.db.execute("INSERT INTO runs_document VALUES (1, 'report.txt')")
+    project.db.execute("INSERT INTO runs_run(id, document_id, note, state, words)"
+                       " VALUES (1, 1, '', 'finished', 7), (2, 1, '', 'queued', NULL)")
+
+    finish(project.manage("runs_owner", "migrate"))
+
+    assert project.runs() == [("done", 7), ("queued", 0)]
+    project.db.execute("UPDATE runs_run SET note = 'anyone may write this'")
+    with pytest.raises((psycopg.Error, sqlite3.Error), match="not_asserted"):
+        project.db.execute("UPDATE runs_run SET words = 1")
+
+
+def test_djangos_own_suite_passes(project):
+    for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
+        said = finish(project.manage("runs_owner", "test", "runs", *options))
+        assert "Ran 7 tests" in said and said.count("Cloning test database") == len(options)
+
+
+def open_once_it_is_read(fifo):
+    def attempt():
+        with contextlib.suppress(OSError):  # ENXIO while it has no reader
+            return os.fdopen(os.open(fifo, os.O_WRONLY | os.O_NONBLOCK), "w")
+    return wait_until(attempt)
+
+
+@pytest.mark.parametrize("project, fence", [
+    *((name, "on") for name in IMPLEMENTATIONS), ("SQLite", "off")], indirect=["project"])
+def test_django_cancels_the_run_of_a_frozen_worker(project, tmp_path, fence):
+    project.variables["FENCE"] = fence
+    finish(project.manage("runs_owner", "migrate"))
+    document = tmp_path / "document"
+    os.mkfifo(document)
+    project.db.execute(f"INSERT INTO runs_document VALUES (1, '{document}')")
+    assert project.post("/documents/1/queue") == '{"run": 1}\n'
+
+    worker = project.manage("runs_app", "work")
+    with open_once_it_is_read(document) as text:
+        worker.freeze()
+        text.write("one two three")
+    assert project.post("/runs/1/cancel") == '{"cancelled": true}\n'
+    worker.thaw()
+
+    assert (finish(worker), project.runs()) == {
+        "on": ("run 1: refused with ZF003\n", [("cancelled", 0)]),
+        "off": ("run 1: done\n", [("done", 3)])}[fence]

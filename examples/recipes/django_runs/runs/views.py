@@ -1,0 +1,27 @@
+# mypy: disable-error-code="import,misc"
+from django.db import transaction
+from django.http import HttpRequest, JsonResponse
+from django.shortcuts import get_object_or_404
+from django.urls import path
+from django.views.decorators.http import require_POST
+
+from . import fence
+from .models import Document, Run
+
+
+@require_POST
+def queue(request: HttpRequest, document: int) -> JsonResponse:
+    run = Run.objects.create(document=get_object_or_404(Document, pk=document))
+    return JsonResponse({"run": run.pk})
+
+
+@require_POST
+@transaction.atomic
+def cancel(request: HttpRequest, run: int) -> JsonResponse:
+    # Takes the key from the worker, if there is one, and lets this transaction write the row.
+    fence.call("fence_depose", "runs", run)
+    cancelled = Run.objects.filter(pk=run, state="queued").update(state="cancelled")
+    return JsonResponse({"cancelled": bool(cancelled)})
+
+
+urlpatterns = [path("documents/<int:document>/queue", queue), path("runs/<int:run>/cancel", cancel)]
