@@ -17,7 +17,6 @@ pytestmark = pytest.mark.examples
 
 RECIPES = variant.TOP / "examples/recipes"
 DJANGO = RECIPES / "django_runs"
-IMPLEMENTATIONS = ["extension", "SQL edition", "SQLite"]
 both_ways = pytest.mark.parametrize("fence, cents", [("off", 100), ("on", 150)])
 
 
@@ -106,14 +105,14 @@ class DjangoProject:
 
     def post(self, path):
         request = f"django.test.Client().post('{path}', HTTP_HOST='localhost')"
-        return finish(self.manage(
-            "runs_app", "shell", "-c", f"import django.test; print({request}.content.decode())"))
+        return finish(self.manage("runs_app", "shell", "--verbosity", "0", "-c",
+                                  f"import django.test; print({request}.content.decode())"))
 
     def runs(self):
         return self.db.execute("SELECT state, words FROM runs_run ORDER BY id").fetchall()
 
 
-@pytest.fixture(name="project", params=IMPLEMENTATIONS)
+@pytest.fixture(name="project", params=["extension", "SQL edition", "SQLite"])
 def django_project(request, start, tmp_path):
     if not all(map(importlib.util.find_spec, ("django", "psycopg2"))):
         pytest.skip("Django or psycopg2 is not installed; run `scripts/deps drivers`")
@@ -139,20 +138,6 @@ def django_project(request, start, tmp_path):
         server.sql(f"DROP DATABASE {name} WITH (FORCE)")
 
 
-def test_django_migrates_existing_rows_and_keeps_the_protection(project):
-    finish(project.manage("runs_owner", "migrate", "runs", "0002"))
-    project.db.execute("INSERT INTO runs_document VALUES (1, 'report.txt')")
-    project.db.execute("INSERT INTO runs_run(id, document_id, note, state, words)"
-                       " VALUES (1, 1, '', 'finished', 7), (2, 1, '', 'queued', NULL)")
-
-    finish(project.manage("runs_owner", "migrate"))
-
-    assert project.runs() == [("done", 7), ("queued", 0)]
-    project.db.execute("UPDATE runs_run SET note = 'anyone may write this'")
-    with pytest.raises((psycopg.Error, sqlite3.Error), match="not_asserted"):
-        project.db.execute("UPDATE runs_run SET words = 1")
-
-
 def test_djangos_own_suite_passes(project):
     for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
         said = finish(project.manage("runs_owner", "test", "runs", *options))
@@ -166,23 +151,39 @@ def open_once_it_is_read(fifo):
     return wait_until(attempt)
 
 
-@pytest.mark.parametrize("project, fence", [
-    *((name, "on") for name in IMPLEMENTATIONS), ("SQLite", "off")], indirect=["project"])
-def test_django_cancels_the_run_of_a_frozen_worker(project, tmp_path, fence):
-    project.variables["FENCE"] = fence
-    finish(project.manage("runs_owner", "migrate"))
-    document = tmp_path / "document"
+def cancel_the_run_of_a_frozen_worker(project, document):
+    """Returns what the worker says after it resumes, and the run's row."""
     os.mkfifo(document)
     project.db.execute(f"INSERT INTO runs_document VALUES (1, '{document}')")
     assert project.post("/documents/1/queue") == '{"run": 1}\n'
-
     worker = project.manage("runs_app", "work")
     with open_once_it_is_read(document) as text:
         worker.freeze()
         text.write("one two three")
     assert project.post("/runs/1/cancel") == '{"cancelled": true}\n'
     worker.thaw()
+    return finish(worker), project.runs()[-1]
 
-    assert (finish(worker), project.runs()) == {
-        "on": ("run 1: refused with ZF003\n", [("cancelled", 0)]),
-        "off": ("run 1: done\n", [("done", 3)])}[fence]
+
+def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, tmp_path):
+    finish(project.manage("runs_owner", "migrate", "runs", "0002"))
+    # Negative IDs leave 1 for the next rows, with or without a sequence.
+    project.db.execute("INSERT INTO runs_document VALUES (-1, 'report.txt')")
+    project.db.execute("INSERT INTO runs_run(id, document_id, note, state, words)"
+                       " VALUES (-2, -1, '', 'finished', 7), (-1, -1, '', 'cancelled', NULL)")
+    finish(project.manage("runs_owner", "migrate"))
+
+    assert project.runs() == [("done", 7), ("cancelled", 0)]
+    project.db.execute("UPDATE runs_run SET note = 'anyone may write this'")
+    with pytest.raises((psycopg.Error, sqlite3.Error), match="not_asserted"):
+        project.db.execute("UPDATE runs_run SET words = 1")
+    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
+        "run 1: refused with ZF003\n", ("cancelled", 0))
+
+
+@pytest.mark.parametrize("project", ["SQLite"], indirect=True)
+def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
+    project.variables["FENCE"] = "off"
+    finish(project.manage("runs_owner", "migrate"))
+    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
+        "run 1: done\n", ("done", 3))

@@ -1,3 +1,4 @@
+# mypy: ignore-errors
 from contextlib import contextmanager
 from unittest import mock
 
