@@ -170,7 +170,7 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
     # Negative IDs leave 1 for the next rows, with or without a sequence.
     project.db.execute("INSERT INTO runs_document VALUES (-1, 'report.txt')")
     project.db.execute("INSERT INTO runs_run(id, document_id, note, state, words)"
-                       " VALUES (-2, -1, '', 'finished', 7), (-1, -1, '', 'cancelled', NULL)")
+                       " VALUES (-3, -1, '', 'finished', 7), (-2, -1, '', 'cancelled', NULL)")
     finish(project.manage("runs_owner", "migrate"))
 
     assert project.runs() == [("done", 7), ("cancelled", 0)]
