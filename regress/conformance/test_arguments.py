@@ -123,6 +123,8 @@ SMALL: dict[str, Probe] = {
         "oplog_metadata_upsert_many", "top", f'[{{"key": "k{n}", "epoch": {n}}}]', WRITER),
     "Key columns": lambda db, n: db.error(
         "fence_protect", "t", "n", json.dumps([f"c{i}" for i in range(n)])),
+    "Columns of an owner": lambda db, n: db.error(
+        "fence_protect_columns", "t", json.dumps([f"c{i}" for i in range(n)])),
     "Shards in a space": lambda db, n: db.error("shard_space_create", "s", n),
     "Homes, and participants": lambda db, n: db.error("membership_stage", 1, array('"h"', n)),
     "Levels of nesting in a JSON argument": lambda db, n: db.error(
