@@ -6,7 +6,9 @@
 //
 //   build/bench/sqlite_protected [rounds] [result.json] [rows] [part of a name]
 //
-// Without a name: the usual table, and small transactions at NORMAL. "" is part of every name.
+// Without a name: the usual table, other columns, and small transactions at NORMAL. "" is part of
+// every name.
+#include <algorithm>
 #include <cstring>
 #include <functional>
 #include <memory>
@@ -251,6 +253,40 @@ void compare_shape(const Folder& folder, const Shape& shape) {
   }
 }
 
+// An UPDATE without an assertion, of a column that the owner does not have.
+void compare_other_columns(const Folder& folder) {
+  const Shape& shape = *std::find_if(std::begin(shapes), std::end(shapes),
+                                     [](const Shape& one) { return one.usual; });
+  Subject plain(folder, shape, Subject::plain);
+  Subject fenced(folder, shape, Subject::fenced);
+  fenced.timed("SELECT fence_protect_columns('t', '[\"email\"]')");
+  Subject* const subjects[] = {&plain, &fenced};
+  for (Subject* subject : subjects) {
+    subject->begin();
+    subject->insert_single();
+    subject->commit();
+  }
+  std::vector<double> ratios;
+  std::vector<double> more_us;
+  for (int round = -1; round < rounds; ++round) {  // the first one warms up
+    double cpu[2] = {};
+    for (int turn = 0; turn < 2; ++turn) {
+      const int i = (turn + round + 1) % 2;
+      subjects[i]->timed("BEGIN IMMEDIATE");
+      cpu[i] = subjects[i]->timed("UPDATE t SET balance = balance + 1").cpu;
+      subjects[i]->commit();
+    }
+    if (round >= 0) {
+      ratios.push_back(cpu[1] / cpu[0]);
+      more_us.push_back((cpu[1] - cpu[0]) * 1e6 / rows);
+    }
+  }
+  std::printf("UPDATE of other columns, with columns: %s %+.2f us per row\n",
+              spread(ratios).c_str(), median(more_us));
+  figures.put("sqlite.protect.other_columns_ratio", ratios);
+  figures.put("sqlite.protect.other_columns_row_us", more_us);
+}
+
 // ---- a transaction of one row ------------------------------------------------
 
 // What one transaction does between BEGIN IMMEDIATE and COMMIT.
@@ -383,6 +419,9 @@ int main(int count, char** arguments) {
     if (is_wanted(shape.name, shape.usual)) {
       compare_shape(folder, shape);
     }
+  }
+  if (is_wanted("other columns", true)) {
+    compare_other_columns(folder);
   }
   if (is_wanted("small NORMAL", true)) {
     compare_small(folder, "NORMAL", 100);

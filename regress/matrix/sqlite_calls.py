@@ -16,6 +16,7 @@ RESULTS = {TRUE: "1", "": "NULL"}
 # In bytes: the assertions that a transaction keeps of a repetition, and the number of delegations
 # that a connection remembers for each of 4,096 holders.
 ASSERTIONS, HOLDERS_COUNT = 320, 100
+UNASSERTED = 160  # one of the 128 ZF005 that the refusal log keeps
 
 
 def md5(value):
@@ -33,7 +34,8 @@ def translated(_, call):
     return call._replace(
         sql=spell(call.sql), each=spell(call.each), returns=returns,
         keeps=ASSERTIONS if call.keeps >= EPOCH else 0,
-        caches=HOLDERS_COUNT if HOLDER in call.sql + call.each else 0)
+        caches=(UNASSERTED if call.error == "ZF005"
+                else HOLDERS_COUNT if HOLDER in call.sql + call.each else 0))
 
 
 ON_SQLITE = table_of(SQLITE, translated)

@@ -111,7 +111,8 @@ class SqliteCell(Cell):
         return [text(value) for sql in statements for value in self.helper.column(sql)]
 
     def used_bytes(self):
-        if self.session.column("SELECT 1 FROM fence_refusals WHERE namespace <> 'filler'"):
+        if self.session.column("SELECT 1 FROM fence_refusals"
+                               " WHERE namespace <> 'filler' AND code <> 'ZF005'"):
             self.session.column(FILL_REFUSAL_LOG)
         return used_bytes()
 

@@ -26,6 +26,7 @@ class Context(NamedTuple):
     # open: a statement of the connection has begun and not ended.
     # snapshot: the call, or the next one, sees a state that may be old.
     # shared: another connection uses the same cache.
+    # copy: the call's statement writes to an attached copy of the file.
     traits: str = ""
 
     @property
@@ -214,7 +215,7 @@ CONTEXTS = {
     "attached": Context(ALONE, [attached, OTHER_IS_BUSY, statement]),
     "attached_in_block": Context(BLOCK, [attached, OTHER_IS_BUSY, each, transaction(), *NOTED]),
     "into_attached": Context(IMPLICIT, [attached, in_write(
-        "INSERT INTO other.noted VALUES (:i, {call})", "other.noted")], "open"),
+        "INSERT INTO other.noted VALUES (:i, {call})", "other.noted")], "open copy"),
     "both_files": Context(BLOCK, [attached, each, transaction(), noting("other.noted"), statement]),
 
     "shared_cache": Context(ALONE, [elsewhere(CORRELATED), statement], "shared"),

@@ -15,6 +15,10 @@ namespace fence {
 
 namespace {
 
+const Reason beside_reader = {
+    Code::configuration, "cannot reset the database while a statement that uses a table is running",
+    "call it in a SELECT without FROM, after other SELECTs have finished"};
+
 constexpr const char* delete_state =
     "DELETE FROM main.fence_meta_v1; DELETE FROM main.fence_oplog_v1;"
     "DELETE FROM main.fence_value_v1; DELETE FROM main.fence_lease_v1;"
@@ -151,7 +155,12 @@ bool reset_locked(Connection* connection, Arena* arena, WriteProgress* progress,
   progress->partial = true;
   connection->transaction.logs.clear();
   connection->live_counts.clear();
+  // Switching the triggers expires ROLLBACK too, even when no memory is left to prepare it again.
   const OpenReader way_out(connection->db);
+  if (!way_out.is_open()) {
+    failure->pass_on(connection->db, sqlite3_extended_errcode(connection->db));
+    return false;
+  }
   return delete_without_triggers(connection, failure) &&
          store_configuration(connection, kept, failure) &&
          adopt_file(connection, &kept.home, failure) && prepare_end(connection, failure);
@@ -175,7 +184,8 @@ bool check_for_tests(Connection* connection, Failure* failure) noexcept {
   return !failure->failed();
 }
 
-bool check_no_keys_used(const Transaction& transaction, Failure* failure) noexcept {
+bool check_idle(const Connection& connection, Failure* failure) noexcept {
+  const Transaction& transaction = connection.transaction;
   for (const AssertedKeys* used : {&transaction.keys, &transaction.claims, &transaction.releases,
                                    &transaction.shards, &transaction.locks}) {
     if (used->size() > 0) {
@@ -183,7 +193,11 @@ bool check_no_keys_used(const Transaction& transaction, Failure* failure) noexce
       return false;
     }
   }
-  return true;
+  // Switching the triggers off would abort it.
+  if (may_have_reader(connection.db)) {
+    failure->refuse(beside_reader);
+  }
+  return !failure->failed();
 }
 
 }  // namespace
@@ -198,9 +212,7 @@ void fence_test_reset(sqlite3_context* context, int, sqlite3_value**) {
     return reset_locked(connection, &arena, progress, refused);
   };
   if (!scope.entered() || !check_for_tests(connection, &failure) ||
-      !check_no_keys_used(connection->transaction, &failure) ||
-      !check_may_change_schema(connection, &failure) ||
-      !run_write(connection, judge, write, &failure)) {
+      !check_idle(*connection, &failure) || !run_write(connection, judge, write, &failure)) {
     failure.raise(context);
     return;
   }

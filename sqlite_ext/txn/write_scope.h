@@ -107,6 +107,8 @@ class OpenReader {
   OpenReader(const OpenReader&) = delete;
   OpenReader& operator=(const OpenReader&) = delete;
 
+  bool is_open() const noexcept { return sqlite3_stmt_busy(statement_) != 0; }
+
  private:
   sqlite3_stmt* statement_ = nullptr;
 };

@@ -94,10 +94,13 @@ TEST_F(Verified, S15_S38_drop_trigger_then_insert) {
 
 TEST_F(Verified, S17_triggers_deleted_through_writable_schema) {
   Rows triggers;
-  for (const char* table :
-       {"control",     "setting",     "namespace", "meta",  "oplog",    "value",   "protected",
-        "shard_space", "shard",       "executor",  "home",  "life",     "scope",   "delegation",
-        "waiter",      "token_floor", "request",   "lease", "handover", "campaign"}) {
+  for (const char* table : {"control",     "setting",     "namespace",
+                            "meta",        "oplog",       "value",
+                            "protected",   "shard_space", "shard",
+                            "executor",    "home",        "life",
+                            "scope",       "delegation",  "waiter",
+                            "token_floor", "request",     "lease",
+                            "handover",    "campaign",    "protected_setting"}) {
     for (const char* what : {"insert", "update", "delete"}) {
       triggers.push_back(missing(std::string("trigger fence_") + table + "_" + what + " on fence_" +
                                  table + "_v1"));

@@ -122,8 +122,8 @@ TEST_F(Assertion, is_seen_in_the_evidence_where_it_was_refused) {
   const std::string counted = "SELECT count FROM fence_stat WHERE code = 'ZF005'";
   const int before = std::stoi(db.value(counted));
   EXPECT_REFUSED(db, "UPDATE job SET v = 9", "ZF005", auth);
-  EXPECT_EQ(db.value(counted), std::to_string(before + 1)) << "counted, and not kept";
-  EXPECT_EQ(db.value("SELECT count(*) FROM fence_refusals"), "1");
+  EXPECT_EQ(db.value(counted), std::to_string(before + 1));
+  EXPECT_EQ(db.value("SELECT group_concat(code) FROM fence_refusals"), "ZF001,ZF005");
 }
 
 // A prepared statement runs again and again, before and behind what changes around it.

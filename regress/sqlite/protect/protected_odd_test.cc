@@ -1,6 +1,8 @@
 // Odd input of protected tables: very long and very many names, JSON that is none, low limits of
 // the connection, and memory that runs out.
 // group: slow
+#include <filesystem>
+
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/protected_scene.h"
 
@@ -155,6 +157,49 @@ TEST(ProtectedMemory, X_when_it_runs_out_no_row_of_another_key_changes) {
           << write << " after " << allocations;
     }
     EXPECT_FALSE(failed) << "there are more allocations than were tried";
+  }
+}
+
+TEST(ProtectedMemory, when_it_runs_out_settings_and_resets_apply_whole_or_not_at_all) {
+  FailingMemory memory;
+  TemporaryDirectory directory;
+  const std::string original = directory.file("fence.db");
+  const std::string path = directory.file("test.db");
+  {
+    Database db(original);
+    ASSERT_OK(db, claim("theirs", 2, w2) +
+                      "; SELECT shard_space_create('s', 2); CREATE TABLE t(owner, tag UNIQUE, v);"
+                      "INSERT INTO t VALUES ('theirs', 1, 1);"
+                      "SELECT fence_protect('t', 'n', '[\"owner\"]');"
+                      "SELECT fence_protect_columns('t', '[\"v\"]');"
+                      "SELECT fence_protect_mode('t', 'warn')");
+  }
+  const char* state =
+      "SELECT columns, mode, warned_at NOTNULL, v, (SELECT count(*) FROM oplog_metadata),"
+      " (SELECT count(*) FROM shard_assignments) FROM fence_protected_settings, t";
+  const std::string before = R"(["v"]|warn|0|1|1|2)";
+  const std::pair<const char*, std::string> calls[] = {
+      {"UPDATE t SET v = 2", R"(["v"]|warn|1|2|1|2)"},
+      {"SELECT fence_protect_columns('t', '[]')", "[]|warn|0|1|1|2"},
+      {"SELECT fence_protect_mode('t', 'refuse')", R"(["v"]|refuse|0|1|1|2)"},
+      {"SELECT fence_test_reset()", R"(["v"]|warn|0|1|0|2)"}};
+  for (const auto& [call, after] : calls) {
+    bool failed = true;
+    for (int allocations = 0; failed; allocations += 1 + allocations / 25) {
+      SCOPED_TRACE(std::string(call) + " after " + std::to_string(allocations));
+      std::filesystem::copy_file(original, path, std::filesystem::copy_options::overwrite_existing);
+      Database db(path, Setup::loaded);
+      ASSERT_OK(db, "PRAGMA synchronous = OFF");
+      memory.fail_after(allocations, allocations % 2 == 1);
+      const Result result = db.exec(call);
+      failed = memory.failed();
+      memory.stop();
+      ASSERT_TRUE(db.autocommit());
+      ASSERT_EQ(db.value(state), result.ok() ? after : before) << result.message;
+      int triggers = 0;
+      sqlite3_db_config(db.get(), SQLITE_DBCONFIG_ENABLE_TRIGGER, -1, &triggers);
+      ASSERT_EQ(triggers, 1);
+    }
   }
 }
 

@@ -1,8 +1,10 @@
 """Random statements on random protected tables, beside the same table without protection.
 
-Whatever a statement does, no row of a key that was not asserted changes. And with all keys
-asserted it does just what it does on the twin.
+Whatever a statement does, no row of a key that was not asserted changes, or with `columns` none of
+its owner's columns. And with all keys asserted it does just what it does on the twin.
 """
+import ast
+import collections
 import random
 import sqlite3
 
@@ -99,8 +101,14 @@ MINE = [("mine", OWNER)]
 ALL = [*MINE, ("theirs", OTHER), ("MINE", OTHER)]
 
 
+def owned(left):
+    """Of the rows of other keys, the columns that belong to the owner in a shared table."""
+    return collections.Counter(repr(ast.literal_eval(row)[1:3]) for row in others(left))
+
+
+@pytest.mark.parametrize("inserts", [None, "owner", "anyone"])
 @pytest.mark.parametrize("seed", range(12))
-def test_random_statements_change_rows_of_asserted_keys_only(path, seed):
+def test_random_statements_change_rows_of_asserted_keys_only(path, seed, inserts):
     rng = random.Random(seed)
     guarded = connect(path, isolation_level=None)
     guarded.execute("PRAGMA synchronous = OFF")
@@ -116,6 +124,8 @@ def test_random_statements_change_rows_of_asserted_keys_only(path, seed):
         for connection in (guarded, twin):
             connection.execute(insert)
     guarded.execute("SELECT fence_protect('t', 'n', '[\"owner\"]')").fetchall()
+    if inserts:
+        guarded.execute("SELECT fence_protect_columns('t', '[\"u\"]', ?)", (inserts,))
     twin.executescript(TWIN)
     recursive = rng.randrange(2)
     for connection in (guarded, twin):
@@ -127,7 +137,12 @@ def test_random_statements_change_rows_of_asserted_keys_only(path, seed):
         sql = statement(rng, names)
         what = f"{create}; {sql}"
         answer, left = run(guarded, sql, MINE)
-        assert others(left) == others(before), what
+        if inserts is None:
+            assert others(left) == others(before), what
+        elif inserts == "anyone" and sql.startswith("INSERT"):
+            assert owned(left) >= owned(before), what
+        else:
+            assert owned(left) == owned(before), what
         answer, left = run(guarded, sql, ALL)
         # A key may not be NULL, which the twin does not mind.
         if answer is None or not answer.startswith("ZF010 "):

@@ -16,7 +16,12 @@ CREATE TABLE "odd name"(a, b);
 CREATE TABLE sharded(id TEXT PRIMARY KEY);
 INSERT INTO job VALUES ('k', 'new');
 SELECT fence_protect('job', 'n', '["id"]');
+SELECT fence_protect_columns('job', '["state"]');
 SELECT fence_protect('odd name', 'locks', '[]', 'the ''one''', 'delegation');
+SELECT fence_protect_columns('odd name', '["b"]', 'anyone');
+SELECT fence_protect_mode('odd name', 'warn');
+INSERT INTO "odd name" VALUES (1, 2);
+UPDATE "odd name" SET b = 3;
 SELECT shard_space_create('s', 2);
 SELECT fence_namespace_set('bound', 'required', 0, 's');
 SELECT fence_protect('sharded', 'bound', '["id"]', NULL, 'shard');
@@ -48,6 +53,12 @@ def by_newer_iterdump(source, target):
     succeed(python, "-c", ITERDUMP, path, target)
 
 
+def by_dump(source, target):
+    path = source.execute("PRAGMA database_list").fetchone()[2]
+    subprocess.run(["sqlite3", target], input=succeed("sqlite3", path, ".dump"), text=True,
+                   check=True)
+
+
 def by_backup(source, target):
     with contextlib.closing(sqlite3.connect(target)) as copy:
         source.backup(copy)
@@ -65,6 +76,7 @@ def assert_refused(db, code, sql):
 def assert_protects(copy, epoch, writer):
     assert copy.execute("SELECT * FROM fence_verify").fetchall() == []
     assert_refused(copy, "ZF005", "INSERT INTO job VALUES ('other', 'new')")
+    copy.executescript('INSERT INTO "odd name" VALUES (1, 2); UPDATE job SET state = state')
     copy.executescript(f"BEGIN; SELECT fence_assert('n', 'k', {epoch}, '{writer}');"
                        " REPLACE INTO job VALUES ('k', 'done'); COMMIT")
 
@@ -79,7 +91,7 @@ def filled(path):
 
 @pytest.mark.parametrize("way", [
     by_iterdump, pytest.param(by_newer_iterdump, marks=pytest.mark.slow),
-    by_backup, by_vacuum_into])
+    by_dump, by_backup, by_vacuum_into])
 def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
     way(source, tmp_path / "copy.db")
     with opened(tmp_path / "copy.db") as copy:
@@ -110,6 +122,10 @@ def test_a_schema_only_copy_works_after_fence_install(source, path, tmp_path, op
         copy.execute("SELECT fence_install()")
         listed = "SELECT * FROM fence_protected ORDER BY 1"
         assert copy.execute(listed).fetchall() == source.execute(listed).fetchall()
+        assert copy.execute("SELECT * FROM fence_protected_settings ORDER BY 1").fetchall() == [
+            ("job", '["state"]', "owner", "refuse", None),
+            ("odd name", '["b"]', "anyone", "refuse", None),
+            ("sharded", None, "owner", "refuse", None)]
         assert claim(copy, 1) is None
         append_by_select(copy, 1, 1)
         assert_protects(copy, 1, OWNER)
@@ -122,6 +138,15 @@ def test_so_does_one_of_0_1_0_whose_tables_are_protected_again(tmp_path):
         assert claim(copy, 1) is None
         left = "SELECT count(*) FROM fence_doctor WHERE problem LIKE '%no protected table%'"
         assert copy.execute(left).fetchone()[0] > 0
+
+
+@pytest.mark.slow
+def test_a_test_reset_completes_a_schema_only_copy(source, path, tmp_path):
+    copy_schema(path, tmp_path / "test.db")
+    with opened(tmp_path / "test.db") as copy:
+        copy.execute("SELECT fence_test_reset()")
+        assert claim(copy, 1) is None
+        assert_protects(copy, 1, OWNER)
 
 
 def test_a_file_that_lost_only_its_control_row_is_not_taken_for_a_copy(source, path, tmp_path):
