@@ -190,7 +190,9 @@ TEST(ProtectedMemory, when_it_runs_out_settings_and_resets_apply_whole_or_not_at
       std::filesystem::copy_file(original, path, std::filesystem::copy_options::overwrite_existing);
       Database db(path, Setup::loaded);
       ASSERT_OK(db, "PRAGMA synchronous = OFF");
-      memory.fail_after(allocations, allocations % 2 == 1);
+      // While an index is dropped no reader can be open, so the rollback needs some memory.
+      const bool drops_index = std::string(call).find("columns") != std::string::npos;
+      memory.fail_after(allocations, allocations % 2 == 1 && !drops_index);
       const Result result = db.exec(call);
       failed = memory.failed();
       memory.stop();
