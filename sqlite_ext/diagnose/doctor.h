@@ -11,6 +11,7 @@ namespace fence {
 
 struct Connection;
 struct NamespaceState;
+class TableState;
 
 // The rows of the answer.
 class Diagnosis {
@@ -75,6 +76,10 @@ Finder find_connection_faults;
 Finder find_replaced;
 Finder find_file_faults;
 Finder find_writer;
+
+// Of one protected table that exists.
+bool find_settings_faults(Connection* connection, const StoredProtection& stored,
+                          const TableState& state, Diagnosis* diagnosis, Failure* failure) noexcept;
 
 // Reads the control row; sound: it is one that this build can work with.
 bool read_sound_control(Connection* connection, Control* control, bool* sound,

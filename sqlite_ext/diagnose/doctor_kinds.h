@@ -145,13 +145,14 @@ inline constexpr WeaknessRule weakness_rules[] = {
      "is protected by shard under namespace %s, which is not bound to a shard space, so all writes "
      "are refused"},
     {Weakness::protected_warns, "warning",
-     "is in mode warn, so writes without an assertion are not refused (repair once warned_at in "
-     "fence_protected_settings has stopped moving)"},
+     "is in mode warn, so writes without an assertion are accepted (repair once warned_at in "
+     "fence_protected_settings stops moving)"},
     {Weakness::protected_column_missing, "error",
-     "no longer has the owner's column %s, so every UPDATE needs an assertion (after the repair, "
-     "list the columns again)"},
-    {Weakness::protected_key_constant, "warning",
-     "has the constant key %s, which is also the name of a column, so all rows have one owner"},
+     "has lost the owner's column %s, so every UPDATE needs an assertion (the repair leaves it "
+     "out; list its new name if it was renamed)"},
+    {Weakness::protected_key_constant, "info",
+     "has one constant key for all rows, which equals the name of its column %s (the repair takes "
+     "each row's key from that column)"},
     {Weakness::protection_columns, "error",
      "is missing or out of date, so every UPDATE needs an assertion"},
     {Weakness::protection_elsewhere, "error",

@@ -48,7 +48,6 @@ class ProtectionDoctor {
                      bool elsewhere) noexcept;
   bool look_at_part(const StoredProtection& stored, const TableState& state, ProtectionPart part,
                     bool elsewhere) noexcept;
-  void look_at_settings(const StoredProtection& stored, const TableState& state) noexcept;
   bool look_at_namespace(const StoredProtection& stored) noexcept;
   bool look_at_objects(bool temporary) noexcept;
 
@@ -132,12 +131,9 @@ bool ProtectionDoctor::look_at(const ProtectionRow& row) noexcept {
     look_at_fault(stored, state);
     return true;
   }
-  if (!look_at_parts(stored, state, true) || !look_at_parts(stored, state, false) ||
-      !look_at_namespace(stored)) {
-    return false;
-  }
-  look_at_settings(stored, state);
-  return true;
+  return look_at_parts(stored, state, true) && look_at_parts(stored, state, false) &&
+         look_at_namespace(stored) &&
+         find_settings_faults(connection_, stored, state, diagnosis_, failure_);
 }
 
 // Protected by what stands there now, where fence_protect takes that; else the protection is
@@ -286,29 +282,6 @@ bool ProtectionDoctor::look_at_part(const StoredProtection& stored, const TableS
            type, name, stored.relation, "");
   protect(stored, stored.relation);
   return !failure_->failed();
-}
-
-void ProtectionDoctor::look_at_settings(const StoredProtection& stored,
-                                        const TableState& state) noexcept {
-  const std::string_view table = stored.relation;
-  if (const std::string_view column = shortened_name(state.sql().missing_column());
-      !column.empty()) {
-    add_table(Weakness::protected_column_missing, table);
-    diagnosis_->detail("%.*s", size_of(column), column.data());
-    diagnosis_->repair("SELECT fence_protect_columns(%.*Q, NULL, %Q)", size_of(table), table.data(),
-                       inserts_name(stored.settings.inserts));
-  }
-  if (stored.settings.mode == ProtectMode::warn) {
-    add_table(Weakness::protected_warns, table);
-    diagnosis_->repair("SELECT fence_protect_mode(%.*Q, 'refuse')", size_of(table), table.data());
-  }
-  if (stored.key.known && state.shape().find_column(stored.key.value) >= 0) {
-    const std::string_view key = shortened_name(stored.key.value);
-    add_table(Weakness::protected_key_constant, table);
-    diagnosis_->detail("%.*s", size_of(key), key.data());
-    diagnosis_->repair(
-        "-- if each row has its own key, call fence_protect with that column in key_columns");
-  }
 }
 
 bool ProtectionDoctor::look_at_namespace(const StoredProtection& stored) noexcept {

@@ -130,6 +130,38 @@ const DoctorCases tables = {
      {}},
 };
 
+const std::string own_columns = R"(SELECT fence_protect_columns('accounts', '["name", "email"]');)";
+
+const DoctorCases settings = {
+    {Weakness::protected_warns,
+     "protected_in_mode_warn",
+     after_protecting(sql("SELECT fence_protect_mode('jobs', 'warn')")),
+     {"warning|table jobs|is in mode warn, so writes without an assertion are accepted (repair "
+      "once warned_at in fence_protected_settings stops moving)|SELECT fence_protect_mode('jobs', "
+      "'refuse')"},
+     {}},
+    {Weakness::protected_column_missing,
+     "protected_column_renamed",
+     after_protecting(sql(own_columns + "ALTER TABLE accounts RENAME COLUMN name TO title")),
+     {"error|table accounts|has lost the owner's column name, so every UPDATE needs an assertion "
+      "(the repair leaves it out; list its new name if it was renamed)|SELECT "
+      "fence_protect_columns('accounts', '[\"email\"]', 'owner')"},
+     {}},
+    {Weakness::protected_key_constant,
+     "protected_by_the_name_of_a_column",
+     after_protecting(sql("SELECT fence_protect('jobs', 'n', '[]', 'id')")),
+     {"info|table jobs|has one constant key for all rows, which equals the name of its column id "
+      "(the repair takes each row's key from that column)|" +
+      protect_jobs},
+     {}},
+    {Weakness::protection_columns,
+     "protection_of_columns_missing",
+     after_protecting(sql(own_columns + "DROP TRIGGER fence_p_accounts_columns")),
+     {"error|trigger " + part("columns", "accounts") +
+      "|is missing or out of date, so every UPDATE needs an assertion|" + protect_accounts},
+     {}},
+};
+
 const DoctorCases parts = {
     {Weakness::protection_missing,
      "protection_missing",

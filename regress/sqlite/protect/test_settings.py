@@ -279,27 +279,13 @@ def test_unasserted_writes_do_not_push_other_refusals_out_of_the_log(db):
         ("ZF001", "n", "k"), *[("ZF005", "n", "k")] * 128, ("ZF001", "n", "k")]
 
 
-@pytest.mark.parametrize("change, problem, after", [
-    (WARN, "is in mode warn", SHARED),
-    ("ALTER TABLE job RENAME v TO w", "no longer has the owner's column v",
-     (None, "anyone", "refuse")),
-    ("DROP TRIGGER fence_p_job_columns", "every UPDATE needs an assertion", SHARED),
-    ("DROP TRIGGER fence_p_job_update", "is missing", SHARED),
-    ("ALTER TABLE job RENAME TO new_job", "was named job", SHARED),
-])
-def test_the_doctor_names_and_repairs(db, change, problem, after):
-    assert findings(db) == []
+@pytest.mark.parametrize("change", [WARN, "DROP TRIGGER fence_p_job_update",
+                                    "ALTER TABLE job RENAME TO new_job"])
+def test_the_repairs_of_the_doctor_keep_the_settings(db, change):
     db.execute(change)
-    (found, repair), = findings(db)
-    assert problem in found
+    (_, repair), = findings(db)
     db.execute(repair)
-    assert (findings(db), rows(db, SETTINGS)) == ([], [after])
-
-
-def test_the_doctor_points_out_a_constant_key_that_names_a_column(db):
-    db.execute("SELECT fence_protect('job', 'n', '[]', 'id')")
-    (found, _), = findings(db)
-    assert "constant key id" in found
+    assert (findings(db), rows(db, SETTINGS)) == ([], [SHARED])
 
 
 def test_the_settings_cannot_be_written_directly(db, path):
