@@ -126,8 +126,12 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
     assert scene.observer.execute("""
         SELECT proname FROM pg_proc WHERE pronamespace = 'fence_internal'::regnamespace
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
-        ORDER BY 1""").fetchall() == [("check_row",), ("may_replicate",), ("pending_trim",),
-                                      ("register",)]
+        ORDER BY 1""").fetchall() == [(name,) for name in (
+            "check_row check_update may_replicate own_protection passes pending_trim register"
+            " require_protection store_mode").split()]
+    for call in "register('job')", "store_mode('job', 'warn')", "own_protection('job')", \
+            "declare_settings('job', 'n', '{}', 'anyone')":
+        assert scene.run(scene.observer, "SELECT fence_internal." + call) == "42501", call
 
 
 def test_every_function_that_a_session_enters_fixes_its_search_path(scene):

@@ -124,6 +124,9 @@ def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
         REVOKE EXECUTE ON FUNCTION fence_acquire(text, text, bigint, bigint) FROM {APP}"""
     old.execute(INSTALLER, own)
     assert install(old) == ""
+    # An upgrade leaves the triggers of protected tables, since replacing them would block readers.
+    old.execute(INSTALLER, "SELECT fence_protect(relation, namespace, to_jsonb(key_columns), key)"
+                           " FROM fence_protected")
     with new_database(old.server) as new:
         new.fill().execute(INSTALLER, own)
         assert fence_objects(old, "(fence*|public)") == fence_objects(new, "(fence*|public)")

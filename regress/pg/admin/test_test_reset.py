@@ -160,7 +160,7 @@ def test_it_waits_for_an_open_claim_and_ends_an_open_assertion(databases):
     asserter.execute(f"BEGIN; SELECT fence_assert('n', 1, 1, '{A}'); INSERT INTO run VALUES (1)")
     claimant.execute("BEGIN; SELECT fence_acquire('n', 'leased', 3600000)")
     reset = Background(lambda: outcome(admin, RESET))
-    wait_until(lambda: databases.server.sql("SELECT count(*) FROM pg_locks WHERE NOT granted") == "1")
+    wait_until(lambda: databases.server.sql("SELECT pid FROM pg_locks WHERE NOT granted"))
     claimant.execute("COMMIT")
     assert reset.get() == ""
     assert outcome(asserter, "COMMIT") == "ZF003"

@@ -17,6 +17,7 @@ CALLS = [
     "shard_space_create('s', 2)",
     f"executor_register('s', '{A}', '{A}', 'host')",
     f"executor_deregister('s', '{A}')",
+    "fence_protect_mode('t', 'warn')",
     "delegation_scope_set('x', 'external')",
     f"oplog_metadata_upsert('n', 'k', 1, '{A}')",
     f"fenced_append('n', 'k', 1, '{A}', 1, 'p')",
