@@ -147,9 +147,8 @@ ADMINISTRATION = [
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "", "pg"),
     # SQLite reads its whole schema after any change to it.
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "tables", "sqlite"),
-    admin("fence_protect_columns('guarded', '[]'); fence_protect_columns('guarded', NULL)", "", "pg"),
-    admin("fence_protect_columns('guarded', '[]'); fence_protect_columns('guarded', NULL)", "tables",
-          "sqlite"),
+    *(admin("fence_protect_columns('guarded', '[]'); fence_protect_columns('guarded', NULL)",
+            grows, engine) for grows, engine in [("", "pg"), ("tables", "sqlite")]),
     admin("fence_protect_mode('guarded', 'warn'); fence_protect_mode('guarded', 'refuse')"),
     admin("BEGIN; fence_override('guarded'); COMMIT"),
     admin("fence_install()", "tables"), admin("fence_repair()", "tables", "sqlite"),

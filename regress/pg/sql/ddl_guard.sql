@@ -162,7 +162,6 @@ SELECT id, amount, w FROM job;
 SELECT severity, object, problem FROM fence.fence_doctor() WHERE object ~ 'job|part|guard';
 
 -- A listed column stays, and mode warn forbids no DDL.
-RESET ROLE;
 CREATE TABLE listed(id int PRIMARY KEY, state text, note text);
 ALTER TABLE listed OWNER TO guard_owner;
 SELECT fence.fence_protect('listed', 'guard', '["id"]'), fence.fence_protect_columns('listed', '["state"]'),
@@ -177,7 +176,6 @@ SELECT encode(tgargs, 'escape') FROM pg_trigger WHERE tgrelid = 'listed'::regcla
 RESET ROLE;
 SELECT fence.fence_unprotect('listed');
 DROP TABLE listed;
-SET ROLE guard_owner;
 
 -- A superuser is warned, and goes on.
 ALTER TABLE job DISABLE TRIGGER ALL;
