@@ -8,7 +8,7 @@ from tables import TABLES, Tables
 
 UUID = re.compile(r"(\{)?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})(?(1)\})")
 VIEWS = ("oplog_metadata", "oplog_entries", "oplog_status", "fenced_values", "fence_namespaces",
-         "fence_protected", "fence_leases", "fence_candidates", *TABLES)
+         "fence_protected", "fence_protected_settings", "fence_leases", "fence_candidates", *TABLES)
 OWNER = ["name", "key", "epoch", "writer"]
 # The kinds of a call's arguments (KINDS), then what it is: a read; a question of ownership,
 # which needs an epoch in every mode; alone, a transaction of its own; a statement about rows.
@@ -42,6 +42,9 @@ CALLS = {
     "fence_assert_many": (["name", "keys", "epoch", "writer"], "owner"),
     "fence_assert_keys": (["name", "array", "epoch", "writer"], "owner"),
     "fence_protect": (["any", "name", "columns", "constant"], ""),
+    "fence_protect_columns": (["any", "owned", "any"], ""),
+    "fence_protect_mode": (["any", "any"], ""),
+    "fence_override": (["any"], ""),
     "fence_unprotect": (["any"], ""),
     **{f"row_{word}": ([], "rows") for word in ("insert", "ignore", "upsert", "replace", "update",
                                                 "update_replace", "delete")},
@@ -90,6 +93,7 @@ KINDS = {
     "flag": lambda value: isinstance(value, bool),
     "constant": lambda value: value is None or is_key(value),
     "columns": lambda value: is_list(value, is_text),
+    "owned": lambda value: value is None or is_list(value, is_text),
     "idxs": lambda value: is_list(value, is_number),
     "payloads": lambda value: isinstance(value, list),
     "claims": lambda value: is_list(value, lambda one: is_key(one["key"])

@@ -6,10 +6,8 @@ from arguments import CALLS
 from lease_generator import LeaseCalls
 from model import MAX
 from steps import TOKENS
-from tables import TABLES
+from table_generator import KEYS, NAMESPACES, TableCalls
 
-NAMESPACES = ("n", "m")
-KEYS = ("k", "k1", "k%", "é", "k/1", "42", "l" * 1024)
 NAMES = ("a", "b")
 WRITERS = ("w1", "w2", "w3")
 PAYLOADS = ("", "a", "b", "ß", "\\x00")
@@ -29,6 +27,7 @@ OUTSIDE = {
     "row_delete": 0.8, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 4,
     "fence_release": 4, "fenced_append_text": 4, "fenced_put_text": 4, "fence_assert_keys": 0.3,
     "fence_campaign": 10, "fence_resign": 3, "fence_renew_many": 4, "fence_depose": 2.5,
+    "fence_protect_columns": 1.2, "fence_protect_mode": 0.8, "fence_override": 0.1,
 }
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
@@ -40,7 +39,7 @@ INSIDE = {
     "oplog_metadata_upsert": 6, "try_oplog_metadata_upsert": 2, "oplog_metadata_upsert_many": 2,
     "fenced_delete": 2, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 3,
     "fence_release": 5, "fence_campaign": 9, "fence_resign": 3, "fence_renew_many": 4,
-    "fence_depose": 4,
+    "fence_depose": 4, "fence_protect_columns": 1, "fence_protect_mode": 0.6, "fence_override": 1.5,
     **{call: 0.4 for call, (_, is_a) in CALLS.items() if "alone" in is_a},
 }
 DOOMED = {**{call: 2 if is_a == "rows" else 1 for call, (_, is_a) in CALLS.items()},
@@ -49,7 +48,7 @@ TAKE_NUMBERS = {call for call, (kinds, is_a) in CALLS.items()
                 if kinds[1:2] == ["key"] and is_a != "alone"}
 
 
-class Generator(LeaseCalls):
+class Generator(LeaseCalls, TableCalls):
     def __init__(self, seed, model, calls=None):
         self.random = random.Random(seed)
         self.model = model
@@ -332,73 +331,7 @@ class Generator(LeaseCalls):
 
     fence_assert_keys = fence_assert_many
 
-    # ---- protected tables ----------------------------------------------------------
-
-    def fence_protect(self):
-        columns, key = self.pick((["g"], None), (["g"], None), (["g", "n"], None), (["id"], None),
-                                 ([], "k"))
-        if self.chance(0.08):
-            columns, key = self.pick((["g"], "k"), ([], None), ([], ""), (["g", "g"], None),
-                                     (["missing"], None), (None, "k"))
-        namespace = self.pick(None, "", "x" * 256) if self.chance(0.02) else self.pick(*NAMESPACES)
-        return [self.pick(*TABLES), namespace, columns, key]
-
-    def fence_unprotect(self):
-        return [self.pick(*TABLES)]
-
-    def row_key(self):
-        """Of a row: mostly one that was asserted."""
-        asserted = [key for _, key in self.model.now.asserted]
-        if self.chance(0.02):
-            return self.pick("", "x" * 1025, "/" * 600)
-        return self.pick(*asserted) if asserted and self.chance(0.75) else self.pick(*KEYS)
-
-    def row_id(self, table):
-        rows = self.model.rows_of(table)
-        if rows and self.chance(0.4):
-            return self.pick(*rows)
-        return self.random.randint(0, 9) if table == "item" else self.row_key()
-
-    def unique(self):
-        return self.pick(None, self.random.randint(0, 9))
-
-    def number(self):
-        return self.pick(1, 1, 2, -3)
-
-    def row_insert(self):
-        table = self.pick(*TABLES)
-        group = self.row_key()
-        number = 1 if group == "k/1" else self.number()
-        if self.model.now.protections.get(table, ("", (), ""))[1] == ("g", "n"):
-            group = group.removesuffix("/1")
-        return [table, self.row_id(table), group, number, self.unique()]
-
-    row_ignore = row_replace = row_insert
-
-    def row_upsert(self):
-        return [*self.row_insert()[:4], None]
-
-    def row_update(self):
-        table = self.pick(*TABLES)
-        if self.chance(0.6):
-            column = self.pick("id", "g", "g", "n", "u")
-            return [table, column, self.value_of(table, column), "id", self.row_id(table)]
-        column = self.pick("g", "n")
-        return [table, column, self.value_of(table, column),
-                *self.pick([], ["g", self.row_key()], ["n", self.number()])]
-
-    def value_of(self, table, column):
-        return {"id": self.row_id(table), "g": self.row_key(), "n": self.number(),
-                "u": self.unique()}[column]
-
-    def row_update_replace(self):
-        table, column = self.pick(*TABLES), self.pick("id", "u")
-        return [table, column, self.value_of(table, column), self.row_id(table)]
-
-    def row_delete(self):
-        table = self.pick(*TABLES)
-        return [table, *self.pick([], ["id", self.row_id(table)], ["id", self.row_id(table)],
-                                  ["g", self.row_key()])]
+    # ---- reads ---------------------------------------------------------------------
 
     def oplog_read(self):
         return [*self.where(), *self.pick(
@@ -421,7 +354,7 @@ class Generator(LeaseCalls):
 
     rollback = oplog_metadata = oplog_status = oplog_entries = commit
     fenced_values = fence_namespaces = fence_protected = fence_leases = item = named = commit
-    fence_candidates = commit
+    fence_candidates = fence_protected_settings = commit
 
     def savepoint(self):
         return [self.pick("s", "t")]

@@ -72,6 +72,7 @@ class State(NamedTuple):
     lines: dict = {}       # (namespace, key): its waiting campaigns
     tables: dict = {}      # name: {id: row}
     protections: dict = {}  # of a table
+    overridden: tuple = ()  # tables
 
 
 class Model:
@@ -112,7 +113,7 @@ class Model:
         for where, epoch in self.now.releases:
             if self.key(where).epoch == epoch:
                 self.end_ownership(where)
-        self.now = self.now._replace(asserted={}, claims=(), releases=())
+        self.now = self.now._replace(asserted={}, claims=(), releases=(), overridden=())
 
     def end_ownership(self, where):
         """Returns whether there was one."""

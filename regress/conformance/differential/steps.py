@@ -32,6 +32,7 @@ COLUMNS = {
     "fenced_values": "namespace, key, name, epoch, value",
     "fence_namespaces": "namespace, mode, identical_repeat, shard_space, floor",
     "fence_protected": "relation, namespace, key_columns, key",
+    "fence_protected_settings": "relation, columns, inserts, mode",
     "fence_leases": "namespace, key, epoch, writer, waiters",
     "fence_candidates": "namespace, key, position, label, epoch",
     **{table: ", ".join(tables.COLUMNS) for table in tables.TABLES},
@@ -39,7 +40,7 @@ COLUMNS = {
 # A view appears together with the call that fills it.
 VIEW_OF = {"fenced_values": "fenced_put", "fence_namespaces": "fence_namespace_set",
            "fence_protected": "fence_protect", "fence_leases": "fence_acquire",
-           "fence_candidates": "fence_campaign",
+           "fence_candidates": "fence_campaign", "fence_protected_settings": "fence_protect",
            **{table: "row_insert" for table in tables.TABLES}}
 
 
@@ -49,6 +50,9 @@ def views(calls):
 
 def applies(step, model):
     """False for what SQL itself refuses: a step may have lost the one that it needs."""
+    protection = model.now.protections.get(step[1]) if step[0].startswith("row_") else None
+    if protection and protection.owned is not None and step[0] == "row_upsert":
+        return False  # SQLite needs the key of a conflicting row, whatever the upsert changes
     if step[0] not in TRANSACTION:
         # PostgreSQL stores renewals and releases at COMMIT.
         return step[0] not in ("fence_leases", "fence_candidates") or not model.stack
@@ -63,8 +67,8 @@ def in_sql_edition(step, model):
     if model.doomed:
         return step[0].startswith("ROLLBACK")
     # Nor can it tell whether a call is inside a transaction block.
-    return not step[0].startswith(("fenced_publish", "fence_namespace_set", "fence_reset",
-                                   "fence_purge" if model.stack else "fence_assert"))
+    differ = ("fence_purge",) if model.stack else ("fence_assert", "fence_override")
+    return not step[0].startswith(("fenced_publish", "fence_namespace_set", "fence_reset", *differ))
 
 
 # ---- to the model ------------------------------------------------------------------
@@ -146,7 +150,7 @@ def literal(kind, value, engine):
         return f"ARRAY[{', '.join(literal('any', one, engine) for one in value)}]::text[]"
     if kind == "array":
         return quoted(json.dumps([int(one) if one == "42" else one for one in value]))
-    if kind in ("keys", "columns", "owners"):
+    if kind in ("keys", "columns", "owned", "owners"):
         return quoted(json.dumps(for_model(kind, value), ensure_ascii=False))
     if isinstance(value, bool):
         return str(int(value)) if engine == "sqlite" else str(value).lower()

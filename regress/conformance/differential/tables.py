@@ -19,10 +19,17 @@ class Row(NamedTuple):
     u: Optional[int]
 
 
+class NewRow(Row):
+    """One that is being inserted."""
+
+
 class Protection(NamedTuple):
     namespace: str
     columns: tuple
     key: Optional[str]
+    owned: Optional[list] = None
+    inserts: str = "owner"
+    mode: str = "refuse"
 
 
 class OneOf(Refused):
@@ -46,7 +53,7 @@ class Tables:
 
     def store(self, table, gone=(), come=()):
         rows = {name: row for name, row in self.rows_of(table).items() if row not in gone}
-        rows.update({row.id: row for row in come})
+        rows.update({row.id: Row(*row) for row in come})
         self.now = self.now._replace(tables={**self.now.tables, table: rows})
 
     def key_of(self, table, row):
@@ -63,9 +70,13 @@ class Tables:
             return None
         if self.doomed:
             return "ZF009"
+        if table in self.now.overridden or protection.mode == "warn":
+            return None
         key = self.key_of(table, row)
         if not 1 <= len(key.encode()) <= 1024:
             return "ZF010"
+        if isinstance(row, NewRow) and protection.inserts == "anyone":
+            return None
         return None if (protection.namespace, key) in self.now.asserted else "ZF005"
 
     def faults(self, table, rows):
@@ -93,7 +104,7 @@ class Tables:
     # ---- statements ----------------------------------------------------------------
 
     def row_insert(self, table, *values):
-        row = Row(*values)
+        row = NewRow(*values)
         met = self.met_by(table, row)
         if met:  # SQLite asks for the keys of all these rows first
             raise OneOf({UNIQUE} | self.faults(table, [*met, row]))
@@ -101,7 +112,7 @@ class Tables:
         self.store(table, come=[row])
 
     def row_ignore(self, table, *values):
-        row = Row(*values)
+        row = NewRow(*values)
         met = self.met_by(table, row)
         if met:
             raise OneOf({None} | self.faults(table, [*met, row]))
@@ -109,15 +120,15 @@ class Tables:
 
     def row_upsert(self, table, *values):
         """ON CONFLICT (id) DO UPDATE SET g, n; u is NULL, so nothing else is met."""
-        row = Row(*values)
+        row = NewRow(*values)
         met = self.met_by(table, row)
         for before in met:
-            row = row._replace(u=before.u)
+            row = Row(*row)._replace(u=before.u)
         self.check(table, met + [row])
         self.store(table, come=[row])
 
     def row_replace(self, table, *values):
-        row = Row(*values)
+        row = NewRow(*values)
         met = self.met_by(table, row)
         self.check(table, [*met, row])
         self.store(table, gone=met, come=[row])
@@ -135,13 +146,23 @@ class Tables:
             raise OneOf({UNIQUE} | self.faults(table, [*changed, *come, *met]))
         self.move(table, changed, come)
 
-    def move(self, table, changed, come):
+    def owners_changes(self, table, changed, come):
+        """The rows before and after, without the changes that anyone may make."""
+        protection = self.now.protections.get(table)
+        pairs = [(before, row) for before, row in zip(changed, come)
+                 if protection is None or protection.owned is None or any(
+                     getattr(before, name) != getattr(row, name)
+                     for name in (*protection.columns, *protection.owned))]
+        return [before for before, _ in pairs], [row for _, row in pairs]
+
+    def move(self, table, gone, stored):
+        changed, come = self.owners_changes(table, gone, stored)
         moved = [row for before, row in zip(changed, come) if table in self.now.protections
                  and self.key_of(table, before) != self.key_of(table, row)]
         if len(changed) == 1:
             self.check(table, changed)
         self.check(table, moved if len(changed) == 1 else [*changed, *moved])
-        self.store(table, gone=changed, come=come)
+        self.store(table, gone=gone, come=stored)
 
     def row_update_replace(self, table, column, value, wanted):
         """UPDATE OR REPLACE of one row."""
@@ -149,7 +170,8 @@ class Tables:
         come = [row._replace(**{column: value}) for row in changed]
         met = [other for row in come for other in self.met_by(table, row, but=wanted)]
         if met:
-            self.check(table, [*changed, *come, *met])
+            owned, after = self.owners_changes(table, changed, come)
+            self.check(table, [*owned, *after, *met])
             self.store(table, gone=met)
         self.move(table, changed, come)
 
@@ -163,8 +185,27 @@ class Tables:
     def fence_protect(self, table, namespace, columns, key=None):
         demand((key is not None) != bool(columns))
         demand(all(column in COLUMNS for column in columns), "ZF012")
+        before = self.now.protections.get(table, Protection("", (), None))
+        self.set_protections({**self.now.protections, table: before._replace(
+            namespace=namespace, columns=tuple(columns), key=key)})
+
+    def fence_protect_columns(self, table, columns, inserts):
+        demand(inserts in ("owner", "anyone"))
+        demand(all(column in COLUMNS for column in columns or ()), "ZF012")
+        self.change_settings(table, owned=columns, inserts=inserts)
+
+    def fence_protect_mode(self, table, mode):
+        demand(mode in ("refuse", "warn"))
+        self.change_settings(table, mode=mode)
+
+    def change_settings(self, table, **settings):
+        demand(table in self.now.protections, "ZF012")
         self.set_protections({**self.now.protections,
-                              table: Protection(namespace, tuple(columns), key)})
+                              table: self.now.protections[table]._replace(**settings)})
+
+    def fence_override(self, table):
+        demand(table in self.now.protections and self.stack, "ZF012")
+        self.now = self.now._replace(overridden=(*self.now.overridden, table))
 
     def fence_unprotect(self, table):
         demand(table in self.now.protections, "ZF012")
@@ -191,6 +232,10 @@ class Tables:
 
     def fence_protected(self):
         return [(table, protection.namespace, list(protection.columns), protection.key)
+                for table, protection in sorted(self.now.protections.items())]
+
+    def fence_protected_settings(self):
+        return [(table, protection.owned, protection.inserts, protection.mode)
                 for table, protection in sorted(self.now.protections.items())]
 
     def item(self):

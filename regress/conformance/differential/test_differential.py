@@ -18,7 +18,7 @@ import tables  # noqa: E402
 from arguments import CALLS, VIEWS, Contract  # noqa: E402
 from cases import CASES  # noqa: E402
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("not_asserted: table .* was written")]
 
 STEPS = int(os.environ.get("FENCE_FUZZ_STEPS", "20000"))
 SEED = 2026
@@ -109,6 +109,9 @@ OUTCOMES = {
     "fence_assert_many": {"none", "ZF001", "ZF009", "ZF010", "ZF012"},
     "fence_protect": {"none", "ZF009", "ZF010"},
     "fence_unprotect": {"none", "ZF009", "ZF012"},
+    "fence_protect_columns": {"none", "ZF010", "ZF012"},
+    "fence_protect_mode": {"none", "ZF010", "ZF012"},
+    "fence_override": {"none", "ZF012"},
     "row_insert": ROW | {"unique", "ZF005 or unique"},
     "row_ignore": ROW, "row_upsert": ROW, "row_replace": ROW, "row_update": ROW,
     "row_update_replace": ROW, "row_delete": ROW,
@@ -226,8 +229,8 @@ WRONG = {
     "a moved row under its new key": ("            self.check(table, changed)\n        self.check(",
                                       "            pass\n        self.check("),
     "a replaced row": ("self.check(table, [*met, row])", "self.check(table, [row])"),
-    "a displaced row": ("self.check(table, [*changed, *come, *met])",
-                        "self.check(table, [*changed, *come])"),
+    "a displaced row": ("self.check(table, [*owned, *after, *met])",
+                        "self.check(table, [*owned, *after])"),
     "columns joined without an escape": ('"/".join(map(escape, texts))', '"/".join(texts)'),
     "a key of the columns in another order": ("for column in protection.columns]",
                                               "for column in protection.columns[::-1]]"),
