@@ -20,9 +20,9 @@ const Reason override_outside = {Code::configuration,
 const Reason not_for_tests = {
     Code::configuration, "cannot reset database \"%f\" because it is not named for tests",
     "use a database with a word in its name that begins with test, such as test_app"};
-const Reason reset_after_calls = {
-    Code::configuration, "cannot reset the database in a transaction that has used a key",
-    "call fence_test_reset first, or in a transaction of its own"};
+const Reason reset_after_calls = {Code::configuration,
+                                  "cannot reset the database in a transaction that has used a key",
+                                  "call fence_test_reset first, or in a transaction of its own"};
 const Reason warned_write = {
     Code::not_asserted, "table \"%f\" was written by a transaction that has not asserted %k",
     "call fence_assert before the write, which mode refuse would not allow%u"};
