@@ -119,11 +119,11 @@ FENCE_FUNCTION(fence_pg_override) {
   check_not_doomed();
   const Oid table = relation_argument(Arguments(fcinfo));
   check_may_administer();
-  check_owns(table);
-  require_protection(table);
   if (!IsTransactionBlock()) {
     raise_error(reasons::override_outside);
   }
+  check_owns(table);
+  require_protection(table);
   begin_override(table);
   log_override(qualified_name(table));
   PG_RETURN_VOID();

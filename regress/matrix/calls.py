@@ -26,7 +26,7 @@ PG = EXTENSION | SQL_EDITION
 
 
 class Call(NamedTuple):
-    sql: str  # an expression, or an INSERT that returns one value
+    sql: str  # an expression, or an INSERT or UPDATE that returns one value
     returns: str = ""  # a regular expression for the result as text
     setup: str = ""  # statements that run beforehand, each in its own transaction
     each: str = ""  # the same, once for each repetition
@@ -42,7 +42,7 @@ class Call(NamedTuple):
     only: Implementation = PG | SQLITE
 
     @property
-    def is_insert(self):
+    def is_write(self):
         return self.sql.startswith(("INSERT", "UPDATE"))
 
 
@@ -181,8 +181,10 @@ PROTECTION = {
                             protected("owned"),
                             refused={"open": "ZF012", "shared": "database table is locked"}),
     "protect mode": Call(by_turns("fence_protect_mode('modes', 'warn')",
-                                  "fence_protect_mode('modes', 'refuse')"), "", protected("modes")),
+                                  "fence_protect_mode('modes', 'refuse')"), "", protected("modes"),
+                         refused={"shared": "database table is locked"}),
     "free update": Call("UPDATE free SET v = $1 RETURNING v", "$1", stored="v FROM free",
+                        refused={"copy": "ZF012"},
                         setup=f"{protected('free')}; SELECT fence_protect_columns('free', '[]',"
                               " 'anyone'); INSERT INTO free VALUES ('k', 0)"),
     "override": Call("INSERT INTO opened SELECT 'k' FROM fence_override('opened') RETURNING k", "k",

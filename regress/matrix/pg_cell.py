@@ -90,7 +90,7 @@ class PgCell(Cell):
     def check(self, connect):
         call = self.call
         self.ask(*call.setup.split(";"), self.context.defines(call),
-                 pg_contexts.sql_function(call) if call.is_insert else "")
+                 pg_contexts.sql_function(call) if call.is_write else "")
         if not call.beside:
             return self.repeat()
         other = connect()

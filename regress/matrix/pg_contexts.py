@@ -40,12 +40,12 @@ class Context(NamedTuple):
 # ---- the forms of a call -------------------------------------------------------------------------
 
 def statement(call, number="i"):
-    return ("" if call.is_insert else "SELECT ") + call.sql.replace("$1", str(number))
+    return ("" if call.is_write else "SELECT ") + call.sql.replace("$1", str(number))
 
 
 def value(call):
     """As an expression of i. An INSERT is not one, so it needs sql_function."""
-    return "called(i)" if call.is_insert else call.sql.replace("$1", "i")
+    return "called(i)" if call.is_write else call.sql.replace("$1", "i")
 
 
 def series(numbers):

@@ -75,7 +75,7 @@ class Session(sqlite3.Connection):
         return result
 
     def is_script(self):
-        return self.call.is_insert or ";" in self.call.sql
+        return self.call.is_write or ";" in self.call.sql
 
     def expression(self, number):
         """A statement is not one, so a function of the application runs it."""

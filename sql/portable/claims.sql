@@ -151,13 +151,13 @@ DECLARE
   keys text[];
   repeated bigint;
 BEGIN
+  me := fence_internal.identify(me.ns, NULL, 0, writer);
   PERFORM fence_internal.check_list(claims, 'claims', @most_claims,
     ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c), @claims, me.ns);
   keys := ARRAY(SELECT fence_internal.json_key(c.element->'key') FROM fence_internal.elements(claims) AS c);
   repeated := (SELECT min(second) FROM (SELECT (array_agg(k.place ORDER BY k.place))[2]
     FROM unnest(keys) WITH ORDINALITY AS k(key, place) GROUP BY k.key) AS places(second));
   PERFORM fence_internal.require(repeated IS NULL, @repeated_claim, me.ns, NULL, repeated);
-  me := fence_internal.identify(me.ns, NULL, 0, writer);
   PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
   claimants := ARRAY(SELECT ROW(me.ns, c.key, fence_internal.json_epoch(c.element->'epoch'), me.writer)::fence_internal.claimant
     FROM ROWS FROM (unnest(keys), jsonb_array_elements(claims)) AS c(key, element));
