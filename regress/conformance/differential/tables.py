@@ -150,7 +150,7 @@ class Tables:
         """The rows before and after, without the changes that anyone may make."""
         protection = self.now.protections.get(table)
         pairs = [(before, row) for before, row in zip(changed, come)
-                 if protection is None or protection.owned is None or any(
+                 if protection is None or protection.owned is None or self.doomed or any(
                      getattr(before, name) != getattr(row, name)
                      for name in (*protection.columns, *protection.owned))]
         return [before for before, _ in pairs], [row for _, row in pairs]
