@@ -40,13 +40,12 @@ CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, p
   UNION ALL SELECT 'error', 'table ' || p.relation, 'protection is incomplete because ' || fence_internal.table_fault(p.relation), '-- undo that change'
   FROM protected AS p WHERE fence_internal.table_fault(p.relation) IS NOT NULL
   UNION ALL SELECT 'error', 'table ' || p.relation, format('table has lost the owner''s column %s, so every UPDATE needs an assertion'
-      ' (the repair leaves it out; list its new name if it was renamed)', c.missing),
-    format('SELECT fence.fence_protect_columns(%L, %L, %L)', p.relation, c.present, p.inserts)
+      ' (the repair lists all columns; better, correct the list)', c.missing),
+    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', p.relation, p.inserts)
   FROM protected AS p JOIN pg_class ON pg_class.oid = p.relation, LATERAL (
-    SELECT string_agg(quote_ident(k.name), ', ' ORDER BY k.place) FILTER (WHERE a.attnum IS NULL),
-      coalesce(jsonb_agg(k.name ORDER BY k.place) FILTER (WHERE a.attnum IS NOT NULL), '[]')
-    FROM unnest(p.columns) WITH ORDINALITY AS k(name, place)
-    LEFT JOIN pg_attribute AS a ON a.attrelid = p.relation AND a.attname = k.name AND a.attnum > 0 AND a.attgenerated = '') AS c(missing, present)
+    SELECT string_agg(quote_ident(k.name), ', ' ORDER BY k.place) FROM unnest(p.columns) WITH ORDINALITY AS k(name, place)
+    WHERE NOT EXISTS (SELECT FROM pg_attribute AS a
+      WHERE a.attrelid = p.relation AND a.attname = k.name AND a.attnum > 0 AND a.attgenerated = '')) AS c(missing)
   WHERE c.missing IS NOT NULL
   UNION ALL SELECT 'warning', 'table ' || p.relation, 'table is in mode warn, so writes without an assertion are accepted'
       ' (repair once warned_at in fence_protected_settings stops moving)', format('SELECT fence.fence_protect_mode(%L, ''refuse'')', p.relation)

@@ -17,6 +17,6 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search
   identify, writer_hash, grantee, admit, read_record, check_write, admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit,
   next_holder_lock, last_idx, replace_assertion, take, lease_left_ms, extend_lease, check_home, judge_home,
   mirrored_subscription, missed_ms, lock_if_free, take_next, places_ahead, own_assertion, owners_label, free_ms, end_ownership,
-  renew_one}'::text[]) AS name);
+  renew_one, latest_protection}'::text[]) AS name);
 
 \ir ../pg/admin/grant-new-objects.sql

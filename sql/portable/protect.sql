@@ -34,7 +34,7 @@ BEGIN
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
--- If inserts is NULL, it only returns whether the key is not asserted.
+-- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
 CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[], inserts boolean DEFAULT false)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -43,14 +43,12 @@ DECLARE
 BEGIN
   FOR attempt IN 1..2 LOOP
     PERFORM FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), ns COLLATE "C", row_key);
-    IF FOUND THEN
-      RETURN false;
+    IF FOUND OR inserts IS NULL THEN
+      RETURN NOT FOUND;
     END IF;
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
   END LOOP;
-  IF inserts IS NULL THEN
-    RETURN true;
-  ELSIF fence_internal.may_replicate(relation) THEN
+  IF fence_internal.may_replicate(relation) THEN
     RETURN false;
   END IF;
   -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
@@ -238,7 +236,7 @@ BEGIN
       format(t.condition, format('%L, %L', relation, namespace), old_key, new_key)) AS definition
     FROM (VALUES ('insert', 'fence_internal.check_row(%1$s, %3$s, true)'), ('delete', 'fence_internal.check_row(%1$s, %2$s)'),
       ('update', 'CASE WHEN %2$s IS DISTINCT FROM %3$s OR fence_internal.check_row(%1$s, %2$s, NULL)'
-        ' THEN fence_internal.check_update(%1$s, %2$s, %3$s, OLD, NEW) END')) AS t(event, condition)
+        ' THEN fence_internal.check_update(%1$s, %2$s, %3$s, OLD.*, NEW.*) END')) AS t(event, condition)
     UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
       FROM fence_internal.tree(relation) AS c
   LOOP

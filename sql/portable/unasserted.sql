@@ -60,6 +60,9 @@ CREATE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key 
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   owned text[];
+  name text;
+  old_values text;
+  new_values text;
   unchanged boolean := false;
 BEGIN
   IF old_key IS DISTINCT FROM new_key THEN
@@ -67,11 +70,13 @@ BEGIN
   END IF;
   owned := (fence_internal.latest_protection(relation)).columns;
   IF owned IS NOT NULL THEN
+    FOREACH name IN ARRAY owned LOOP
+      old_values := concat_ws(', ', old_values, '($1).' || quote_ident(name));
+      new_values := concat_ws(', ', new_values, '($2).' || quote_ident(name));
+    END LOOP;
     BEGIN
       -- In WHERE, because the server takes a missing column such as count for a call of that aggregate.
-      EXECUTE (SELECT format('SELECT true WHERE record_image_eq(ROW(%s), ROW(%s))',
-          string_agg(format('($1).%I', name), ', '), string_agg(format('($2).%I', name), ', ')) FROM unnest(owned) AS name)
-      INTO unchanged USING old_row, new_row;
+      EXECUTE format('SELECT true WHERE record_image_eq(ROW(%s), ROW(%s))', old_values, new_values) INTO unchanged USING old_row, new_row;
     EXCEPTION WHEN syntax_error_or_access_rule_violation THEN  -- a column is missing
       NULL;
     END;

@@ -148,8 +148,8 @@ inline constexpr WeaknessRule weakness_rules[] = {
      "is in mode warn, so writes without an assertion are accepted (repair once warned_at in "
      "fence_protected_settings stops moving)"},
     {Weakness::protected_column_missing, "error",
-     "has lost the owner's column %s, so every UPDATE needs an assertion (the repair leaves it "
-     "out; list its new name if it was renamed)"},
+     "has lost the owner's column %s, so every UPDATE needs an assertion (the repair lists all "
+     "columns; better, correct the list)"},
     {Weakness::protected_key_constant, "info",
      "has one constant key for all rows, which equals the name of its column %s (the repair takes "
      "each row's key from that column)"},

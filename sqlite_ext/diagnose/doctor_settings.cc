@@ -1,6 +1,4 @@
 // What fence_doctor finds in the settings of a protected table, and in the choice of its key.
-#include <algorithm>
-
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/protect/spelled_name.h"
@@ -15,33 +13,14 @@ void add(Weakness kind, const StoredProtection& stored, Diagnosis* diagnosis) no
   diagnosis->object("table %.*s", size_of(name), name.data());
 }
 
-bool add_missing_column(Connection* connection, const StoredProtection& stored,
-                        const TableState& state, Diagnosis* diagnosis, Failure* failure) noexcept {
-  const TableShape& shape = state.shape();
-  Arena arena;
-  TextList columns;
-  bool sound = false;
-  if (!read_stored_columns(connection, stored.settings.columns.value, lists::columns, &arena,
-                           &columns, &sound, failure)) {
-    return false;
-  }
-  const auto is_missing = [&](std::string_view name) {
-    const int column = shape.find_column(name);
-    return column < 0 || shape.column(column).generated;
-  };
-  columns.count = static_cast<int>(
-      std::remove_if(columns.items, columns.items + columns.count, is_missing) - columns.items);
-  std::string_view present;
-  if (!respell_columns(shape, lists::columns, &columns, &present, &arena, failure)) {
-    return false;
-  }
+// Leaving the column out of the list would open it to everyone, if it was only renamed.
+void add_missing_column(const StoredProtection& stored, const TableState& state,
+                        Diagnosis* diagnosis) noexcept {
   const std::string_view missing = shortened_name(state.sql().missing_column());
   add(Weakness::protected_column_missing, stored, diagnosis);
   diagnosis->detail("%.*s", size_of(missing), missing.data());
-  diagnosis->repair("SELECT fence_protect_columns(%.*Q, %.*Q, %Q)", size_of(stored.relation),
-                    stored.relation.data(), size_of(present), present.data(),
-                    inserts_name(stored.settings.inserts));
-  return true;
+  diagnosis->repair("SELECT fence_protect_columns(%.*Q, NULL, %Q)", size_of(stored.relation),
+                    stored.relation.data(), inserts_name(stored.settings.inserts));
 }
 
 bool add_constant_key(Connection* connection, const StoredProtection& stored,
@@ -67,9 +46,8 @@ bool add_constant_key(Connection* connection, const StoredProtection& stored,
 bool find_settings_faults(Connection* connection, const StoredProtection& stored,
                           const TableState& state, Diagnosis* diagnosis,
                           Failure* failure) noexcept {
-  if (!state.sql().missing_column().empty() &&
-      !add_missing_column(connection, stored, state, diagnosis, failure)) {
-    return false;
+  if (!state.sql().missing_column().empty()) {
+    add_missing_column(stored, state, diagnosis);
   }
   if (stored.settings.mode == ProtectMode::warn) {
     add(Weakness::protected_warns, stored, diagnosis);

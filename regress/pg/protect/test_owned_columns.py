@@ -83,8 +83,14 @@ def test_every_update_is_refused_while_a_listed_column_is_missing(table, change)
     (severity, problem, repair), = table.findings()
     assert severity == "error" and "column count," in problem
     table.administer(repair)
-    assert table.findings() == [] and table.settings() == (["state"], "anyone", "refuse")
-    assert table.code("UPDATE {t} SET cancel = false") is None
+    assert table.findings() == [] and table.settings() == (None, "anyone", "refuse")
+
+
+def test_columns_may_have_the_names_of_a_triggers_rows(table):
+    table.create(PLAIN.replace("result json", "result json, old text, new text"))
+    table.list_columns('["old"]')
+    assert [table.code(f"UPDATE {{t}} SET {name} = 'x'") for name in ("new", "old")] == [
+        None, "ZF005"]
 
 
 def test_partitions_share_the_settings_and_a_move_is_a_delete(table):

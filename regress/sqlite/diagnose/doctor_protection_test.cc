@@ -144,8 +144,8 @@ const DoctorCases settings = {
      "protected_column_renamed",
      after_protecting(sql(own_columns + "ALTER TABLE accounts RENAME COLUMN name TO title")),
      {"error|table accounts|has lost the owner's column name, so every UPDATE needs an assertion "
-      "(the repair leaves it out; list its new name if it was renamed)|SELECT "
-      "fence_protect_columns('accounts', '[\"email\"]', 'owner')"},
+      "(the repair lists all columns; better, correct the list)|SELECT "
+      "fence_protect_columns('accounts', NULL, 'owner')"},
      {}},
     {Weakness::protected_key_constant,
      "protected_by_the_name_of_a_column",

@@ -137,14 +137,13 @@ COMMENT ON FUNCTION fence_internal.key_faults() IS 'Returns findings about the k
 CREATE FUNCTION fence_internal.column_faults()
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name),
-    string_agg(quote_ident(c.name), ', ' ORDER BY c.place) FILTER (WHERE a.attnum IS NULL),
-    format('SELECT fence.fence_protect_columns(%L, %L, %L)', t.name,
-      coalesce(jsonb_agg(c.name ORDER BY c.place) FILTER (WHERE a.attnum IS NOT NULL), '[]'), s.inserts)
+  -- Leaving the column out of the list would open it to everyone, if it was only renamed.
+  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name), string_agg(quote_ident(c.name), ', ' ORDER BY c.place),
+    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', t.name, s.inserts)
   FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
   CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
   LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
-  GROUP BY t.protected, t.part, t.name, s.inserts HAVING count(a.attnum) < count(*);
+  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts;
 END;
 COMMENT ON FUNCTION fence_internal.column_faults() IS 'Returns findings about the columns that fence_protect_columns has listed';
 

@@ -25,7 +25,7 @@ VALUES
   ('key_renamed', 'error', 'has a renamed key column, so all writes are refused: %s'),
   ('key_type', 'error', 'has a key column of an unsupported type or collation, so all writes are refused: %s'),
   ('key_nullable', 'error', 'allows NULL in key column %s, so all writes are refused (give every row a key before the repair)'),
-  ('column_missing', 'error', 'has lost the owner''s column %s, so every UPDATE needs an assertion (the repair leaves it out; list its new name if it was renamed)'),
+  ('column_missing', 'error', 'has lost the owner''s column %s, so every UPDATE needs an assertion (the repair lists all columns; better, correct the list)'),
   ('trigger_missing', 'error', 'is missing, so writes are not checked (review the rows written since)'),
   ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
   ('trigger_hollow', 'error', 'has been modified, so some writes are not checked (review the rows written since)'),
