@@ -82,11 +82,12 @@ lint: check-support
 node-modules:
 	@regress/sqlite/node/build || [ $$? = 77 ]
 
+# SLOW_EXCEPT: an expression for pytest -k, of the tests to leave out.
 STRESS_SECONDS ?= 8
 check-slow: export STRESS_SECONDS := $(STRESS_SECONDS)
 check-slow: built node-modules  ## run the dump, failover, crash, example and short stress tests
 	@$(QUIETLY) examples
-	@$(call pytest,slow) -m 'slow or examples' $(SUITES:%=regress/%)
+	@$(call pytest,slow) -m 'slow or examples' $(if $(SLOW_EXCEPT),-k 'not ($(SLOW_EXCEPT))') $(SUITES:%=regress/%)
 
 check-examples: built node-modules
 	@$(QUIETLY) examples
@@ -104,12 +105,14 @@ check-ha:
 
 # Each major has a build folder of its own, and links the core objects of the ordinary build.
 # FENCE_OLD_*: the build and the server from which pg_upgrade starts.
+# MAJORS_EXCEPT: words in the names of tests to leave out.
 MAJORS ?= 16 17 18
 MAJOR_TESTS := conformance/test_conformance.py portable/test_interface.py \
   $(addprefix pg/,test_installcheck.py txn/test_wire.py \
   txn/test_hanging_claim.py base/test_server.py protect/test_majors.py view/test_log_views.py \
   admin/test_upgrade.py::test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption) \
   portable/test_other_server.py portable/test_scale.py portable/test_bypass.py portable/test_paused.py \
+  pg/protect/test_owned_columns.py pg/protect/test_warn_mode.py portable/test_settings_too.py \
   portable/test_tables.py portable/test_move.py::test_everything_is_kept_and_the_owners_go_on \
   drivers/test_pg_start.py::test_a_running_server_keeps_the_pg_config_that_started_it
 check-majors:
@@ -119,13 +122,14 @@ check-majors:
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
 	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg sql-edition && \
-	  $(call pytest,pg$$major) -k 'not ([sqlite- or not_upgraded or any_superuser)' \
+	  $(call pytest,pg$$major) -k 'not ([sqlite- $(patsubst %,or %,not_upgraded any_superuser $(MAJORS_EXCEPT)))' \
 	    $(MAJOR_TESTS:%=regress/%) || status=1; \
 	done; exit $$status
 
-# Built like a major. ASSERTS_EXCEPT: words in the names of tests to leave out.
+# Built like a major, with ASSERTS_EXCEPT for MAJORS_EXCEPT.
 ASSERT_TESTS := conformance/test_conformance.py $(addprefix pg/,test_installcheck.py \
-  lease/test_takeovers.py txn/test_open_claims.py shard/test_shard_claims.py tools/test_observers.py)
+  lease/test_takeovers.py txn/test_open_claims.py shard/test_shard_claims.py tools/test_observers.py \
+  protect/test_owned_columns.py protect/test_warn_mode.py admin/test_test_reset.py)
 asserts_pytest = $(call pytest,$(1)) -m 'quick or slow' \
   -k 'not ([sqlite- $(patsubst %,or %,not_upgraded any_superuser $(ASSERTS_EXCEPT)))'
 check-asserts:
@@ -175,13 +179,14 @@ NOT_SCALE := --deselect sqlite/oplog/scale_test.cc
 # The product is instrumented, and so are the tests of core/, whose buffers it writes to. The other
 # tests are linked from their ordinary objects. host_test.cc needs RTLD_DEEPBIND, which ASan forbids.
 # A server that was not built for it does not start under AddressSanitizer: PostgreSQL's have UBSan alone.
+SANITIZE_GROUP ?= quick or slow or long
 check-sanitize: built  ## run the C++ tests under AddressSanitizer and UBSan
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
 	  sqlite $(addprefix $(BUILD)/asan/,client/fence regress/core regress/sqlite regress/client)
 	@$(call clang_variant,ubsan,$(UBSAN),$(SANITIZER_RUNTIME)) pg sql-edition
 	@export FENCE_EXTENSION=$(ASAN)/sqlite/fence.so; \
-	  $(call pytest,asan) --programs=$(ASAN) -m gtest $(NOT_SCALE) --deselect sqlite/base/host_test.cc \
-	    regress/sqlite regress/client regress/core
+	  $(call pytest,asan) --programs=$(ASAN) -m 'gtest and ($(SANITIZE_GROUP))' $(NOT_SCALE) \
+	    --deselect sqlite/base/host_test.cc regress/sqlite regress/client regress/core
 	@export BUILD=$(BUILD)/ubsan FENCE_COMMAND=$(ASAN)/client/fence; \
 	  $(call pytest,ubsan) -k 'not (specs or test_conformance and not [postgresql-)' \
 	    regress/pg/test_installcheck.py regress/conformance/test_conformance.py regress/client/test_cli.py regress/client/test_cli_campaigns.py
