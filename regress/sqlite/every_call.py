@@ -40,6 +40,8 @@ def every_call(connection):
         if name in pure | ANSWERING:
             continue
         values = [argument(one) for one in arguments]
+        if name == "fence_protect_mode":
+            values[1] = "'warn'"
         required = sum("=" not in one for one in arguments) + (name == "fence_protect")
         for count in range(required, len(values) + 1):
             select = "SELECT * FROM" if result.startswith("TABLE") else "SELECT"
@@ -48,7 +50,7 @@ def every_call(connection):
            f"VALUES ('orders', 'o-1', 7, '{A}', 200, 'new')")
 
 
-def copy_of_fixture(folder, name="copy.db"):
+def copy_of_fixture(folder, name="test_copy.db"):
     return pathlib.Path(shutil.copy(FIXTURE, folder / name))
 
 
