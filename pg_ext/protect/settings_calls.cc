@@ -78,18 +78,19 @@ FENCE_FUNCTION(fence_pg_protect_columns) {
   check_not_doomed();
   const Arguments arguments(fcinfo);
   const Oid table = relation_argument(arguments);
+  const bool lists_columns = !arguments.is_null(1);
   int count = 0;
-  const char** columns =
-      arguments.is_null(1)
-          ? nullptr
-          : JsonList(arguments, 1, lists::columns).read<const char*>(take_column, &count);
+  const char** columns = nullptr;
+  if (lists_columns) {
+    columns = JsonList(arguments, 1, lists::columns).read<const char*>(take_column, &count);
+  }
   Inserts inserts = Inserts::owner;
   if (arguments.is_null(2) || !parse_inserts(bytes_of(arguments.datum(2)), &inserts)) {
     arguments.refuse(reasons::bad_inserts);
   }
   Protection protection = lock_protection(table);
   ProtectionSettings* settings = &protection.settings;
-  settings->lists_columns = columns != nullptr;
+  settings->lists_columns = lists_columns;
   settings->column = columns;
   settings->columns = count;
   settings->inserts = inserts;
