@@ -64,11 +64,21 @@ void resolve_columns(Oid oid, ProtectionSettings* settings) {
   table_close(table, NoLock);
 }
 
-Taken take_column(const JsonElement& element, const char** column) {
-  std::string_view name;
-  const Taken taken = take_name(element, &name);
-  *column = taken.fault == nullptr ? pnstrdup(name.data(), name.size()) : nullptr;
-  return taken;
+// Two spellings of one name are found later, by resolve_columns.
+const char** read_columns(const Arguments& arguments, int* count) {
+  List* names = NIL;
+  const auto take = [&](const JsonElement& element, const char** column) {
+    std::string_view name;
+    Taken taken = take_name(element, &name);
+    if (taken.fault == nullptr) {
+      String* added = makeString(pnstrdup(name.data(), name.size()));
+      *column = strVal(added);
+      taken.fault = list_member(names, added) ? "is a duplicate" : nullptr;
+      names = lappend(names, added);
+    }
+    return taken;
+  };
+  return JsonList(arguments, 1, lists::columns).read<const char*>(take, count);
 }
 
 }  // namespace
@@ -82,7 +92,7 @@ FENCE_FUNCTION(fence_pg_protect_columns) {
   int count = 0;
   const char** columns = nullptr;
   if (lists_columns) {
-    columns = JsonList(arguments, 1, lists::columns).read<const char*>(take_column, &count);
+    columns = read_columns(arguments, &count);
   }
   Inserts inserts = Inserts::owner;
   if (arguments.is_null(2) || !parse_inserts(bytes_of(arguments.datum(2)), &inserts)) {

@@ -21,6 +21,7 @@ DIFFERENCES = {
     "doctor": {"setup": f"{calls.table('gone')}; SELECT {calls.protect('gone')}; DROP TABLE gone"},
     "remove": {"keeps": ROW},
     "protect": {"keeps": 10 * ROW},
+    "protect columns": {"keeps": 4 * ROW},  # it replaces a trigger
     "purge": {"needs": ANYWHERE, "keeps": ROW},
     **dict.fromkeys(("adopt", "declare restore", "accept lineage"), {"needs": ANYWHERE}),
 }

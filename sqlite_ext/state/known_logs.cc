@@ -1,5 +1,6 @@
 #include "sqlite_ext/state/known_logs.h"
 
+#include <algorithm>
 #include <cstring>
 
 #include "core/base/layer.h"
@@ -69,8 +70,8 @@ bool AssertedKeys::push(std::string_view ns, std::string_view key, int64_t epoch
   const uint64_t hash = hash_for_table(seed_, ns, key);
   *entry = {buckets_[hash & (capacity_ - 1)], hash, epoch, level, static_cast<uint32_t>(ns.size()),
             static_cast<uint32_t>(key.size())};
-  std::memcpy(entry->bytes(), ns.data(), ns.size());
-  std::memcpy(entry->bytes() + ns.size(), key.data(), key.size());
+  // An empty name may be a null pointer, which memcpy does not allow.
+  std::copy(key.begin(), key.end(), std::copy(ns.begin(), ns.end(), entry->bytes()));
   buckets_[hash & (capacity_ - 1)] = entry;
   stack_[size_++] = entry;
   return true;

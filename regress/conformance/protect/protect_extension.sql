@@ -16,7 +16,6 @@ CREATE TABLE note (t TEXT);
 SELECT fence_protect('job', 'n', '["id"]');
 
 -- Outside a transaction, in any statement: ZF012, whoever is the owner.
-SELECT fence_override('job');
 SELECT fence_assert('n', 'mine', 5, :w1);
 SELECT fence_assert('n', 'lost', 4, :w1);
 SELECT fence_assert('n', 'mine', NULL, :w1);

@@ -9,7 +9,8 @@ CREATE TABLE other (id TEXT NOT NULL PRIMARY KEY, v INTEGER);
 INSERT INTO job VALUES ('a', 'running', 1, 0), ('b', 'running', 1, 0), ('', 'orphan', 1, 0);
 INSERT INTO other VALUES ('a', 1);
 
--- The table must be protected.
+-- The table must be protected. The arguments are checked first.
+SELECT fence_protect_columns('job', '["state", "state"]');
 SELECT fence_protect_columns('job', '["state"]');
 SELECT fence_protect_mode('job', 'warn');
 BEGIN;
