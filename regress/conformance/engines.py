@@ -184,7 +184,8 @@ class SqliteSession:
             if before is not None and self.stored() != before:
                 return Failure(f"{error} (it changed rows or left a transaction open)")
             return self.take_apart(str(error))
-        if cursor.description is None:
+        # SQLite 3.34 gives ALTER TABLE the columns of the query with which it checks the schema.
+        if cursor.description is None or sql.startswith("ALTER TABLE"):
             return Done()
         names = [re.match(r"\w*", column[0]).group() for column in cursor.description]
         return Rows([[self.convert(*pair) for pair in zip(names, row)] for row in rows])
