@@ -10,6 +10,8 @@ input. The first three orders are spent on the next request with TEXT in it:
     cut-after TEXT    it ends when the server has answered, and the client never sees the answer
     hold TEXT         the request stays here, also when its client has gone
     free              sends what is held, and waits for the server's answer
+    silence           every existing connection stays open, but passes nothing more, not even its end
+    cut               every existing connection ends, also a silent one
     unspent           how many of those orders still wait for their request
     syncs             how many Sync messages have passed
 """
@@ -31,7 +33,7 @@ def in_background(work, *arguments):
 class Link:
     def __init__(self, client):
         self.client, self.server = client, socket.socket(socket.AF_UNIX)
-        self.mute = False
+        self.mute = self.silent = False
         self.freed, self.answered = threading.Event(), threading.Event()
 
     def cut(self):
@@ -40,25 +42,33 @@ class Link:
                 end.shutdown(socket.SHUT_RDWR)
         self.answered.set()
 
+    def pass_end(self):
+        if not self.silent:
+            self.cut()
+
     def pass_answers(self):
         with contextlib.suppress(OSError):
             while answer := self.server.recv(1 << 16):
                 if READY in answer:
                     self.answered.set()
-                if not self.mute:
+                if not (self.mute or self.silent):
                     self.client.sendall(answer)
-        self.cut()
+        self.pass_end()
 
 
 class Proxy:
     def __init__(self, target):
         self.target = target
         self.orders, self.held, self.syncs = [], [], 0
+        self.links = set()
         self.lock = threading.Lock()
 
     def accept(self, listener):
         while True:
-            in_background(self.pass_requests, Link(listener.accept()[0]))
+            link = Link(listener.accept()[0])
+            with self.lock:
+                self.links.add(link)
+            in_background(self.pass_requests, link)
 
     def fate_of(self, request, link):
         with self.lock:
@@ -77,6 +87,8 @@ class Proxy:
             link.server.connect(self.target)
             in_background(link.pass_answers)
             while not link.mute and (request := link.client.recv(1 << 20)):
+                if link.silent:
+                    continue
                 fate = self.fate_of(request, link)
                 if fate == "cut-before":
                     break
@@ -86,7 +98,10 @@ class Proxy:
                 link.server.sendall(request)
                 if fate:
                     link.answered.wait()
-        link.cut()
+        link.pass_end()
+        with self.lock:
+            if not link.silent:  # a silent link stays, or collecting its sockets would close them
+                self.links.discard(link)
 
     def obey(self, order, text):
         if order == "free":
@@ -95,7 +110,11 @@ class Proxy:
                 link.freed.set()
                 link.answered.wait(30)
         with self.lock:
-            if text:
+            if order in ("silence", "cut"):
+                for link in self.links:
+                    link.silent = order == "silence"
+                    link.pass_end()
+            elif text:
                 self.orders.append((order, text.encode()))
             return self.syncs if order == "syncs" else len(self.orders)
 
