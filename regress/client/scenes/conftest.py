@@ -1,0 +1,7 @@
+import pytest
+from stage import Stage
+
+
+@pytest.fixture(name="stage")
+def stage_on_shared_server(client, place, database, start):
+    return Stage(client, place, database, start)

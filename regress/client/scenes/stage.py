@@ -1,0 +1,157 @@
+"""A database with the table `work`, and the actors that a scene starts on it. See README.md."""
+import contextlib
+import itertools
+import re
+import sys
+import time
+from urllib.parse import urlencode
+
+import cast
+import pytest
+import variant
+from program import LONGEST, wait_until
+from psycopg.conninfo import conninfo_to_dict
+from shard_database import one
+
+# A lease for an owner that is to lose its key, and one that a loaded machine can keep renewed.
+SHORT, STEADY = 2000, 4000
+ORDERS = itertools.count(1)
+
+
+def plays(*engines, long=(), without=()):
+    """Runs a scene with every client on these engines, and in the group long on those."""
+    return pytest.mark.parametrize("client, engine", [
+        pytest.param(client, engine, marks=pytest.mark.long if engine in long else pytest.mark.slow)
+        for client in cast.NAMES if client not in without for engine in (*engines, *long)
+        if engine != "sqlite" or client not in cast.WITHOUT_SQLITE])
+
+
+EVERYWHERE = plays("sqlite", "postgresql", "sql")
+ON_POSTGRESQL = plays("postgresql", long=["sql"])
+
+
+def holds_for(seconds, condition):
+    """For what must not change while leases are renewed."""
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        assert condition()
+        time.sleep(0.05)
+
+
+class Order:
+    def __init__(self, actor, text):
+        self.actor, self.id = actor, f"o{next(ORDERS)}"
+        actor.program.order(f"{self.id} {text}")
+
+    def reply(self):
+        """The words after the ID, or None while the order runs."""
+        found = re.search(rf"^{self.id} ((?:ok|error).*)\n", self.actor.said(), re.M)
+        return found and found[1].split()
+
+    def answer(self, seconds=LONGEST):
+        """The value, "ok" if there is none, or the kind of error."""
+        words = wait_until(self.reply, seconds)
+        return words[1] if len(words) > 1 else "ok"
+
+    def paused(self):
+        self.actor.program.wait_until_it_says(f"{self.id} paused\n")
+        return self
+
+    def go(self):
+        self.actor.ask(f"go {self.id}")
+        return self.answer()
+
+
+class Actor:
+    def __init__(self, program):
+        self.program, self.said = program, program.said
+
+    def send(self, text):
+        return Order(self, text)
+
+    def ask(self, text, seconds=LONGEST):
+        return self.send(text).answer(seconds)
+
+    def losses(self):
+        return re.findall(r"^lost (\S+)", self.said(), re.M)
+
+    def terms(self):
+        return [int(epoch) for epoch in re.findall(r"^leading \S+ (\d+)\n", self.said(), re.M)]
+
+    def close(self):
+        self.program.process.stdin.close()
+        assert self.program.process.wait(LONGEST) == 0
+
+
+class Stage:
+    """`database` is a connection with an administrator's privileges."""
+
+    def __init__(self, client, place, database, start):
+        self.client, self.place, self.database, self.start = client, place, database, start
+        self.sqlite, self.actors = place[0] == "sqlite", []
+        self.address = {} if self.sqlite else conninfo_to_dict(place[1])
+        database.rows("CREATE TABLE work(key text NOT NULL, epoch bigint, note text)")
+        database.rows("""SELECT fence_protect('work', 'scene', '["key"]')""")
+
+    def actor(self, label="a", lease=STEADY, client=None, **address):
+        """`address`: what differs from the database's own, such as a proxy's port."""
+        command, variables = cast.command_of(client or self.client)
+        address = {**self.address, **address}
+        url = (f"sqlite:{self.place[1]}" if self.sqlite else
+               f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
+        actor = Actor(self.start(*command, url, lease, label, environment=variables,
+                                 takes_orders=True))
+        wait_until(lambda: "ready\n" in actor.said() or actor.program.process.poll() is not None)
+        assert "ready\n" in actor.said(), actor.said()
+        self.actors.append(actor)
+        return actor
+
+    def proxy(self):
+        """Returns its port, and a function that gives it an order of support/proxy.py."""
+        program = self.start(sys.executable, variant.TOP / "regress/support/proxy.py",
+                             "{host}/.s.PGSQL.{port}".format(**self.address), takes_orders=True)
+
+        def order(text):
+            count = program.said().count("\n")
+            program.order(text)
+            wait_until(lambda: program.said().count("\n") > count)
+            return int(program.said().split()[-1])
+
+        order.program = program
+        return wait_until(program.said).strip(), order
+
+    @contextlib.contextmanager
+    def between_writes(self):
+        """On SQLite, a process that is frozen with the write lock would block the whole file."""
+        if self.sqlite:
+            self.database.rows("BEGIN IMMEDIATE")
+        yield
+        if self.sqlite:
+            self.database.rows("ROLLBACK")
+
+    def freeze(self, actor):
+        with self.between_writes():
+            actor.program.freeze()
+
+    def one(self, sql, *values):
+        return one(self.database, sql, *values)
+
+    def notes(self):
+        return [note for note, in self.database.rows("SELECT note FROM work ORDER BY epoch, note")]
+
+    def log(self, key="k"):
+        return [bytes(payload).decode() for payload, in self.database.rows(
+            "SELECT payload FROM oplog_read('scene', ?, 0)", key)]
+
+    def line(self, key="k"):
+        """The labels of the owner and of those who wait."""
+        return [label for label, in self.database.rows(
+            "SELECT label FROM fence_candidates WHERE key = ? ORDER BY position", key)]
+
+    def leases(self):
+        return self.one("SELECT count(*) FROM fence_leases")
+
+    def backends(self):
+        return {pid for pid, in self.database.rows(
+            "SELECT pid FROM pg_stat_activity WHERE datname = current_database()"
+            " AND backend_type = 'client backend' AND pid <> pg_backend_pid()")}

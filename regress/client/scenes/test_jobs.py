@@ -1,0 +1,101 @@
+"""Scheduled jobs and leaders."""
+import random
+import signal
+import time
+
+from program import LONGEST, wait_until
+from stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
+
+
+@EVERYWHERE
+def test_a_tick_runs_once_and_no_earlier_one_after_it(stage):
+    a, b = stage.actor("a"), stage.actor("b")
+
+    assert [host.ask(f"once k {tick} 0") for host, tick in ((a, 9), (b, 9), (b, 10), (a, 8))] == [
+        "ran", "skipped", "ran", "skipped"]
+    assert (stage.notes(), stage.leases()) == (["9", "10"], 0)
+    stored = stage.one("SELECT value FROM fenced_values WHERE name = 'fence.tick'")
+    assert bytes(stored) == b"10"
+
+
+@EVERYWHERE
+def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
+    a, b = stage.actor("a"), stage.actor("b")
+    assert [a.ask("once k 1 0"), a.ask("acquire k 0")] == ["ran", "2"]
+
+    assert [b.ask("once k 1 -", 10), b.ask("once k 2 100")] == ["skipped", "contended"]
+
+
+@plays("postgresql", "sql")
+def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):
+    a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
+    a.send("once k 1 0 pause").paused()
+    second = b.send("once k 1 - pause")
+    wait_until(lambda: stage.line() == ["a", "b"])
+    third = c.send("once k 1 -")
+    wait_until(lambda: stage.line() == ["a", "b", "c"])
+    a.program.kill()
+
+    assert [second.paused().go(), third.answer()] == ["ran", "skipped"]
+    assert stage.database.rows("SELECT epoch, note FROM work") == [(2, "1")]
+    wait_until(lambda: stage.line() == [], 10)
+
+
+@ON_POSTGRESQL
+def test_a_deposed_run_does_not_count(stage):
+    a = stage.actor()
+    run = a.send("once k 1 0 pause").paused()
+    stage.one("SELECT fence_depose('scene', 'k')")
+
+    assert [run.go(), a.ask("once k 1 5000")] == ["refused", "ran"]
+    assert stage.notes() == ["1"]
+
+
+@plays(long=["sqlite", "postgresql", "sql"])
+def test_three_hosts_store_one_result_for_each_of_100_ticks(stage):
+    hosts, dice = [stage.actor(label, 1000) for label in "abc"], random.Random(1)
+    for tick in range(100):
+        index, fate = dice.randrange(3), dice.choice(["kill", "freeze", None, None])
+        victim, others = hosts[index], hosts[:index] + hosts[index + 1:]
+        # A process that is frozen in a transaction would block a SQLite file.
+        in_transaction = fate == "kill" or fate and not stage.sqlite
+        first = victim.send(f"once k {tick} - {'pause' if in_transaction else ''}")
+        if in_transaction:
+            first.paused()
+        if fate == "kill":
+            victim.program.kill()
+            hosts[index] = stage.actor("new", 1000)
+        elif fate:
+            stage.freeze(victim)
+        rest = [host.send(f"once k {tick} -") for host in others]
+        # On a loaded machine a run can lose its short lease, and must then be repeated.
+        if {order.answer() for order in rest} == {"refused"}:
+            wait_until(lambda: others[0].ask(f"once k {tick} -") != "refused")
+        if fate == "freeze":
+            victim.program.thaw()
+        if fate != "kill":
+            assert (first.go() if in_transaction else first.answer()) in (
+                ["refused"] if in_transaction else ["ran", "skipped", "refused"])
+
+    assert stage.notes() == [str(tick) for tick in range(100)]
+
+
+@EVERYWHERE
+def test_a_deposed_leader_campaigns_again_and_sigterm_hands_over(stage):
+    a, b = stage.actor("a", 6000), stage.actor("b", 6000)
+    a.send("lead k")
+    wait_until(stage.notes)
+    stage.one("SELECT fence_depose('scene', 'k')")
+    wait_until(lambda: a.terms() == [1, 2])
+    b.send("lead k")
+    wait_until(lambda: stage.line() == ["a", "b"])
+
+    sent = time.monotonic()
+    a.program.process.send_signal(signal.SIGTERM)
+    wait_until(lambda: stage.line() == ["b"] and b.terms())
+
+    # The lease would have lasted for at least 4 s more. A poll takes up to half a second.
+    assert time.monotonic() - sent < 2
+    assert b.terms() == [3]
+    a.program.process.stdin.close()
+    assert a.program.process.wait(LONGEST) in (0, -signal.SIGTERM, 128 + signal.SIGTERM)

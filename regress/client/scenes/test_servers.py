@@ -1,0 +1,98 @@
+"""Servers that restart, fail over, or have an older Fence."""
+import contextlib
+
+import pytest
+from pgserver import DATABASE, TOP, Server
+from program import wait_until
+from replica import Replica
+from shard_database import open_database
+from sql_edition import APP, GRANTS, INSTALLER, SqlServer
+from stage import ON_POSTGRESQL, STEADY, Stage, holds_for, plays
+
+
+@pytest.fixture(name="own")
+def own_server(engine):
+    with (SqlServer if engine == "sql" else Server)() as server:
+        yield server
+
+
+@contextlib.contextmanager
+def stage_on(server, client, start, name=DATABASE):
+    sql = isinstance(server, SqlServer)
+    place = "postgresql", server.dsn(dbname=name, **({"user": APP} if sql else {}))
+    with contextlib.closing(open_database(
+            (place[0], place[1] + (f" user={INSTALLER}" if sql else "")))) as database:
+        yield Stage(client, place, database, start)
+
+
+@ON_POSTGRESQL
+def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
+    with stage_on(own, client, start) as stage:
+        a, b, leader = (stage.actor(label, 30000) for label in "abc")
+        assert a.ask("acquire k 0") == "1"
+        waiting = b.send("acquire k -")
+        leader.send("lead j")
+        wait_until(lambda: stage.notes() and stage.line() == ["a", "b"])
+    own.stop()
+    # The leader's write fails meanwhile. If that ends its term, so does its release.
+    assert a.ask("write k lost", 60) == "connection_lost"
+    own.start()
+
+    def rows():
+        return int(own.sql("SELECT count(*) FROM work WHERE key = 'j'"))
+
+    before = rows()
+    wait_until(lambda: rows() > before, 15)  # sooner than its own lease would expire
+    assert [a.ask("append k x"), a.ask("release k"), waiting.answer(15)] == ["1", "ok", "2"]
+
+
+@ON_POSTGRESQL
+def test_after_a_failover_owners_are_refused_and_a_leader_leads_again(client, own, start, engine):
+    if engine == "sql":
+        own.sql("SELECT fence.fence_setting('failover_wait', 1000)")
+    else:
+        own.conf(fence__failover_wait="1s")
+    address = own.folder / ".s.PGSQL.5430"  # leads to whichever server is the primary
+    address.symlink_to(f".s.PGSQL.{own.port}")
+    with stage_on(own, client, start) as stage:
+        standby = Replica(own, "standby", 5433).start()
+        a, leader = stage.actor("a", port=5430), stage.actor("b", port=5430)
+        assert [a.ask("acquire k 0"), a.ask("append k x")] == ["1", "1"]
+        leader.send("lead j")
+        wait_until(stage.notes)
+    try:
+        standby.catch_up()
+        own.stop("immediate")
+        address.unlink()
+        address.symlink_to(".s.PGSQL.5433")
+        standby.promote()
+
+        wait_until(a.losses)
+        assert a.ask("append k late") == "refused"
+        wait_until(lambda: standby.ask("SELECT max(epoch) FROM work") > 10**15)
+        assert int(a.ask("acquire k 20000")) > 10**15
+        assert a.ask("append k y") == "2"
+    finally:
+        standby.stop()
+
+
+@plays("postgresql", "sql")
+def test_a_server_of_0_2_0_is_enough(client, engine, place_server, start):
+    server, name = place_server, f"old_{client}"
+    if engine == "sql":
+        server.create_database(name, install=False)
+        server.psql(INSTALLER, "-f", TOP / "migrations/portable/fence-0.2.0.sql", database=name)
+        server.sql_as(INSTALLER, GRANTS, name)
+    else:
+        server.sql(f"CREATE DATABASE {name}")
+        server.sql("CREATE EXTENSION fence VERSION '0.2.0'", database=name)
+    with stage_on(server, client, start, name) as stage:
+        a, b = stage.actor("a"), stage.actor("b")
+        assert [a.ask("hold k 3"), a.ask("append k0 x"), a.ask("write k1 a")] == ["ok", "1", "ok"]
+        assert [b.ask("acquire k0 0"), b.ask("claim k2 5")] == ["contended", "5"]
+        waiting = b.send("acquire k0 -")
+
+        holds_for(STEADY / 1000, lambda: stage.leases() == 3 and not waiting.reply())
+        assert [a.losses(), a.ask("release k0"), waiting.answer()] == [["k2"], "ok", "2"]
+        assert [a.ask("once j 1 0"), b.ask("once j 1 0")] == ["ran", "skipped"]
+    server.sql(f"DROP DATABASE {name} WITH (FORCE)")

@@ -1,0 +1,61 @@
+"""Many keys in one process."""
+import time
+
+from program import wait_until
+from stage import EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
+
+
+@EVERYWHERE
+def test_a_deposed_key_is_reported_and_the_others_stay(stage):
+    a = stage.actor()
+    assert a.ask("hold k 100") == "ok"
+    assert stage.sqlite or len(stage.backends()) == 2
+    stage.one("SELECT fence_depose('scene', 'k7')")
+
+    wait_until(a.losses, STEADY / 1000)
+    holds_for(STEADY / 1000, lambda: stage.leases() == 99)
+    assert a.losses() == ["k7"]
+    assert [a.ask("append k7 x"), a.ask("append k8 x")] == ["refused", "1"]
+    a.close()
+    assert stage.leases() == 0
+
+
+@ON_POSTGRESQL
+def test_a_handler_opens_no_connection_for_each_job(stage):
+    a, seen = stage.actor(), set()
+    for job in range(20):
+        assert [a.ask(f"{verb} job{job} {rest}") for verb, rest in (
+            ("acquire", 0), ("write", "done"), ("release", ""))] == ["1", "ok", "ok"]
+        seen |= stage.backends()
+
+    assert len(seen) <= 3  # the session's two, and one for the transactions
+
+
+@ON_POSTGRESQL
+def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
+    a = stage.actor()
+    assert a.ask("acquire k 0") == "1"
+    slow = a.send("write k slow pause").paused()
+    assert [a.ask(order, 10) for order in ("acquire j 0", "append j x", "write j quick")] == [
+        "1", "1", "ok"]
+
+    holds_for(STEADY / 1000, lambda: stage.leases() == 2)
+    assert (slow.go(), a.losses()) == ("ok", [])
+
+
+@plays(long=["sqlite", "postgresql", "sql"])
+def test_ten_thousand_keys_for_five_minutes(stage):
+    a, count = stage.actor(lease=10000), 1000 if stage.sqlite else 10000
+    assert a.ask("hold warm 100") == "ok"
+    before = int(a.ask("memory"))
+    assert a.ask(f"hold k {count}", 400) == "ok"
+    assert int(a.ask("memory")) - before <= 5000 * count
+    stage.one("SELECT fence_depose('scene', 'k7')")
+    wait_until(a.losses, 10 / 3 + 3)  # the next renewal, and time for it to run
+
+    end = time.monotonic() + 300
+    while time.monotonic() < end:
+        assert stage.leases() == 100 + count - 1
+        assert stage.sqlite or len(stage.backends()) == 2
+        time.sleep(5)
+    assert a.losses() == ["k7"]
