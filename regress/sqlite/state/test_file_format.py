@@ -230,7 +230,7 @@ def test_a_published_key_remembers_where_to(file, tmp_path):
 
 def described_tables():
     """{table: (tag or None, columns)}, with the columns in the page's order."""
-    page = (transcript.TOP / "docs/internals/file-format.md").read_text(encoding="utf-8")
+    page = (transcript.TOP / "sql/sqlite/README.md").read_text(encoding="utf-8")
     found = re.findall(r"^\*\*(fence_\w+)\*\*(?:, tag (\d+))?[^`]*`([^`]+)`", page, re.M)
     return {table: (int(tag) if tag else None, re.findall(r"\w+", columns))
             for table, tag, columns in found}
