@@ -60,7 +60,39 @@ function refusalIn(error) {
   return new (TYPES[code] ?? FenceError)(message, { code, detail });
 }
 
+/**
+ * The error for a code that the database returned instead of raising it.
+ * @param {string} code @param {string} problem @param {Record<string, unknown>} detail
+ */
+const errorFor = (code, problem, detail) =>
+  new (TYPES[code] ?? FenceError)(`${code} ${problem}`, { code, detail: { code, ...detail } });
+
+/**
+ * What to throw if a commit got no reply, and `error` followed.
+ * @param {unknown} error
+ */
+const inDoubt = (error) => error instanceof Refused
+  ? Object.assign(new Refused(error.message, error), { inDoubt: true })
+  : new UnknownOutcome('the commit was not confirmed, so it may or may not have happened',
+    { cause: error });
+
+/** Drizzle wraps the driver's error. @type {(error: any) => any} */
+const driverError = (error) => error?.query && error.cause || error;
+
+/** @type {(error: any) => boolean} */
+const isBusy = (error) => /^SQLITE_BUSY/.test(error?.code);
+
+/**
+ * Whether the same call can succeed later. 25006 is a former primary's answer.
+ * @type {(error: any) => boolean}
+ */
+const isPassing = (error) => error instanceof ConnectionLost || error instanceof Contended
+  || isBusy(error) || ['25006', '40001', '40P01', '55P03', '57014'].includes(error?.code);
+
+/** @param {string} message */
+const warn = (message) => process.emitWarning(message, 'FenceWarning');
+
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
-  refusalIn,
+  driverError, errorFor, inDoubt, isBusy, isPassing, refusalIn, warn,
 };

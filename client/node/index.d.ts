@@ -6,18 +6,61 @@ export interface SqliteDatabase { loadExtension(path: string): unknown }
 /** A `pg.Client`, connected or not. */
 export interface PgClient { escapeLiteral(text: string): string }
 export type Connection = SqliteDatabase | PgClient;
-/** Returns a new connection each time it is called. The owner closes it. */
+/**
+ * Returns a new connection each time it is called, which Fence closes. `() => pool.connect()` works
+ * too: a session keeps two of the pool's clients, and takes one more for each `transaction`.
+ */
 export type Connect<Db> = () => Db | PromiseLike<Db>;
 /** A number must be a safe integer. */
 export type Key = string | number | bigint;
+/** The scheduled time of a job, not the clock's. A Date counts as whole Unix seconds. */
+export type Tick = number | bigint | Date;
+export type Work<Db, T> = (owner: Owner<Db>) => T | PromiseLike<T>;
 
-export interface Options {
-  /** The length of the lease, 100 to 86,400,000 ms. The default is 30,000. */
+/** Runs a statement in an open transaction, and returns its rows as objects, or `{ rows }`. */
+export type RunStatement = (text: string, values: unknown[]) => unknown;
+/**
+ * An open transaction: a `pg` client or a better-sqlite3 `Database` that is in one, a transaction
+ * of Knex, Kysely or Drizzle (on those two drivers), or a function for any other library.
+ */
+export type OpenTransaction =
+  Connection | RunStatement | { isTransaction?: boolean } | { rollback(): unknown };
+
+export interface SessionOptions {
+  /** The length of each lease, 100 to 86,400,000 ms. The default is 30,000. */
   lease?: number;
-  /** How many milliseconds to wait for the key. The default is no limit. */
-  wait?: number;
+  /** Names this process to others, in up to 255 bytes. The default is `host:pid`. */
+  label?: string;
+}
+
+export interface ClaimOptions {
+  /** Renewals stop after this many milliseconds, so that stuck work loses its key. */
+  maxHold?: number;
   /** Ends the wait with the signal's reason. It has no effect once the key is acquired. */
   signal?: AbortSignal;
+}
+
+export interface AcquireOptions extends ClaimOptions {
+  /** How many milliseconds to wait for the key. The default is no limit. */
+  wait?: number;
+}
+
+export interface Options extends SessionOptions, AcquireOptions {}
+
+export interface LeadOptions extends SessionOptions, ClaimOptions {
+  /** Stops leading, as SIGTERM does. */
+  signal?: AbortSignal;
+}
+
+/** The statement that asserts a key. Its values include the writer, which is a secret. */
+export interface Assertion {
+  /** With the driver's placeholders: `$1` on PostgreSQL, and `?` on SQLite. */
+  text: string;
+  /** With `?`, for Knex: `trx.raw(sql, values)`. */
+  sql: string;
+  /** For a template tag: `sql(strings, ...values)`. */
+  strings: TemplateStringsArray;
+  values: string[];
 }
 
 export interface Entry {
@@ -47,6 +90,69 @@ export function loadablePath(): string;
 export function load(db: SqliteDatabase): void;
 
 /**
+ * Owns any number of keys on two connections, or one on SQLite. It connects at its first call, and
+ * keeps the process alive until it is closed. Losses and long waits are logged as process warnings
+ * named `FenceWarning`.
+ */
+export class Session<Db extends Connection = Connection> {
+  constructor(connect: Connect<Db>, options?: SessionOptions);
+
+  /**
+   * Waits in line for a key. With `work`, it calls that, releases the key however it ends, and
+   * returns its result. Without, it returns the owner, which the caller must release.
+   * @param namespace the group of keys, which need not be created first
+   * @throws {Contended} if the wait runs out. Also if the call is inside `work` for the same key,
+   *   or if this session released the key in a transaction that stays open for another second.
+   * @throws {SetupError} if Fence is missing or too old.
+   * @throws {ConnectionLost} if the first connection fails, or the wait ends during an outage.
+   */
+  acquire<T>(namespace: string, key: Key, work: Work<Db, T>): Promise<T>;
+  acquire<T>(namespace: string, key: Key, options: AcquireOptions, work: Work<Db, T>): Promise<T>;
+  acquire(namespace: string, key: Key, options?: AcquireOptions): Promise<Owner<Db>>;
+
+  /**
+   * Like `acquire`, but takes the key without waiting, at an epoch that a queue or a shard assigned.
+   * @throws {Refused} if the key has had this epoch or a higher one.
+   */
+  claim<T>(namespace: string, key: Key, epoch: number | bigint, work: Work<Db, T>): Promise<T>;
+  claim<T>(namespace: string, key: Key, epoch: number | bigint, options: ClaimOptions,
+    work: Work<Db, T>): Promise<T>;
+  claim(namespace: string, key: Key, epoch: number | bigint,
+    options?: ClaimOptions): Promise<Owner<Db>>;
+
+  /**
+   * Like `acquire`, unless this tick or a later one is done, also during the wait. The tick is done
+   * when `owner.finish` commits or, without that call, when `work` returns.
+   * @returns the result of `work`, or undefined if it was not called
+   * @throws {FenceError} if `work` returns but the tick cannot count as done: its last transaction
+   *   was rolled back, or it used `owner.assertion` without `owner.finish`.
+   */
+  once<T>(namespace: string, key: Key, tick: Tick, work: Work<Db, T>): Promise<T | undefined>;
+  once<T>(namespace: string, key: Key, tick: Tick, options: AcquireOptions,
+    work: Work<Db, T>): Promise<T | undefined>;
+
+  /**
+   * Ends all waits, releases all keys, and closes the connections. A transaction that is still open
+   * after five seconds is rolled back.
+   */
+  close(): Promise<void>;
+  /** The same as `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/**
+ * Waits for a key and calls `work`, and does so again whenever the key is lost or `work` throws
+ * because of an outage. SIGTERM and SIGINT release the key and abort `owner.signal`. `work` must
+ * then return or throw, as it must after a loss.
+ * @returns the result of `work` if that returns while it owns the key, or undefined after a signal
+ * @throws any other error of `work`, and what `Session.acquire` throws.
+ */
+export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
+  work: Work<Db, T>): Promise<T | undefined>;
+export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
+  options: LeadOptions, work: Work<Db, T>): Promise<T | undefined>;
+
+/**
  * Owns one key, and renews its lease in the background. Calls run one at a time, in order. After
  * the key is lost, every call rejects with `loss` and sends nothing.
  */
@@ -54,7 +160,7 @@ export class Owner<Db> {
   private constructor(...internal: never[]);
 
   /**
-   * Acquires a key. The owner keeps the process alive until it is released.
+   * Acquires a key in a session of its own, which keeps the process alive until the release.
    * @param connect opens a connection; it is called again for renewals and to reconnect
    * @param namespace the group of keys, which need not be created first
    * @param key the key to own
@@ -70,9 +176,9 @@ export class Owner<Db> {
    * @returns the result of `work`
    */
   static run<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
-    work: (owner: Owner<Db>) => T | PromiseLike<T>): Promise<T>;
+    work: Work<Db, T>): Promise<T>;
   static run<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
-    options: Options, work: (owner: Owner<Db>) => T | PromiseLike<T>): Promise<T>;
+    options: Options, work: Work<Db, T>): Promise<T>;
 
   readonly namespace: string;
   readonly key: string;
@@ -122,12 +228,43 @@ export class Owner<Db> {
    * @throws {Refused} if the key is lost.
    * @throws {ConnectionLost} if the connection broke and nothing was stored.
    * @throws {UnknownOutcome} if the commit got no reply.
+   * @throws {FenceError} if `work` ignored an error, or ended the transaction as an ORM's would.
    */
   transaction<T>(work: (db: Db) => T | PromiseLike<T>): Promise<T>;
 
   /**
-   * Gives the key up after the calls already made, and closes the connections. If the database
-   * cannot be reached, this emits a process warning, and the lease expires.
+   * Asserts the key in the application's open transaction. If that is still open when the key is
+   * released, the release and a tick commit with it; after a rollback, the lease expires.
+   * With better-sqlite3, also under Drizzle, the call is synchronous, and `db` needs `load`.
+   * @throws {Refused} if the key is lost.
+   * @throws {SetupError} outside a transaction.
+   */
+  assertOn(db: OpenTransaction): Promise<void> | void;
+
+  /**
+   * Asserts the key as `assertOn` does, and marks the tick of `once` as done in that transaction,
+   * which should be the job's last. The `db` of `transaction` is accepted too.
+   */
+  finish(db: OpenTransaction): Promise<void> | void;
+
+  /**
+   * The statement that asserts the key, for the application to run. The client cannot see that
+   * transaction, so it must commit before the release. Prefer `assertOn`.
+   * @throws {Refused} if the key is lost.
+   */
+  readonly assertion: Assertion;
+
+  /**
+   * Returns a view of a `pg.Pool` in which every transaction asserts the key. A statement outside a
+   * transaction gets one, so run migrations on the pool itself. Statements throw as `transaction`
+   * does, and cursors are refused. `end()` ends the pool itself.
+   */
+  wrap<Pool extends { totalCount: number }>(pool: Pool): Pool;
+
+  /**
+   * Gives the key up after the calls already made. An owner from `Owner.acquire` also closes its
+   * connections. If the database cannot be reached, this emits a process warning, and tries again
+   * in the background.
    */
   release(): Promise<void>;
   /** The same as `release`, for `await using`. */

@@ -3,10 +3,12 @@
 const { Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, UnknownOutcome } =
   require('./errors');
 const { load, loadablePath, sqlEdition } = require('./extension');
+const { lead } = require('./lead');
 const { Owner } = require('./owner');
+const { Session } = require('./session');
 
 // A literal of plain names, which is what lets an ES module import them by name.
 module.exports = {
-  Conflict, ConnectionLost, Contended, FenceError, Owner, Refused, SetupError, UnknownOutcome,
-  load, loadablePath, sqlEdition,
+  Conflict, ConnectionLost, Contended, FenceError, Owner, Refused, Session, SetupError,
+  UnknownOutcome, lead, load, loadablePath, sqlEdition,
 };

@@ -1,322 +1,182 @@
 'use strict';
 // Ownership of one key. index.d.ts documents the public members.
-const { AsyncLocalStorage } = require('node:async_hooks');
-const { setMaxListeners } = require('node:events');
-const { performance } = require('node:perf_hooks');  // the global is a slower getter
-const { setTimeout: sleep } = require('node:timers/promises');
-const { Conflict, ConnectionLost, Contended, FenceError, Refused, Unconfirmed, UnknownOutcome } =
-  require('./errors');
+const check = require('./arguments');
+const { take } = require('./campaign');
+const { ConnectionLost, UnknownOutcome, inDoubt } = require('./errors');
+const { Job } = require('./job');
+const { Link } = require('./link');
+const { wrap } = require('./pool');
 const { Queue } = require('./queue');
-const { SQL, Session, isBusy } = require('./session');
+const { inside, scopes } = require('./scope');
+const { SQL } = require('./sql');
+const { now, pause, unlessAborted } = require('./time');
+const { Transaction } = require('./transaction');
 
-/** @import { Sql } from './session' */
-/** @import { Key, Options } from './index' */
+/** @import { Lease } from './lease' */
+/** @import { Key } from './index' */
 
-const DAY = 86_400_000;  // the longest lease, and the longest wait of one call
-const GRACE = 5000;  // the longest wait for the database once the key is lost or released
-const now = () => performance.now();
-/** Sleeps, but wakes at an abort. @type {(ms: number, signal?: AbortSignal) => Promise<void>} */
-const pause = (ms, signal) => sleep(Math.max(ms, 1), undefined, { signal }).catch(() => {});
+/**
+ * Calls `work`, and gives the key up however it ends. It is not a public member.
+ * @type {(owner: Owner<any>, work: (owner: any) => any) => Promise<any>}
+ */
+let within;
 
 /** @template Db */
 class Owner {
-  #namespace; #key; #lease; #session;
-  #epoch = 0n;
-  #writer = '';
-  /** Namespace, key, epoch and writer. @type {unknown[]} */
-  #me = [];
-  #last = 0n;
-  #renewAt = Infinity;
-  #lostAt = Infinity;
-  /** @type {FenceError | null} */
-  #loss = null;
-  #lost = new AbortController();
-  /** Why the last renewal failed, until one succeeds. @type {unknown} */
-  #failure;
+  #lease; #job;
+  // A transaction holds this queue, and the calls from inside its callback share its own.
+  #queue = new Queue();
+  /** @type {{transaction: Transaction, lease: Lease, queue: Queue} | null} */
+  #scope = null;
+  /** How many are running or waiting for their turn. */
+  #transactions = 0;
   /** @type {Promise<void> | undefined} */
-  #released;
-  #inTransaction = false;
-  // A transaction holds the outer queue, and the calls from inside its callback share the inner.
-  #outer = new Queue();
-  /** @type {Queue | null} */
-  #inner = null;
-  #context = new AsyncLocalStorage();
+  #ended;
 
-  /**
-   * @param {() => unknown} connect
-   * @param {string} namespace @param {Key} key @param {number} lease
-   */
-  constructor(connect, namespace, key, lease) {
-    if (typeof connect !== 'function') {
-      throw new TypeError('connect must be a function that returns a new connection');
-    }
-    if (typeof namespace !== 'string') throw new TypeError('namespace must be a string');
-    if (typeof key !== 'string' && typeof key !== 'bigint' && !Number.isSafeInteger(key)) {
-      throw new TypeError('key must be a string, a bigint or a safe integer');
-    }
-    if (typeof lease !== 'number' || !(lease >= 100 && lease <= DAY)) {
-      throw new RangeError(`lease must be 100 to ${DAY} milliseconds, not ${lease}`);
-    }
-    this.#namespace = namespace;
-    this.#key = String(key);
-    this.#lease = Math.round(lease);
-    this.#session = new Session(connect);
-    setMaxListeners(0, this.#lost.signal);
+  /** @param {Lease} lease @param {bigint} [tick] */
+  constructor(lease, tick) {
+    this.#lease = lease;
+    this.#job = new Job(lease, tick);
+    lease.link.members.set(lease, () => this.#end('release'));
   }
 
-  /**
-   * @template Db
-   * @param {() => Db | PromiseLike<Db>} connect
-   * @param {string} namespace @param {Key} key @param {Options} [options]
-   * @returns {Promise<Owner<Db>>}
-   */
-  static async acquire(connect, namespace, key, options = {}) {
-    if (typeof options !== 'object') throw new TypeError('options must be an object');
-    const { lease = 30_000, wait = Infinity, signal, ...unknown } = options;
-    for (const name of Object.keys(unknown)) {
-      throw new TypeError(`there is no option ${name}; use lease, wait or signal`);
-    }
-    if (typeof wait !== 'number' || !(wait >= 0)) {
-      throw new RangeError(`wait must be at least 0 milliseconds, not ${wait}`);
-    }
-    const owner = new Owner(connect, namespace, key, lease);
-    let abort = () => {};
+  static {
+    within = async (owner, work) => {
+      let result;
+      try {
+        result = await inside({ lease: owner.#lease }, work, owner);
+      } catch (error) {
+        await owner.#leave('failure').catch(() => {});
+        throw error;
+      }
+      const early = owner.#ended, job = owner.#job;
+      await owner.#leave('success');
+      if (early && job.tick !== undefined) await job.settle(true);  // throws unless it is done
+      return result;
+    };
+  }
+
+  /** @type {(connect: () => any, namespace: string, key: Key, options?: any) => Promise<any>} */
+  static async acquire(connect, namespace, key, options) {
+    const given = check.options(options, 'lease', 'label', 'wait', 'maxHold', 'signal');
+    const names = check.names(namespace, key), link = new Link(connect, given, true);
     try {
-      signal?.throwIfAborted();
-      await new Promise((resolve, reject) => {
-        abort = () => reject(signal?.reason);
-        signal?.addEventListener('abort', abort);
-        owner.#acquire(now() + wait, signal).then(resolve, reject);
-      });
+      return await take(link, names, given, (lease) => new Owner(lease));
     } catch (error) {
-      owner.#session.end();  // the server drops a waiter whose connection has closed
+      const closed = link.close();
+      if (!given.signal?.aborted) await closed;
       throw error;
-    } finally {
-      signal?.removeEventListener('abort', abort);
     }
-    owner.#keep(connect);
-    return owner;
   }
 
   /** @type {(connect: () => any, namespace: string, key: Key, ...rest: any[]) => Promise<any>} */
   static async run(connect, namespace, key, ...rest) {
-    const work = rest.pop();
-    if (typeof work !== 'function') throw new TypeError('the last argument must be a function');
-    const owner = await Owner.acquire(connect, namespace, key, rest[0]);
-    try {
-      return await work(owner);
-    } finally {
-      await owner.release();
-    }
+    const [options, work] = check.optionsAndWork(rest, true);
+    return within(await Owner.acquire(connect, namespace, key, options), work);
   }
 
   // Getters, so that neither util.inspect nor JSON.stringify finds the writer.
-  get namespace() { return this.#namespace; }
-  get key() { return this.#key; }
-  get epoch() { return this.#epoch; }
-  get writer() { return this.#writer; }
-  get signal() { return this.#lost.signal; }
-  toJSON() { return { namespace: this.#namespace, key: this.#key, epoch: String(this.#epoch) }; }
+  get namespace() { return this.#lease.namespace; }
+  get key() { return this.#lease.key; }
+  get epoch() { return this.#lease.epoch; }
+  get writer() { return String(this.#lease.writer); }
+  get signal() { return this.#lease.signal; }
+  get loss() { return this.#lease.loss; }
+  toJSON() { return { namespace: this.namespace, key: this.key, epoch: String(this.epoch) }; }
   [Symbol.for('nodejs.util.inspect.custom')]() { return `Owner ${JSON.stringify(this)}`; }
-
-  // ---- the lease -------------------------------------------------------------------------
-
-  get loss() {
-    if (!this.#loss && now() >= this.#lostAt) {
-      this.#latch(new Refused('the lease was not renewed in time and may expire',
-        { cause: this.#failure }));
-    }
-    return this.#loss;
-  }
-
-  /** @param {FenceError} error */
-  #latch(error) {
-    this.#loss ??= error;
-    this.#lost.abort(this.#loss);
-    return error;
-  }
 
   async waitForLoss(timeout = Infinity) {
     if (typeof timeout !== 'number' || Number.isNaN(timeout)) {
       throw new TypeError('timeout must be a number of milliseconds');
     }
     const end = now() + timeout;
-    do await pause(Math.min(end, this.#lostAt) - now(), this.signal);
+    do await pause(Math.min(end, this.#lease.lostAt) - now(), this.signal);
     while (!this.loss && now() < end);
     return this.loss;
   }
 
-  /** @param {number} end @param {AbortSignal} [signal] */
-  async #acquire(end, signal) {
-    await this.#session.open();  // a wrong address fails now, not after the wait
-    while (!await this.#tryAcquire(end) && !signal?.aborted) await pause(50, signal);
-  }
+  // ---- the application's transactions ----------------------------------------------------
 
-  /** @param {number} end */
-  async #tryAcquire(end) {
-    const session = this.#session;
-    let granted = null, wait = 0;
-    try {
-      await session.open();
-      const sent = now();
-      // A wait inside SQLite would block the event loop.
-      wait = session.sqlite ? 0 : Math.ceil(Math.min(Math.max(end - sent, 0), DAY));
-      const values = [this.#namespace, this.#key, this.#lease, wait];
-      granted = JSON.parse((await session.run(SQL.acquire, values)).rows[0][0]);
-      this.#epoch = BigInt(granted.epoch);
-      this.#writer = granted.writer;
-      this.#me = [this.#namespace, this.#key, this.#epoch, this.#writer];
-      this.#last = BigInt(granted.last ?? 0);
-      if (now() - sent < this.#lease / 3) this.#countFrom(sent);
-      else await this.#renew(session);  // the lease began at an unknown moment of the wait
-      return true;
-    } catch (/** @type {any} */ error) {
-      // After the server's statement_timeout or lock_timeout, the last call is one without a wait.
-      if (wait && ['57014', '55P03'].includes(error?.code)) return false;
-      const passing = error instanceof Contended || error instanceof ConnectionLost || isBusy(error)
-        || granted && error instanceof Refused;
-      if (passing && now() < end) return false;
-      throw error instanceof Unconfirmed ? new UnknownOutcome(error.message) : error;
-    }
-  }
+  get assertion() { return this.#job.assertion; }
+  /** @param {unknown} db */
+  assertOn(db) { return this.#job.assertOn(db); }
+  /** @param {unknown} db */
+  finish(db) { return this.#job.finish(db); }
+  /** @type {<Pool>(pool: Pool) => Pool} */
+  wrap(pool) { return wrap(this.#job, pool); }
 
-  /** @param {number} sent */
-  #countFrom(sent) {
-    this.#renewAt = sent + this.#lease / 3;
-    this.#lostAt = sent + this.#lease * 3 / 4;
-    this.#failure = undefined;
-  }
-
-  /** @param {Session} session */
-  async #renew(session) {
-    await session.open();
-    const sent = now();
-    await session.run(SQL.renew, [...this.#me, this.#lease], this.#requireKey);
-    this.#countFrom(sent);
-  }
-
-  /** @param {Session} session */
-  async #renewIfDue(session) {
-    if (this.loss || now() < this.#renewAt) return;
-    try {
-      await this.#renew(session);
-    } catch (error) {
-      if (error instanceof Refused) this.#latch(error);
-      if (this.#loss) return;
-      if (!this.#failure) this.#warn('renew the lease of', error);
-      this.#failure = error;
-      this.#renewAt = now() + Math.min(this.#lease / 20, 2000);
-      if (!session.sqlite) session.close();  // it may lead to a former primary
-    }
-  }
-
-  /**
-   * PostgreSQL renews on a second connection, so that a long transaction cannot delay it. On SQLite
-   * a second connection would only wait for the first one's lock, so renewals join the queue.
-   * @param {() => unknown} connect
-   */
-  async #keep(connect) {
-    const { sqlite } = this.#session;
-    const session = sqlite ? this.#session : new Session(connect);
-    const renew = () => this.#renewIfDue(session);
-    // This wait also notices the deadline while a renewal hangs.
-    this.waitForLoss().then(() => sqlite || session.end());
-    while (!await this.waitForLoss(this.#renewAt - now())) {
-      await (sqlite ? this.#outer.run(renew) : renew());
-    }
-  }
-
-  /** @param {string} action @param {unknown} error */
-  #warn(action, error) {
-    process.emitWarning(`could not ${action} ${JSON.stringify(this)}: ${error}`, 'FenceWarning');
-  }
+  // ---- the end ---------------------------------------------------------------------------
 
   async release() {
-    if (this.#queue() !== this.#outer) {
-      throw new Error('cannot release the key inside its transaction');
-    }
-    await (this.#released ??= this.#release());
-  }
-
-  async #release() {
-    const done = new AbortController();
-    const sent = this.#outer.run(() => {
-      this.#latch(new Refused('the key was released'));
-      return this.#twice(() => this.#session.run(SQL.release, this.#me));
-    });
-    const late = this.waitForLoss().then(async () => {
-      await pause(Math.min(this.#lease, GRACE), done.signal);
-      throw new ConnectionLost('the database did not answer in time');
-    });
-    await Promise.race([sent, late]).catch((error) => this.#warn('release', error));
-    done.abort();
-    this.#session.end();
+    if (this.#inner) throw new Error('cannot release the key inside its transaction');
+    await this.#leave('release');
   }
 
   // Node 20.4 and later have the symbol. On an older Node this defines an unused method.
   [Symbol.asyncDispose]() { return this.release(); }
 
+  /** @typedef {'success' | 'failure' | 'release'} Cause */
+
+  /** @param {Cause} cause */
+  async #leave(cause) {
+    const { link } = this.#lease;
+    await this.#end(cause).finally(() => link.alone && link.close());
+  }
+
+  /** @param {Cause} cause */
+  #end(cause) { return this.#ended?.catch(() => {}) ?? (this.#ended = this.#giveUp(cause)); }
+
+  /** @param {Cause} cause */
+  async #giveUp(cause) {
+    const lease = this.#lease, job = this.#job;
+    let handed = false;
+    // Earlier calls come first, unless the key is lost.
+    const idle = this.#queue.idle, turn = this.#queue.enter();
+    if (!idle) await unlessAborted(Promise.resolve(turn), lease.signal).catch(() => {});
+    try {
+      // A release in the application's transaction would let a failed job's writes commit.
+      if (cause === 'success' || cause === 'release' && job.tick === undefined) {
+        handed = await job.settle(job.tick !== undefined);
+      }
+    } finally {
+      const blocked = !handed && await job.blocksRelease();
+      lease.drop();
+      Promise.resolve(turn).then(() => this.#queue.leave());
+      if (blocked) lease.link.giveUpLater(lease);
+      else if (!handed) await lease.link.giveUp(lease);
+      lease.link.members.delete(lease);
+    }
+  }
+
   // ---- calls as the owner ----------------------------------------------------------------
 
-  #queue() {
-    return this.#inner && this.#context.getStore() === this.#inner ? this.#inner : this.#outer;
-  }
+  /** This owner's transaction, if the caller is inside its callback. */
+  get #inner() { return this.#scope && scopes().includes(this.#scope) ? this.#scope : null; }
 
-  /** @type {<T>(work: () => Promise<T>) => Promise<T>} */
+  /** @type {<T>(work: (via: Lease | Transaction) => Promise<T>) => Promise<T>} */
   #turn(work) {
-    const queue = this.#queue();
-    // A loop of calls on SQLite never returns to the event loop, so no timer could renew for it.
-    const due = this.#session.sqlite && queue === this.#outer && now() >= this.#renewAt;
-    return queue.run(due ? () => this.#renewIfDue(this.#session).then(work) : work);
-  }
-
-  #requireKey = () => { if (this.loss) throw this.loss; };
-
-  /** @param {Sql} sql @param {unknown[]} [values] */
-  async #call(sql, values) {
-    this.#requireKey();
-    const session = this.#session;
-    // The statement would commit by itself.
-    if (this.#inTransaction && session.sqlite && !session.db?.inTransaction) {
-      throw new FenceError('the transaction has ended early; do not ignore its errors or end it');
-    }
-    try {
-      return await session.run(sql, values, this.#requireKey);
-    } catch (error) {
-      throw error instanceof Refused || error instanceof Conflict ? this.#latch(error) : error;
-    }
-  }
-
-  /**
-   * An idle connection may have been closed unnoticed, so a new one gets a chance.
-   * @type {<T>(call: () => Promise<T>) => Promise<T>}
-   */
-  async #twice(call) {
-    if (this.#inTransaction) return call();
-    await this.#session.open();
-    try {
-      return await call();
-    } catch (error) {
-      if (!(error instanceof ConnectionLost)) throw error;
-    }
-    await this.#session.open();
-    return call();
-  }
-
-  /** @param {Sql} sql @param {unknown[]} [values] */
-  async #query(sql, values) {
-    this.#requireKey();
-    return this.#twice(() => this.#call(sql, values));
+    const { queue, transaction } = this.#inner ?? { queue: this.#queue, transaction: null };
+    if (queue.idle) return queue.run(() => work(transaction ?? this.#lease));
+    // A transaction's callback may never return, but a loss must end the wait for it.
+    return new Promise((resolve, reject) => {
+      const { signal } = this.#lease, abort = () => reject(signal.reason);
+      if (signal.aborted) return abort();
+      if (this.#transactions > 0) signal.addEventListener('abort', abort);
+      queue.run(() => {
+        signal.removeEventListener('abort', abort);
+        return work(transaction ?? this.#lease);
+      }).then(resolve, reject);
+    });
   }
 
   async check() {
-    await this.#turn(() => this.#query(SQL.check, this.#me));
+    await this.#turn((via) => via.call(SQL.check, this.#lease.me));
   }
 
   async *read(fromIdx = /** @type {bigint | number} */ (0n)) {
     for (let from = BigInt(fromIdx); from < 2n ** 63n;) {
-      const values = [this.#namespace, this.#key, from];
-      const { rows } = await this.#turn(() => this.#query(SQL.read, values));
+      const values = [this.namespace, this.key, from];
+      const { rows } = await this.#turn((via) => via.call(SQL.read, values));
       if (rows.length === 0) return;
       for (const [idx, epoch, payload] of rows) {
         if (payload === null) break;
@@ -333,117 +193,83 @@ class Owner {
     if (!(bytes instanceof Uint8Array)) {
       return Promise.reject(new TypeError('payload must be a string or a Uint8Array'));
     }
+    const lease = this.#lease, { calls, keeper } = lease.link;
     // On SQLite, the promises of the general path would add a sixth to the cost.
-    if (this.#session.sqlite && this.#outer.idle && !this.#loss && !this.#failure
-        && now() < this.#renewAt) {
+    if (calls.sqlite && this.#queue.idle && calls.queue.idle && !lease.ended
+        && lease.last !== null && now() < keeper.wakeAt) {
       try {
-        this.#session.runOnSqlite(SQL.append, this.#nextEntry(bytes));
-        return Promise.resolve(++this.#last);
+        calls.runOnSqlite(SQL.append,
+          [lease.namespace, lease.key, lease.epoch, lease.writer, lease.last + 1n, bytes]);
+        return Promise.resolve(++lease.last);
       } catch {
         // The general path repeats the call, and waits or reports the error.
       }
     }
-    return this.#turn(() => this.#append(bytes));
+    return this.#turn((via) => this.#append(via, bytes));
   }
 
-  /** @param {Uint8Array} bytes */
-  #nextEntry(bytes) {
-    return [this.#namespace, this.#key, this.#epoch, this.#writer, this.#last + 1n, bytes];
-  }
-
-  /** @param {Uint8Array} bytes */
-  async #append(bytes) {
-    const values = this.#nextEntry(bytes);
-    // A failure here has sent nothing, so it leaves no doubt.
-    if (!this.#session.db && !this.#inTransaction && !this.loss) await this.#session.open();
+  /** @param {Lease | Transaction} via @param {Uint8Array} bytes */
+  async #append(via, bytes) {
+    const lease = this.#lease, { calls, keeper } = lease.link;
+    lease.last ??= BigInt((await via.call(SQL.last, [this.namespace, this.key])).rows[0][0] ?? 0);
+    const idx = lease.last + 1n, values = [...lease.me, idx, bytes];
+    if (via !== lease) return via.call(SQL.append, values).then(() => lease.last = idx);
+    lease.limits.guard();
+    if (calls.sqlite) keeper.catchUp();
+    const turn = calls.queue.enter();
+    let sent = false;
     try {
-      await this.#call(SQL.append, values);
+      if (turn) await turn.then(lease.limits.guard);
+      if (!calls.ready) await calls.prepare();
+      sent = true;
+      await calls.call(SQL.append, values, lease.limits);
+      return lease.last = idx;
     } catch (error) {
-      if (!(error instanceof ConnectionLost) || this.#inTransaction) throw error;
-      // The database stores a repeat only once.
-      await this.#query(SQL.append, values).catch((next) => { throw this.#inDoubt(next, true); });
+      if (!sent || !(error instanceof ConnectionLost)) throw lease.note(error);
+    } finally {
+      calls.queue.leave();
     }
-    return ++this.#last;
+    // The database stores a repeat only once.
+    await lease.call(SQL.append, values).catch((next) => { throw this.#doubt(inDoubt(next)); });
+    return lease.last = idx;
   }
 
-  /**
-   * What to throw if a commit got no reply, and `error` followed.
-   * @param {unknown} error @param {boolean} appended
-   */
-  #inDoubt(error, appended) {
-    if (error instanceof Refused) {
-      return Object.assign(new Refused(error.message, error), { inDoubt: true });
-    }
-    const unknown = new UnknownOutcome(
-      'the commit was not confirmed, so it may or may not have happened', { cause: error });
-    // The log's end is unknown, and the next append could pass for a repeat.
-    return appended ? this.#latch(unknown) : unknown;
-  }
-
-  // ---- transactions ----------------------------------------------------------------------
+  /** The log's end is unknown, so the next append could pass for a repeat. @param {any} error */
+  #doubt(error) { return error instanceof UnknownOutcome ? this.#lease.lose(error) : error; }
 
   /** @type {<T>(work: (db: Db) => T | PromiseLike<T>) => Promise<T>} */
   async transaction(work) {
+    const lease = this.#lease, job = this.#job, { link } = lease;
     if (typeof work !== 'function') throw new TypeError('transaction needs a function');
-    if (this.#queue() !== this.#outer) {
-      throw new Error('transactions of one owner cannot be nested; use a savepoint');
+    if (this.#inner) throw new Error('transactions of one owner cannot be nested; use a savepoint');
+    if (link.sqlite && scopes().some((scope) => scope.transaction && scope.lease.link === link)) {
+      throw new Error('on SQLite, transactions cannot be nested; use assertOn for the other key');
     }
+    this.#transactions += 1;
     return this.#turn(async () => {
-      await this.#query(SQL.begin);
-      const lastAtBegin = this.#last;
-      let committing = false;
-      this.#inTransaction = true;
+      lease.limits.guard();
+      const { connection, giveBack } = await link.borrow();
+      const transaction = new Transaction(job, connection, giveBack), { last } = lease;
+      const scope = { transaction, lease, queue: new Queue() };
       try {
-        await this.#call(SQL.assert, this.#me);
-        const result = await this.#inside(work);
-        committing = Boolean(this.#session.db);
-        // PostgreSQL reports a rollback as a success.
-        if ((await this.#call(SQL.commit)).command === 'ROLLBACK') {
-          await this.#call(SQL.check, this.#me);
-          throw new FenceError('the transaction was rolled back after an ignored error');
-        }
-        this.#inTransaction = false;
+        await transaction.begin(SQL.begin, true);
+        await transaction.assert();
+        [this.#scope, job.db] = [scope, connection.db];
+        const result = await inside(scope, work, connection.db).finally(() => {
+          [this.#scope, job.db] = [null, undefined];
+          return scope.queue.enter();  // waits for calls that the callback did not await
+        });
+        await transaction.verify();
+        await transaction.commit();
         return result;
-      } catch (error) {
-        const appended = this.#last !== lastAtBegin;
-        this.#last = lastAtBegin;
-        this.#inTransaction = false;
-        throw await this.#abort(error, committing, appended);
+      } catch (thrown) {
+        const error = await transaction.abort(thrown);
+        if (lease.last === last) throw error;
+        lease.last = null;  // the callback may have committed some of its appends
+        throw this.#doubt(error);
       }
-    });
-  }
-
-  /** @type {<T>(work: (db: Db) => T | PromiseLike<T>) => Promise<T>} */
-  async #inside(work) {
-    const inner = this.#inner = new Queue();
-    try {
-      return await this.#context.run(inner, work, this.#session.db);
-    } finally {
-      this.#inner = null;
-      this.#context.disable();  // while enabled, it slows every promise of the process
-      await inner.run(async () => {});  // calls that the callback did not await
-    }
-  }
-
-  /**
-   * Rolls the transaction back, and returns what to throw for the error that ended it.
-   * @param {unknown} thrown @param {boolean} committing @param {boolean} appended
-   */
-  async #abort(thrown, committing, appended) {
-    const session = this.#session;
-    const error = session.convert(thrown);
-    if (session.sqlite ? session.db?.inTransaction : session.begun) {
-      await session.run(SQL.rollback).catch(() => session.close());
-    }
-    if (error instanceof ConnectionLost) {  // the usual cause is eviction by a successor
-      const failure = await this.#query(SQL.check, this.#me).catch((next) => next);
-      const reason = failure instanceof Refused ? failure : error;
-      return committing ? this.#inDoubt(reason, appended) : reason;
-    }
-    const ours = error instanceof Refused && error.detail.namespace === this.#namespace
-      && error.detail.key === this.#key;
-    return ours ? this.#latch(error) : error;
+    }).finally(() => { this.#transactions -= 1; });
   }
 }
 
-module.exports = { Owner };
+module.exports = { Owner, within };

@@ -2,22 +2,30 @@
 
 /** Runs calls one at a time, in order. */
 class Queue {
-  #busy = false;
+  idle = true;
   /** @type {((value?: unknown) => void)[]} */
   #waiting = [];
 
-  get idle() { return !this.#busy; }
+  /** Takes the next turn, which the caller must end with `leave`. */
+  enter() {
+    if (!this.idle) return new Promise((resolve) => { this.#waiting.push(resolve); });
+    this.idle = false;
+  }
 
-  /** @type {<T>(work: () => Promise<T>) => Promise<T>} */
+  leave() {
+    const next = this.#waiting.shift();
+    if (next) next();
+    else this.idle = true;
+  }
+
+  /** @type {<T>(work: () => T | Promise<T>) => Promise<T>} */
   async run(work) {
-    if (this.#busy) await new Promise((resolve) => { this.#waiting.push(resolve); });
-    this.#busy = true;
+    const turn = this.enter();
+    if (turn) await turn;
     try {
       return await work();
     } finally {
-      const next = this.#waiting.shift();
-      if (next) next();
-      else this.#busy = false;
+      this.leave();
     }
   }
 }

@@ -2,7 +2,7 @@
 const { configs } = require('@eslint/js');
 
 const GLOBALS = ['AbortController', 'AbortSignal', 'Buffer', '__dirname', 'clearInterval',
-  'console', 'performance', 'process', 'setImmediate', 'setInterval', 'setTimeout',
+  'clearTimeout',  'console', 'performance', 'process', 'setImmediate', 'setInterval', 'setTimeout',
   'URLSearchParams'];
 
 module.exports = [

@@ -1,13 +1,16 @@
 // Only compiled: index.d.ts must fit the implementation, and the drivers' own types.
 import Database = require('better-sqlite3');
-import { Client } from 'pg';
-import { Owner, load, sqlEdition } from '../../../client/node';
+import { Client, Pool } from 'pg';
+import { Owner, Session, lead, load, sqlEdition } from '../../../client/node';
 // Beside index.d.ts, index.js cannot be imported, so these are the modules that it exports from.
 import errors = require('../../../client/node/errors');
 import extension = require('../../../client/node/extension');
+import leader = require('../../../client/node/lead');
 import owner = require('../../../client/node/owner');
+import session = require('../../../client/node/session');
 
-export const api: typeof import('../../../client/node') = { ...errors, ...extension, ...owner };
+export const api: typeof import('../../../client/node') =
+  { ...errors, ...extension, ...leader, ...owner, ...session };
 
 export async function use(): Promise<bigint> {
   load(new Database('app.db'));
@@ -20,4 +23,22 @@ export async function use(): Promise<bigint> {
   // @ts-expect-error: the callback gets a pg.Client
   await owner.transaction((db) => db.prepare('SELECT 1'));
   return owner.transaction(async (db) => owner.append((await db.query('SELECT 1')).command));
+}
+
+export async function useSession(pool: Pool): Promise<number | undefined> {
+  await using session = new Session(() => pool.connect(), { lease: 5000, label: 'web' });
+  const owner = await session.claim('jobs', 7, 3n);
+  await owner.wrap(pool).query('SELECT 1');
+  await session.acquire('jobs', 7, { wait: 0 }, async (owner) => {
+    await owner.assertOn(await pool.connect());
+    await owner.assertOn((text, values) => pool.query(text, values));
+    await pool.query(owner.assertion);
+  });
+  // @ts-expect-error: a claim does not wait
+  await session.claim('jobs', 7, 3, { wait: 0 });
+  await lead(() => new Client(), 'jobs', 7, (owner) => owner.waitForLoss());
+  return session.once('jobs', 7, new Date(), (owner) => owner.transaction(async (db) => {
+    await owner.finish(db);
+    return 1;
+  }));
 }

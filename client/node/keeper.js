@@ -1,0 +1,142 @@
+'use strict';
+// Renews a session's leases together, and notices when one runs out.
+const { ConnectionLost, Refused, errorFor, warn } = require('./errors');
+const { SQL } = require('./sql');
+const { now } = require('./time');
+
+/** @import { Connection } from './connection' */
+/** @import { Lease } from './lease' */
+/** @import { Link } from './link' */
+
+const BATCH = 2000;  // keys in one statement, so that its deadline need not grow with their number
+
+class Keeper {
+  /** When there is next something to do. */
+  wakeAt = Infinity;
+  #link; #limits;
+  /** @type {Set<Lease>} */
+  #leases = new Set();
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+  /** @type {Promise<void> | undefined} */
+  #renewal;
+  #failing = false;
+
+  /** @param {Link} link */
+  constructor(link) {
+    this.#link = link;
+    // Five twelfths of a lease pass between a renewal and the loss, which allows a second try.
+    this.#limits = { deadline: Math.max(link.lease / 5, 200) };
+  }
+
+  /** @param {Lease} lease */
+  add(lease) {
+    this.#leases.add(lease);
+    if (lease.renewAt < this.wakeAt) this.#sleepUntil(lease.renewAt);
+  }
+
+  /** @param {Lease} lease */
+  remove(lease) {
+    this.#leases.delete(lease);
+    if (this.#leases.size === 0) this.#sleepUntil(Infinity);
+  }
+
+  /**
+   * Starts a renewal that is due, and returns the one under way. A loop of calls on SQLite never
+   * returns to the event loop, so no timer could renew for it.
+   */
+  catchUp() {
+    if (now() >= this.wakeAt) this.#wake();
+    return this.#renewal;
+  }
+
+  /** @param {number} time */
+  #sleepUntil(time) {
+    clearTimeout(this.#timer);
+    this.wakeAt = time;
+    if (time < Infinity) this.#timer = setTimeout(() => this.#wake(), Math.max(time - now(), 1));
+  }
+
+  #wake() {
+    const time = now(), soon = time + this.#link.lease / 6;
+    let renewAt = Infinity, lostAt = Infinity;
+    const due = [];
+    for (const lease of this.#leases) {
+      if (time >= lease.stopAt) lease.renewAt = Infinity;
+      if (time >= lease.lostAt && lease.loss) continue;
+      if (lease.renewAt <= soon) due.push(lease);
+      renewAt = Math.min(renewAt, lease.renewAt);
+      lostAt = Math.min(lostAt, lease.lostAt);
+    }
+    if (renewAt <= time && !this.#renewal) {
+      const { renewals } = this.#link;
+      due.sort((a, b) => a.lostAt - b.lostAt);
+      this.#renewal = renewals.queue.run(() => this.#renew(due, renewals)).finally(() => {
+        this.#renewal = undefined;
+        this.#wake();
+      });
+    }
+    this.#sleepUntil(this.#renewal ? lostAt : Math.min(renewAt, lostAt));
+  }
+
+  /** @param {Lease[]} due @param {Connection} connection */
+  async #renew(due, connection) {
+    const { alone, label, lease: length } = this.#link, began = now();
+    try {
+      await connection.prepare(this.#limits);
+      for (let at = 0; at < due.length; at += BATCH) {
+        const batch = due.slice(at, at + BATCH);
+        const singly = connection.old || alone ? batch : await this.#renewMany(batch, connection);
+        for (const lease of singly) await this.#renewOne(lease, connection);
+      }
+      this.#failing = false;
+    } catch (error) {
+      const left = due.filter((lease) => !lease.loss && lease.renewAt < began + length / 3);
+      for (const lease of left) this.#failed(lease, error);
+      if (left.length > 0 && !this.#failing) warn(`${label} could not renew its leases: ${error}`);
+      this.#failing = true;
+    }
+  }
+
+  /**
+   * Returns the leases that must be renewed singly.
+   * @param {Lease[]} batch @param {Connection} connection
+   */
+  async #renewMany(batch, connection) {
+    const owners = JSON.stringify(batch.map(({ namespace, key, epoch, writer }) =>
+      ({ namespace, key, epoch: String(epoch), writer })));
+    const sent = now();
+    const { rows } = await connection.call(SQL.renewMany, [owners, this.#link.lease], this.#limits);
+    /** @type {Map<number, string>} */
+    const codes = new Map(JSON.parse(rows[0][0]).map((/** @type {any} */ e) => [e.index, e.code]));
+    return batch.filter((lease, index) => {
+      const code = codes.get(index), { namespace, key } = lease;
+      if (code === 'ZF012') return true;  // under Citus, a key of another node
+      if (!code) lease.countFrom(sent);
+      else this.#failed(lease, errorFor(code, 'the renewal was refused', { namespace, key }));
+      return false;
+    });
+  }
+
+  /** @param {Lease} lease @param {Connection} connection */
+  async #renewOne(lease, connection) {
+    if (lease.loss) return;
+    const sent = now();
+    try {
+      await connection.call(SQL.renew, [...lease.me, this.#link.lease], this.#limits);
+      lease.countFrom(sent);
+    } catch (error) {
+      if (error instanceof ConnectionLost) throw error;
+      this.#failed(lease, error);
+    }
+  }
+
+  /** @param {Lease} lease @param {unknown} error */
+  #failed(lease, error) {
+    if (error instanceof Refused) lease.lose(error);
+    lease.failure = error;
+    lease.renewAt = now() + Math.min(this.#link.lease / 40, 500);
+  }
+}
+
+module.exports = { Keeper };

@@ -1,0 +1,110 @@
+'use strict';
+// One ownership of one key: who holds it, until when, and why it ended.
+const { setMaxListeners } = require('node:events');
+const { Conflict, Refused, warn } = require('./errors');
+const { SQL } = require('./sql');
+const { now } = require('./time');
+
+/** @import { FenceError } from './errors' */
+/** @import { Link } from './link' */
+/** @import { Sql } from './sql' */
+
+class Lease {
+  /** Null until a Fence 0.2, which chooses the writer itself, grants the key. */
+  writer = /** @type {string | null} */ (null);
+  epoch = 0n;
+  /** The log's last idx, or null if it must be read again. @type {bigint | null} */
+  last = 0n;
+  renewAt = Infinity;
+  lostAt = Infinity;
+  /** When `maxHold` ends the renewals. */
+  stopAt = Infinity;
+  /** Why the last renewal failed, until one succeeds. @type {unknown} */
+  failure;
+  /** Its loss has been logged. */
+  reported = false;
+  /** @type {FenceError | null} */
+  #loss = null;
+  /** Made on demand, because it is larger than all the rest. @type {AbortController | undefined} */
+  #lost;
+  limits = { guard: () => { if (this.loss) throw this.loss; } };
+
+  /** @param {Link} link @param {string} namespace @param {string} key */
+  constructor(link, namespace, key) {
+    this.link = link;
+    this.namespace = namespace;
+    this.key = key;
+  }
+
+  get me() { return [this.namespace, this.key, this.epoch, this.writer]; }
+  get ended() { return this.#loss !== null; }
+  toString() { return `key ${JSON.stringify(this.key)} of ${JSON.stringify(this.namespace)}`; }
+
+  get loss() {
+    if (!this.#loss && now() >= this.lostAt) {
+      this.lose(new Refused(this.renewAt === Infinity ? 'the key was held for longer than maxHold'
+        : 'the lease was not renewed in time and may expire', { cause: this.failure }));
+    }
+    return this.#loss;
+  }
+
+  get signal() {
+    if (!this.#lost) {
+      this.#lost = new AbortController();
+      setMaxListeners(0, this.#lost.signal);
+      if (this.#loss) this.#lost.abort(this.#loss);
+    }
+    return this.#lost.signal;
+  }
+
+  /** @param {number} sent when the request was sent that started or renewed the lease */
+  countFrom(sent) {
+    this.renewAt = sent + this.link.lease / 3;
+    this.lostAt = sent + this.link.lease * 3 / 4;
+    this.failure = undefined;
+  }
+
+  /** Ends the ownership in this process. The first reason is kept. @param {FenceError} error */
+  lose(error, quietly = false) {
+    if (this.#loss) return error;
+    this.#loss = error;
+    this.reported = !quietly;
+    if (!quietly) warn(`${this.link.label} lost ${this}: ${error.message}`);
+    this.link.keeper.remove(this);
+    this.#lost?.abort(error);
+    return error;
+  }
+
+  /** Ends it at this process's own wish. */
+  drop() { if (!this.#loss) this.lose(new Refused('the key was released'), true); }
+
+  /** Returns the error of a call as this owner, and notes a loss. @param {unknown} error */
+  note(error) {
+    return error instanceof Refused || error instanceof Conflict ? this.lose(error) : error;
+  }
+
+  /** The same for an error of the application's, which may concern another key. */
+  noteIfMine(/** @type {unknown} */ error) {
+    const mine = error instanceof Refused && error.detail.namespace === this.namespace
+      && error.detail.key === this.key;
+    return mine ? this.lose(error) : error;
+  }
+
+  /** A call that may be repeated. @param {Sql} sql @param {unknown[]} values */
+  async call(sql, values) {
+    this.limits.guard();
+    return this.link.call(sql, values, this.limits).catch((error) => { throw this.note(error); });
+  }
+
+  /**
+   * Returns the refusal if the key is lost, and otherwise `error`. The usual cause of a broken
+   * transaction is eviction by a successor.
+   * @param {unknown} error
+   */
+  async explain(error) {
+    const failure = await this.call(SQL.check, this.me).catch((next) => next);
+    return failure instanceof Refused ? failure : error;
+  }
+}
+
+module.exports = { Lease };

@@ -1,0 +1,174 @@
+'use strict';
+// What the owners of one session share: its connections, its renewals, and its end.
+const { setMaxListeners } = require('node:events');
+const { hostname } = require('node:os');
+const { setTimeout: sleep } = require('node:timers/promises');
+const { Connection } = require('./connection');
+const { ConnectionLost, FenceError, Unconfirmed, isPassing, warn } = require('./errors');
+const { Keeper } = require('./keeper');
+const { Queue } = require('./queue');
+const { SQL } = require('./sql');
+const { now } = require('./time');
+
+/** @import { Limits } from './connection' */
+/** @import { Lease } from './lease' */
+/** @import { Sql } from './sql' */
+
+const GRACE = 5000;  // how long `close` lets transactions go on
+const RELEASE = { deadline: 2000 };
+
+class Link {
+  /** A campaign or claim has been answered, so the address is right and failures may pass. */
+  proven = false;
+  /** For each campaign and owner, what ends it. @type {Map<Lease, () => Promise<unknown>>} */
+  members = new Map();
+  /**
+   * Keys that were released in a transaction of the application's, by their description.
+   * @type {Map<string, {lease: Lease, xid?: string, at: number}>}
+   */
+  handed = new Map();
+  #connect; #renewals;
+  #closing = new AbortController();
+  /** @type {Promise<void> | undefined} */
+  #closed;
+  /** Connections for transactions, all and idle. @type {Connection[]} */
+  #further = [];
+  /** @type {Connection[]} */
+  #idle = [];
+  #sqliteWriters = new Queue();
+  /** Leases that could not be given up yet. @type {Lease[]} */
+  #abandoned = [];
+  #unreachable = false;
+  /** `connect` gave a single owner no second connection, so it renews between its calls. */
+  #sharing = false;
+
+  /**
+   * @param {() => unknown} connect @param {import('./index').SessionOptions} options
+   * @param {boolean} [alone] it serves one owner, whose transactions need no further connection
+   */
+  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}` }, alone = false) {
+    this.lease = Math.round(lease);
+    this.label = label;
+    this.alone = alone;
+    this.deadline = Math.min(Math.max(lease / 3, 5000), 30_000);
+    this.#connect = connect;
+    this.calls = new Connection(connect, this.deadline);
+    this.#renewals = new Connection(connect, this.deadline);
+    this.keeper = new Keeper(this);
+    setMaxListeners(0, this.closing);
+  }
+
+  get sqlite() { return this.calls.sqlite; }
+  get closing() { return this.#closing.signal; }
+  /** On SQLite, a second connection would only wait for the first one's lock. */
+  get renewals() {
+    return this.sqlite || this.#sharing && this.calls.queue.idle ? this.calls : this.#renewals;
+  }
+
+  /** Opens both connections, so that an owner never lacks one to renew on. */
+  async open() {
+    const { calls } = this, renewals = this.#renewals;
+    if (!calls.db || !this.proven) await calls.queue.run(() => calls.prepare());
+    if (this.sqlite || this.#sharing || renewals.db) return;
+    // Single owners that each took one client of a full pool would wait for each other.
+    const pooled = this.alone && Boolean(calls.db?.release);
+    await renewals.queue.run(() => renewals.prepare(pooled ? { deadline: 1000 } : {}))
+      .catch((error) => {
+        this.#sharing = pooled || this.alone && error instanceof TypeError;
+        if (!this.#sharing) throw error;
+      });
+  }
+
+  /**
+   * Makes a short call that may be repeated. An idle connection may have been closed unnoticed, so
+   * a new one gets a chance.
+   * @param {Sql} sql @param {unknown[]} values @param {Limits} [limits]
+   */
+  call(sql, values, limits) {
+    if (this.sqlite) this.keeper.catchUp();
+    return this.calls.queue.run(async () => {
+      const attempt = () => {
+        limits?.guard?.();
+        return this.calls.call(sql, values, limits);
+      };
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!(error instanceof ConnectionLost) || error instanceof Unconfirmed) throw error;
+        return attempt();
+      }
+    });
+  }
+
+  /** A connection for a transaction, and the function that returns it. */
+  async borrow() {
+    const turns = this.alone ? this.calls.queue : this.sqlite ? this.#sqliteWriters : null;
+    if (this.sqlite) this.keeper.catchUp();
+    await turns?.enter();
+    if (this.alone) return { connection: this.calls, giveBack: () => turns?.leave() };
+    if (this.sqlite) await this.keeper.catchUp();
+    const connection = this.#idle.pop() ?? new Connection(this.#connect, this.deadline);
+    if (!this.#further.includes(connection)) this.#further.push(connection);
+    const giveBack = () => {
+      connection.giveBack();
+      this.#idle.push(connection);
+      turns?.leave();
+    };
+    return { connection, giveBack };
+  }
+
+  /** Releases the key or leaves the line. @param {Lease} lease @returns {[Sql, unknown[]]} */
+  static farewell(lease) {
+    return lease.epoch ? [SQL.release, lease.me]
+      : [SQL.resign, [lease.namespace, lease.key, lease.writer]];
+  }
+
+  /** Gives a lease up, now or else in the background. Never throws. @param {Lease} lease */
+  async giveUp(lease) {
+    // With many keys, `close` must not wait for a dead server once for each.
+    const guard = () => { if (this.#unreachable) throw new ConnectionLost('no connection'); };
+    try {
+      await this.call(...Link.farewell(lease), { ...RELEASE, guard });
+    } catch (error) {
+      if (lease.epoch && !this.#unreachable && !lease.reported) {
+        warn(`${this.label} could not release ${lease}: ${error}`);
+      }
+      this.#unreachable ||= this.closing.aborted && isPassing(error);
+      if (isPassing(error)) this.giveUpLater(lease);
+    }
+  }
+
+  /** @param {Lease} lease */
+  giveUpLater(lease) {
+    if (this.#abandoned.push(lease) === 1) this.#retry();
+  }
+
+  /** Goes on while the session is open, and then for a lease, but keeps no process alive. */
+  async #retry() {
+    const spare = new Connection(this.#connect, RELEASE.deadline);
+    for (let end = now() + this.lease; this.#abandoned.length > 0 && now() < end;) {
+      await sleep(200, undefined, { ref: false });
+      if (!this.closing.aborted) end = now() + this.lease + this.deadline;
+      const connection = this.closing.aborted ? spare : this.calls;
+      while (this.#abandoned.length > 0) {
+        const farewell = Link.farewell(this.#abandoned[0]);
+        if (await connection.queue.run(() => connection.call(...farewell, RELEASE))
+          .then(() => false, isPassing)) break;
+        if (this.#abandoned.shift() && this.#abandoned.length === 0) return spare.close();
+      }
+      spare.close();
+    }
+  }
+
+  close() { return this.#closed ??= this.#close(); }
+
+  async #close() {
+    this.#closing.abort(new FenceError('the session is closed'));
+    const timer = setTimeout(() => this.members.forEach((_, lease) => lease.drop()), GRACE);
+    await Promise.allSettled([...this.members.values()].map((end) => end()));
+    clearTimeout(timer);
+    for (const connection of [this.calls, this.#renewals, ...this.#further]) connection.end();
+  }
+}
+
+module.exports = { Link };

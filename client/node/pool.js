@@ -1,0 +1,153 @@
+'use strict';
+// A view of a pg.Pool in which every transaction asserts a key.
+const { Connection } = require('./connection');
+const { ConnectionLost } = require('./errors');
+const { unlessAborted } = require('./time');
+const { Transaction } = require('./transaction');
+
+/** @import { Job } from './job' */
+
+/** A query's text without its leading comments. @type {(words: any[]) => string} */
+const textOf = ([query]) => String(query?.text ?? query).replace(/^(\s|--.*|\/\*[^]*?\*\/)+/, '');
+const CONTROL = /^(?:(begin|start)|(commit|end)|(rollback|abort)(?!(\s+\w+)?\s+to\b))\b/i;
+
+/** `target`, with some members replaced. @type {(target: any, members: any) => any} */
+const overlay = (target, members) => new Proxy(target, {
+  get(_, name) {
+    if (Object.hasOwn(members, name)) return members[name];
+    const value = target[name];
+    return typeof value === 'function' && name !== 'constructor' ? value.bind(target) : value;
+  },
+});
+
+/** Gives `query` pg's signature. @type {(query: (...words: any[]) => Promise<any>) => Function} */
+const likePg = (query) => (/** @type {any[]} */ ...words) => {
+  if (typeof words[0]?.submit === 'function') {
+    throw new TypeError('a wrapped pool cannot run a cursor or stream; use owner.assertOn');
+  }
+  if (typeof words.at(-1) !== 'function') return query(...words);
+  const callback = words.pop();
+  query(...words).then((result) => callback(null, result), callback);
+};
+
+/** One client of the pool, from `connect` to `release`. */
+class Client {
+  #job; #connection;
+  /** @type {Transaction | null} */
+  #transaction = null;
+  #asserted = false;
+  /** A text with several statements may have ended the transaction. */
+  #doubtful = false;
+  /** Why the caller's transaction is gone, until the caller ends it too. @type {unknown} */
+  #failure;
+
+  /** @param {Job} job @param {Connection} connection */
+  constructor(job, connection) {
+    this.#job = job;
+    this.#connection = connection;
+  }
+
+  /** @param {any[]} words pg's arguments */
+  async query(words) {
+    const text = textOf(words);
+    const [control, begins, commits] = CONTROL.exec(text) ?? [];
+    if (control && /;\s*\S|\b(and\s+chain|prepared)\b/i.test(text)) {
+      throw new TypeError('on a wrapped pool, send BEGIN, COMMIT and ROLLBACK plain and alone');
+    }
+    const failure = this.#failure, open = this.#transaction;
+    if (control) this.#failure = undefined;
+    if (control && !begins && !commits) {
+      // This never fails, so that the caller reports the error that led to it.
+      this.#transaction = null;
+      await open?.rollback();
+      return { command: 'ROLLBACK', rowCount: null, rows: [], fields: [] };
+    }
+    if (failure && !begins) throw failure;
+    if (!open) this.#job.lease.limits.guard();
+    const transaction = this.#transaction = open ?? new Transaction(this.#job, this.#connection);
+    try {
+      let result;
+      if (!open) {
+        this.#asserted = this.#doubtful = false;
+        result = await transaction.begin({ pg: begins ? text : 'BEGIN', sqlite: '' });
+        if (begins) return result;
+      }
+      if (!commits) result = await this.#statement(transaction, words, text);
+      if (open && !commits) return result;
+      if (this.#doubtful) await transaction.verify();
+      const committed = await transaction.commit();
+      this.#transaction = null;
+      return commits ? committed : result;
+    } catch (thrown) {
+      const error = this.#job.lease.noteIfMine(this.#connection.convert(thrown));
+      // The caller may still roll back to a savepoint.
+      if (open && !commits && this.#connection.db) throw error;
+      this.#transaction = null;
+      const reason = await transaction.abort(error);
+      if (open && !commits) this.#failure = reason;
+      throw reason;
+    }
+  }
+
+  /** @param {Transaction} transaction @param {any[]} words @param {string} text */
+  async #statement(transaction, words, text) {
+    this.#job.lease.limits.guard();
+    // The isolation level must be set before the first query.
+    if (!this.#asserted && !/^set\s+transaction\b[^;]*;?\s*$/i.test(text)) {
+      await transaction.assert();
+      this.#asserted = true;
+    }
+    if (this.#doubtful) await transaction.verify();
+    if (!this.#connection.db) throw new ConnectionLost('the connection broke');
+    this.#doubtful = /;\s*\S/.test(text);
+    const result = await this.#connection.db.query(...words);
+    this.#doubtful = Array.isArray(result);
+    return result;
+  }
+
+  async release() {
+    await this.#transaction?.rollback();
+    this.#transaction = null;
+    this.#connection.giveBack();
+  }
+}
+
+/** @param {Job} job @param {any} pool */
+function wrap(job, pool) {
+  const { lease } = job;
+  if (lease.link.sqlite || typeof pool?.connect !== 'function' || !('totalCount' in pool)) {
+    throw new TypeError('wrap needs a pg.Pool, and an owner on PostgreSQL');
+  }
+
+  async function connect() {
+    lease.limits.guard();
+    const connection = new Connection(() => pool.connect(), lease.link.deadline);
+    // The pool may be full, so only the key's loss ends this wait.
+    await unlessAborted(connection.open(Infinity), lease.signal).catch((error) => {
+      connection.close();
+      throw error;
+    });
+    const client = new Client(job, connection), { queue } = connection;
+    return overlay(connection.db, {
+      query: likePg((...words) => queue.run(() => client.query(words))),
+      release: (/** @type {unknown} */ destroy) => {
+        if (destroy) connection.close();
+        queue.run(() => client.release());
+      },
+    });
+  }
+
+  return overlay(pool, {
+    connect: (/** @type {Function} */ callback) => !callback ? connect() : void connect().then(
+      (client) => callback(undefined, client, client.release), (error) => callback(error)),
+    query: likePg(async (...words) => {
+      if (CONTROL.test(textOf(words))) {
+        throw new TypeError('a transaction needs one client; get it from connect()');
+      }
+      const client = await connect();
+      return client.query(...words).finally(() => client.release());
+    }),
+  });
+}
+
+module.exports = { wrap };

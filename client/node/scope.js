@@ -1,0 +1,25 @@
+'use strict';
+// The callbacks that the running code is inside of.
+const { AsyncLocalStorage } = require('node:async_hooks');
+
+/** @typedef {{lease: import('./lease').Lease, transaction?: object}} Scope */
+
+/** @type {AsyncLocalStorage<Scope[]>} */
+const storage = new AsyncLocalStorage();
+/** @type {Set<Scope>} */
+const running = new Set();
+
+const scopes = () => storage.getStore()?.filter((scope) => running.has(scope)) ?? [];
+
+/** @type {<A, T>(scope: Scope, work: (argument: A) => T, argument: A) => Promise<Awaited<T>>} */
+const inside = async (scope, work, argument) => {
+  running.add(scope);
+  try {
+    return await storage.run([...scopes(), scope], work, argument);
+  } finally {
+    running.delete(scope);
+    if (running.size === 0) storage.disable();  // while enabled, it slows every promise
+  }
+};
+
+module.exports = { inside, scopes };

@@ -1,0 +1,78 @@
+'use strict';
+// The client's statements, for each engine.
+
+/** @typedef {{sqlite: string, pg: string}} Sql */
+
+/** @type {(text: string) => string} */
+function numbered(text) {
+  let count = 0;
+  return text.replaceAll('?', () => `$${++count}`);
+}
+
+/** @type {(pg: string, sqlite?: string) => Sql} */
+const each = (pg, sqlite = pg) => ({ pg: numbered(pg), sqlite });
+/** @type {(name: string, count: number) => string} */
+const call = (name, count) => `${name}(${Array(count).fill('?')})`;
+/** @type {(name: string, count: number) => Sql} */
+const action = (name, count) =>
+  each(`SELECT fence.${call(name, count)}`, `SELECT ${call(name, count)}`);
+/**
+ * Citus forwards a call to the key's node only if it is in no cast or subquery.
+ * @type {(name: string, count: number) => Sql}
+ */
+const answer = (name, count) => each(`SELECT answer::text FROM fence.${call(name, count)} answer`,
+  `SELECT CAST(${call(name, count)} AS TEXT)`);
+
+// A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
+const PAGE_BYTES = 4 << 20;
+const XID = 'pg_catalog.pg_current_xact_id()::text AS xid';
+const OF_KEY = 'WHERE namespace = ? AND key = ?';
+
+const SQL = {
+  probe: each("SELECT pg_catalog.current_setting('transaction_isolation'), EXISTS (SELECT FROM"
+    + " pg_catalog.pg_proc WHERE proname = 'fence_campaign')::text",
+  "SELECT name FROM pragma_function_list WHERE name = 'fence_campaign'"),
+  campaign: answer('fence_campaign', 5),
+  tryAcquire: answer('try_fence_acquire', 3),
+  claim: answer('oplog_metadata_upsert', 4),
+  resign: action('fence_resign', 3),
+  renew: action('fence_renew', 5),
+  renewMany: answer('fence_renew_many', 2),
+  release: action('fence_release', 4),
+  check: action('fence_check', 4),
+  assert: each(`SELECT ${XID}, fence.${call('fence_assert', 4)}`,
+    `SELECT ${call('fence_assert', 4)}`),
+  append: action('fenced_append', 6),
+  put: action('fenced_put_text', 6),
+  value: each("SELECT pg_catalog.encode(value, 'escape') FROM fence.fenced_values"
+    + ` ${OF_KEY} AND name = ?`,
+  `SELECT CAST(value AS TEXT) AS value FROM fenced_values ${OF_KEY} AND name = ?`),
+  last: each(`SELECT last_idx::text FROM fence.oplog_status ${OF_KEY}`,
+    `SELECT CAST(last_idx AS TEXT) FROM oplog_status ${OF_KEY}`),
+  // The server measures a large payload without fetching it. Beyond the page it is null.
+  read: each('SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
+    + ` OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < ${PAGE_BYTES}`
+    + " THEN pg_catalog.encode(payload, 'base64') END FROM fence.oplog_read(?, ?, ?)",
+  'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)'),
+  xid: each(`SELECT ${XID}`),
+  status: each('SELECT pg_catalog.pg_xact_status(?::xid8)'),
+  begin: each('BEGIN', 'BEGIN IMMEDIATE'),
+  beginReadCommitted: each('BEGIN ISOLATION LEVEL READ COMMITTED'),
+  savepoint: each('SAVEPOINT fence_owner'),
+  releaseSavepoint: each('RELEASE fence_owner'),
+  commit: each('COMMIT'),
+  rollback: each('ROLLBACK'),
+};
+
+/**
+ * A call as an owner, with `extra` further arguments, that any library can run: its parameters
+ * and its result are all text.
+ * @param {boolean} sqlite @param {string} name @param {number} [extra]
+ */
+function portable(sqlite, name, extra = 0) {
+  const rest = ', ?'.repeat(extra);
+  return sqlite ? `SELECT ${name}(?, ?, CAST(? AS INTEGER), ?${rest})`
+    : `SELECT fence.${name}(?, ?, ?::text::bigint, ?${rest})::text, ${XID}`;
+}
+
+module.exports = { PAGE_BYTES, SQL, XID, numbered, portable };
