@@ -16,12 +16,14 @@ from shard_database import one
 # A lease for an owner that is to lose its key, and one that a loaded machine can keep renewed.
 SHORT, STEADY = 2000, 4000
 ORDERS = itertools.count(1)
+EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
 
 
 def plays(*engines, long=(), without=()):
     """Runs a scene with every client on these engines, and in the group long on those."""
     return pytest.mark.parametrize("client, engine", [
-        pytest.param(client, engine, marks=pytest.mark.long if engine in long else pytest.mark.slow)
+        pytest.param(client, engine,
+                     marks=[pytest.mark.long if engine in long else pytest.mark.slow, EVICTS])
         for client in cast.NAMES if client not in without for engine in (*engines, *long)
         if engine != "sqlite" or client not in cast.WITHOUT_SQLITE])
 
