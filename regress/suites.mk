@@ -7,7 +7,7 @@ TEST_OBJ := $(BUILD)/obj/test
 objects_in = $(patsubst %.cc,$(1)/%.o,$(shell find regress/$(2) -name '*.cc' -not -path '*/programs/*' | sort))
 PROGRAMS := $(addprefix $(BUILD)/regress/,core sqlite client)
 
-tests: $(PROGRAMS) $(BUILD)/regress/actor
+tests: $(PROGRAMS) $(BUILD)/regress/actor $(BUILD)/regress/scene_actor
 
 # The rules are linked in; the extension is loaded at run time, as an application does it.
 $(BUILD)/regress/core: $(call objects_in,$(BUILD)/obj/test,core) $(CORE_OBJ)
@@ -38,6 +38,8 @@ $(BUILD)/regress/client: $(CLIENT_TEST_INPUTS)
 	$(LINK_CLIENT) -lgtest_main -lgtest
 $(BUILD)/regress/actor: $(BUILD)/obj/test/regress/stress/actor.o $(CLIENT)/libfence_client.a
 	$(LINK_CLIENT) -Wl,--wrap=PQpipelineSync
+$(BUILD)/regress/scene_actor: $(BUILD)/obj/client/regress/client/programs/scene_actor.o $(CLIENT)/libfence_client.a
+	$(LINK_CLIENT)
 
 # Only in the variant that check-fuzz builds.
 FUZZERS := $(patsubst %.cc,$(BUILD)/%,$(call under,regress/stress/fuzz,*.cc))

@@ -49,6 +49,15 @@ class Connection {
   virtual int listen(Instant /*deadline*/) { return -1; }
   // The fingerprints of the holders that were recalled since the last call.
   virtual std::vector<std::string> take_recalls() { return {}; }
+
+  // Asked while run() waits. Once it says true, the wait ends soon, as at the deadline.
+  std::function<bool()> abandoned;
+
+ protected:
+  // Leaves time for an answer that is on its way.
+  Instant shortened(Instant deadline) const {
+    return abandoned && abandoned() ? std::min(deadline, now() + Duration(500)) : deadline;
+  }
 };
 
 std::unique_ptr<Connection> connect_postgresql(const Place& place, const Options& options,

@@ -38,19 +38,29 @@ void require_sendable(const Statement& statement) {
   }
 }
 
+// The SQL edition changes owners only at READ COMMITTED.
+bool objects_to_isolation(const Error& error) {
+  return error.code() == Code::configuration &&
+         std::string_view(error.what()).find("REPEATABLE READ") != std::string_view::npos;
+}
+
 }  // namespace
 
 // A connection, for as long as this exists. It goes back with no transaction open, or not at all.
 class Pool::Loan {
  public:
-  Loan(Pool* pool, Duration timeout) : pool_(pool), timeout_(timeout) {
+  Loan(Pool* pool, const Terms& terms)
+      : pool_(pool),
+        timeout_(terms.timeout.value_or(pool->options.timeout)),
+        reserved_(terms.reserved) {
     pool->require_no_transaction();
     do {
       connection_ = take_idle();
     } while (connection_ && !connection_->is_sound());
     if (!connection_) {
-      connection_ = pool->connect(now() + timeout);
+      connection_ = pool->connect(now() + timeout_);
     }
+    connection_->abandoned = terms.abandoned;
   }
 
   ~Loan() {
@@ -59,20 +69,42 @@ class Pool::Loan {
 
   Connection* operator->() const noexcept { return connection_.get(); }
 
-  std::vector<Result> run(const std::vector<Statement>& statements, Effect effect) {
+  std::vector<Result> run(const std::vector<Statement>& statements, Effect effect,
+                          std::optional<Duration> timeout = {}) {
     std::for_each(statements.begin(), statements.end(), require_sendable);
     trace(Trace::sending, statements);
     // Found before COMMIT is sent, it leaves nothing unknown.
     if (connection_->in_transaction() && !connection_->is_sound()) {
       throw ConnectionError("the server closed the session and rolled back its transaction");
     }
-    std::vector<Result> results = connection_->run(statements, effect, now() + timeout_);
+    const Instant deadline = now() + timeout.value_or(timeout_);
+    std::vector<Result> results = pool_->engine == Engine::sqlite
+                                      ? run_renewals_first(statements, effect, deadline)
+                                      : connection_->run(statements, effect, deadline);
     trace(Trace::answered, statements);
     return results;
   }
 
  private:
+  // SQLite's write lock has no queue: a writer that comes back at once would always get it.
+  std::vector<Result> run_renewals_first(const std::vector<Statement>& statements, Effect effect,
+                                         Instant deadline) {
+    if (reserved_ != nullptr) {
+      ++pool_->renewing_;
+      const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { --pool_->renewing_; });
+      return connection_->run(statements, effect, deadline);
+    }
+    const Instant end = std::min(deadline, now() + Duration(100));
+    while (pool_->renewing_ > 0 && !connection_->in_transaction() && now() < end) {
+      std::this_thread::sleep_for(Duration(1));
+    }
+    return connection_->run(statements, effect, deadline);
+  }
+
   std::unique_ptr<Connection> take_idle() {
+    if (reserved_ != nullptr && *reserved_) {
+      return std::move(*reserved_);
+    }
     const std::lock_guard lock(pool_->mutex_);
     if (pool_->idle_.empty()) {
       return nullptr;
@@ -91,11 +123,14 @@ class Pool::Loan {
     if (sound && connection_->in_transaction()) {
       connection_->run({{"ROLLBACK", {}}}, Effect::none, now() + timeout_);
     }
-    const std::lock_guard lock(pool_->mutex_);
+    connection_->abandoned = nullptr;
     if (!sound) {
+      const std::lock_guard lock(pool_->mutex_);
       pool_->idle_.clear();  // they lead to the same server, and would each fail once
-    } else if (pool_->idle_.size() < most_idle) {
-      pool_->idle_.push_back(std::move(connection_));
+    } else if (reserved_ != nullptr) {
+      *reserved_ = std::move(connection_);
+    } else {
+      pool_->take_back(std::move(connection_));
     }
   }
 
@@ -110,13 +145,14 @@ class Pool::Loan {
 
   Pool* pool_;
   Duration timeout_;
+  std::unique_ptr<Connection>* reserved_;
   std::unique_ptr<Connection> connection_;
 };
 
 class Pool::OpenTransaction final : public Transaction {
  public:
-  OpenTransaction(Pool* pool, const std::optional<Statement>& assertion)
-      : pool_(pool), loan_(pool, pool->options.timeout) {
+  OpenTransaction(Pool* pool, const std::optional<Statement>& assertion, const Terms& terms)
+      : pool_(pool), loan_(pool, terms) {
     // A transaction that begins by reading could be refused the write lock for good (517).
     std::vector<Statement> begin = {
         {pool->engine == Engine::sqlite ? "BEGIN IMMEDIATE" : "BEGIN", {}}};
@@ -152,7 +188,7 @@ class Pool::OpenTransaction final : public Transaction {
   Result send(const Statement& statement, Effect effect) {
     require_unbroken();
     try {
-      std::vector<Result> results = loan_.run({statement}, effect);
+      std::vector<Result> results = loan_.run({statement}, effect, pool_->options.timeout);
       if (effect == Effect::none && !loan_->in_transaction()) {
         throw ProgrammingError(
             "a statement ended the transaction inside transact(); hint: return from the callback "
@@ -196,12 +232,33 @@ Statement Pool::rows_of(const char* function, Values values) const {
 
 std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effect effect,
                                   std::optional<Duration> timeout) {
-  Loan loan(this, timeout.value_or(options.timeout));
-  std::vector<Result> results = loan.run(statements, effect);
-  if (loan->in_transaction()) {
-    throw ProgrammingError("a query must not leave a transaction open; hint: use transact()");
+  return run_all(statements, effect, Terms{timeout});
+}
+
+std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effect effect,
+                                  const Terms& terms) {
+  const bool is_own_change = effect == Effect::commits && statements.at(0).is_call;
+  if (!is_own_change || !states_isolation_) {
+    try {
+      Loan loan(this, terms);
+      std::vector<Result> results = loan.run(statements, effect);
+      if (loan->in_transaction()) {
+        throw ProgrammingError("a query must not leave a transaction open; hint: use transact()");
+      }
+      return results;
+    } catch (const ProgrammingError& error) {
+      if (!is_own_change || !objects_to_isolation(error)) {
+        throw;
+      }
+      states_isolation_ = true;
+    }
   }
-  return results;
+  // Still one round trip, and no state in the session.
+  std::vector<Statement> block = {{"BEGIN ISOLATION LEVEL READ COMMITTED", {}}};
+  block.insert(block.end(), statements.begin(), statements.end());
+  block.push_back({"COMMIT", {}});
+  const std::vector<Result> results = Loan(this, terms).run(block, effect);
+  return {results.begin() + 1, results.end() - 1};
 }
 
 Result Pool::run(Statement statement, Effect effect, std::optional<Duration> timeout) {
@@ -215,8 +272,9 @@ Result Pool::insist(const Statement& statement, Effect effect) {
       options.backoff, [&] { return run(statement, effect); }, is_unanswered);
 }
 
-void Pool::transact(const std::optional<Statement>& assertion, const Work& work) {
-  OpenTransaction transaction(this, assertion);
+void Pool::transact(const std::optional<Statement>& assertion, const Work& work,
+                    const Terms& terms) {
+  OpenTransaction transaction(this, assertion, terms);
   try {
     work(transaction);
   } catch (const std::exception&) {
@@ -226,6 +284,15 @@ void Pool::transact(const std::optional<Statement>& assertion, const Work& work)
     throw;
   }
   transaction.commit();
+}
+
+void Pool::reserve(const Terms& terms) { const Loan loan(this, terms); }
+
+void Pool::take_back(std::unique_ptr<Connection> connection) {
+  const std::lock_guard lock(mutex_);
+  if (connection && idle_.size() < most_idle) {
+    idle_.push_back(std::move(connection));
+  }
 }
 
 std::unique_ptr<Connection> Pool::connect(Instant deadline) const {

@@ -2,6 +2,7 @@
 #ifndef FENCE_CLIENT_POOL_H
 #define FENCE_CLIENT_POOL_H
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -9,6 +10,7 @@
 #include <vector>
 
 #include "client/src/connection.h"
+#include "client/src/lease/unreleased.h"
 #include "client/src/open_logs.h"
 #include "client/src/process.h"
 
@@ -17,6 +19,16 @@ inline namespace client {
 
 // Below the 10^9 bytes that SQLite takes and the 2^30 of PostgreSQL, which answers in hex.
 constexpr size_t largest_value = 500'000'000;
+
+// How a call uses its connection.
+struct Terms {
+  // Instead of that of the options. In transact(), only for BEGIN and ROLLBACK.
+  std::optional<Duration> timeout = std::nullopt;
+  std::function<bool()> abandoned = nullptr;  // see Connection
+  // Where a connection for renewals is kept between calls, instead of in the pool. On SQLite,
+  // the pool's other writers let such a call go first.
+  std::unique_ptr<Connection>* reserved = nullptr;
+};
 
 class Pool : public ProcessLocal {
  public:
@@ -27,6 +39,8 @@ class Pool : public ProcessLocal {
   const Options options;
   const std::string writer = random_uuid();
   OpenLogs logs;
+  Unreleased unreleased;
+  std::atomic<bool> lacks_campaigns = false;  // the database has turned out to be of 0.2.0
 
   std::string qualified(const std::string& name) const;
   // SELECT function(values), and SELECT * FROM function(values), of one of Fence's.
@@ -36,12 +50,19 @@ class Pool : public ProcessLocal {
   // In autocommit, once. timeout: instead of that of the options.
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,
                               std::optional<Duration> timeout = {});
+  std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,
+                              const Terms& terms);
   Result run(Statement statement, Effect effect, std::optional<Duration> timeout = {});
   // The same for what does no harm twice: again as long as it is unanswered.
   Result insist(const Statement& statement, Effect effect);
 
   // Database::transact, with an assertion in the round trip of BEGIN.
-  void transact(const std::optional<Statement>& assertion, const Work& work);
+  void transact(const std::optional<Statement>& assertion, const Work& work,
+                const Terms& terms = {});
+
+  // Makes sure that Terms::reserved holds a connection; and returns that one to the pool.
+  void reserve(const Terms& terms);
+  void take_back(std::unique_ptr<Connection> connection);
 
   // One that is not pooled.
   std::unique_ptr<Connection> connect(Instant deadline) const;
@@ -53,12 +74,15 @@ class Pool : public ProcessLocal {
   // would be no part of that transaction, and might wait for it.
   void require_no_transaction() const;
   void require_fencing(const char* who) const;
+  bool has_place_of(const Pool& other) const { return place_.name == other.place_.name; }
 
  private:
   class Loan;
   class OpenTransaction;
 
   const Place place_;
+  std::atomic<int> renewing_ = 0;               // calls on reserved connections to SQLite
+  std::atomic<bool> states_isolation_ = false;  // the default level has been refused
   std::mutex mutex_;
   std::vector<std::unique_ptr<Connection>> idle_;
 };

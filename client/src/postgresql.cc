@@ -222,8 +222,10 @@ class Postgresql final : public Connection {
         break;
       }
       pollfd socket{PQsocket(pq()), static_cast<short>(unsent == 0 ? POLLIN : POLLIN | POLLOUT), 0};
+      deadline_ = shortened(deadline_);
       const bool overdue = now() >= deadline_;
-      if (poll(&socket, 1, static_cast<int>(nap_until(deadline_).count())) > 0) {
+      const Duration nap = std::min(left_until(deadline_), Duration(250));
+      if (poll(&socket, 1, static_cast<int>(nap.count())) > 0) {
         require(PQconsumeInput(pq()) == 1);
       } else if (overdue) {
         cancel();

@@ -45,8 +45,10 @@ void Threads::start(std::function<void()> body) {
   });
 }
 
+bool Threads::may_wait() const noexcept { return !(member_of == this || awaited > 0); }
+
 void Threads::join() {
-  if (member_of == this || awaited > 0) {
+  if (!may_wait()) {
     return;
   }
   const std::lock_guard lock(mutex_);

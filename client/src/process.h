@@ -69,7 +69,9 @@ class Threads {
  public:
   ~Threads();
   void start(std::function<void()> body);
-  // Waits for their end, unless this thread is one of them, or Awaited.
+  // False if this thread is one of them, or Awaited.
+  bool may_wait() const noexcept;
+  // Waits for their end, if it may.
   void join();
 
  private:

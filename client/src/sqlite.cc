@@ -128,8 +128,10 @@ class Sqlite final : public Connection {
 
   // SQLite's own handler pauses for up to 100 ms, so that busy writers starve a renewal.
   static int wait_for_file(void* self, int /*times*/) noexcept {
-    if (now() >= static_cast<Sqlite*>(self)->deadline_) {
-      static_cast<Sqlite*>(self)->gave_up_waiting_ = true;
+    auto* connection = static_cast<Sqlite*>(self);
+    connection->deadline_ = connection->shortened(connection->deadline_);
+    if (now() >= connection->deadline_) {
+      connection->gave_up_waiting_ = true;
       return 0;
     }
     std::this_thread::sleep_for(Duration(1));

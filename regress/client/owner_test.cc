@@ -15,9 +15,6 @@ struct Owners : Scene {
     return options;
   }
   bool is_free() const { return Owner::try_acquire(admin, "n", "k").has_value(); }
-  void await_waiters(int count) const {
-    AWAIT(ask("SELECT waiters FROM @fence_leases") == std::to_string(count));
-  }
   Events lost;
 };
 ON_BOTH(Owners);
@@ -53,23 +50,6 @@ TEST_P(Owners, AssignmentReleasesTheEarlierKey) {
   EXPECT_TRUE(owner.release());
   EXPECT_FALSE(owner.release());
   EXPECT_EQ(owner.remaining(), 0ms);
-}
-
-// group: slow
-TEST_P(Owners, RenewalKeepsAWaiterOutLongerThanItsTimeoutAndLease) {
-  Owner first = Owner::acquire(admin, "n", "k", leased(brief));
-  Options options;
-  options.timeout = brief / 2;
-  auto waiter = meanwhile([&] {
-    const Owner second = Owner::acquire(watched(options), "n", "k", leased(brief));
-    EXPECT_FALSE(second.loss());
-    EXPECT_EQ(second.epoch(), 2);
-  });
-  await_waiters(1);
-  EXPECT_FALSE(first.wait_for_loss(brief + 200ms));
-  EXPECT_TRUE(first.release());
-  EXPECT_EQ(waiter.get(), "ok");
-  EXPECT_EQ(sent.count("fence_acquire"), 1) << "it kept its place in the queue";
 }
 
 // group: slow
@@ -132,7 +112,7 @@ TEST_P(Owners, LeaseCountsFromWhenTheRenewalWasSent) {
 
 // group: slow
 TEST_P(Owners, KeyThatIsGoneWhenTheAnswerComesIsAcquiredAgain) {
-  when(Trace::answered, "fence_acquire", [&] {
+  when(Trace::answered, "fence_campaign", [&] {
     let_pass(brief / 3);
     take_over(7);
   });
@@ -157,7 +137,7 @@ ON(CutOffOwners, Engine::postgresql);
 
 // group: slow
 TEST_P(CutOffOwners, LostRequestsAreRepeated) {
-  proxy.order("cut-before fence_acquire");
+  proxy.order("cut-before fence_campaign");
   proxy.order("cut-after fence_renew");
   OwnerOptions options = leased(brief);
   Events errors;

@@ -22,5 +22,6 @@
 #include "fence/owner.h"
 #include "fence/retry.h"
 #include "fence/router.h"
+#include "fence/session.h"
 
 #endif

@@ -32,12 +32,9 @@ struct OwnerOptions {
 // The lease is counted on CLOCK_BOOTTIME, from when the last successful request was sent.
 class Owner {
  public:
-  // Acquires the key (fence_acquire), waiting in line while another owner's lease runs.
-  // ns: 1 to 255 bytes of UTF-8. key: 1 to 1,024. wait: 0 to 24 h, or none for no limit; it is
-  // added to Options::timeout. A lost connection is retried for as long as the wait lasts.
-  // Throws Contended (ZF016) if the wait runs out, and ProgrammingError for an argument out of
-  // range or a Database without Fencing::required. After UnknownOutcome the key may stay leased to
-  // nobody until that lease expires.
+  // Session::acquire (session.h) on a session of its own, for this one key. wait: 0 to 24 h, or
+  // none for no limit. A key that this thread already owns is an error only if there is no limit.
+  // A loss and a long wait are logged to standard error, unless on_error is set.
   static Owner acquire(const Database& database, const std::string& ns, const std::string& key,
                        OwnerOptions options = {}, std::optional<Duration> wait = std::nullopt);
   // The same, but returns none instead of throwing ZF016, and by default does not wait.
@@ -51,7 +48,7 @@ class Owner {
   // Calls release(), and passes its error to on_error.
   ~Owner();
 
-  // Both were minted by the database. The writer is a secret, and is not that of the Database.
+  // The writer is a secret. It is new for each ownership, and is not that of the Database.
   int64_t epoch() const;
   const std::string& writer() const;
 
@@ -61,8 +58,14 @@ class Owner {
   // below a third of the lease.
   void transact(const Work& work) const { log().transact(work); }
 
+  // Records the run of Session::once or acquire_if_due as done, if this transaction commits. Call
+  // it inside the job's last transact(). ProgrammingError for an owner that has no schedule.
+  void finish(Transaction& transaction) const;
+  // The same in a transaction of its own.
+  void finish() const;
+
   // Why the key is no longer owned: the refusal, or a Refused without a code if the lease is about
-  // to expire or was released. None while it is owned. Sends nothing.
+  // to expire, max_hold is over or it was released. None while it is owned. Sends nothing.
   std::optional<Error> loss() const;
   // Waits up to timeout (0 to 24 h, else ProgrammingError) for a loss, and returns loss().
   std::optional<Error> wait_for_loss(Duration timeout) const;
@@ -70,11 +73,12 @@ class Owner {
   Duration remaining() const;
 
   // Stops renewing, latches the log without committing its buffer, and gives the key up. Returns
-  // false if the database no longer knew this owner, and on every later call. Makes one attempt:
-  // if that throws, the lease expires by itself.
+  // false if the database no longer knew this owner, and on every later call. If it throws for lack
+  // of an answer, the session keeps trying; without a Session, the Database's next acquire does.
   bool release();
 
  private:
+  friend class Campaign;
   explicit Owner(std::shared_ptr<OwnerState> state) : state_(std::move(state)) {}
 
   std::shared_ptr<OwnerState> state_;

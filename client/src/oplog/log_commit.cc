@@ -100,13 +100,12 @@ bool LogState::is_stored() {
   const Statement has_standbys = {
       "SELECT pg_catalog.current_setting('synchronous_standby_names') <> ''", {}};
   if (pool->engine == Engine::postgresql &&
-      pool->run(has_standbys, Effect::none).value().integer() != 0) {
+      run(has_standbys, Effect::none).value().integer() != 0) {
     return false;
   }
-  const std::vector<Entry> stored =
-      decode_entries(pool->run(pool->rows_of("oplog_read", {ns, key, buffer_.front().idx,
-                                                            buffer_.back().idx, buffer_.size()}),
-                               Effect::none));
+  const std::vector<Entry> stored = decode_entries(
+      run(read_entries(*pool, ns, key, buffer_.front().idx, buffer_.back().idx, buffer_.size()),
+          Effect::none));
   return std::equal(stored.begin(), stored.end(), buffer_.begin(), buffer_.end(),
                     [](const Entry& left, const Entry& right) {
                       return left.epoch == right.epoch && left.payload == right.payload;
@@ -131,7 +130,9 @@ void LogState::send(const std::vector<LogState*>& logs) {
     }
   }
   try {
-    logs.front()->pool->run_all(batches, Effect::commits);
+    // The loss of one key must not cut short the commit of others.
+    logs.size() == 1 ? logs.front()->run_all(batches, Effect::commits)
+                     : logs.front()->pool->run_all(batches, Effect::commits);
   } catch (const Error& error) {
     for (LogState* log : sent_first) {
       log->in_doubt_ = error.kind() == ErrorKind::unknown;

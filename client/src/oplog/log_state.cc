@@ -59,10 +59,30 @@ void LogState::claim() {
   claimed_ = true;
 }
 
-void LogState::set_acquired(int64_t last_idx) {
+void LogState::set_acquired(int64_t last_idx, bool evicted, std::shared_ptr<Channel> channel) {
   committed_ = last_idx;
   claimed_ = true;
-  evicted_ = true;  // by the acquire
+  evicted_ = evicted;
+  channel_ = std::move(channel);
+}
+
+bool LogState::set_lapse(Instant time, const char* reason) {
+  const std::lock_guard lock(mutex_);
+  if (now() >= lapse_) {
+    return false;
+  }
+  lapse_ = time;
+  lapse_reason_ = reason;
+  return true;
+}
+
+std::vector<Result> LogState::run_all(const std::vector<Statement>& statements, Effect effect) {
+  return channel_ ? channel_->run_all(statements, effect, [this] { return latch().has_value(); })
+                  : pool->run_all(statements, effect);
+}
+
+Result LogState::run(const Statement& statement, Effect effect) {
+  return std::move(run_all({statement}, effect).at(0));
 }
 
 LogState::Turn LogState::take_turn() {
@@ -75,12 +95,18 @@ Statement LogState::call(const char* function, Values more) const {
   return pool->call(function, std::move(more));
 }
 
-std::optional<Latch> LogState::latch() const {
-  const std::lock_guard lock(mutex_);
+std::optional<Latch> LogState::latch() {
+  std::unique_lock lock(mutex_);
+  if (!latch_ && now() >= lapse_) {
+    const Refused why(lapse_reason_);
+    lock.unlock();
+    set_latch(why);
+    lock.lock();
+  }
   return latch_ && in_doubt_ ? Latch{doubted(latch_->why), latch_->since} : latch_;
 }
 
-void LogState::require_open() const {
+void LogState::require_open() {
   if (const std::optional<Latch> latched = latch()) {
     latched->why.raise();
   }
@@ -118,7 +144,7 @@ void LogState::on_latch(std::function<void(const Error&)> listener) {
 
 void LogState::wait(Instant end, const std::function<bool()>& holds) {
   std::unique_lock lock(mutex_);
-  wait_until(changed_, lock, end, [&] { return holds() || latch_; });
+  wait_until(changed_, lock, std::min(end, lapse_), [&] { return holds() || latch_; });
 }
 
 void LogState::change(const std::function<void()>& what) {
@@ -151,7 +177,7 @@ void LogState::insist(const std::function<void()>& step) {
 void LogState::check() {
   insist([&] {
     if (is_fenced()) {
-      pool->run(call("fence_check"), Effect::none);
+      run(call("fence_check"), Effect::none);
     }
   });
 }
@@ -159,8 +185,7 @@ void LogState::check() {
 // Of earlier owners, and of this one where a connection was cut unnoticed. Refused like a write.
 void LogState::end_frozen_transactions() {
   if (is_fenced()) {
-    pool->run(call(pool->engine == Engine::postgresql ? "fence_evict" : "fence_check"),
-              Effect::none);
+    run(call(pool->engine == Engine::postgresql ? "fence_evict" : "fence_check"), Effect::none);
   }
 }
 
@@ -170,7 +195,7 @@ Result LogState::read_as_owner(const Statement& reading) {
     statements.push_back(call("fence_check"));
   }
   Result result;
-  insist([&] { result = std::move(pool->run_all(statements, Effect::none).at(0)); });
+  insist([&] { result = std::move(run_all(statements, Effect::none).at(0)); });
   return result;
 }
 
@@ -207,12 +232,16 @@ void LogState::transact(const Work& work) {
     evicted_ = true;
   }
   require_open();
+  const Terms terms =
+      channel_ ? Terms{channel_->timeout, [this] { return latch().has_value(); }} : Terms{};
   try {
-    pool->transact(is_fenced() ? std::optional(call("fence_assert")) : std::nullopt,
-                   [&](Transaction& transaction) {
-                     work(transaction);
-                     require_open();
-                   });
+    pool->transact(
+        is_fenced() ? std::optional(call("fence_assert")) : std::nullopt,
+        [&](Transaction& transaction) {
+          work(transaction);
+          require_open();
+        },
+        terms);
   } catch (const Error& error) {
     if (ends_handle(error)) {
       set_latch(error);

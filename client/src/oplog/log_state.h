@@ -7,7 +7,7 @@
 #include <memory>
 #include <mutex>
 
-#include "client/src/pool.h"
+#include "client/src/oplog/channel.h"
 #include "fence/log.h"
 
 namespace fence {
@@ -23,7 +23,7 @@ class LogState : public ProcessLocal {
   const std::string ns;
   const std::string key;
   const int64_t epoch;
-  const std::string writer;  // the pool's, or the one that fence_acquire has minted
+  const std::string writer;  // the pool's, or that of one ownership
   const uint64_t number;     // of this handle among all of the process: its receipts carry it
 
   // As the calls of Log; idx stand for receipts.
@@ -40,8 +40,12 @@ class LogState : public ProcessLocal {
   // to their own commit().
   static std::map<const LogState*, int64_t> commit_together(std::vector<LogState*> logs);
 
-  // Instead of open(), for a key that fence_acquire has claimed. Call it before sharing the handle.
-  void set_acquired(int64_t last_idx);
+  // Instead of open(), for a key that a session has taken. Call it before sharing the handle.
+  // evicted: taking it has ended the frozen transactions of earlier owners.
+  void set_acquired(int64_t last_idx, bool evicted, std::shared_ptr<Channel> channel);
+  // From then on it is latched for this reason, whichever thread looks first. False if the time
+  // that was set before has come: that is final.
+  bool set_lapse(Instant time, const char* reason);
 
   // function(namespace, key, epoch, writer, more…)
   Statement call(const char* function, Values more = {}) const;
@@ -49,8 +53,8 @@ class LogState : public ProcessLocal {
   Result read_as_owner(const Statement& reading);
 
   int64_t committed() const noexcept { return committed_; }
-  std::optional<Latch> latch() const;
-  void require_open() const;
+  std::optional<Latch> latch();
+  void require_open();
   // The first reason stays.
   void set_latch(const Error& why);
   // Told once, by the thread that latches it; at once where it is latched.
@@ -67,6 +71,9 @@ class LogState : public ProcessLocal {
   Turn take_turn();
   bool is_fenced() const noexcept { return pool->fencing == Fencing::required; }
   bool ends_handle(const Error& error) const;
+  // In autocommit, once; by the channel if there is one.
+  std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect);
+  Result run(const Statement& statement, Effect effect);
   void insist(const std::function<void()>& step);
   void end_frozen_transactions();
 
@@ -80,6 +87,8 @@ class LogState : public ProcessLocal {
   static void send(const std::vector<LogState*>& logs);
   void settle();
 
+  std::shared_ptr<Channel> channel_;
+
   // Held across statements; guards the four below. Taken before mutex_.
   std::mutex turn_;
   bool claimed_ = false;
@@ -92,9 +101,11 @@ class LogState : public ProcessLocal {
   std::atomic<bool> in_doubt_ = false;  // buffer_ was sent and is not answered; it stays as it is
 
   // Never held across a statement or a callback.
-  mutable std::mutex mutex_;
+  std::mutex mutex_;
   std::condition_variable changed_;
   std::optional<Latch> latch_;
+  Instant lapse_ = Instant::max();
+  const char* lapse_reason_ = "";
   std::function<void(const Error&)> on_latch_;
 };
 

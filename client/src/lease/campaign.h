@@ -1,0 +1,69 @@
+// One call that takes a key for a session: by waiting in line, or by a claim.
+#ifndef FENCE_CLIENT_CAMPAIGN_H
+#define FENCE_CLIENT_CAMPAIGN_H
+
+#include "client/src/json.h"
+#include "client/src/lease/session_state.h"
+
+namespace fence {
+inline namespace client {
+
+class Campaign {
+ public:
+  // Checks the arguments, which must outlive it.
+  Campaign(std::shared_ptr<SessionState> session, const std::string& ns, const std::string& key,
+           const AcquireOptions& options, const Schedule& schedule = {});
+  Campaign(const Campaign&) = delete;
+  // Leaves the line, and gives up a key that was won but not handed out.
+  ~Campaign();
+
+  // As the calls of Session.
+  Owner acquire();
+  std::optional<Owner> try_acquire();
+  std::optional<Owner> acquire_if_due();
+  Owner claim(int64_t epoch);
+
+  static std::shared_ptr<OwnerState> state_of(const Owner& owner) { return usable(owner.state_); }
+
+ private:
+  std::optional<Owner> poll();
+  Json ask();
+  void tell_place();
+  std::string owner_name() const;
+  std::shared_ptr<OwnerState> make_owner(int64_t epoch, int64_t last_idx, bool evicted);
+  void renew(OwnerState* owner);
+  bool confirm(OwnerState* owner);
+  Owner hand_out(const std::shared_ptr<OwnerState>& owner);
+  bool is_due();
+  [[noreturn]] void run_out();
+
+  Result run(const Statement& statement, Effect effect);
+  bool is_cancelled() const;
+  void require_uncancelled() const;
+  void pause(Duration time) const;
+
+  const std::shared_ptr<SessionState> session_;
+  Pool* const pool_;
+  const std::string& ns_;
+  const std::string& key_;
+  const AcquireOptions& options_;
+  const Schedule schedule_;
+  const Instant began_ = now();
+  Instant end_ = Instant::max();
+
+  std::string writer_ = random_uuid();
+  std::optional<Statement> undo_;  // while the writer may have a place or the key
+  Waiting waiting_;
+  Instant moved_ = began_;  // when the position last changed
+  bool logged_ = false;
+
+  // The database's clock in Unix milliseconds, at the first and at the latest look at the schedule.
+  std::optional<int64_t> first_look_;
+  int64_t last_look_ = 0;
+  bool skipped_ = false;
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif

@@ -1,0 +1,46 @@
+// What stands behind an Owner: a log, and the time until which its key is leased.
+#ifndef FENCE_CLIENT_OWNER_STATE_H
+#define FENCE_CLIENT_OWNER_STATE_H
+
+#include "client/src/oplog/log_state.h"
+#include "fence/session.h"
+
+namespace fence {
+inline namespace client {
+
+// The log's latch is the one record of a loss, so a refused write, a refused renewal and a lapse
+// end the ownership in the same way.
+class OwnerState : public ProcessLocal {
+ public:
+  OwnerState(std::shared_ptr<SessionState> in_session, std::shared_ptr<LogState> with_log,
+             const AcquireOptions& options);
+
+  const std::shared_ptr<SessionState> session;
+  const std::shared_ptr<LogState> log;
+  const std::function<void(const Error&)> on_lost;
+  // Set before the handle is given out: the names and contents of the values that finish() writes.
+  std::vector<std::pair<const char*, int64_t>> marks;
+  std::atomic<bool> finish_called = false;
+  std::atomic<bool> released = false;
+
+  // sent: when the request was sent that has leased the key.
+  void leased(Instant sent);
+  Instant renewal_time() const;
+  Instant loss_time() const;
+  Duration remaining();
+  Statement renewal() const;
+
+  std::optional<Error> loss();
+  // The part of a release that sends nothing. Returns the rest, to the first caller only.
+  std::optional<Release> stop();
+  bool release();
+
+ private:
+  const Instant hold_end_;
+  std::atomic<Instant> expiry_ = Instant();
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif

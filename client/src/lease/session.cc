@@ -1,0 +1,64 @@
+#include "fence/session.h"
+
+#include "client/src/lease/campaign.h"
+
+namespace fence {
+inline namespace client {
+
+Session::Session(const Database& database, SessionOptions options)
+    : state_(SessionState::open(database, std::move(options), false)) {}
+
+Session& Session::operator=(Session&& other) noexcept {
+  Session taken(std::move(other));
+  std::swap(state_, taken.state_);
+  return *this;
+}
+
+Session::~Session() {
+  run_reported([this] { close(); }, nullptr);
+}
+
+Owner Session::acquire(const std::string& ns, const std::string& key,
+                       const AcquireOptions& options) const {
+  return Campaign(usable(state_), ns, key, options).acquire();
+}
+
+std::optional<Owner> Session::try_acquire(const std::string& ns, const std::string& key,
+                                          AcquireOptions options) const {
+  options.wait = options.wait.value_or(Duration(0));
+  return Campaign(usable(state_), ns, key, options).try_acquire();
+}
+
+Owner Session::claim(const std::string& ns, const std::string& key, int64_t epoch,
+                     const AcquireOptions& options) const {
+  return Campaign(usable(state_), ns, key, options).claim(epoch);
+}
+
+std::optional<Owner> Session::acquire_if_due(const std::string& ns, const std::string& key,
+                                             const Schedule& schedule,
+                                             const AcquireOptions& options) const {
+  return Campaign(usable(state_), ns, key, options, schedule).acquire_if_due();
+}
+
+bool Session::once(const std::string& ns, const std::string& key, int64_t tick,
+                   const std::function<void(Owner&)>& job, const AcquireOptions& options) const {
+  std::optional<Owner> owner = acquire_if_due(ns, key, {tick, std::nullopt}, options);
+  if (!owner) {
+    return false;
+  }
+  job(*owner);
+  // If the job has called finish(), its transaction decides, also by a rollback.
+  if (!Campaign::state_of(*owner)->finish_called) {
+    owner->finish();
+  }
+  return true;
+}
+
+void Session::close() const {
+  if (is_usable(state_)) {
+    usable(state_)->close();
+  }
+}
+
+}  // namespace client
+}  // namespace fence

@@ -1,0 +1,88 @@
+// What stands behind a Session: its keys, and the three threads that look after them.
+#ifndef FENCE_CLIENT_SESSION_STATE_H
+#define FENCE_CLIENT_SESSION_STATE_H
+
+#include <deque>
+#include <set>
+
+#include "client/src/lease/owner_state.h"
+
+namespace fence {
+inline namespace client {
+
+// Whether the database lacks this function, as one of 0.2.0 does. If so, the pool remembers it.
+bool found_missing(Pool* pool, const Error& error, const char* function);
+
+// For messages: quoted, and on one line.
+std::string name_of(const std::string& ns, const std::string& key);
+
+class SessionState : public ProcessLocal, public std::enable_shared_from_this<SessionState> {
+ public:
+  // for_one_key: it belongs to one Owner, and ends with that owner's release.
+  static std::shared_ptr<SessionState> open(const Database& database, SessionOptions options,
+                                            bool for_one_key);
+  SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options, bool is_for_one_key);
+
+  const std::shared_ptr<Pool> pool;
+  const SessionOptions options;
+  const bool for_one_key;
+  const std::shared_ptr<Channel> channel;
+
+  // Opens the connection for renewals, unless it is there.
+  void prepare();
+  // Renews and watches the key from now on. False if the session is closed.
+  bool adopt(const std::shared_ptr<OwnerState>& owner);
+  // Returns when the owner's on_lost does not run, if this thread may wait for that.
+  void await_callback(const OwnerState* owner);
+  // Returns the statement's answer. If it throws, the release is tried again in the background.
+  bool give_up(const Release& release);
+
+  void log(const std::string& line) const;
+  void report(const std::exception& error) const;
+  bool is_closed() const noexcept { return closed_; }
+  void close();
+
+ private:
+  using Owners = std::vector<std::shared_ptr<OwnerState>>;
+
+  // The threads.
+  void renew_keys();
+  void watch_keys();
+  void retry_releases();
+
+  Owners await_due(Instant earliest);
+  // Returns whether all are settled: renewed or lost.
+  bool renew(const Owners& due, Duration timeout);
+  Value send_renewal(const Statement& statement, Duration timeout);
+  bool renew_singly(OwnerState* owner, Duration timeout);
+  Error explained(const Error& refusal, const OwnerState& owner, Duration timeout);
+
+  void note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why);
+  void tell_loss(OwnerState* owner, const Error& why) const;
+  std::vector<Result> send_releases(const std::vector<Release>& releases,
+                                    const std::function<bool()>& abandoned);
+  // With the mutex; then wakes the threads.
+  void change(const std::function<void()>& what);
+
+  std::mutex renewing_;  // guards the connection
+  std::unique_ptr<Connection> connection_;
+
+  // Never held across a statement, a callback or a call of a log.
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::set<std::shared_ptr<OwnerState>> owned_;
+  // No key is due before these times, so the threads need not look at the keys until then.
+  Instant next_renewal_ = Instant::max();
+  Instant next_loss_ = Instant::max();
+  std::deque<std::pair<std::shared_ptr<OwnerState>, Error>> losses_;  // still to be told
+  const OwnerState* telling_ = nullptr;
+  bool has_unreleased_ = true;  // an earlier session may have left some
+  std::atomic<bool> closed_ = false;
+
+  Threads threads_;
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif

@@ -1,0 +1,46 @@
+// Releases and resignations that are still to be sent. Any session of the Database sends them.
+#ifndef FENCE_CLIENT_UNRELEASED_H
+#define FENCE_CLIENT_UNRELEASED_H
+
+#include <deque>
+#include <mutex>
+#include <vector>
+
+#include "client/src/connection.h"
+
+namespace fence {
+inline namespace client {
+
+struct Release {
+  Statement statement;
+  Instant expiry;  // of the lease or the place in line, after which it is needless
+};
+
+class Unreleased {
+ public:
+  void add(Release release) {
+    const std::lock_guard lock(mutex_);
+    releases_.push_back(std::move(release));
+  }
+
+  // The oldest ones that have not expired.
+  std::vector<Release> take(size_t most) {
+    const std::lock_guard lock(mutex_);
+    std::vector<Release> taken;
+    for (; taken.size() < most && !releases_.empty(); releases_.pop_front()) {
+      if (now() < releases_.front().expiry) {
+        taken.push_back(std::move(releases_.front()));
+      }
+    }
+    return taken;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::deque<Release> releases_;
+};
+
+}  // namespace client
+}  // namespace fence
+
+#endif

@@ -1,0 +1,230 @@
+// The C++ library's actor in the scenes. regress/client/scenes/README.md describes its orders.
+#include <fence/client.h>
+#include <malloc.h>
+
+#include <csignal>
+#include <future>
+#include <iostream>
+#include <iterator>
+#include <map>
+#include <mutex>
+#include <sstream>
+#include <thread>
+
+namespace {
+
+using fence::Duration;
+using fence::Owner;
+using Words = std::vector<std::string>;
+
+const char* const ns = "scene";
+const fence::Cancellation terminated;
+
+// In one write, so that no line of another thread comes between.
+void say(const std::string& line) { std::fputs((line + '\n').c_str(), stdout); }
+
+std::optional<Duration> time_at(const Words& words, size_t place) {
+  if (place >= words.size() || words[place] == "-") {
+    return std::nullopt;
+  }
+  return Duration(std::stoll(words[place]));
+}
+
+std::string kind_of(const fence::Error& error) {
+  switch (error.kind()) {
+    case fence::ErrorKind::refused:
+      return error.code() == fence::Code::index_conflict ? "conflict" : "refused";
+    case fence::ErrorKind::contended:
+      return dynamic_cast<const fence::Cancelled*>(&error) != nullptr ? "cancelled" : "contended";
+    case fence::ErrorKind::connection:
+      return "connection_lost";
+    case fence::ErrorKind::unknown:
+      return "unknown_outcome";
+    default:
+      return error.code() == fence::Code::configuration ? "setup" : "other";
+  }
+}
+
+std::string code_of(const fence::Error& error) {
+  return error.code() == fence::Code::none ? "-" : error.detail().state;
+}
+
+struct Order {
+  std::string id;
+  std::string verb;
+  Words words;
+  fence::Cancellation cancellation;
+  fence::Cancellation go;
+};
+
+void insert(fence::Transaction& transaction, const Owner& owner, const std::string& note) {
+  transaction.query("INSERT INTO work VALUES ($1, $2, $3)",
+                    {owner.log().key(), owner.epoch(), note});
+}
+
+void pause_if_asked(const Order& order) {
+  if (order.words.back() == "pause") {
+    say(order.id + " paused");
+    while (!order.go.cancelled()) {
+      std::this_thread::sleep_for(Duration(5));
+    }
+  }
+}
+
+class Actor {
+ public:
+  explicit Actor(fence::Session session) : session_(std::move(session)) {}
+
+  // Until the end of the input.
+  void obey() {
+    std::vector<std::future<void>> running;
+    for (std::string line; std::getline(std::cin, line);) {
+      std::istringstream words(line);
+      Order order;
+      words >> order.id >> order.verb;
+      order.words.assign(std::istream_iterator<std::string>(words), {});
+      const std::lock_guard lock(mutex_);
+      orders_[order.id] = order;
+      running.push_back(std::async(std::launch::async, [this, order] { answer(order); }));
+    }
+    terminated.cancel();
+    for (const auto& [id, order] : orders_) {
+      order.go.cancel();
+    }
+    session_.close();
+  }
+
+ private:
+  void answer(const Order& order) {
+    try {
+      say(order.id + " ok " + carry_out(order));
+    } catch (const fence::Error& error) {
+      say(order.id + " error " + kind_of(error) + " " + code_of(error) + " " + error.what());
+    } catch (const std::exception& error) {
+      say(order.id + " error other - " + error.what());
+    }
+  }
+
+  std::string carry_out(const Order& order) {
+    const std::string& verb = order.verb;
+    const Words& words = order.words;
+    if (verb == "memory") {
+      const auto heap = mallinfo2();
+      return std::to_string(heap.uordblks + heap.hblkhd);
+    }
+    const std::string& key = words.at(0);
+    if (verb == "acquire") {
+      fence::AcquireOptions options = reporting(key);
+      options.wait = time_at(words, 1);
+      options.max_hold = time_at(words, 2);
+      options.cancellation = order.cancellation;
+      return keep(session_.acquire(ns, key, options));
+    }
+    if (verb == "claim") {
+      return keep(session_.claim(ns, key, std::stoll(words.at(1)), reporting(key)));
+    }
+    if (verb == "append") {
+      return std::to_string(owner_of(key)->log().append(words.at(1)).idx());
+    }
+    if (verb == "once") {
+      return once(order) ? "ran" : "skipped";
+    }
+    if (verb == "hold") {
+      for (int number = 0; number < std::stoi(words.at(1)); ++number) {
+        const std::string name = key + std::to_string(number);
+        keep(session_.acquire(ns, name, reporting(name)));
+      }
+    } else if (verb == "nested") {
+      const Owner outer = session_.acquire(ns, key);
+      session_.acquire(ns, key);
+    } else if (verb == "cancel" || verb == "go") {
+      const std::lock_guard lock(mutex_);
+      (verb == "go" ? orders_.at(key).go : orders_.at(key).cancellation).cancel();
+    } else if (verb == "write") {
+      const auto owner = owner_of(key);
+      owner->transact([&](fence::Transaction& transaction) {
+        insert(transaction, *owner, words.at(1));
+        pause_if_asked(order);
+      });
+    } else if (verb == "release") {
+      owner_of(key)->release();
+    } else if (verb == "lead") {
+      lead(key);
+    } else {
+      throw std::invalid_argument("unknown verb " + verb);
+    }
+    return "";
+  }
+
+  bool once(const Order& order) const {
+    const auto job = [&](Owner& owner) {
+      owner.transact([&](fence::Transaction& transaction) {
+        insert(transaction, owner, order.words[1]);
+        owner.finish(transaction);
+        pause_if_asked(order);
+      });
+    };
+    fence::AcquireOptions options;
+    options.wait = time_at(order.words, 2);
+    return session_.once(ns, order.words[0], std::stoll(order.words.at(1)), job, options);
+  }
+
+  void lead(const std::string& key) const {
+    std::signal(SIGTERM, [](int /*signal*/) { terminated.cancel(); });
+    fence::AcquireOptions options;
+    options.cancellation = terminated;
+    while (!terminated.cancelled()) {
+      const Owner owner = session_.acquire(ns, key, options);
+      say("leading " + key + " " + std::to_string(owner.epoch()));
+      while (!terminated.cancelled() && !owner.wait_for_loss(Duration(50))) {
+        try {
+          owner.transact([&](fence::Transaction& writing) { insert(writing, owner, "led"); });
+        } catch (const fence::Error& error) {
+          say(std::string("write failed: ") + error.what());
+        }
+      }
+    }
+  }
+
+  static fence::AcquireOptions reporting(const std::string& key) {
+    fence::AcquireOptions options;
+    options.on_lost = [key](const fence::Error& why) { say("lost " + key + " " + code_of(why)); };
+    return options;
+  }
+
+  std::string keep(Owner owner) {
+    auto kept = std::make_shared<Owner>(std::move(owner));
+    std::string epoch = std::to_string(kept->epoch());
+    const std::lock_guard lock(mutex_);
+    owners_[kept->log().key()].swap(kept);  // an earlier one is released after the lock
+    return epoch;
+  }
+
+  std::shared_ptr<Owner> owner_of(const std::string& key) {
+    const std::lock_guard lock(mutex_);
+    return owners_.at(key);
+  }
+
+  const fence::Session session_;
+  std::mutex mutex_;
+  std::map<std::string, Order> orders_;
+  std::map<std::string, std::shared_ptr<Owner>> owners_;
+};
+
+}  // namespace
+
+int main(int argc, char** argv) try {
+  if (argc != 4) {
+    throw std::invalid_argument("usage: scene_actor URL LEASE_MS LABEL");
+  }
+  std::setvbuf(stdout, nullptr, _IOLBF, 0);
+  fence::SessionOptions options;
+  options.lease = Duration(std::stoll(argv[2]));
+  options.label = argv[3];
+  Actor actor(fence::Session(fence::Database::open(argv[1], fence::Fencing::required), options));
+  say("ready");
+  actor.obey();
+} catch (const std::exception& error) {
+  std::cerr << error.what() << '\n';
+  return 1;
+}

@@ -1,0 +1,252 @@
+// Sessions: what the scenes (regress/client/scenes) cannot reach through an actor.
+#include <sys/wait.h>
+
+#include "regress/client/scene.h"
+
+namespace fence::test {
+namespace {
+
+struct Sessions : Scene {
+  // Long enough that a busy machine still renews in time.
+  static constexpr Duration brief = 2s;
+
+  Session open(const Database& database, Duration lease = 1h, const std::string& label = "me") {
+    SessionOptions options;
+    options.lease = lease;
+    options.label = label;
+    options.log = [this](const std::string& line) { logged.add(line); };
+    return Session(database, options);
+  }
+  std::string candidates() const { return ask("SELECT count(*) FROM @fence_candidates"); }
+  static Schedule every(Duration interval) { return {std::nullopt, interval}; }
+  Events logged;
+};
+ON_BOTH(Sessions);
+
+TEST_P(Sessions, WaiterIsToldWhomItWaitsForAndResignsWhenCancelled) {
+  const Session first = open(admin, 1h, "first");
+  const Owner held = first.acquire("n", "k");
+  Waiting told;
+  AcquireOptions options;
+  options.wait = 1min;
+  options.cancellation.emplace();
+  options.on_wait = [&](const Waiting& waiting) {
+    told = waiting;
+    options.cancellation->cancel();
+  };
+  const Session second = open(admin);
+  EXPECT_THROW(second.acquire("n", "k", options), Cancelled);
+  EXPECT_EQ(std::tie(told.label, told.position), std::make_tuple("first", 1));
+  EXPECT_GT(told.remaining, 50min);
+  EXPECT_EQ(candidates(), "1");
+  EXPECT_THROW(second.try_acquire("n", "free", options), Cancelled);
+}
+
+TEST_P(Sessions, KeyThatIsWonAfterTheCancellationIsGivenUp) {
+  AcquireOptions options;
+  options.cancellation.emplace();
+  when(Trace::answered, "fence_campaign", [&] { options.cancellation->cancel(); });
+  const Session session = open(watched());
+  EXPECT_THROW(session.acquire("n", "k", options), Cancelled);
+  EXPECT_EQ(candidates(), "0");
+}
+
+// group: slow
+TEST_P(Sessions, LongWaitIsLoggedOnce) {
+  const Session first = open(admin, 1h, "first");
+  const Owner held = first.acquire("n", "k");
+  AcquireOptions options;
+  options.wait = 6s;
+  EXPECT_FALSE(open(admin).try_acquire("n", "k", options));
+  EXPECT_EQ(logged.all(), Texts{R"(waiting for the key "k" of namespace "n", which "first" owns)"});
+}
+
+TEST_P(Sessions, CloseEndsWaitsAndReleasesEveryKey) {
+  const Owner held = Owner::acquire(admin, "n", "k");
+  const Session session = open(admin);
+  Owner owner = session.acquire("n", "j");
+  auto waiter = meanwhile([&] { session.acquire("n", "k"); });
+  AWAIT(candidates() == "3");
+  session.close();
+  EXPECT_EQ(waiter.get(), "contended");
+  EXPECT_EQ(candidates(), "1");
+  EXPECT_EQ(OUTCOME(owner.log().append("late")), "refused");
+  EXPECT_FALSE(owner.release());
+  EXPECT_EQ(OUTCOME(session.acquire("n", "j")), "programming");
+  EXPECT_EQ(logged.all(), Texts{});
+}
+
+TEST_P(Sessions, ThreadCannotWaitForItsOwnKey) {
+  const Session session = open(admin);
+  Owner owner = session.acquire("n", "k");
+  EXPECT_EQ(OUTCOME(session.try_acquire("n", "k")), "programming");
+  EXPECT_EQ(OUTCOME(Owner::acquire(other(), "n", "k")), "programming");
+  EXPECT_FALSE(Owner::try_acquire(admin, "n", "k"));
+  EXPECT_EQ(meanwhile([&] { EXPECT_FALSE(session.try_acquire("n", "k")); }).get(), "ok");
+  EXPECT_TRUE(session.try_acquire("another", "k"));
+  EXPECT_TRUE(Owner::try_acquire(Database::open(make_installed(), Fencing::required), "n", "k"));
+  owner.release();
+  EXPECT_EQ(session.acquire("n", "k").epoch(), 2);
+}
+
+// group: slow
+TEST_P(Sessions, SlowCallbackDelaysNoRenewalAndNoLapse) {
+  Barrier slow;
+  const Session session = open(admin, brief);
+  AcquireOptions options;
+  options.on_lost = [&](const Error& /*why*/) { slow.pass(); };
+  const Owner lost = session.acquire("n", "k", options);
+  take_over(7);
+  AWAIT(slow.reached);
+  const Owner kept = session.acquire("n", "kept");
+  options = {};
+  options.max_hold = 100ms;
+  const Owner limited = session.acquire("n", "limited", options);
+  EXPECT_FALSE(kept.wait_for_loss(brief));
+  EXPECT_EQ(OUTCOME(limited.log().append("late")), "refused");
+  slow.open = true;
+  AWAIT(logged.count() == 2);
+  EXPECT_EQ(logged.count(R"(me lost the key "k" of namespace "n": ZF001)"), 1);
+  EXPECT_EQ(logged.count("max_hold"), 1);
+}
+
+// group: slow
+TEST_P(Sessions, BusyWriterDoesNotStarveItsRenewals) {
+  const Session session = open(admin, brief);
+  const Owner owner = session.acquire("n", "k");
+  const Instant end = now() + brief * 3 / 2;
+  while (now() < end) {
+    ASSERT_EQ(OUTCOME(owner.transact([](Transaction& /*open*/) { let_pass(50ms); })), "ok");
+  }
+}
+
+TEST_P(Sessions, TickIsDoneOnlyIfTheJobSucceeds) {
+  const Session session = open(admin);
+  const auto roll_back = [](Owner& owner) {
+    owner.transact([&](Transaction& transaction) {
+      owner.finish(transaction);
+      throw Busy("failed");
+    });
+  };
+  const auto succeed = [](Owner& /*owner*/) {};
+  EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_back)), "busy");
+  EXPECT_TRUE(session.once("n", "k", -5, [&](Owner& owner) { OUTCOME(roll_back(owner)); }));
+  EXPECT_EQ(OUTCOME(session.once("n", "k", -5, [&](Owner& /*owner*/) { take_over(7); })),
+            "refused ZF001");
+  EXPECT_TRUE(session.once("n", "k", -5, succeed));
+  EXPECT_FALSE(session.once("n", "k", -5, succeed));
+  EXPECT_TRUE(
+      session.once("n", "k", tick_of(std::chrono::system_clock::time_point(2500ms)), succeed));
+  EXPECT_EQ(session.acquire("n", "k").log().get("fence.tick"), "2");
+}
+
+TEST_P(Sessions, TickIsLookedAtAfterAcquiring) {
+  when(Trace::sending, "fence_campaign",
+       [&] { open(admin).once("n", "k", 1, [](Owner& /*owner*/) {}); });
+  const Session session = open(watched());
+  EXPECT_FALSE(session.acquire_if_due("n", "k", {1, std::nullopt}));
+  EXPECT_EQ(candidates(), "0");
+}
+
+TEST_P(Sessions, IntervalCountsFromTheStartOfAFinishedRun) {
+  const Session session = open(admin);
+  EXPECT_TRUE(session.acquire_if_due("n", "k", every(1h)));
+  {
+    const Owner owner = session.acquire_if_due("n", "k", every(1h)).value();
+    let_pass(200ms);
+    owner.finish();
+  }
+  EXPECT_FALSE(session.acquire_if_due("n", "k", every(1h)));
+  EXPECT_TRUE(session.acquire_if_due("n", "k", every(150ms)));
+}
+
+TEST_P(Sessions, WaiterDoesNotRepeatARunThatOutlastsTheInterval) {
+  const Session session = open(admin);
+  std::optional<Owner> run;
+  when(Trace::answered, "fenced_values", [&] {
+    run = session.acquire_if_due("n", "k", every(50ms));
+    let_pass(100ms);
+    run.value().finish();
+  });
+  AcquireOptions options;
+  options.wait = 10s;
+  EXPECT_FALSE(open(watched()).acquire_if_due("n", "k", every(50ms), options));
+}
+
+TEST_P(Sessions, ChildOfAForkReleasesNothing) {
+  std::optional<Session> session = open(admin);
+  std::optional<Owner> owner = session->acquire("n", "k");
+  const pid_t child = fork();
+  if (child == 0) {
+    const bool rejected = OUTCOME(session->acquire("n", "j")) == "programming" &&
+                          OUTCOME(owner->release()) == "programming";
+    owner.reset();
+    session.reset();
+    _exit(rejected ? 0 : 1);
+  }
+  int status = -1;
+  waitpid(child, &status, 0);
+  EXPECT_EQ(status, 0);
+  EXPECT_EQ(owner->log().append("still mine").idx(), 1);
+}
+
+TEST_P(Sessions, BadArgumentsAreRejected) {
+  EXPECT_EQ(OUTCOME(open(admin, 99ms)), "programming ZF010");
+  for (const std::string& text : {std::string(1025, 'x'), std::string("a\0b", 3), {"\xff"}}) {
+    EXPECT_EQ(OUTCOME(open(admin, 1h, text)), "programming ZF010");
+    EXPECT_EQ(OUTCOME(open(admin).acquire("n", text)), "programming ZF010");
+  }
+  const Session session = open(admin);
+  AcquireOptions options;
+  options.max_hold = 0ms;
+  EXPECT_EQ(OUTCOME(session.acquire("n", "k", options)), "programming ZF010");
+  EXPECT_EQ(OUTCOME(session.acquire_if_due("n", "k", every(0ms))), "programming ZF010");
+  EXPECT_EQ(OUTCOME(session.claim("n", "k", -1)), "programming ZF010");
+  EXPECT_EQ(OUTCOME(session.acquire("n", "k").finish()), "programming");
+  session.acquire("n", "k").log().put("fence.tick", "noon");
+  EXPECT_EQ(OUTCOME(session.acquire_if_due("n", "k", {1, std::nullopt})), "programming");
+}
+
+struct CutOffSessions : Sessions {
+  Proxy proxy;
+};
+ON(CutOffSessions, Engine::postgresql);
+
+TEST_P(CutOffSessions, FailedReleaseIsRepeated) {
+  const Database database = watched({}, through(proxy));
+  const Session session = open(database);
+  proxy.order("cut-before fence_release");
+  EXPECT_EQ(OUTCOME(session.acquire("n", "k").release()), "unknown");
+  AWAIT(candidates() == "0");
+
+  proxy.order("cut-before fence_release");
+  EXPECT_EQ(OUTCOME(Owner::acquire(database, "n", "k").release()), "unknown");
+  EXPECT_EQ(Owner::acquire(database, "n", "k", {}, 10s).epoch(), 3);
+}
+
+TEST_P(CutOffSessions, WaitThatEndsWithALostReplyResigns) {
+  const Session session = open(watched({}, through(proxy)));
+  proxy.order("cut-after fence_campaign");
+  EXPECT_EQ(OUTCOME(session.try_acquire("n", "k")), "unknown");
+  EXPECT_EQ(candidates(), "0");
+}
+
+// group: slow
+TEST_P(CutOffSessions, SilentTransactionEndsAndItsRowIsFreed) {
+  protect("epoch");
+  Options options;
+  options.timeout = 3s;
+  const Session session = open(watched(options, through(proxy)));
+  const Owner owner = session.acquire("n", "k");
+  const auto fall_silent = [&](Transaction& transaction) {
+    increment()(transaction);
+    proxy.order("silence");
+    increment()(transaction);
+  };
+  EXPECT_EQ(OUTCOME(owner.transact(fall_silent)), "connection");
+  owner.transact(increment());
+  EXPECT_EQ(ask("SELECT n FROM item"), "1");
+}
+
+}  // namespace
+}  // namespace fence::test
