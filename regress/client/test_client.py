@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 import variant
+from commands import succeed
 from pgserver import Server
 from pooler import PORT, Pooler
 from replica import Replica
@@ -34,7 +35,24 @@ def test_what_its_page_shows_compiles():
     shown = re.findall(r"```cpp\n(?!//)(.*?)```", (variant.TOP / "docs/guide/cpp.md").read_text(), re.S)
     assert shown and not errors_of(
         "#include <fence/client.h>\nvoid charge(int64_t), post(std::string), stop_timers_of(std::vector<fence::Shard>);\n"
+        "std::chrono::system_clock::time_point scheduled;\n"
         f"void shown(fence::Database database, int64_t epoch) {{ {''.join(shown)} }}")
+
+
+@pytest.fixture(name="old_program", scope="module", params=["recompiled", "relinked"])
+def program_written_for_0_2_0(request, tmp_path_factory):
+    """With the headers of that release, it stands for a binary that meets a newer library."""
+    folder, library = tmp_path_factory.mktemp("program"), variant.built("client")
+    succeed("tar", "-xf", "regress/client/fixtures/0.2.0-headers.tar.gz", "-C", folder)
+    headers = folder if request.param == "relinked" else "client/include"
+    succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
+            "regress/client/programs/written_for_0_2_0.cc", f"-L{library}", f"-Wl,-rpath,{library}",
+            "-lfence_client", "-pthread", "-o", folder / "program")
+    return folder / "program"
+
+
+def test_a_program_written_for_0_2_0_runs_unchanged(old_program, url):
+    succeed(old_program, url)
 
 
 def test_behind_a_pooler():  # pains 50, 51
@@ -51,7 +69,8 @@ def test_behind_a_pooler():  # pains 50, 51
 @pytest.mark.expects_in_log("fence terminated process")
 def test_on_the_sql_edition_behind_a_pooler():
     tests = ["Logs.Entries*", "Logs.Values", "Logs.RefusedAppend*", "Logs.RefusedTransaction*", "Logs.OneRefusal*",
-             "Logs.EachStep*", "Logs.RefusedFinish*", "Owners.Writes*", "Owners.RefusedWrite*", "Network.Evicted*"]
+             "Logs.EachStep*", "Logs.RefusedFinish*", "Owners.Writes*", "Owners.RefusedWrite*", "Network.Evicted*",
+             "Sessions.TickIsDone*", "Sessions.IntervalCounts*"]
     with SqlServer(conf={"shared_preload_libraries": "pg_stat_statements"}) as server, Pooler(server, 4) as pooler:
         said = subprocess.run(
             [variant.built("regress/client"), "--gtest_filter=" + ":".join(f"{test}/postgresql" for test in tests)],

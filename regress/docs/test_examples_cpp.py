@@ -54,13 +54,18 @@ def test_frozen_leader_writes_nothing_behind_its_successor(example, freeze, data
     first = leader("a")
     wait_until(runs)
     freeze(first)
-    leader("b")
+    second = leader("b")
     wait_until(lambda: "b" in runs())
     first.thaw()
     first.wait_until_it_says("term 1 is over")
     before = len(runs())
     wait_until(lambda: len(runs()) > before + 3)
     assert re.fullmatch("a+b+", runs())
+
+    second.process.terminate()
+    assert second.process.wait(LONGEST) == 0
+    assert "b" not in [label for label, in database.rows("SELECT label FROM fence_candidates")]
+    first.wait_until_it_says("a leads, term 3")
 
 
 def test_counters_lose_no_update(example, database):
