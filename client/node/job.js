@@ -33,6 +33,7 @@ async function isDone(link, names, tick) {
 
 /** @type {(reason: string) => Error} */
 const notDone = (reason) => new FenceError(`the tick is not done, because ${reason}`);
+const noRows = () => new TypeError("the function must return the statement's rows, as objects");
 
 class Job {
   /** How many transactions of the client's own are open. */
@@ -80,7 +81,8 @@ class Job {
     };
     if (lease.link.sqlite) {
       lease.limits.guard();
-      return after(this.#call(run, 'fence_assert'), () => {
+      return after(this.#call(run, 'fence_assert'), (/** @type {unknown} */ row) => {
+        if (!row) throw noRows();
         if (unwrap(db) === this.db) return;
         if (this.tick === undefined) return remember({ run });
         const mark = `${lease.epoch}.${++this.#marks}`;
@@ -91,7 +93,7 @@ class Job {
       lease.limits.guard();
       // Only the extension refuses an assertion outside a transaction block.
       const xid = (await run(`SELECT ${XID}`, []))?.xid;
-      if (!xid) throw new TypeError("the function must return the statement's rows, as objects");
+      if (!xid) throw noRows();
       if ((await this.#call(run, 'fence_assert')).xid !== xid) {
         throw new SetupError('ZF012 configuration: an assertion needs an open transaction',
           { code: 'ZF012' });

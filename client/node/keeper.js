@@ -60,6 +60,7 @@ class Keeper {
   #wake() {
     const time = now(), soon = time + this.#link.lease / 6;
     let renewAt = Infinity, lostAt = Infinity;
+    /** @type {Lease[]} */
     const due = [];
     for (const lease of this.#leases) {
       if (time >= lease.stopAt) lease.renewAt = Infinity;

@@ -128,9 +128,14 @@ function wrap(job, pool) {
       throw error;
     });
     const client = new Client(job, connection), { queue } = connection;
+    let released = false;
     return overlay(connection.db, {
-      query: likePg((...words) => queue.run(() => client.query(words))),
+      query: likePg(async (...words) => {
+        if (released) throw new TypeError('the client has been released to its pool');
+        return queue.run(() => client.query(words));
+      }),
       release: (/** @type {unknown} */ destroy) => {
+        released = true;
         if (destroy) connection.close();
         queue.run(() => client.release());
       },

@@ -29,9 +29,10 @@ const XID = 'pg_catalog.pg_current_xact_id()::text AS xid';
 const OF_KEY = 'WHERE namespace = ? AND key = ?';
 
 const SQL = {
+  // fence_depose came with campaigns.
   probe: each("SELECT pg_catalog.current_setting('transaction_isolation'), EXISTS (SELECT FROM"
-    + " pg_catalog.pg_proc WHERE proname = 'fence_campaign')::text",
-  "SELECT name FROM pragma_function_list WHERE name = 'fence_campaign'"),
+    + " pg_catalog.pg_proc WHERE proname = 'fence_depose')::text",
+  "SELECT name FROM pragma_function_list WHERE name = 'fence_depose'"),
   campaign: answer('fence_campaign', 5),
   tryAcquire: answer('try_fence_acquire', 3),
   claim: answer('oplog_metadata_upsert', 4),

@@ -6,7 +6,7 @@ const { test } = require('node:test');
 const { inspect } = require('node:util');
 const { Conflict, Contended, FenceError, Owner, Refused } = require('fencedb');
 const {
-  ask, claim, column, connect, entries, file, insert, newKey, notes, own, start, stored, takeOver,
+  ask, claim, column, connect, entries, file, insert, newKey, notes, own, stored, takeOver,
 } = require('./place');
 
 test('run releases the key however its function ends', async (t) => {
@@ -148,20 +148,6 @@ test('renewals outlast the lease, idle or busy, and notice a takeover', async (t
   };
   await (file ? work() : busy.transaction(work));
   await assert.rejects(own(t, { wait: 0 }, connect, busy.key), Contended);
-});
-
-// On SQLite, a process that is frozen inside a transaction blocks its successor.
-const where = file ? 'before' : 'inside';
-test(`a process frozen ${where} its transaction stores nothing, and then exits`, async (t) => {
-  const key = newKey();
-  const { child, exit, line } = start(t, process.execPath, `${__dirname}/frozen.js`, key, where);
-  assert.equal(await line(), 'frozen');
-  const next = await own(t, {}, connect, key);
-  // On PostgreSQL, this waits for the frozen transaction's row until its session is evicted.
-  await next.transaction((db) => insert(db, key, 'late').then(() => insert(db, key, 'next')));
-  child.kill('SIGCONT');
-  assert.deepEqual([await line(), await exit], ['Refused true', [0, null]]);
-  assert.deepEqual(await notes(key), ['late', 'next']);
 });
 
 test('bad arguments are named', async (t) => {

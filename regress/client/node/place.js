@@ -6,7 +6,7 @@ const { randomUUID } = require('node:crypto');
 const { once } = require('node:events');
 const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { Owner, load } = require('fencedb');
+const { Owner, Session, load } = require('fencedb');
 
 const file = process.env.SQLITE_FILE;
 const connect = () => file ? new (require('better-sqlite3'))(file) : new (require('pg').Client)();
@@ -31,6 +31,20 @@ async function ask(sql) {
   }
 }
 
+/** A connection of the application's, which is closed when the test ends. */
+async function open(t) {
+  const db = connect();
+  await (file ? load(db) : db.connect());
+  t.after(() => file ? db.close() : db.end());
+  return db;
+}
+
+function session(t, options = {}, how = connect) {
+  const made = new Session(how, options);
+  t.after(() => made.close());
+  return made;
+}
+
 let keys = 0;
 const newKey = () => `${process.pid}-${++keys}`;
 
@@ -46,6 +60,8 @@ const claim = (key, epoch) =>
 const takeOver = (owner) => ask(claim(owner.key, owner.epoch + 1n));
 const insert = (db, key, text) => column(db, `INSERT INTO note VALUES ('${key}', '${text}')`);
 const notes = (key) => ask(`SELECT text FROM note WHERE key = '${key}' ORDER BY text`);
+const tick = (key) =>
+  ask(`SELECT value FROM fence.fenced_values WHERE key = '${key}' AND name LIKE '%.tick'`);
 const stored = (key) => ask(`SELECT idx FROM fence.oplog_read('app', '${key}')`);
 
 async function entries(owner, from) {
@@ -69,6 +85,6 @@ function start(t, command, ...words) {
 }
 
 module.exports = {
-  ask, claim, column, connect, entries, file, insert, newKey, notes, own, start, stored, takeOver,
-  until,
+  ask, claim, column, connect, entries, file, insert, newKey, notes, open, own, session, start,
+  stored, takeOver, tick, until,
 };

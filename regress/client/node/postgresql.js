@@ -6,7 +6,7 @@ const { test } = require('node:test');
 const { inspect } = require('node:util');
 const { Client, Pool } = require('pg');
 const { ConnectionLost, Owner, UnknownOutcome } = require('fencedb');
-const { ask, claim, entries, insert, newKey, notes, own, start, stored, takeOver, until } =
+const { ask, claim, entries, insert, newKey, own, start, stored, takeOver, until } =
   require('./place');
 
 const { OLD_DATABASE, PGHOST, PGPORT, POOLER } = process.env;
@@ -16,7 +16,6 @@ async function proxy(t) {
     `${PGHOST}/.s.PGSQL.${PGPORT}`);
   const port = Number(await line());
   return {
-    child,
     port,
     connect: () => new Client({ port }),
     order: (text) => { child.stdin.write(`${text}\n`); return line(); },
@@ -25,17 +24,6 @@ async function proxy(t) {
 
 const sessionsOf = (name) => `FROM pg_stat_activity WHERE application_name = '${name}'`;
 const terminate = (name) => ask(`SELECT pg_terminate_backend(pid) ${sessionsOf(name)}`);
-
-test('both connections are terminated, and both come back', async (t) => {
-  const owner = await own(t, { lease: 1500 }, () => new Client({ application_name: 'both' }));
-  const renewers = () => ask(`SELECT pid ${sessionsOf('both')} AND query LIKE '%fence_renew%'`);
-  await until(async () => (await renewers()).length);
-  const before = await renewers();
-  assert.equal((await terminate('both')).length, 2);
-  assert.equal(await owner.append('x'), 1n);
-  await until(async () => (await renewers()).some((pid) => !before.includes(pid)));
-  assert.equal(owner.loss, null);
-});
 
 test('a transaction whose session is terminated stores nothing, and can be repeated', async (t) => {
   const owner = await own(t, {}, () => new Client({ application_name: 'cut' }));
@@ -61,28 +49,10 @@ test("a successor's eviction is reported as the refusal", async (t) => {
   }), { name: 'Refused', code: 'ZF001', inDoubt: false });
 });
 
-test('a takeover during the transaction refuses its commit', async (t) => {
-  const owner = await own(t);
-  await assert.rejects(owner.transaction(async (db) => {
-    await insert(db, owner.key, 'late');
-    await takeOver(owner);
-  }), { name: 'Refused', code: 'ZF001' });
-  assert.deepEqual([await notes(owner.key), owner.loss.code], [[], 'ZF001']);
-});
-
 test('lost requests and replies', async (t) => {
-  const { child, connect, order, port } = await proxy(t);
+  const { connect, order, port } = await proxy(t);
 
-  await t.test('an append is resent, and stored once', async (t) => {
-    const owner = await own(t, {}, connect);
-    for (const fate of ['cut-before', 'cut-after']) {
-      await order(`${fate} fenced_append`);
-      await owner.append(fate);
-    }
-    assert.deepEqual([await stored(owner.key), await order('unspent')], [['1', '2'], '0']);
-  });
-
-  await t.test("so is one that the driver's query_timeout gave up", async (t) => {
+  await t.test("an append that the driver's query_timeout gave up is resent", async (t) => {
     const owner = await own(t, {}, () => new Client({ port, query_timeout: 500 }));
     await order('hold fenced_append');
     assert.equal(await owner.append('x'), 1n);
@@ -103,24 +73,6 @@ test('lost requests and replies', async (t) => {
     await order('cut-after fenced_append');
     await assert.rejects(owner.append('x'), { name: 'Refused', code: 'ZF001', inDoubt: true });
   });
-
-  await t.test('a commit without a reply has an unknown outcome', async (t) => {
-    const owner = await own(t, {}, connect);
-    await order('cut-after COMMIT');
-    await assert.rejects(owner.transaction((db) => insert(db, owner.key, 'x')), UnknownOutcome);
-    assert.deepEqual([await notes(owner.key), owner.loss], [['x'], null]);
-  });
-
-  await t.test('a hung server costs the key, and holds neither release nor exit', async (t) => {
-    const { exit, line } = start(t, process.execPath, '--no-warnings', '-e', `
-      const connect = () => new (require('pg').Client)({ port: ${port} });
-      require('fencedb').Owner.run(connect, 'app', '${newKey()}', { lease: 600 }, async (owner) => {
-        process.kill(${child.pid}, 'SIGSTOP');
-        console.log((await owner.waitForLoss()).message);
-      })`);
-    assert.match(await line(), /not renewed in time/);
-    assert.deepEqual(await exit, [0, null]);
-  });
 });
 
 test('an append that could not connect leaves no doubt', async (t) => {
@@ -132,6 +84,28 @@ test('an append that could not connect leaves no doubt', async (t) => {
   await assert.rejects(owner.append('x'), ConnectionLost);
   database = undefined;
   assert.equal(await owner.append('x'), 1n);
+});
+
+test('a release that fails is repeated in the background', async (t) => {
+  let database;
+  const owner = await own(t, { lease: 600_000 },
+    () => new Client({ database, application_name: 'brief' }));
+  database = 'missing';
+  await ask(`SELECT pg_terminate_backend(pid, 20000) ${sessionsOf('brief')}`);
+  await owner.release();
+  await assert.rejects(own(t, { wait: 0 }, undefined, owner.key), { name: 'Contended' });
+  database = undefined;
+  await own(t, { wait: 20_000 }, undefined, owner.key);
+  await until(async () => (await ask(`SELECT pid ${sessionsOf('brief')}`)).length === 0);
+});
+
+test('an owner takes no key without a connection to renew on, or one to write on', async (t) => {
+  const key = newKey(), databases = ['missing', undefined];
+  await assert.rejects(own(t, {}, () => new Client({ database: databases.pop() }), key),
+    ConnectionLost);
+  await assert.rejects(own(t, {}, () => new Client({
+    options: '-c default_transaction_read_only=on' }), key), /read-only/);
+  assert.equal((await own(t, { wait: 0 }, undefined, key)).epoch, 1n);
 });
 
 test("connected clients, a pooler, and the application's settings change nothing", async () => {
@@ -160,15 +134,6 @@ test("a server's error does not quote the writer", async (t) => {
   await owner.release();  // fails too, but only warns
   assert.equal(error.code, '25006');
   assert.ok(!inspect(error).includes(owner.writer));
-});
-
-test('a wait outlasts statement_timeout', async (t) => {
-  const { key } = await own(t);
-  const impatient = () => new Client({ statement_timeout: 200 });
-  // Both limits end the first wait at once.
-  for (const wait of [200, 400]) {
-    await assert.rejects(own(t, { wait }, impatient, key), { name: 'Contended' });
-  }
 });
 
 // The tests of the SQL edition have no superuser.

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.slow
 
 HERE = Path(__file__).parent
 MODULES = variant.built("node/node_modules")
+NESTED = "already a transaction in progress"  # an ORM's BEGIN inside the owner's
 
 
 def node(*words, **variables):
@@ -27,7 +28,8 @@ def node(*words, **variables):
 def passes(database, variables):
     database.rows("CREATE TABLE note(key text NOT NULL, text text, UNIQUE (key, text))")
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
-    for name in "both", "sqlite" if "SQLITE_FILE" in variables else "postgresql":
+    own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
+    for name in "written_for_0_2_0", "both", "sessions", *own:
         status, output = node("--test-reporter=tap", HERE / f"{name}.js", **variables)
         assert status == 0 and re.search(r"^# pass [1-9]\d*\n# fail 0\n", output, re.M), output
 
@@ -38,6 +40,7 @@ def test_on_sqlite(place, database):
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
+@pytest.mark.expects_in_log(NESTED)
 def test_on_postgresql(place, database, server):
     # What a client sees of 0.1.0: the schema, without fence_acquire.
     server.sql("DROP EXTENSION fence; CREATE SCHEMA IF NOT EXISTS fence")
@@ -47,7 +50,7 @@ def test_on_postgresql(place, database, server):
 
 
 @pytest.mark.parametrize("engine", ["sql"])
-@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.expects_in_log(f"fence terminated process|{NESTED}")
 def test_on_the_sql_edition(place, database, sql_server):
     with Pooler(sql_server, connections=2) as pooler:
         passes(database, {**sql_server.variables(), "PGUSER": APP, "POOLER": str(pooler.folder),

@@ -1,0 +1,112 @@
+'use strict';
+// A wrapped pg.Pool, and a session on a pool's clients.
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { promisify } = require('node:util');
+const { sql } = require('drizzle-orm');
+const { drizzle } = require('drizzle-orm/node-postgres');
+const { Pool } = require('pg');
+const { Owner, Refused, Session } = require('fencedb');
+const { ask, claim, column, insert, newKey, notes, own, session, takeOver, tick, until } =
+  require('./place');
+
+/** A pool whose end waits for every client, so that a test hangs if one is not returned. */
+function poolOf(t, max = 1) {
+  const pool = new Pool({ max });
+  t.after(() => pool.end());
+  return pool;
+}
+
+test('every statement and transaction asserts the key', async (t) => {
+  const owner = await own(t), { key } = owner, plain = poolOf(t), pool = owner.wrap(plain);
+  await insert(pool, key, 'alone');
+  await promisify(pool.query)('INSERT INTO note VALUES ($1, $2)', [key, 'callback']);
+  await drizzle(pool).transaction((tx) =>
+    tx.execute(sql`INSERT INTO note VALUES (${key}, 'drizzle')`));
+  const client = await pool.connect();
+  for (const statement of ['/* mine */ begin;', 'SET TRANSACTION ISOLATION LEVEL SERIALIZABLE',
+    'SAVEPOINT s']) await client.query(statement);
+  await assert.rejects(insert(client, key, 'alone'), { code: '23505' });
+  await client.query('ROLLBACK TO s');
+  await insert(client, key, 'explicit');
+  assert.deepEqual(await column(client, 'SHOW transaction_isolation'), ['serializable']);
+  await client.query('COMMIT');
+  await client.query('BEGIN');
+  await insert(client, key, 'forgotten');
+  client.release();
+  await assert.rejects(insert(plain, key, 'unfenced'), { code: 'ZF005' });
+  assert.deepEqual(await notes(key), ['alone', 'callback', 'drizzle', 'explicit']);
+
+  await takeOver(owner);
+  await assert.rejects(pool.query('SELECT 1'), { name: 'Refused', code: 'ZF001' });
+  await assert.rejects(pool.connect(), (error) => error === owner.loss);
+});
+
+test('a COMMIT that stores nothing is an error, and the tick is not done', async (t) => {
+  const mine = session(t), plain = poolOf(t), key = newKey();
+  for (const [statement, message] of [['SELECT 1/0', /ignored error/],
+    ['SELECT 1; ROLLBACK', /ended early/], [null]]) {
+    let client;
+    await assert.rejects(mine.once('app', key, 1, async (owner) => {
+      client = await owner.wrap(plain).connect();
+      await client.query('BEGIN');
+      await insert(client, key, 'lost');
+      if (!statement) return;
+      await client.query(statement).catch(() => {});
+      await assert.rejects(client.query('COMMIT'), message);
+    }), statement ? /tick is not done.*rolled back/ : /tick is not done.*still open/);
+    client.release();
+  }
+  assert.deepEqual([await notes(key), await tick(key)], [[], []]);
+});
+
+test('a takeover or an eviction in a transaction is reported as the refusal', async (t) => {
+  const plain = poolOf(t);
+  for (const evict of [false, true]) {
+    const owner = await own(t), client = await owner.wrap(plain).connect();
+    const ended = new Promise((resolve) => client.on('end', resolve));
+    await client.query('BEGIN');
+    await insert(client, owner.key, 'late');
+    const taking = claim(owner.key, 2);
+    await ask(taking);
+    if (evict) {
+      await Promise.all([ask(taking.replace('oplog_metadata_upsert', 'fence_evict')), ended]);
+      await assert.rejects(insert(client, owner.key, 'later'), Refused);
+    }
+    await assert.rejects(client.query('COMMIT'), { name: 'Refused', code: 'ZF001' });
+    await client.query('ROLLBACK');
+    client.release();
+    assert.deepEqual(await notes(owner.key), []);
+  }
+});
+
+test('a loss ends a statement, and a wait for the full pool', async (t) => {
+  const owner = await own(t), pool = owner.wrap(poolOf(t));
+  const calls = [pool.query('SELECT pg_sleep(20)'), pool.query('SELECT 1')]
+    .map((call) => assert.rejects(call, Refused));
+  const sleepers = "FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(20)'";
+  await until(async () => (await ask(`SELECT pid ${sleepers}`)).length);
+  await owner.release();
+  await Promise.all(calls);
+  await ask(`SELECT pg_terminate_backend(pid) ${sleepers}`);
+});
+
+test('what a wrapped pool cannot fence is refused', async (t) => {
+  const pool = (await own(t)).wrap(poolOf(t)), client = await pool.connect();
+  await assert.rejects(client.query('BEGIN; SELECT 1; COMMIT'), /plain and alone/);
+  await assert.rejects(pool.query('BEGIN'), /needs one client/);
+  assert.throws(() => client.query(new (require('pg').Query)('SELECT 1')), /cursor or stream/);
+  client.release();
+  await assert.rejects(client.query('SELECT 1'), /has been released/);
+});
+
+test("a session returns a pool's clients, and single owners share a small pool", async (t) => {
+  const pool = poolOf(t, 3), connect = () => pool.connect(), mine = new Session(connect);
+  const write = (owner) => owner.transaction((db) => insert(db, owner.key, 'x'));
+  const keys = Array.from({ length: 6 }, newKey);
+  await Promise.all(keys.slice(3).map((key) => mine.acquire('app', key, write)));
+  assert.deepEqual([pool.totalCount, pool.idleCount], [3, 1]);
+  await mine.close();
+  await Promise.all(keys.slice(0, 3).map((key) => Owner.run(connect, 'app', key, write)));
+  assert.deepEqual((await Promise.all(keys.map(notes))).flat(), Array(6).fill('x'));
+});

@@ -1,0 +1,270 @@
+'use strict';
+// A session with the application's own transactions, on either engine.
+const assert = require('node:assert/strict');
+const { test } = require('node:test');
+const { inspect } = require('node:util');
+const { sql } = require('drizzle-orm');
+const { Contended, Owner, Refused, Session, lead, load } = require('fencedb');
+const {
+  ask, column, connect, entries, file, insert, newKey, notes, open, own, session, start, takeOver,
+  tick, until,
+} = require('./place');
+
+function knexOf(t, more = {}) {
+  const knex = require('knex')(file
+    ? { client: 'better-sqlite3', connection: { filename: file }, useNullAsDefault: true,
+      pool: { afterCreate(db, done) { load(db); done(); } } }
+    : { client: 'pg', connection: {}, ...more });
+  t.after(() => knex.destroy());
+  return knex;
+}
+
+const drizzleOf = (db) =>
+  require(`drizzle-orm/${file ? 'better-sqlite3' : 'node-postgres'}`).drizzle(db);
+const isHeld = async (key) =>
+  (await ask(`SELECT key FROM fence.fence_leases WHERE key = '${key}'`)).length > 0;
+
+/** Each form of transaction calls `work(transaction, insert)`, and commits unless that throws. */
+async function byDriver(t, work, handle = (db) => db) {
+  const db = await open(t);
+  await column(db, 'BEGIN');
+  try {
+    await work(handle(db), (key, text) => insert(db, key, text));
+  } catch (error) {
+    await column(db, 'ROLLBACK');
+    throw error;
+  }
+  await column(db, 'COMMIT');
+}
+const FORMS = {
+  driver: byDriver,
+  function: (t, work) => byDriver(t, work, (db) => async (text, values) =>
+    file ? db.prepare(text).all(values) : (await db.query(text, values)).rows),
+  knex: (t, work) => knexOf(t).transaction((trx) =>
+    work(trx, (key, text) => trx('note').insert({ key, text }))),
+  // On SQLite, Drizzle's transactions cannot await.
+  ...file ? {} : { drizzle: async (t, work) => drizzleOf(await open(t)).transaction((tx) =>
+    work(tx, (key, text) => tx.execute(sql`INSERT INTO note VALUES (${key}, ${text})`))) },
+};
+
+for (const [name, transact] of Object.entries(FORMS)) {
+  test(`a tick and the release share the fate of an outer transaction: ${name}`, async (t) => {
+    const mine = session(t);
+    for (const call of ['assertOn', 'finish']) {
+      const key = newKey();
+      const job = (last) => transact(t, async (tx, add) => {
+        await mine.once('app', key, 5, { wait: 10_000 }, async (owner) => {
+          await owner[call](tx);
+          await add(key, 'done');
+        });
+        assert.deepEqual([await tick(key), await isHeld(key)], [[], true]);
+        last();
+      });
+      await assert.rejects(job(() => { throw new Error('mine'); }), /mine/);
+      assert.deepEqual([await notes(key), await tick(key)], [[], []]);
+      await job(() => {});
+      assert.deepEqual([await notes(key), await tick(key), await isHeld(key)],
+        [['done'], ['5'], false]);
+    }
+  });
+
+  test(`a tick counts only if the job's last transaction committed: ${name}`, async (t) => {
+    const mine = session(t);
+    for (const call of ['assertOn', 'finish']) {
+      const key = newKey();
+      const job = (...fates) => mine.once('app', key, 5, { wait: 0 }, async (owner) => {
+        for (const fate of fates) {
+          await transact(t, async (tx, add) => {
+            await owner[call](tx);
+            await add(key, fate);
+            if (fate === 'fails') throw new Error('mine');
+          }).catch((error) => assert.equal(error.message, 'mine'));
+        }
+        return 'ran';
+      });
+      await assert.rejects(job('fails'), /tick is not done.*rolled back/);
+      assert.deepEqual([await job('fails', 'commits'), await job('again'), await notes(key)],
+        ['ran', undefined, ['commits']]);
+    }
+  });
+
+  test(`a refusal is typed, and shows no writer: ${name}`, async (t) => {
+    const owner = await own(t);
+    await takeOver(owner);
+    const error = await transact(t, async (tx) => owner.assertOn(tx)).catch((error) => error);
+    assert.ok(error instanceof Refused && error === owner.loss, error);
+    assert.ok(!inspect([error, error.stack]).includes(owner.writer));
+  });
+}
+
+test('the same key twice in one open transaction is an error, and later is not', async (t) => {
+  const mine = session(t), key = newKey();
+  await knexOf(t).transaction(async (trx) => {
+    await mine.acquire('app', key, (owner) => owner.assertOn(trx));
+    await assert.rejects(mine.acquire('app', key, assert.fail), /still open; commit it/);
+  });
+  assert.equal(await mine.acquire('app', key, { wait: 0 }, (owner) => owner.epoch), 2n);
+});
+
+test('the same key inside its own block is an error, and from outside it waits', async (t) => {
+  const mine = session(t), key = newKey();
+  await Owner.run(connect, 'app', key, () => assert.rejects(Owner.acquire(connect, 'app', key),
+    (error) => error instanceof Contended && /already held by the caller/.test(error.message)));
+  const turns = [1, 2, 3].map(() => mine.acquire('app', key, (owner) => owner.append('x')));
+  assert.deepEqual((await Promise.all(turns)).sort(), [1n, 2n, 3n]);
+});
+
+test('the bare assertion fences, and marks no tick without finish', async (t) => {
+  const mine = session(t), knex = knexOf(t), key = newKey();
+  const job = async (owner, trx, finish) => {
+    assert.ok(!(inspect(owner.assertion) + JSON.stringify(owner.assertion)).includes(owner.writer));
+    await trx.raw(owner.assertion.sql, owner.assertion.values);
+    await trx('note').insert({ key, text: 'done' });
+    if (finish) await owner.finish(trx);
+  };
+  const outer = (finish) => knex.transaction((trx) =>
+    mine.once('app', key, 1, (owner) => job(owner, trx, finish)));
+  await assert.rejects(outer(false), /tick is not done.*call owner.finish/);
+  assert.deepEqual([await notes(key), await tick(key)], [[], []]);
+  await until(async () => !await isHeld(key));
+  await outer(true);
+  assert.deepEqual([await notes(key), await tick(key)], [['done'], ['1']]);
+});
+
+test("Drizzle runs the assertion, and on SQLite's synchronous transactions finish", async (t) => {
+  const db = drizzleOf(await open(t)), key = newKey();
+  await session(t).once('app', key, new Date(7999), (owner) => {
+    const { strings, values } = owner.assertion;
+    const steps = [sql(strings, ...values), sql`INSERT INTO note VALUES (${key}, 'done')`];
+    return db.transaction(file ? (tx) => {
+      steps.forEach((step) => tx.run(step));
+      assert.equal(owner.finish(tx), undefined);
+    } : async (tx) => {
+      for (const step of steps) await tx.execute(step);
+      await owner.finish(tx);
+    });
+  });
+  assert.deepEqual([await notes(key), await tick(key)], [['done'], ['7']]);
+});
+
+test('a transaction that other code has ended is not taken for a commit', async (t) => {
+  const owner = await session(t).acquire('app', newKey());
+  const endings = [['ROLLBACK'], ['ROLLBACK', 'BEGIN'], ['COMMIT'], ['COMMIT', 'BEGIN']];
+  for (const ending of endings) {
+    await assert.rejects(owner.transaction(async (db) => {
+      await owner.append('same');
+      for (const statement of ending) await column(db, statement);
+    }), /ended early/);
+  }
+  // The two appends that were committed must not make this one pass for a repeat.
+  assert.deepEqual([await owner.append('same'), (await entries(owner)).length], [3n, 3]);
+});
+
+test("an ORM's transaction inside the owner's is an error", { skip: Boolean(file) }, async (t) => {
+  const owner = await own(t), knex = knexOf(t);
+  const fail = () => { throw new Error('mine'); };
+  for (const nested of [(db) => drizzleOf(db).transaction(fail),
+    (db) => knex.transaction(async () => fail(), { connection: db })]) {
+    await assert.rejects(owner.transaction(async (db) => {
+      await insert(db, owner.key, 'lost');
+      await assert.rejects(nested(db), /mine/);
+    }), /ended early.*assertOn/);
+  }
+  assert.deepEqual(await notes(owner.key), []);
+});
+
+test('a tick is not done after an error, also one that the job ignored', async (t) => {
+  const mine = session(t), key = newKey();
+  const twice = (owner) => owner.transaction(async (db) => {
+    await insert(db, key, 'once');
+    await column(db, `INSERT ${file ? 'OR ROLLBACK' : ''} INTO note VALUES ('${key}', 'once')`)
+      .catch(() => {});
+  });
+  for (const [job, message] of [[() => { throw new Error('mine'); }, /mine/], [twice, /ignore/],
+    [(owner) => twice(owner).catch(() => {}), /tick is not done/],
+    [(owner) => owner.release(), /released/]]) {
+    await assert.rejects(mine.once('app', key, 1, { wait: 0 }, job), message);
+  }
+  assert.deepEqual(await tick(key), []);
+  assert.deepEqual([await mine.once('app', key, 1, () => 'ran'), await tick(key)], ['ran', ['1']]);
+});
+
+test("a key's call works inside the transactions of two keys", async (t) => {
+  const mine = session(t);
+  const a = await mine.acquire('app', newKey()), b = await mine.acquire('app', newKey());
+  const nested = a.transaction(() => b.transaction(() => a.append('x')));
+  if (file) await assert.rejects(nested, /use assertOn for the other key/);
+  else assert.equal(await nested, 1n);
+  await a.transaction(async (db) => {
+    await b.assertOn(db);
+    await insert(db, b.key, 'both');
+  });
+  await b.release();
+  assert.deepEqual([await notes(b.key), await isHeld(b.key)], [['both'], false]);
+});
+
+test('a loop of transactions does not starve the renewals', async (t) => {
+  const mine = session(t, { lease: 2000 }), end = Date.now() + 2100;
+  await Promise.all([1, 2, 3].map(() => mine.acquire('app', newKey(), async (owner) => {
+    while (Date.now() < end) await owner.transaction(() => owner.append('x'));
+    await owner.check();
+  })));
+});
+
+test('close ends the waits, releases the keys, and lets the process exit', async (t) => {
+  const held = await own(t), key = newKey();
+  const { exit, line } = start(t, process.execPath, '-e', `(async () => {
+    const session = new (require('fencedb').Session)(require('${__dirname}/place').connect,
+      { lease: 3_600_000 });
+    const waiting = session.acquire('app', '${held.key}').catch((error) => error.message);
+    await (await session.acquire('app', '${key}')).transaction(() => {});
+    await session.close();
+    console.log(await waiting, await session.acquire('app', 1).catch((error) => error.name));
+  })()`);
+  assert.deepEqual([await line(), await exit], ['the session is closed FenceError', [0, null]]);
+  assert.equal(await isHeld(key), false);
+  assert.deepEqual(await ask(`SELECT position FROM fence.fence_candidates
+    WHERE key = '${held.key}'`), ['0']);
+});
+
+test("lead ends with its work's result or error, or with a signal", async () => {
+  const key = newKey(), stop = new AbortController();
+  assert.equal(await lead(connect, 'app', key, async (owner) => {
+    if (owner.epoch > 1n) return owner.epoch;
+    await ask(`SELECT fence.fence_depose('app', '${key}')`);
+    await owner.check().catch(() => {});
+  }), 2n);
+  await assert.rejects(lead(connect, 'app', key, () => { throw new Error('mine'); }), /mine/);
+  assert.equal(await lead(connect, 'app', key, { signal: stop.signal }, async (owner) => {
+    stop.abort();
+    await until(async () => !await isHeld(key));  // the release does not wait for the work
+    await owner.check();
+  }), undefined);
+  assert.deepEqual([await isHeld(key), process.listenerCount('SIGTERM')], [false, 0]);
+});
+
+test('bad arguments of a session are named', async (t) => {
+  const mine = session(t), owner = await own(t), idle = await open(t), busy = await open(t);
+  await column(busy, 'BEGIN');
+  for (const [call, message] of [
+    [() => new Session(connect, { lease: '30s' }), /lease must be 100 to .* not '30s'/],
+    [() => new Session(connect, { lease: true }), /lease must be/],
+    [() => new Session(connect, { label: 'é'.repeat(128) }), /label is over 255 bytes/],
+    [() => new Session(new (require('pg').Pool)()), /function that returns .* pool.connect/],
+    [() => own(t, {}, () => busy), /not one with an open transaction/],
+    [() => mine.acquire('app', 'a\0b'), /key must be valid Unicode without NUL/],
+    [() => mine.acquire('app', '\ud800'), /key must be valid Unicode/],
+    [() => mine.acquire('app', 1, { lease: 500 }), /no option lease; use wait/],
+    [() => mine.acquire('app', 1, { maxHold: -1 }), /maxHold must be/],
+    [() => mine.claim('app', 1, 1.5), /epoch must be an integer/],
+    [() => mine.once('app', 1, '2026-01-01', () => {}), /tick must be an integer or a valid Date/],
+    [() => mine.once('app', 1, new Date(NaN), () => {}), /tick must be/],
+    [() => mine.once('app', 1, 1), /must be a function/],
+    [() => owner.finish(idle), /only an owner from once/],
+    [() => owner.assertOn(idle), /ZF012/],
+    [() => owner.assertOn(knexOf(t)), /expected an open transaction: .* Knex, Drizzle or Kysely/],
+    [() => owner.assertOn(() => {}), /must return the statement's rows/],
+    [() => owner.wrap(idle), /wrap needs a pg.Pool/],
+  ]) await assert.rejects(async () => call(), message);
+  assert.equal(owner.loss, null);
+});
