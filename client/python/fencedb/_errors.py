@@ -23,7 +23,7 @@ class Refused(FenceError):
 
 
 class Contended(FenceError):
-    """Another owner's lease was still running when the wait ended."""
+    """The key was still taken when the wait ended, or the caller itself holds it."""
 
 
 class Conflict(FenceError):
@@ -43,6 +43,15 @@ class UnknownOutcome(FenceError):
     synchronous standbys was cancelled, so that a failover may undo it."""
 
 
+class Locked(FenceError):
+    """Internal: this thread's own transaction holds SQLite's write lock, so waiting cannot help."""
+
+    def __init__(self) -> None:
+        super().__init__("the SQLite file is locked while this thread has a transaction open on it;"
+                         " acquire all keys before the transaction begins, and make an owner's own"
+                         " writes outside it")
+
+
 class Unconfirmed(ConnectionLost):
     """Internal: a cancelled wait for the standbys, which is handled like a lost reply."""
 
@@ -52,13 +61,40 @@ TYPES: dict[str, type[FenceError]] = {
     "ZF012": SetupError, "ZF013": Conflict, "ZF016": Contended}
 
 
-def refusal_in(error: BaseException) -> FenceError | None:
+def driver_error(error: BaseException) -> Any:
+    """The driver's error behind one of Django or SQLAlchemy."""
+    while type(error).__module__.startswith(("django.db", "sqlalchemy")) and error.__cause__:
+        error = error.__cause__
+    return error
+
+
+def sqlstate(error: BaseException) -> str:
+    return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or ""
+
+
+def is_disconnect(error: BaseException) -> bool:
+    """Whether an error of any supported driver says that its connection broke."""
+    error = driver_error(error)
+    if state := sqlstate(error):
+        return state.startswith(("08", "57P", "25P03"))
+    return isinstance(error, ConnectionLost) or (
+        type(error).__module__.startswith(("psycopg", "asyncpg"))
+        and type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError"))
+
+
+def is_locked(error: BaseException) -> bool:
+    return type(error).__module__ == "sqlite3" and "is locked" in str(error)
+
+
+def refusal_in(raised: BaseException) -> FenceError | None:
     """Converts a driver's error, if it carries one of Fence's codes."""
-    diag = getattr(error, "diag", None)
-    if diag and (diag.sqlstate or "").startswith("ZF"):
+    error = driver_error(raised)
+    if (state := sqlstate(error)).startswith("ZF"):
         # Not str(error), whose context can quote the statement or a line of COPY.
-        message = f"{diag.sqlstate} {diag.message_primary}; hint: {diag.message_hint}"
-        detail = diag.message_detail or ""
+        diag = getattr(error, "diag", None)  # asyncpg has none
+        problem, hint, detail = ((diag.message_primary, diag.message_hint, diag.message_detail)
+                                 if diag else (error.message, error.hint, error.detail))
+        message, detail = f"{state} {problem}; hint: {hint}", detail or ""
     elif type(error).__module__ == "sqlite3" and str(error).startswith("ZF"):
         # Names before the detail can hold anything. Inside it, their quotes are escaped.
         head, mark, rest = str(error).rpartition(' {"code":"ZF')

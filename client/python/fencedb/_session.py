@@ -1,192 +1,125 @@
-"""One connection that is opened on demand, and opened again after it broke."""
+"""Many keys on two connections."""
 from __future__ import annotations
 
-import inspect
-import sys
-from contextlib import closing
-from typing import Any, Callable, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any, AsyncIterator, Awaitable, Callable, Generator, Generic, Iterator
 
-from ._errors import ConnectionLost, FenceError, SetupError, Unconfirmed, refusal_in
-from ._extension import load
-
-# Written for SQLite. Sessions on PostgreSQL translate them.
-ACQUIRE = "SELECT CAST(fence_acquire(?, ?, ?, ?) AS text)"
-RENEW = "SELECT fence_renew(?, ?, ?, ?, ?)"
-RELEASE = "SELECT fence_release(?, ?, ?, ?)"
-CHECK = "SELECT fence_check(?, ?, ?, ?)"
-ASSERT = "SELECT fence_assert(?, ?, ?, ?)"
-APPEND = "SELECT fenced_append(?, ?, ?, ?, ?, ?)"
-READ = "SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)"
-ON_POSTGRESQL = {
-    sql: sql.replace("?", "%s").replace("fence", "fence.fence")
-    for sql in (RENEW, RELEASE, CHECK, ASSERT, APPEND)}
-# Citus forwards a call to the key's node only if it is in no cast or subquery.
-ON_POSTGRESQL[ACQUIRE] = "SELECT owner::text FROM fence.fence_acquire(%s, %s, %s, %s) AS owner"
-
-# A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
-PAGE_BYTES = 4 << 20
-# The server knows the length of a large payload without fetching it. Beyond the page it is NULL.
-ON_POSTGRESQL[READ] = (
-    "SELECT idx, epoch, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))"
-    f" OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < {PAGE_BYTES}"
-    " THEN payload END FROM fence.oplog_read(%s, %s, %s)")
-
-INSTALL = "install the server package postgresql-MAJOR-fence"
-SETUP = {
-    "3F000": f"Fence is not in this database; {INSTALL}, then run CREATE EXTENSION fence;"
-             " or, on a managed server, execute the SQL that fencedb.sql_edition() returns",
-    "42883": f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
-             " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)",
-    "58P01": f"the server cannot find Fence's library; {INSTALL}",
-    "42501": "this role may not write the namespace; as an administrator, run"
-             " SELECT fence.fence_grant_writer(role, namespace)"}
+from ._arguments import Duration, Key, Tick, integer, seconds, tick_number
+from ._core import Core
+from ._owner import AsyncOwner, Connection, Owner
+from ._runtime import Tasks, Threads, finish
 
 
-class Session:
-    """Its coroutines suspend only if `awaits` is set, for psycopg's AsyncConnection."""
+class Session(Generic[Connection]):
+    """Owns any number of keys, and renews their leases on one thread. Threads may share it.
 
-    def __init__(self, connect: Callable[[], Any], awaits: bool,
-                 other: Session | None = None) -> None:
-        if not callable(connect) or hasattr(connect, "cursor") and not isinstance(connect, type):
-            raise TypeError("connect must be a function that returns a new connection")
-        self.connect, self.awaits, self.other = connect, awaits, other
-        self.db: Any = None
-        self.cursor: Any = None
-        self.sqlite = False
-        self.unconfirmed = False
+    `connect` returns a new psycopg 3 or sqlite3 connection each time it is called. `lease` is 0.1
+    to 86,400 seconds; every duration may also be a timedelta or text such as "30s". `label` tells
+    others who owns a key, and is host:pid by default. The first use connects, and raises
+    ConnectionLost for a wrong address, or SetupError if Fence is missing or too old."""
 
-    async def result(self, value: Any) -> Any:
-        return await value if self.awaits else value
+    def __init__(self, connect: Callable[[], Connection], lease: Duration = 30,
+                 label: str | None = None) -> None:
+        self._core = Core(connect, Threads, lease, label)
 
-    async def open(self) -> None:
-        db = self.connect()
-        if inspect.isawaitable(db) != self.awaits:
-            if inspect.iscoroutine(db):
-                db.close()
-            raise TypeError("use AsyncOwner if connect returns an awaitable, and Owner otherwise")
-        db = await self.result(db)
-        if self.other and db is self.other.db:  # using it would end that session's transaction
-            raise TypeError("connect must return a new connection each time it is called")
-        sqlite3 = sys.modules.get("sqlite3")
-        self.sqlite = sqlite3 is not None and isinstance(db, sqlite3.Connection)
-        if not self.sqlite and not hasattr(db, "pgconn"):
-            raise TypeError("connect must return a new connection of psycopg 3 or sqlite3,"
-                            f" not {type(db).__name__}")
-        self.db = db
-        try:
-            await self.result(db.commit())  # keeps what connect has set
-            if self.sqlite:
-                self.prepare_sqlite()
-            else:
-                if self.awaits:
-                    await db.set_autocommit(True)
-                else:
-                    db.autocommit = True
-                self.cursor = db.cursor(row_factory=lambda _: tuple)
-                db.add_notice_handler(self.take_notice)
-        except BaseException:
-            await self.close()
-            raise
+    def __enter__(self) -> Session[Connection]:
+        finish(self._core.open())
+        return self
 
-    def take_notice(self, notice: Any) -> None:
-        # The warning of a cancelled wait has no SQLSTATE, and its text is translated.
-        self.unconfirmed |= notice.source_function == "SyncRepWaitForLSN"
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
-    def prepare_sqlite(self) -> None:
-        self.db.isolation_level = None
-        if getattr(self.db, "autocommit", True) is False:  # Python 3.12
-            self.db.autocommit = True
-        self.cursor = self.db.cursor()
-        self.cursor.row_factory = None
-        if not self.cursor.execute("PRAGMA database_list").fetchall()[0][2]:
-            raise SetupError("an owner renews on a second connection, so it cannot use an"
-                             " in-memory database; connect to a file")
-        load(self.db)
+    def close(self) -> None:
+        """Releases every key, ends every wait with RuntimeError, and closes the connections."""
+        finish(self._core.close())
 
-    async def run(self, sql: str, values: Sequence[object] = ()) -> Any:
-        """Returns the rows of a call. An empty `sql` only connects."""
-        self.unconfirmed = False
-        try:
-            if self.db is None:
-                await self.open()
-            if self.sqlite and sql == READ:
-                return self.read_page(values)
-            if self.sqlite:
-                return self.cursor.execute(sql, values).fetchall()
-            await self.result(self.cursor.execute(ON_POSTGRESQL.get(sql, sql), values))
-            if not self.unconfirmed:
-                rows: Any = await self.result(self.cursor.fetchall()) if values else None
-                while sql == READ and rows and rows[-1][2] is None:
-                    rows.pop()
-                return rows
-        except Exception as error:
-            self.unconfirmed |= getattr(error, "sqlstate", "") == "08007"
-            converted = self.convert(error, sql)
-            if converted is error and not self.unconfirmed:
-                raise
-        except BaseException:  # interrupted or cancelled: the reply could still arrive
-            await self.close()
-            raise
-        if self.unconfirmed:
-            await self.close()
-            raise Unconfirmed("the wait for the synchronous standbys was cancelled")
-        raise converted  # outside the handler, because the driver's error can quote the writer
+    def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
+                max_hold: Duration | None = None) -> Owner[Connection]:
+        """Returns the key's owner, to use in a with statement or to release. Raises Contended after
+        `wait` seconds, or at once if this thread holds the key. After `max_hold` seconds, the lease
+        is no longer renewed. None means no limit."""
+        owner: Owner[Connection] = Owner._of(self._core, namespace, key, max_hold)
+        finish(self._core.acquire(owner, seconds("wait", wait)))
+        return owner
 
-    def read_page(self, values: Sequence[object]) -> list[Any]:
-        rows, total = [], 0
-        with closing(self.db.cursor()) as cursor:  # an unfinished statement would keep its snapshot
-            cursor.row_factory = None
-            for row in cursor.execute(READ, values):
-                rows.append(row)
-                total += len(row[2])
-                if total >= PAGE_BYTES:
-                    break
-        return rows
+    def claim(self, namespace: str, key: Key, epoch: int,
+              max_hold: Duration | None = None) -> Owner[Connection]:
+        """Takes the key at an epoch that something else assigned, without waiting for a lease.
+        Raises Refused unless the epoch is above the key's."""
+        owner: Owner[Connection] = Owner._of(self._core, namespace, key, max_hold)
+        finish(self._core.claim(owner, integer("epoch", epoch)))
+        return owner
 
-    async def begin(self) -> None:
-        if self.is_broken():
-            await self.run("")
-        if self.sqlite:
-            await self.run("BEGIN IMMEDIATE")
-        elif level := self.db.isolation_level:
-            await self.run("BEGIN ISOLATION LEVEL " + level.name.replace("_", " "))
+    @contextmanager
+    def once(self, namespace: str, key: Key, tick: Tick, wait: Duration | None = None,
+             max_hold: Duration | None = None) -> Iterator[Owner[Connection] | None]:
+        """Like acquire, but yields None if this tick or a later one is done. A tick is an int, or a
+        datetime with a time zone, which counts as whole Unix seconds. A normal end of the block
+        marks it done, or raises FenceError if the job's last transaction was rolled back."""
+        owner: Owner[Connection] = Owner._of(self._core, namespace, key, max_hold,
+                                             tick_number(tick))
+        if finish(self._core.acquire(owner, seconds("wait", wait))):
+            with owner:
+                yield owner
         else:
-            await self.run("BEGIN")
+            yield None
 
-    async def commit(self) -> bool:
-        """False if PostgreSQL rolled back instead, which it reports as a success."""
-        await self.run("COMMIT")
-        return self.sqlite or self.cursor.statusmessage != "ROLLBACK"
 
-    def is_broken(self) -> bool:
-        return self.db is None or getattr(self.db, "closed", False)
+class Acquiring(Generic[Connection]):
+    """Gives an owner to `await` or to `async with`."""
 
-    def require_transaction(self) -> None:
-        if self.is_broken():
-            raise ConnectionLost("the connection of this transaction broke")
-        if not (self.db.in_transaction if self.sqlite else self.db.info.transaction_status):
-            raise FenceError("the transaction has already ended; do not commit it, roll it back"
-                             " or ignore its errors")
+    def __init__(self, owner: AsyncOwner[Connection], get: Callable[[], Awaitable[object]]) -> None:
+        self._owner, self._get = owner, get
 
-    def convert(self, error: Exception, sql: str = "") -> Exception:
-        """What to raise for an error of the driver, or of code that used the connection."""
-        if refusal := refusal_in(error):
-            return refusal
-        if self.is_broken() and "OperationalError" in (c.__name__ for c in type(error).__mro__):
-            self.db = None
-            return ConnectionLost(f"no connection to the database: {error}")
-        advice = SETUP.get(getattr(error, "sqlstate", "")) if sql == ACQUIRE else None
-        return SetupError(advice) if advice else error
+    def __await__(self) -> Generator[Any, None, AsyncOwner[Connection]]:
+        return self.__aenter__().__await__()
 
-    async def roll_back(self) -> None:
-        try:
-            # After a refused COMMIT there is none, and the server would log a warning.
-            if self.db and (self.sqlite or self.db.info.transaction_status):
-                await self.run("ROLLBACK")
-        except Exception:
-            await self.close()
+    async def __aenter__(self) -> AsyncOwner[Connection]:
+        if self._owner._me:
+            raise RuntimeError("an owner acquires only once; ask the session again")
+        await self._get()
+        return self._owner
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._owner.__aexit__(kind, error, traceback)
+
+
+class AsyncSession(Generic[Connection]):
+    """Session for asyncio. `connect` returns an awaitable of a new psycopg.AsyncConnection. Leases
+    are renewed by a task, so blocking the event loop for too long loses them."""
+
+    def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = 30,
+                 label: str | None = None) -> None:
+        self._core = Core(connect, Tasks, lease, label)
+
+    async def __aenter__(self) -> AsyncSession[Connection]:
+        await self._core.open()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
     async def close(self) -> None:
-        db, self.db = self.db, None
-        if db:
-            await self.result(db.close())
+        await self._core.close()
+
+    def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
+                max_hold: Duration | None = None) -> Acquiring[Connection]:
+        owner: AsyncOwner[Connection] = AsyncOwner._of(self._core, namespace, key, max_hold)
+        return Acquiring(owner, lambda: self._core.acquire(owner, seconds("wait", wait)))
+
+    def claim(self, namespace: str, key: Key, epoch: int,
+              max_hold: Duration | None = None) -> Acquiring[Connection]:
+        owner: AsyncOwner[Connection] = AsyncOwner._of(self._core, namespace, key, max_hold)
+        return Acquiring(owner, lambda: self._core.claim(owner, integer("epoch", epoch)))
+
+    @asynccontextmanager
+    async def once(self, namespace: str, key: Key, tick: Tick, wait: Duration | None = None,
+                   max_hold: Duration | None = None
+                   ) -> AsyncIterator[AsyncOwner[Connection] | None]:
+        owner: AsyncOwner[Connection] = AsyncOwner._of(self._core, namespace, key, max_hold,
+                                                       tick_number(tick))
+        if await self._core.acquire(owner, seconds("wait", wait)):
+            async with owner:
+                yield owner
+        else:
+            yield None

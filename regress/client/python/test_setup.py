@@ -96,15 +96,10 @@ def test_a_package_without_the_script_says_so():
     assert "SetupError: fencedb was installed without the SQL edition" in done.stderr
 
 
-def test_renewals_never_share_the_connection_of_a_transaction(server, caplog):
+def test_renewals_never_share_the_connection_of_a_transaction(server):
     db = psycopg.connect(server.dsn())
-    with fencedb.Owner(lambda: db, "bank", 8, lease=0.3) as owner:
-        with pytest.raises(KeyError), owner.transaction():
-            db.execute("CREATE TABLE half_done()")
-            owner.wait_for_loss(30)
-            raise KeyError
-    assert server.sql("SELECT to_regclass('half_done')") == ""
-    assert "a new connection" in caplog.text
+    with pytest.raises(TypeError, match="a new connection"):
+        acquire(lambda: db)
 
 
 @pytest.mark.parametrize("connect, options, error, cause", [

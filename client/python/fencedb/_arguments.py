@@ -1,0 +1,85 @@
+"""Checks and converts what callers pass."""
+from __future__ import annotations
+
+import math
+import os
+import re
+import socket
+from datetime import datetime, timedelta
+from typing import Union
+from uuid import UUID
+
+from ._runtime import log
+
+Duration = Union[float, str, timedelta]
+Key = Union[str, int, UUID]
+Tick = Union[int, datetime]
+
+UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+
+
+def seconds(name: str, value: Duration | None) -> float:
+    """None is no limit."""
+    if value is None:
+        return math.inf
+    if isinstance(value, str):
+        if not re.fullmatch(f"({PART})+", value):
+            raise ValueError(f"{name} must be a duration such as '30s' or '1h30m', not {value!r}")
+        value = sum(float(number) * UNITS[unit] for number, unit in re.findall(PART, value))
+    elif isinstance(value, timedelta):
+        value = value.total_seconds()
+    elif isinstance(value, bool) or not hasattr(value, "__float__"):
+        raise TypeError(f"{name} must be a number of seconds, a timedelta or text such as '30s',"
+                        f" not {type(value).__name__}")
+    if not value >= 0:
+        raise ValueError(f"{name} must be at least 0 seconds, not {value}")
+    return float(value)
+
+
+def lease_seconds(value: Duration) -> float:
+    lease = seconds("lease", value)
+    if not 0.1 <= lease <= UNITS["d"]:
+        raise ValueError(f"lease must be 0.1 to {UNITS['d']} seconds, not {value}")
+    if lease == value and lease % 1000 == 0:
+        log.warning("lease=%s is in seconds, so a crash blocks the key for %.0f minutes; write"
+                    " '%.0fms' or '%.0fs' to say which you mean", value, lease / 60, lease, lease)
+    return lease
+
+
+def text(name: str, value: str) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{name} must be a str, not {type(value).__name__}")
+    if re.search("[\0\ud800-\udfff]", value):
+        raise ValueError(f"{name} must be valid Unicode without NUL, not {value!r}")
+    return value
+
+
+def key_text(key: Key) -> str:
+    if isinstance(key, bool) or not isinstance(key, (str, int, UUID)):
+        raise TypeError(f"key must be a str, an int or a UUID, not {type(key).__name__}")
+    return text("key", str(key))
+
+
+def label_text(label: str | None) -> str:
+    if label is None:
+        return f"{socket.gethostname()[:200]}:{os.getpid()}"
+    if len(text("label", label).encode()) > 255:
+        raise ValueError("label must have at most 255 bytes")
+    return label
+
+
+def integer(name: str, value: int, kinds: str = "an int") -> int:
+    if isinstance(value, bool) or not isinstance(value, int):
+        raise TypeError(f"{name} must be {kinds}, not {type(value).__name__}")
+    if not -2**63 <= value < 2**63:
+        raise ValueError(f"{name} must fit into 64 bits, unlike {value}")
+    return int(value)
+
+
+def tick_number(tick: Tick) -> int:
+    if not isinstance(tick, datetime):
+        return integer("tick", tick, "an int or a datetime with a time zone")
+    if tick.utcoffset() is None:
+        raise ValueError("tick must have a time zone, so that all hosts agree on it")
+    return math.floor(tick.timestamp())

@@ -1,0 +1,288 @@
+"""One connection of the client's own, to either engine."""
+from __future__ import annotations
+
+import socket
+import sys
+from contextlib import closing, suppress
+from typing import Any, Callable, Sequence
+
+from . import _sql as sql
+from ._errors import (ConnectionLost, FenceError, SetupError, Unconfirmed, is_disconnect,
+                      refusal_in, sqlstate)
+from ._extension import load
+from ._runtime import Runtime, now
+from ._sql import Sql
+
+INSTALL = "install the server package postgresql-MAJOR-fence"
+MISSING = (f"Fence is not in this database; {INSTALL}, then run CREATE EXTENSION fence;"
+           " or, on a managed server, execute the SQL that fencedb.sql_edition() returns")
+TOO_OLD = (f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
+           " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)")
+SETUP = {"58P01": f"the server cannot find Fence's library; {INSTALL}",
+         "42501": "this role may not write the namespace; as an administrator, run"
+                  " SELECT fence.fence_grant_writer(role, namespace)"}
+READ_ONLY = "the connection is read-only; connect to the primary, without a read-only default"
+IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
+BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
+FATAL_ERROR = 7
+GiveUp = Callable[[], object]
+
+
+def never() -> bool:
+    return False
+
+
+class ReadOnly(ConnectionLost):
+    """Internal: an error of setup for a new session, and a passing state after a failover."""
+
+
+class Link:
+    db: Any = None
+    old = False  # Fence 0.2, which has no campaigns
+    busy = False  # taken for a call or a transaction
+    lent = False  # in a transaction whose connection the application has too
+    place: str  # equal for connections to the same database
+
+    async def attach(self, db: Any, limit: float) -> None:
+        raise NotImplementedError
+
+    async def run(self, query: Sql, values: Sequence[object], limit: float,
+                  give_up: GiveUp = never) -> Any:
+        """Returns the rows. Raises ConnectionLost after `limit` seconds of silence, or earlier if
+        `give_up()` holds during a silence."""
+        raise NotImplementedError
+
+    async def commit(self, limit: float, give_up: GiveUp) -> bool:
+        """False if PostgreSQL rolled back instead, which it reports as a success."""
+        raise NotImplementedError
+
+    def in_transaction(self) -> bool:
+        raise NotImplementedError
+
+    def is_broken(self) -> bool:
+        return self.db is None or getattr(self.db, "closed", False)
+
+    def cut(self) -> None:
+        """Ends any statement that waits for the server. Any thread may call it."""
+
+    async def close(self) -> None:
+        raise NotImplementedError
+
+
+class FileLink(Link):
+    """SQLite's busy timeout is its deadline."""
+
+    async def attach(self, db: Any, limit: float) -> None:
+        self.db = db
+        db.commit()  # keeps what connect has set
+        db.isolation_level = None
+        if getattr(db, "autocommit", True) is False:  # Python 3.12
+            db.autocommit = True
+        self.cursor = db.cursor()
+        self.cursor.row_factory = None
+        self.place = self.cursor.execute("PRAGMA database_list").fetchall()[0][2]
+        if not self.place:
+            raise SetupError("leases are renewed on a second connection, so an in-memory database"
+                             " cannot be used; connect to a file")
+        load(db)
+        self.old = self.cursor.execute("SELECT fence_version() GLOB '0.2.*'").fetchall()[0][0]
+        (self.timeout_ms,), = self.cursor.execute("PRAGMA busy_timeout").fetchall()
+
+    def wait_at_most(self, seconds: float | None) -> None:
+        """None restores the timeout that `connect` chose."""
+        ms = self.timeout_ms if seconds is None else round(seconds * 1000)
+        self.db.execute(f"PRAGMA busy_timeout = {ms}").fetchall()
+
+    async def run(self, query: Sql, values: Sequence[object], limit: float,
+                  give_up: GiveUp = never) -> Any:
+        rows, total = [], 0
+        try:
+            with closing(self.db.cursor()) as cursor:  # or a cut page would keep its snapshot
+                cursor.row_factory = None
+                for row in cursor.execute(query.sqlite, values):
+                    rows.append(row)
+                    if query is sql.READ and (total := total + len(row[2])) >= sql.PAGE_BYTES:
+                        break
+            return rows
+        except Exception as error:
+            converted = refusal_in(error)
+            if "readonly database" in str(error):
+                converted = SetupError("the SQLite file or its connection is read-only")
+            if not converted:
+                raise
+        raise converted
+
+    async def commit(self, limit: float, give_up: GiveUp) -> bool:
+        await self.run(sql.COMMIT, (), limit)
+        return True
+
+    def in_transaction(self) -> bool:
+        return bool(self.db.in_transaction)
+
+    async def close(self) -> None:
+        db, self.db = self.db, None
+        if db:
+            db.close()
+
+
+async def discard(runtime: Runtime, db: Any) -> None:
+    """Closes a connection. One of psycopg_pool must also be given back, or its slot stays taken."""
+    await runtime.result(db.close())
+    if pool := getattr(db, "_pool", None):
+        await runtime.result(pool.putconn(db))
+
+
+class ServerLink(Link):
+    """Speaks through psycopg's libpq layer, because its cursors cannot have a deadline."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.runtime = runtime
+        self.sock: socket.socket | None = None
+        self.unconfirmed = False
+        self.read_committed = True
+
+    async def attach(self, db: Any, limit: float) -> None:
+        self.db, self.read_committed = db, True
+        # A copy, because libpq may close its descriptor while another thread cuts the link.
+        self.sock = socket.socket(fileno=socket.dup(db.pgconn.socket))
+        self.encoding = db.info.encoding.replace("ascii", "utf-8")
+        self.place = f"{db.info.host}:{db.info.port}/{db.info.dbname}"
+        if self.in_transaction():  # keeps what connect has set
+            await self.run(sql.COMMIT, (), limit)
+        if self.runtime.awaits:
+            await db.set_autocommit(True)
+        else:
+            db.autocommit = True
+        db.prepare_threshold = None  # a pooler may lack prepared statements
+        db.add_notice_handler(self.take_notice)
+        (self.read_committed, read_only, missing, too_old, self.old), = await self.run(
+            sql.GREET, (), limit)
+        if missing or too_old:
+            raise SetupError(MISSING if missing else TOO_OLD)
+        if read_only:
+            raise ReadOnly(READ_ONLY)
+
+    def take_notice(self, notice: Any) -> None:
+        # The warning of a cancelled wait has no SQLSTATE, and its text is translated.
+        self.unconfirmed |= notice.source_function == "SyncRepWaitForLSN"
+
+    async def settle(self, limit: float) -> None:
+        """Lets an interrupted call end, so that a resignation cannot overtake its campaign."""
+        with suppress(Exception):
+            await self.receive(min(limit, 1.5), never)
+        if self.db.pgconn.transaction_status != IDLE:
+            await self.close()
+
+    async def run(self, query: Sql, values: Sequence[object], limit: float,
+                  give_up: GiveUp = never) -> Any:
+        self.unconfirmed = False
+        try:
+            if self.lent and values:
+                rows = await self.run_beside_application(query, values, limit, give_up)
+            elif self.read_committed or not values:
+                rows = await self.exchange(query, values, limit, give_up)
+            else:
+                await self.exchange(sql.BEGIN_READ_COMMITTED, (), limit, give_up)
+                try:
+                    rows = await self.exchange(query, values, limit, give_up)
+                finally:  # after an error, this rolls back
+                    if self.db.pgconn.transaction_status in (INTRANS, INERROR):
+                        await self.exchange(sql.COMMIT, (), limit, give_up)
+            if not self.unconfirmed:
+                while query is sql.READ and rows and rows[-1][2] is None:
+                    rows.pop()
+                return rows
+        except Exception as error:
+            converted = self.convert(error, query)
+            if converted is error and not isinstance(error, ConnectionLost):
+                raise
+        if self.unconfirmed:
+            converted = Unconfirmed("the wait for the synchronous standbys was cancelled")
+        if isinstance(converted, ConnectionLost):
+            await self.close()
+        raise converted  # outside the handler, because the driver's error can quote the writer
+
+    def convert(self, error: Exception, query: Sql) -> Exception:
+        state = sqlstate(error)
+        if isinstance(error, FenceError):
+            return error
+        if self.is_broken() or is_disconnect(error):
+            return ConnectionLost(f"no connection to the database: {error}")
+        if state == "25006":
+            return ReadOnly(READ_ONLY)
+        if state in SETUP and query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM,
+                                        sql.VALUE):
+            return SetupError(SETUP[state])
+        return refusal_in(error) or error
+
+    async def run_beside_application(self, query: Sql, values: Sequence[object], limit: float,
+                                     give_up: GiveUp) -> Any:
+        db, result = self.db, self.runtime.result
+        if db.pgconn.pipeline_status:  # only psycopg knows which replies are outstanding
+            cursor = db.cursor(row_factory=lambda _: tuple)
+            await result(cursor.execute(query.marked.replace("?", "%s"), values))
+            return await result(cursor.fetchall())
+        await result(db.lock.acquire())
+        try:
+            return await self.exchange(query, values, limit, give_up)
+        finally:
+            db.lock.release()
+
+    async def exchange(self, query: Sql, values: Sequence[object], limit: float,
+                       give_up: GiveUp) -> Any:
+        binary = [type(value) is bytes for value in values]
+        self.db.pgconn.send_query_params(
+            query.numbered.encode(),
+            [value if type(value) is bytes else str(value).encode(self.encoding)
+             for value in values], param_formats=binary, result_format=1)
+        self.result = result = await self.receive(limit, give_up)
+        if query is sql.APPEND:
+            return None
+        types = [result.ftype(column) for column in range(result.nfields)]
+        return [tuple(self.decode(result.get_value(row, column), kind)
+                      for column, kind in enumerate(types)) for row in range(result.ntuples)]
+
+    def decode(self, value: bytes | None, kind: int) -> object:
+        if value is None or kind == BYTEA:
+            return value
+        if kind in (BOOL, INT8):
+            return int.from_bytes(value, "big", signed=True)
+        return value[kind == JSONB:].decode(self.encoding)  # jsonb begins with its version
+
+    async def receive(self, limit: float, give_up: GiveUp) -> Any:
+        pgconn, last, error = self.db.pgconn, None, None
+        assert self.sock
+        while True:
+            while (unsent := pgconn.flush()) or pgconn.is_busy():
+                end = now() + limit
+                while not await self.runtime.ready(self.sock, bool(unsent), min(limit, 0.25)):
+                    if now() >= end or give_up():
+                        raise ConnectionLost("the database did not answer in time")
+                pgconn.consume_input()
+            if (result := pgconn.get_result()) is None:
+                if error:
+                    raise error
+                return last
+            last = result
+            if result.status == FATAL_ERROR and not error:
+                error = sys.modules["psycopg"].errors.error_from_result(result, self.encoding)
+                self.unconfirmed |= error.sqlstate == "08007"
+
+    async def commit(self, limit: float, give_up: GiveUp) -> bool:
+        await self.run(sql.COMMIT, (), limit, give_up)
+        return bool(self.result.command_status != b"ROLLBACK")
+
+    def in_transaction(self) -> bool:
+        return bool(self.db.pgconn.transaction_status != IDLE)
+
+    def cut(self) -> None:
+        if sock := self.sock:
+            with suppress(OSError):
+                sock.shutdown(socket.SHUT_RDWR)
+
+    async def close(self) -> None:
+        db, sock, self.db, self.sock = self.db, self.sock, None, None
+        if sock:
+            sock.close()
+        if db:
+            await discard(self.runtime, db)

@@ -1,0 +1,199 @@
+"""All that differs between threads and asyncio.
+
+The package's logic is written once, as coroutines. With Threads they block and never suspend, so
+`finish` runs them without an event loop."""
+from __future__ import annotations
+
+import asyncio
+import logging
+import selectors
+import socket
+import sys
+import threading
+import time
+import weakref
+from collections import deque
+from contextlib import asynccontextmanager, suppress
+from contextvars import ContextVar, copy_context
+from functools import partial
+from queue import Empty, SimpleQueue
+from typing import Any, AsyncIterator, Callable, Coroutine, TypeVar, Union
+
+Result = TypeVar("Result")
+Work = Callable[[], Coroutine[Any, Any, None]]
+log = logging.getLogger("fencedb")
+now: Callable[[], float] = time.monotonic
+if sys.platform == "linux":
+    # CLOCK_BOOTTIME also counts a suspension of the machine. Some builds of Python lack its name.
+    now = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", 7))
+Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
+
+
+def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:
+    """Runs a coroutine that blocks instead of suspending."""
+    try:
+        coroutine.send(None)
+    except StopIteration as done:
+        result: Result = done.value
+        return result
+    raise AssertionError("a synchronous call was suspended")
+
+
+def wake(sleepers: list[Callable[[], object]]) -> None:
+    """Ends their `sleep`. It takes no lock, so a signal handler may call it."""
+    for sleeper in sleepers[:]:
+        sleeper()
+
+
+class Threads:
+    awaits = False
+
+    @staticmethod
+    def me() -> object:
+        return weakref.ref(threading.current_thread())
+
+    @staticmethod
+    async def result(value: Any) -> Any:
+        return value
+
+    @staticmethod
+    def spawn(work: Work) -> None:
+        threading.Thread(target=copy_context().run, args=(lambda: finish(work()),), name="fencedb",
+                         daemon=True).start()
+
+    @staticmethod
+    async def sleep(seconds: float, sleepers: list[Callable[[], object]],
+                    done: Callable[[], object]) -> None:
+        """Ends early if `done()` holds, or on `wake(sleepers)`."""
+        queue: SimpleQueue[None] = SimpleQueue()
+        sleepers.append(sleeper := partial(queue.put, None))
+        try:
+            if not done():
+                with suppress(Empty):
+                    queue.get(timeout=max(seconds, 0))
+        finally:
+            sleepers.remove(sleeper)
+
+    @staticmethod
+    async def ready(sock: socket.socket, write: bool, seconds: float) -> bool:
+        selector = Selector()
+        selector.register(sock, selectors.EVENT_READ | write * selectors.EVENT_WRITE)
+        return bool(selector.select(seconds))
+
+    class Gate:
+        def __init__(self) -> None:
+            self.lock = threading.RLock()  # a signal handler must not wait for its own thread
+
+        async def enter(self, seconds: float) -> bool:
+            return self.lock.acquire(timeout=seconds)
+
+        def leave(self) -> None:
+            self.lock.release()
+
+
+def resolve(future: asyncio.Future[bool], value: bool) -> None:
+    if not future.done():
+        future.set_result(value)
+
+
+async def outcome(future: asyncio.Future[bool], seconds: float) -> bool:
+    """False after `seconds`. Unlike wait_for before Python 3.12, it never drops a cancellation."""
+    timer = future.get_loop().call_later(seconds, resolve, future, False)
+    try:
+        return await future
+    finally:
+        timer.cancel()
+
+
+class Tasks:
+    awaits = True
+    running: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
+
+    @staticmethod
+    def me() -> object:
+        return weakref.ref(asyncio.current_task())
+
+    @staticmethod
+    async def result(value: Any) -> Any:
+        return await value
+
+    @classmethod
+    def spawn(cls, work: Work) -> asyncio.Task[None]:
+        cls.running.add(task := asyncio.create_task(work()))
+        task.add_done_callback(cls.running.discard)
+        return task
+
+    @staticmethod
+    async def sleep(seconds: float, sleepers: list[Callable[[], object]],
+                    done: Callable[[], object]) -> None:
+        future = asyncio.get_running_loop().create_future()
+        sleepers.append(sleeper := partial(resolve, future, True))
+        try:
+            if not done():
+                await outcome(future, seconds)
+        finally:
+            sleepers.remove(sleeper)
+
+    @staticmethod
+    async def ready(sock: socket.socket, write: bool, seconds: float) -> bool:
+        loop, fd = asyncio.get_running_loop(), sock.fileno()
+        loop.add_reader(fd, resolve, future := loop.create_future(), True)
+        if write:
+            loop.add_writer(fd, resolve, future, True)
+        try:
+            return await outcome(future, seconds)
+        finally:
+            loop.remove_reader(fd)
+            if write:
+                loop.remove_writer(fd)
+
+    class Gate:
+        def __init__(self) -> None:
+            self.held = False
+            self.line: deque[asyncio.Future[bool]] = deque()
+
+        async def enter(self, seconds: float) -> bool:
+            if not self.held:
+                self.held = True
+                return True
+            self.line.append(future := asyncio.get_running_loop().create_future())
+            try:
+                return await outcome(future, seconds)
+            except BaseException:
+                if not future.cancel() and not future.cancelled() and future.result():
+                    self.leave()
+                raise
+
+        def leave(self) -> None:
+            while self.line:
+                if not (future := self.line.popleft()).done():
+                    return future.set_result(True)
+            self.held = False
+
+
+Runtime = Union[type[Threads], type[Tasks]]
+inner_locks: ContextVar[tuple[asyncio.Lock, ...]] = ContextVar("fencedb", default=())
+
+
+class Turn:
+    """An RLock for tasks: while one holds it, that task and those it starts share an inner lock."""
+
+    def __init__(self) -> None:
+        self.locks = [asyncio.Lock()]
+
+    def lock(self) -> asyncio.Lock:
+        if len(self.locks) == 1:
+            return self.locks[0]
+        return next((one for one in self.locks[::-1] if one in inner_locks.get()), self.locks[0])
+
+    @asynccontextmanager
+    async def hold(self) -> AsyncIterator[None]:
+        async with self.lock():
+            self.locks.append(inner := asyncio.Lock())
+            before = inner_locks.get()
+            inner_locks.set((*before, inner))
+            try:
+                yield
+            finally:
+                self.locks.remove(inner)
+                inner_locks.set(before)

@@ -1,0 +1,68 @@
+"""Every statement of the client, in SQLite's spelling and in PostgreSQL's."""
+from __future__ import annotations
+
+import re
+from typing import Any
+
+
+class Sql:
+    def __init__(self, sqlite: str, postgresql: str = "", writes: bool = True) -> None:
+        self.sqlite, self.writes = sqlite, writes
+        self.marked = postgresql or re.sub(r" (?=fence|try_|oplog)", " fence.", sqlite)
+        self.numbered = self.marked
+        for number in range(self.marked.count("?")):
+            self.numbered = self.numbered.replace("?", f"${number + 1}", 1)
+
+
+# Citus forwards a call to the key's node only if it is in no cast or subquery.
+CAMPAIGN = Sql("SELECT fence_campaign(?, ?, ?, ?, ?)")
+TRY_ACQUIRE = Sql("SELECT try_fence_acquire(?, ?, ?)")
+RESIGN = Sql("SELECT fence_resign(?, ?, ?)")
+CLAIM = Sql("SELECT oplog_metadata_upsert(?, ?, ?, ?)")
+EVICT = Sql("SELECT fence_evict(?, ?, ?, ?)")
+RENEW = Sql("SELECT fence_renew(?, ?, ?, ?, ?)")
+RENEW_MANY = Sql("SELECT fence_renew_many(?, ?)")
+RELEASE = Sql("SELECT fence_release(?, ?, ?, ?)")
+CHECK = Sql("SELECT fence_check(?, ?, ?, ?)", writes=False)
+ASSERT = Sql("SELECT fence_assert(?, ?, ?, ?)")
+APPEND = Sql("SELECT fenced_append(?, ?, ?, ?, ?, ?)")
+PUT = Sql("SELECT fenced_put_text(?, ?, ?, ?, ?, ?)")
+REMOVE = Sql("SELECT fenced_remove(?, ?, ?, ?, ?)")
+VALUE = Sql("SELECT value FROM fenced_values WHERE namespace = ? AND key = ? AND name = ?",
+            writes=False)
+RECORD = Sql("SELECT CAST(epoch AS text), CAST(writer AS text) FROM oplog_metadata"
+             " WHERE namespace = ? AND key = ?", writes=False)
+REMAINING = Sql("SELECT remaining_ms FROM fence_leases WHERE namespace = ? AND key = ?"
+                " AND epoch = ?", writes=False)
+
+# A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
+PAGE_BYTES = 4 << 20
+# The server knows the length of a large payload without fetching it. Beyond the page it is NULL.
+READ = Sql("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)",
+           "SELECT idx, epoch, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))"
+           f" OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < {PAGE_BYTES}"
+           " THEN payload END FROM fence.oplog_read(?, ?, ?)", writes=False)
+
+BEGIN = Sql("BEGIN IMMEDIATE", "BEGIN")
+BEGIN_READ_COMMITTED = Sql("BEGIN ISOLATION LEVEL READ COMMITTED")
+COMMIT = Sql("COMMIT")
+ROLLBACK = Sql("ROLLBACK")
+
+
+def begin(db: Any) -> Sql:
+    """Keeps the isolation level that a connection of psycopg was given."""
+    level = getattr(db.isolation_level, "name", "")
+    return Sql(f"BEGIN ISOLATION LEVEL {level.replace('_', ' ')}") if level else BEGIN
+
+
+# The rest is for PostgreSQL only.
+GREET = Sql("SELECT current_setting('transaction_isolation') = 'read committed',"
+            " current_setting('transaction_read_only') = 'on', to_regnamespace('fence') IS NULL,"
+            " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL,"
+            " to_regprocedure('fence.fence_resign(text, text, text)') IS NULL")
+JOIN = Sql("", "SELECT txid_current(), fence.fence_assert(?, ?, ?, ?)::text")
+STATUS = Sql("SELECT txid_status(?)")
+# A setting that ends with its transaction, and that a rollback to a savepoint undoes.
+MARK = Sql("SELECT set_config('fencedb.marks',"
+           " concat(current_setting('fencedb.marks', true), ' ', CAST(? AS text)), true)")
+MARKS = Sql("SELECT current_setting('fencedb.marks', true)")

@@ -1,0 +1,200 @@
+"""The Python client in the scenes: actor.py [--async] URL LEASE_MS LABEL. See ../scenes/README.md.
+
+The orders are written once. Without --async each runs on a thread, and no await suspends."""
+import asyncio
+import contextlib
+import functools
+import gc
+import inspect
+import os
+import queue
+import sqlite3
+import sys
+import threading
+import time
+import tracemalloc
+
+import fencedb
+import psycopg
+
+AWAITS = sys.argv[1] == "--async"
+URL, LEASE_MS, LABEL = sys.argv[1 + AWAITS:]
+OPTIONS = {"lease": f"{LEASE_MS}ms", "label": LABEL}
+KINDS = {fencedb.Refused: "refused", fencedb.Contended: "contended", fencedb.Conflict: "conflict",
+         fencedb.SetupError: "setup", fencedb.ConnectionLost: "connection_lost",
+         fencedb.UnknownOutcome: "unknown_outcome", asyncio.CancelledError: "cancelled"}
+if URL.startswith("sqlite:"):
+    connect, MARK = functools.partial(sqlite3.connect, URL.removeprefix("sqlite:"), 20), "?"
+else:
+    driver = psycopg.AsyncConnection if AWAITS else psycopg.Connection
+    connect, MARK = functools.partial(driver.connect, URL), "%s"
+session = (fencedb.AsyncSession if AWAITS else fencedb.Session)(connect, **OPTIONS)
+owners, watched, pauses, tasks = {}, set(), {}, {}
+
+
+def say(*words):
+    os.write(1, (" ".join(" ".join(map(str, words)).split()) + "\n").encode())
+
+
+async def do(result):
+    return await result if inspect.isawaitable(result) else result
+
+
+def block_on(coroutine):
+    try:
+        coroutine.send(None)
+    except StopIteration as done:
+        return done.value
+    raise AssertionError("an order was suspended")
+
+
+@contextlib.asynccontextmanager
+async def inside(manager):
+    async with contextlib.AsyncExitStack() as stack:
+        yield await stack.enter_async_context(manager) if AWAITS else stack.enter_context(manager)
+
+
+def limit(ms):
+    return None if ms == "-" else int(ms) / 1000
+
+
+def keep(owner):
+    owners[owner.key] = owner
+    watched.add(owner)
+    return owner.epoch
+
+
+def report_losses():
+    for owner in list(watched):
+        if owner.loss and owner in watched:
+            watched.discard(owner)
+            say("lost", owner.key, owner.loss.code or "-")
+
+
+class Order:
+    def __init__(self, line):
+        self.id, self.verb, *self.words = line.split()
+
+    async def obey(self):
+        try:
+            value = await getattr(self, self.verb)(*self.words)
+            say(self.id, "ok", "" if value is None else value)
+        except (Exception, asyncio.CancelledError) as error:
+            kind = next((KINDS[one] for one in KINDS if isinstance(error, one)), "other")
+            say(self.id, "error", kind, getattr(error, "code", None) or "-", error)
+
+    async def insert(self, db, owner, note, pause=None):
+        await do(db.execute(f"INSERT INTO work VALUES ({MARK}, {MARK}, {MARK})",
+                            (owner.key, owner.epoch, note)))
+        if pause:
+            go = pauses[self.id] = asyncio.Event() if AWAITS else threading.Event()
+            say(self.id, "paused")
+            await do(go.wait())
+
+    async def acquire(self, key, wait, max_hold="-"):
+        return keep(await do(session.acquire("scene", key, limit(wait), limit(max_hold))))
+
+    async def claim(self, key, epoch):
+        return keep(await do(session.claim("scene", key, int(epoch))))
+
+    async def hold(self, prefix, count):
+        for number in range(int(count)):
+            await self.acquire(f"{prefix}{number}", "-")
+
+    async def nested(self, key):
+        async with inside(session.acquire("scene", key)):
+            await do(session.acquire("scene", key))
+
+    async def cancel(self, order):
+        tasks[order].cancel()
+
+    async def append(self, key, text):
+        return await do(owners[key].append(text))
+
+    async def write(self, key, note, pause=None):
+        async with inside(owners[key].transaction()) as db:
+            await self.insert(db, owners[key], note, pause)
+
+    async def once(self, key, tick, wait, pause=None):
+        async with inside(session.once("scene", key, int(tick), limit(wait))) as owner:
+            if owner:
+                async with inside(owner.transaction()) as db:
+                    await self.insert(db, owner, tick, pause)
+                    await do(owner.finish(db))
+        return "ran" if owner else "skipped"
+
+    async def go(self, order):
+        pauses.pop(order).set()
+
+    async def release(self, key):
+        watched.discard(owners[key])
+        await do(owners[key].release())
+
+    async def lead(self, key):
+        async def work(owner):
+            say("leading", key, owner.epoch)
+            while not await do(owner.wait_for_loss(0.05)):
+                async with inside(owner.transaction()) as db:
+                    await self.insert(db, owner, LABEL)
+        if AWAITS:
+            await fencedb.lead_async(connect, "scene", key, work, **OPTIONS)
+        else:
+            fencedb.lead(connect, "scene", key, lambda owner: block_on(work(owner)), **OPTIONS)
+
+    async def memory(self):
+        if not tracemalloc.is_tracing():  # it is slow, and only differences matter
+            tracemalloc.start()
+        gc.collect()
+        return tracemalloc.get_traced_memory()[0]
+
+
+def in_background(work, *arguments):
+    threading.Thread(target=work, args=arguments, daemon=True).start()
+
+
+def read_orders(take):
+    for line in open(0):
+        take(Order(line))
+    take(None)
+
+
+def with_threads():
+    def watch():
+        while True:
+            report_losses()
+            time.sleep(0.1)
+
+    def take(order):
+        if order and order.verb != "lead":
+            in_background(block_on, order.obey())
+        else:
+            for_main_thread.put(order)  # only it gets signals
+
+    for_main_thread = queue.SimpleQueue()
+    with session:
+        say("ready")
+        in_background(watch)
+        in_background(read_orders, take)
+        while order := for_main_thread.get():
+            block_on(order.obey())
+        watched.clear()
+
+
+async def with_tasks():
+    def take(order):
+        if order:
+            tasks[order.id] = asyncio.create_task(order.obey())
+        else:
+            ended.set()
+
+    loop, ended = asyncio.get_running_loop(), asyncio.Event()
+    async with session:
+        say("ready")
+        in_background(read_orders, lambda order: loop.call_soon_threadsafe(take, order))
+        while not ended.is_set():
+            report_losses()
+            await asyncio.sleep(0.1)
+
+
+if __name__ == "__main__":
+    asyncio.run(with_tasks()) if AWAITS else with_threads()
