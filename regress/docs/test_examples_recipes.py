@@ -2,6 +2,7 @@
 import contextlib
 import importlib.util
 import os
+import re
 import sqlite3
 import sys
 
@@ -17,6 +18,8 @@ pytestmark = pytest.mark.examples
 
 RECIPES = variant.TOP / "examples/recipes"
 DJANGO = RECIPES / "django_runs"
+SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
+LOGGED = re.compile(r"FenceWarning|--trace-warnings|(lost|waiting for) key ")
 both_ways = pytest.mark.parametrize("fence, cents", [("off", 100), ("on", 150)])
 
 
@@ -26,70 +29,168 @@ def connection(page_server):
         yield db
 
 
-def finish(program):
-    assert program.process.wait(LONGEST) == 0
-    return program.said()
+@pytest.fixture(name="run")
+def runner(page_server, start, fence):
+    """Starts a program of the recipes with FENCE set, and LangGraph's tracing off."""
+    def run(name, *words, **options):
+        variables = {**page_server.variables(), **transcript.packages(), "FENCE": fence,
+                     "LANGSMITH_TRACING": "false", "LANGCHAIN_TRACING_V2": "false"}
+        if name.endswith(".js"):
+            command, variables["NODE_PATH"] = ["node"], node_path()
+        elif name.endswith(".sql"):
+            command = [page_server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f"]
+        elif name.endswith(".ini"):
+            command = [sys.executable, "-m", "alembic", "-c"]
+        else:
+            command = [sys.executable]
+        return start(*command, RECIPES / name, *words, environment=variables, **options)
+    return run
 
 
-def freeze_after_its_read(db, start_worker):
-    """Returns a frozen worker that has read 100 cents. The customer then spends 50 more."""
+def finish(program, status=0):
+    """Returns its last line. It ignores what the client logs, which may come at any time."""
+    assert program.process.wait(LONGEST) == status
+    return "".join([line for line in program.said().splitlines() if not LOGGED.search(line)][-1:])
+
+
+def freeze_after_its_read(db, start_worker, table="purchase"):
+    """Returns a frozen worker that has read the table."""
     with db.transaction():
-        db.execute("LOCK purchase")
+        db.execute(f"LOCK {table}")
         worker = start_worker()
         reader = wait_until(lambda: db.execute(
-            "SELECT pid FROM pg_locks WHERE relation = 'purchase'::regclass AND NOT granted"
+            f"SELECT pid FROM pg_locks WHERE relation = '{table}'::regclass AND NOT granted"
         ).fetchone())
         worker.freeze()
     wait_until(lambda: db.execute(
         "SELECT 1 FROM pg_stat_activity WHERE pid = %s AND state <> 'active'", reader).fetchone())
-    db.execute("INSERT INTO purchase(customer, cents) VALUES (7, 50)")
     return worker
 
 
-@both_ways
-def test_pg_boss(db, page_server, start, fence, cents):
-    def node(name):
-        return start("node", RECIPES / "pg_boss" / name, environment={
-            **page_server.variables(), "NODE_PATH": node_path(), "FENCE": fence})
+def end_the_lease(db, waiters=1):
+    """Deposes the only owner once others wait for its key, instead of waiting 30 seconds."""
+    wait_until(lambda: db.execute("SELECT 1 FROM fence.fence_leases WHERE waiters = %s",
+                                  [waiters]).fetchone())
+    db.execute("SELECT fence.fence_depose(namespace, key) FROM fence.fence_leases")
 
-    finish(node("setup.js"))
-    first = freeze_after_its_read(db, lambda: node("worker.js"))
-    # Instead of waiting 15 minutes for pg-boss to find that the job has timed out.
-    db.execute("UPDATE pgboss.job SET started_on = started_on - expire_in WHERE name = 'invoices'")
-    node("worker.js").wait_until_it_says("delivery 2 billed 150")
+
+@pytest.mark.parametrize("fence", ["off", "on"])
+def test_langgraph(db, run, fence):
+    def ask(message):
+        agent = run("langgraph/agent.js", "trip", message, takes_orders=True)
+        agent.wait_until_it_says("Type the answer:")
+        return agent
+
+    def answer(agent, text, status=0):
+        agent.order(text)
+        return finish(agent, status)
+
+    finish(run("langgraph/setup.js"))
+    first = ask("Book it")
+    wait_until(lambda: db.execute(  # LangGraph stores the question while the model runs
+        "SELECT 1 FROM checkpoints WHERE metadata ->> 'step' = '0'").fetchone())
+    first.freeze()
+    assert answer(ask("No, cancel"), "Cancelled") == "Book it | No, cancel | Cancelled"
     first.thaw()
 
-    first.wait_until_it_says("delivery 1 " + ("failed: ZF001" if fence == "on" else "billed 100"))
+    if fence == "on":
+        assert answer(first, "Booked", status=1).startswith("Refused: ")
+        kept = "Book it | No, cancel | Cancelled"
+        with pytest.raises(psycopg.Error, match="not_asserted"):
+            db.execute("DELETE FROM checkpoints")
+    else:
+        kept = answer(first, "Booked")
+        assert kept == "Book it | Booked"
+    assert answer(ask("Thanks"), "Bye") == f"{kept} | Thanks | Bye"
+
+
+@both_ways
+def test_pg_boss(db, run, fence, cents):
+    finish(run("pg_boss/setup.js"))
+    first = freeze_after_its_read(db, lambda: run("pg_boss/worker.js"))
+    db.execute(SPEND_50)
+    # Instead of waiting 15 minutes for pg-boss to find that the job has timed out.
+    db.execute("UPDATE pgboss.job SET started_on = started_on - expire_in WHERE name = 'invoices'")
+    second = run("pg_boss/worker.js")
+    end_the_lease(db)
+    second.wait_until_it_says("billed 150")
+    first.thaw()
+
+    first.wait_until_it_says("failed: ZF00" if fence == "on" else "billed 100")
     assert db.execute("SELECT cents FROM invoice").fetchall() == [(cents,)]
 
 
+@pytest.mark.parametrize("fence", ["on"])
+def test_pg_boss_repeats_a_job_whose_worker_was_refused(db, run):
+    finish(run("pg_boss/setup.js"))
+    worker = freeze_after_its_read(db, lambda: run("pg_boss/worker.js"))
+    db.execute(SPEND_50)
+    end_the_lease(db, waiters=0)
+    worker.thaw()
+
+    wait_until(lambda: db.execute(
+        "SELECT 1 FROM pgboss.job WHERE name = 'invoices' AND state = 'completed'").fetchone())
+    assert db.execute("SELECT cents FROM invoice").fetchall() == [(150,)]
+
+
+def bill_beside_a_frozen_run(db, bill, fence):
+    """Returns the invoices after a run that has read 100 cents resumes behind one that read 150."""
+    first = freeze_after_its_read(db, bill)
+    db.execute(SPEND_50)
+    second = bill()
+    end_the_lease(db)
+    assert finish(second) == "billed 150"
+    first.thaw()
+
+    if fence == "on":
+        assert re.fullmatch("failed: ZF00[13]", finish(first, status=1))
+        with pytest.raises(psycopg.Error, match="not_asserted"):
+            db.execute("DELETE FROM invoice")
+    else:
+        assert finish(first) == "billed 100"
+    return db.execute("SELECT * FROM invoice").fetchall()
+
+
 @both_ways
-def test_sqlalchemy_and_alembic(db, page_server, start, fence, cents):
+def test_drizzle(db, run, fence, cents):
+    finish(run("drizzle/setup.sql"))
+    assert bill_beside_a_frozen_run(db, lambda: run("drizzle/bill.js", 7), fence) == [(7, cents)]
+
+
+@both_ways
+def test_sqlalchemy_and_alembic(db, run, fence, cents):
     if not all(map(importlib.util.find_spec, ("alembic", "psycopg2"))):
         pytest.skip("Alembic or psycopg2 is not installed; run `scripts/deps drivers`")
-    folder = RECIPES / "sqlalchemy_alembic"
-
-    def python(*words):
-        return start(sys.executable, *words,
-                     environment={**page_server.variables(), "FENCE": fence})
-
-    finish(python("-m", "alembic", "-c", folder / "alembic.ini", "upgrade", "1"))
+    finish(run("sqlalchemy_alembic/alembic.ini", "upgrade", "1"))
     with db.transaction():
         db.execute("SELECT fence.fence_acquire('invoices', 7, 0)")
         db.execute("INSERT INTO invoice VALUES (7, 0.25)")
-    finish(python("-m", "alembic", "-c", folder / "alembic.ini", "upgrade", "head"))
+    finish(run("sqlalchemy_alembic/alembic.ini", "upgrade", "head"))
     assert db.execute("SELECT * FROM invoice").fetchall() == [(7, 25)]
-    if fence == "on":
-        with pytest.raises(psycopg.Error, match="not_asserted"):
-            db.execute("DELETE FROM invoice")
 
     db.execute("INSERT INTO purchase(customer, cents) VALUES (7, 100)")
-    first = freeze_after_its_read(db, lambda: python(folder / "bill.py", 7))
-    assert finish(python(folder / "bill.py", 7)) == "billed 150\n"
+    assert bill_beside_a_frozen_run(
+        db, lambda: run("sqlalchemy_alembic/bill.py", 7), fence) == [(7, cents)]
+
+
+@pytest.mark.parametrize("fence, fees", [("off", 2), ("on", 1)])
+def test_a_scheduled_job_on_three_hosts(db, run, fees):
+    def host(day="2030-01-01"):
+        return run("scheduled_job/charge.py", day)
+
+    def fees_taken():
+        return db.execute("SELECT (1000 - cents) / 100 FROM account").fetchone()[0]
+
+    finish(run("scheduled_job/setup.sql"))
+    first = freeze_after_its_read(db, host, "plan")
+    others = host(), host()
+    end_the_lease(db, waiters=2)
+    assert sorted(map(finish, others)) == ["already charged", "charged"]
     first.thaw()
 
-    assert finish(first) == ("superseded by a later run\n" if fence == "on" else "billed 100\n")
-    assert db.execute("SELECT * FROM invoice").fetchall() == [(7, cents)]
+    assert re.fullmatch("failed: ZF00[13]", finish(first, status=1))
+    assert fees_taken() == fees
+    assert (finish(host("2030-01-02")), fees_taken()) == ("charged", fees + 1)
 
 
 class DjangoProject:
@@ -103,10 +204,10 @@ class DjangoProject:
         return self.start(sys.executable, DJANGO / "manage.py", *words,
                           environment={**self.variables, "PGUSER": role})
 
-    def post(self, path):
-        request = f"django.test.Client().post('{path}', HTTP_HOST='localhost')"
-        return finish(self.manage("runs_app", "shell", "--verbosity", "0", "-c",
-                                  f"import django.test; print({request}.content.decode())"))
+    def request(self, path):
+        post = f"django.test.Client().post('{path}', HTTP_HOST='localhost')"
+        return self.manage("runs_app", "shell", "--verbosity", "0", "-c",
+                           f"import django.test; print({post}.content.decode())")
 
     def runs(self):
         return self.db.execute("SELECT state, words FROM runs_run ORDER BY id").fetchall()
@@ -140,8 +241,9 @@ def django_project(request, start, tmp_path):
 
 def test_djangos_own_suite_passes(project):
     for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
-        said = finish(project.manage("runs_owner", "test", "runs", *options))
-        assert "Ran 7 tests" in said and said.count("Cloning test database") == len(options)
+        finish(suite := project.manage("runs_owner", "test", "runs", *options))
+        assert "Ran 9 tests" in suite.said()
+        assert suite.said().count("Cloning test database") == len(options)
 
 
 def open_once_it_is_read(fifo):
@@ -151,16 +253,17 @@ def open_once_it_is_read(fifo):
     return wait_until(attempt)
 
 
-def cancel_the_run_of_a_frozen_worker(project, document):
+def cancel_the_run_of_a_frozen_worker(project, document, in_a_request=False):
     """Returns what the worker says after it resumes, and the run's row."""
     os.mkfifo(document)
     project.db.execute(f"INSERT INTO runs_document VALUES (1, '{document}')")
-    assert project.post("/documents/1/queue") == '{"run": 1}\n'
-    worker = project.manage("runs_app", "work")
+    assert finish(project.request("/documents/1/queue")) == '{"run": 1}'
+    worker = (project.request("/runs/1/finish") if in_a_request
+              else project.manage("runs_app", "work"))
     with open_once_it_is_read(document) as text:
         worker.freeze()
         text.write("one two three")
-    assert project.post("/runs/1/cancel") == '{"cancelled": true}\n'
+    assert finish(project.request("/runs/1/cancel")) == '{"cancelled": true}'
     worker.thaw()
     return finish(worker), project.runs()[-1]
 
@@ -178,7 +281,7 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
     with pytest.raises((psycopg.Error, sqlite3.Error), match="not_asserted"):
         project.db.execute("UPDATE runs_run SET words = 1")
     assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
-        "run 1: refused with ZF003\n", ("cancelled", 0))
+        "run 1: refused with ZF003", ("cancelled", 0))
 
 
 @pytest.mark.parametrize("project", ["SQLite"], indirect=True)
@@ -186,4 +289,14 @@ def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
     project.variables["FENCE"] = "off"
     finish(project.manage("runs_owner", "migrate"))
     assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
-        "run 1: done\n", ("done", 3))
+        "run 1: done", ("done", 3))
+
+
+@pytest.mark.parametrize("project, fence, outcome", [
+    ("extension", "off", ('{"state": "done"}', ("done", 3))),
+    ("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0))),
+    ("SQL edition", "on", ('{"refused": "ZF003"}', ("cancelled", 0)))], indirect=["project"])
+def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcome):
+    project.variables["FENCE"] = fence
+    finish(project.manage("runs_owner", "migrate"))
+    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document", True) == outcome

@@ -3,9 +3,13 @@ import os
 
 database: dict[str, object]
 if "SQLITE" in os.environ:
-    database = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SQLITE"]}
+    # No ATOMIC_REQUESTS, whose write lock would block the session. The tests use a file, because
+    # the session's connections cannot see a database in memory.
+    database = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SQLITE"],
+                "TEST": {"NAME": os.environ["SQLITE"] + ".test"}}
 else:
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"],
+                "ATOMIC_REQUESTS": True,
                 "TEST": {"TEMPLATE": "test_template"}}  # made by setup.sql
 DATABASES = {"default": database}
 INSTALLED_APPS = ["runs"]

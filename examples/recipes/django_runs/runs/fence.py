@@ -1,35 +1,45 @@
-"""Fence's SQL functions through Django's connection, on PostgreSQL and SQLite."""
+"""Fence on the project's database, which is PostgreSQL or SQLite."""
 # mypy: disable-error-code="import,misc"
+import functools
 import os
+import sqlite3
 from typing import Any
 
+import fencedb
 from django.db import connection
 from django.db.backends.signals import connection_created
 from django.dispatch import receiver
 
-NOT_THE_OWNER = {"ZF001", "ZF002", "ZF003", "ZF004", "ZF007", "ZF008"}
+ENABLED = os.environ.get("FENCE") != "off"  # off shows what happens with a lease alone
 
 
-def call(function: str, *arguments: object) -> Any:
-    if os.environ.get("FENCE") == "off" and function not in ("fence_install", "try_fence_acquire"):
-        return None  # shows what happens with a lease alone
-    schema = "fence." if connection.vendor == "postgresql" else ""
-    marks = ", ".join(["%s"] * len(arguments))
-    with connection.cursor() as cursor:
-        cursor.execute(f"SELECT {schema}{function}({marks})", arguments)
-        return cursor.fetchall()[0][0]
+def connect() -> Any:
+    settings = connection.settings_dict
+    if connection.vendor == "sqlite":
+        return sqlite3.connect(settings["NAME"])
+    import psycopg
+    return psycopg.connect(dbname=settings["NAME"])  # add HOST, USER and PASSWORD if you set them
 
 
-def code(error: Exception) -> str:
-    """The error code from psycopg 3, psycopg2 or sqlite3."""
-    cause = error.__cause__
-    return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None) or str(error)[:5]
+@functools.cache
+def session() -> fencedb.Session[Any]:
+    """Holds all keys of this process, on two connections of its own."""
+    return fencedb.Session(connect)
+
+
+def call(function: str, *arguments: object) -> None:
+    """Calls one of the SQL functions that need no owner, in Django's transaction."""
+    if ENABLED or function == "fence_install":
+        schema = "fence." if connection.vendor == "postgresql" else ""
+        with connection.cursor() as cursor:
+            cursor.execute(f"SELECT {schema}{function}({', '.join(['%s'] * len(arguments))})",
+                           arguments)
+            cursor.fetchall()
 
 
 @receiver(connection_created)
 def prepare_sqlite(connection: Any, **_: object) -> None:
     if connection.vendor == "sqlite":
-        import fencedb
         fencedb.load(connection.connection)
         # After a plain BEGIN, the write that follows an assertion can fail with SQLITE_BUSY.
         # From Django 5.1, set the option "transaction_mode" instead.

@@ -7,9 +7,9 @@ from django.db import DatabaseError, connection, transaction
 from django.db.models.signals import pre_migrate
 from django.dispatch import receiver
 from django.test import TestCase, TransactionTestCase
+from fencedb import Refused
 
-from . import fence
-from .management.commands import work
+from . import counting, fence
 from .models import Run
 
 
@@ -37,13 +37,12 @@ def flush():
         call_command("flush", interactive=False, verbosity=0)
 
 
-def work_while(meanwhile):
-    """Works on run 1, and calls `meanwhile` between the acquire and the write."""
+def while_counting(meanwhile):
+    """Calls `meanwhile` between the worker's acquire and its write."""
     def count_words(path):
         meanwhile()
         return 3
-    with mock.patch.object(work, "count_words", count_words):
-        return work.work(1)
+    return mock.patch.object(counting, "count_words", count_words)
 
 
 def row(key):
@@ -69,37 +68,51 @@ class ViewTests(TestCase):
         self.assertEqual([row(1), row(2)], [("cancelled", 0), ("done", 7)])
 
     def test_other_code_cannot_change_the_state(self):
-        with self.assertRaises(DatabaseError) as refused:
+        with self.assertRaisesRegex(DatabaseError, "not_asserted"):
             Run.objects.update(state="cancelled")
-        self.assertEqual(fence.code(refused.exception), "ZF005")
 
 
 class WorkerTests(TransactionTestCase):
-    """In a TestCase, the acquire would assert the key for the rest of the test."""
+    """In a TestCase, nothing commits, so a release would never take effect."""
 
     def setUp(self):
         prepare_database()
+        self.addCleanup(fence.session.cache_clear)
+        self.addCleanup(fence.session().close)  # or its connections would keep the database open
 
     def _fixture_teardown(self):
         with override():
             super()._fixture_teardown()
 
     def test_the_worker_writes_only_its_own_columns(self):
-        self.assertEqual(work_while(lambda: Run.objects.update(note="urgent")), "done")
+        with while_counting(lambda: Run.objects.update(note="urgent")):
+            self.assertEqual(counting.work(1), "done")
         self.assertEqual((row(1), Run.objects.get(pk=1).note), (("done", 3), "urgent"))
 
+    def test_a_request_stores_its_result_and_releases_the_key(self):
+        with while_counting(lambda: None):
+            for _ in range(2):
+                self.assertEqual(self.client.post("/runs/1/finish").json(), {"state": "done"})
+        self.assertEqual(row(1), ("done", 3))
+
+    def test_a_request_leaves_a_run_to_its_worker(self):
+        fence.call("fence_acquire", "runs", 1)
+        self.assertEqual(self.client.post("/runs/1/finish").json(), {"refused": "ZF016"})
+
     def test_a_cancelled_run_stays_cancelled(self):
-        outcome = work_while(lambda: self.client.post("/runs/1/cancel"))
-        self.assertEqual((outcome, row(1)), ("refused with ZF003", ("cancelled", 0)))
+        with while_counting(lambda: self.client.post("/runs/1/cancel")):
+            self.assertRaisesRegex(Refused, "ZF003", counting.work, 1)
+        self.assertEqual(row(1), ("cancelled", 0))
 
     def test_a_superseded_worker_stores_nothing(self):
         def take_over():
             fence.call("fence_depose", "runs", 1)  # instead of waiting for the lease to expire
             fence.call("fence_acquire", "runs", 1)
-        self.assertEqual((work_while(take_over), row(1)), ("refused with ZF001", ("queued", 0)))
+        with while_counting(take_over):
+            self.assertRaises(Refused, counting.work, 1)
+        self.assertEqual(row(1), ("queued", 0))
 
     def test_a_forgotten_assertion_fails(self):
-        fence.call("fence_acquire", "runs", 1)
-        with self.assertRaises(DatabaseError) as refused:
-            Run.objects.filter(pk=1).update(state="done")
-        self.assertEqual(fence.code(refused.exception), "ZF005")
+        with fence.session().acquire("runs", 1):
+            with self.assertRaisesRegex(DatabaseError, "not_asserted"):
+                Run.objects.filter(pk=1).update(state="done")

@@ -1,0 +1,30 @@
+"""charge.py DAY: takes that day's fee from each account, once, however many hosts run it."""
+import os
+import sys
+from datetime import date, datetime, time, timezone
+
+import fencedb
+import psycopg
+
+
+def charge(session: fencedb.Session[object], day: date) -> str:
+    tick = datetime.combine(day, time(), timezone.utc)  # the same on every host
+    with session.once("billing", "daily-fee", tick) as owner:
+        if owner is None:
+            return "already charged"
+        with psycopg.connect(autocommit=True) as db:
+            fees = db.execute("SELECT daily_cents, customer FROM plan").fetchall()
+            with db.transaction():
+                if os.environ.get("FENCE") != "off":
+                    owner.finish(db)  # the day is done if and only if this transaction commits
+                db.cursor().executemany(
+                    "UPDATE account SET cents = cents - %s WHERE customer = %s", fees)
+    return "charged"
+
+
+if __name__ == "__main__":
+    try:
+        with fencedb.Session[object](psycopg.connect) as session:
+            print(charge(session, date.fromisoformat(sys.argv[1])))
+    except fencedb.Refused as refusal:
+        sys.exit(f"failed: {refusal.code}")
