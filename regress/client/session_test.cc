@@ -207,6 +207,16 @@ TEST_P(Sessions, BadArgumentsAreRejected) {
   EXPECT_EQ(OUTCOME(session.acquire_if_due("n", "k", {1, std::nullopt})), "programming");
 }
 
+TEST_P(Sessions, ReadOnlyDatabaseIsNotWaitedFor) {
+  Options options;
+  options.any_host = true;
+  const std::string read_only =
+      url + (on_sqlite() ? "?mode=ro" : "?options=-cdefault_transaction_read_only%3Don");
+  EXPECT_EQ(OUTCOME(Owner::acquire(watched(options, read_only), "n", "k", {}, 20s)),
+            on_sqlite() ? "programming" : "connection");
+  EXPECT_LE(sent.count("fence_campaign"), 2);
+}
+
 struct CutOffSessions : Sessions {
   Proxy proxy;
 };

@@ -129,6 +129,7 @@ std::optional<Owner> Campaign::try_acquire() {
     throw ProgrammingError("this thread already owns the key " + name_of(ns_, key_) +
                            "; hint: use that owner, or release it first");
   }
+  bool answered = false;
   for (int failures = 0;;) {
     require_uncancelled();
     try {
@@ -141,7 +142,9 @@ std::optional<Owner> Campaign::try_acquire() {
       }
     } catch (const Error& error) {
       require_uncancelled();
-      if (!is_unanswered(error) || now() >= end_) {
+      // After a failover, a new connection finds the primary, or the wait has begun on one.
+      const bool misdirected = error.detail().state == "25006" && failures > 0 && !answered;
+      if (!is_unanswered(error) || misdirected || now() >= end_) {
         throw;
       }
       session_->report(error);
@@ -149,6 +152,7 @@ std::optional<Owner> Campaign::try_acquire() {
       continue;
     }
     failures = 0;
+    answered = true;
     tell_place();
     if (now() >= end_) {
       return std::nullopt;
