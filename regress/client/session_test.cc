@@ -173,6 +173,19 @@ TEST_P(Sessions, WaiterDoesNotRepeatARunThatOutlastsTheInterval) {
   EXPECT_FALSE(open(watched()).acquire_if_due("n", "k", every(50ms), options));
 }
 
+TEST_P(Sessions, ClaimUsesTheEpochOfItsOwnShard) {
+  ask("SELECT @shard_space_create('space', 1, 3600000)");
+  ask("SELECT @fence_namespace_set('n', 'required', false, 'space')");
+  ExecutorOptions options;
+  options.space = "space";
+  options.address = "here";
+  Executor executor(admin, options);
+  executor.start();
+  const int64_t epoch = std::stoll(ask("SELECT epoch FROM @shard_assignments"));
+  EXPECT_EQ(OUTCOME(open(other()).claim("n", "k", epoch)), "refused ZF002");
+  EXPECT_EQ(open(admin).claim("n", "k", epoch).log().append("a").idx(), 1);
+}
+
 TEST_P(Sessions, ChildOfAForkReleasesNothing) {
   std::optional<Session> session = open(admin);
   std::optional<Owner> owner = session->acquire("n", "k");

@@ -1,5 +1,6 @@
 """The client library from outside: before a compiler, behind a pooler, through a failover."""
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -43,7 +44,7 @@ def test_what_its_page_shows_compiles():
 def program_written_for_0_2_0(request, tmp_path_factory):
     """With the headers of that release, it stands for a binary that meets a newer library."""
     folder, library = tmp_path_factory.mktemp("program"), variant.built("client")
-    succeed("tar", "-xf", "regress/client/fixtures/0.2.0-headers.tar.gz", "-C", folder)
+    succeed("tar", "-xf", "regress/client/fixtures/0.2.0-headers.tar.xz", "-C", folder)
     headers = folder if request.param == "relinked" else "client/include"
     succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
             "regress/client/programs/written_for_0_2_0.cc", f"-L{library}", f"-Wl,-rpath,{library}",
@@ -53,6 +54,12 @@ def program_written_for_0_2_0(request, tmp_path_factory):
 
 def test_a_program_written_for_0_2_0_runs_unchanged(old_program, url):
     succeed(old_program, url)
+
+
+def test_an_owner_needs_no_upgrade_of_a_file_of_0_2_0(tmp_path):
+    file = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
+    # The command outlasts its lease, which must therefore be renewed.
+    succeed(variant.built("client/fence"), "run", f"--url=sqlite:{file}", "--lease=2s", "n", "k", "--", "sleep", "2")
 
 
 def test_behind_a_pooler():  # pains 50, 51

@@ -48,7 +48,7 @@ class Owner {
   // Calls release(), and passes its error to on_error.
   ~Owner();
 
-  // The writer is a secret. It is new for each ownership, and is not that of the Database.
+  // The writer is a secret. It is new for each ownership, except after a claim under a shard.
   int64_t epoch() const;
   const std::string& writer() const;
 

@@ -108,7 +108,8 @@ class Session {
   std::optional<Owner> try_acquire(const std::string& ns, const std::string& key,
                                    AcquireOptions options = {}) const;
   // Takes the key at an epoch that a queue or a shard has assigned, whoever holds its lease. Uses
-  // only max_hold and on_lost of the options. Throws Refused if the epoch is stale or taken.
+  // only max_hold and on_lost of the options. Throws Refused if the epoch is stale or taken. In a
+  // namespace that is bound to shards, the Executor must use the session's Database.
   Owner claim(const std::string& ns, const std::string& key, int64_t epoch,
               const AcquireOptions& options = {}) const;
 

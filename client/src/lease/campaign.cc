@@ -230,7 +230,16 @@ Owner Campaign::claim(int64_t epoch) {
     return run(pool_->call("oplog_metadata_upsert", {ns_, key_, epoch, writer_}), Effect::commits)
         .value();
   };
-  const Value last = attempt(pool_->options.backoff, once, is_unanswered);
+  Value last;
+  try {
+    last = attempt(pool_->options.backoff, once, is_unanswered);
+  } catch (const Refused& refusal) {
+    if (refusal.code() != Code::other_writer || !refusal.detail().shard) {
+      throw;
+    }
+    writer_ = pool_->writer;  // only the writer of the shard's Executor may claim its keys
+    last = attempt(pool_->options.backoff, once, is_unanswered);
+  }
   const auto owner = make_owner(epoch, last.is_null() ? -1 : last.integer(), false);
   renew(owner.get());
   return hand_out(owner);

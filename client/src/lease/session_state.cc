@@ -3,6 +3,7 @@
 
 #include <climits>
 #include <cstdio>
+#include <cstring>
 
 #include "client/src/access.h"
 #include "client/src/attempts.h"
@@ -27,10 +28,10 @@ std::string host_and_pid() {
 }  // namespace
 
 bool found_missing(Pool* pool, const Error& error, const char* function) {
-  const std::string_view message = error.what();
-  const bool missing = (error.detail().state == "42883" ||
-                        message.find("no such function") != std::string_view::npos) &&
-                       message.find(function) != std::string_view::npos;
+  const auto says = [&](const char* text) { return std::strstr(error.what(), text) != nullptr; };
+  const bool old_file = error.code() == Code::configuration && says("does not support campaigns");
+  const bool missing =
+      old_file || (says(function) && (error.detail().state == "42883" || says("no such function")));
   if (missing) {
     pool->lacks_campaigns = true;
   }
