@@ -3,6 +3,7 @@
 const { randomUUID } = require('node:crypto');
 const { ConnectionLost, Refused, Unconfirmed, UnknownOutcome, errorFor, isBusy, isPassing, warn } =
   require('./errors');
+const { handed } = require('./job');
 const { Lease } = require('./lease');
 const { Link } = require('./link');
 const { scopes } = require('./scope');
@@ -10,7 +11,7 @@ const { SQL } = require('./sql');
 const { now, pause, unlessAborted } = require('./time');
 
 const LONG_WAIT = 5000;  // after this, a campaign says whom it waits for
-const COMMIT_WAIT = 1000;  // for a transaction of this session in which the key was released
+const COMMIT_WAIT = 1000;  // for a transaction of this process in which the key was released
 
 /** @type {(lease: Lease, problem: string, answer?: any) => Error} */
 const contended = (lease, problem, { label = null, remaining_ms = null, ...rest } = {}) =>
@@ -141,25 +142,25 @@ class Campaign {
   }
 
   /**
-   * Returns an obstacle while a transaction is open in which this session released the key. Node
+   * Returns an obstacle while a transaction is open in which this process released the key. Node
    * cannot tell whether the caller is inside it, so only a prompt commit is waited for.
    * @param {number} began
    */
   async #awaitCommit(began) {
-    const link = this.#link, name = `${this.#lease}`, handed = link.handed.get(name);
-    if (!handed) return null;
-    const open = handed.xid
-      ? await link.call(SQL.status, [handed.xid]).then(({ rows }) => rows[0][0], () => null)
+    const link = this.#link, name = `${this.#lease}`, earlier = handed.get(name);
+    if (!earlier || earlier.lease.link.sqlite !== link.sqlite) return null;
+    const open = earlier.xid
+      ? await link.call(SQL.status, [earlier.xid]).then(({ rows }) => rows[0][0], () => null)
         === 'in progress'
-      : await link.call(...Link.farewell(handed.lease), { deadline: 0 }).then(() => false, isBusy);
+      : await link.call(...Link.farewell(earlier.lease), { deadline: 1 }).then(() => false, isBusy);
     if (!open) {
-      link.handed.delete(name);
-      if (handed.xid) await link.giveUp(handed.lease);  // in case of a rollback
+      handed.delete(name);
+      if (earlier.xid) await link.giveUp(earlier.lease);  // in case of a rollback
       return null;
     }
     const error = contended(this.#lease, 'was released in a transaction of this process that is'
       + ' still open; commit it before taking the key again');
-    if (began >= handed.at && now() >= began + COMMIT_WAIT) throw this.#hopeless = error;
+    if (began >= earlier.at && now() >= began + COMMIT_WAIT) throw this.#hopeless = error;
     return error;
   }
 }

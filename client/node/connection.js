@@ -8,6 +8,7 @@ const { PAGE_BYTES, SQL } = require('./sql');
 const { now, pause } = require('./time');
 
 /** @import { Sql } from './sql' */
+/** @typedef {(error: any, result?: any) => void} Done */
 /**
  * @typedef {object} Limits
  * @property {number} [deadline] in milliseconds; on SQLite it only shortens the wait for the lock
@@ -40,7 +41,8 @@ const isFatal = (error) =>
   error?.severity === 'FATAL' || /^(08...|57P0.|25P0[34])$/.test(error?.code);
 const BROKEN = /(Connection terminated|Client .* not queryable|database connection is not open)/;
 /** @type {(error: any) => boolean} */
-const isBreak = (error) => isFatal(error) || Boolean(error?.syscall) || BROKEN.test(error?.message);
+const isBreak = (error) => isFatal(error) || Boolean((error?.errors?.[0] ?? error)?.syscall)
+  || BROKEN.test(error?.message);
 /** @type {(error: any) => ConnectionLost} */
 const lost = (error) =>
   new ConnectionLost(`no connection to the database: ${error.message || error.code}`);
@@ -89,8 +91,12 @@ class Connection {
   /** PostgreSQL's last word on the transaction: idle, in one, or in a failed one. */
   #status = 'I';
   #busyTimeout = 0;
-  /** Fails the connecting or the statement that is under way. @type {(error: Error) => void} */
-  #fail = () => {};
+  /** Ends the connecting or the statement that is under way. @type {Done | null} */
+  #pending = null;
+  #dueAt = Infinity;
+  #wakeAt = Infinity;
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
   #unlisten = () => {};
   /** @type {Map<Sql, any>} */
   #statements = new Map();
@@ -112,26 +118,33 @@ class Connection {
 
   /**
    * Waits for `start` to call back, and closes the connection if that takes too long.
-   * @param {number} deadline @param {(done: (error: any, result?: any) => void) => void} start
+   * @param {number} deadline @param {(done: Done) => void} start
    * @returns {Promise<any>}
    */
   #timed(deadline, start) {
     return new Promise((resolve, reject) => {
-      let pending = true;
-      // After a pause of this process, the answer may be waiting to be read.
-      const timer = deadline === Infinity ? undefined : setTimeout(setImmediate, deadline, () => {
-        if (pending) this.close(`no answer within ${Math.round(deadline)} ms`);
-      });
-      /** @type {(error: any, result?: any) => void} */
-      const done = (error, result) => {
-        pending = false;
-        clearTimeout(timer);
+      /** @type {Done} */
+      const done = this.#pending = (error, result) => {
+        if (this.#pending === done) this.#pending = null;
         if (error) reject(error);
         else resolve(result);
       };
-      this.#fail = done;
+      this.#dueAt = now() + deadline;
+      if (this.#dueAt < this.#wakeAt) this.#watch();
       start(done);
     });
+  }
+
+  /** One timer serves many statements, because one for each would make an append dearer. */
+  #watch() {
+    clearTimeout(this.#timer);
+    this.#wakeAt = this.#pending ? this.#dueAt : Infinity;
+    if (this.#wakeAt === Infinity) return;
+    // After a pause of this process, the answer may be waiting to be read.
+    this.#timer = setTimeout(setImmediate, Math.max(this.#wakeAt - now(), 1), () => {
+      if (this.#pending && now() >= this.#dueAt) this.close('it did not answer in time');
+      this.#watch();
+    }).unref();
   }
 
   async open(deadline = this.#deadline) {
@@ -146,7 +159,7 @@ class Connection {
     } catch (/** @type {any} */ error) {
       wanted = false;
       this.close();
-      const unreachable = isBreak(error) || error?.severity || error instanceof AggregateError
+      const unreachable = isBreak(error) || error?.severity
         || /^timeout (expired|exceeded)/.test(error?.message);
       throw unreachable ? lost(error) : error;
     }
@@ -222,8 +235,13 @@ class Connection {
    * Runs and commits a statement at READ COMMITTED. The caller has the queue's turn.
    * @param {Sql} sql @param {unknown[]} values @param {Limits} [limits]
    */
-  async call(sql, values, limits) {
-    if (!this.ready) await this.prepare(limits);
+  call(sql, values, limits) {
+    return this.ready ? this.run(sql, values, limits) : this.#callSlowly(sql, values, limits);
+  }
+
+  /** @param {Sql} sql @param {unknown[]} values @param {Limits} [limits] */
+  async #callSlowly(sql, values, limits) {
+    await this.prepare(limits);
     if (this.#readCommitted) return this.run(sql, values, limits);
     await this.run(SQL.beginReadCommitted, [], limits);
     const result = await this.run(sql, values, limits).catch(async (error) => {
@@ -285,7 +303,7 @@ class Connection {
       db.query({ text: sql.pg, values, types, rowMode: 'array' },
         (/** @type {any} */ error, /** @type {any} */ result) => {
           if (this.db !== db) return;
-          this.#fail = () => {};
+          this.#pending = null;
           done((error || this.#unconfirmed) && this.#failure(sql, error), result);
         });
     });
@@ -334,7 +352,7 @@ class Connection {
     const { db } = this;
     this.db = null;
     this.#unlisten();
-    this.#fail(lost({ message }));
+    this.#pending?.(lost({ message }));
     if (db) discard(db);
   }
 
@@ -345,4 +363,4 @@ class Connection {
   }
 }
 
-module.exports = { Connection, isBreak };
+module.exports = { Connection, isBreak, isFatal };

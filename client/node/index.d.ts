@@ -102,7 +102,7 @@ export class Session<Db extends Connection = Connection> {
    * returns its result. Without, it returns the owner, which the caller must release.
    * @param namespace the group of keys, which need not be created first
    * @throws {Contended} if the wait runs out. Also if the call is inside `work` for the same key,
-   *   or if this session released the key in a transaction that stays open for another second.
+   *   or if this process released the key in a transaction that stays open for another second.
    * @throws {SetupError} if Fence is missing or too old.
    * @throws {ConnectionLost} if the first connection fails, or the wait ends during an outage.
    */

@@ -16,6 +16,12 @@ const TICK = 'fence.tick';
 const MARK = 'fence.transaction';
 const REMEMBERED = 16;  // of the application's transactions
 
+/**
+ * The keys that this process has lately released in a transaction of the application's.
+ * @type {Map<string, {lease: Lease, xid?: string, at: number}>}
+ */
+const handed = new Map();
+
 /** Like `then`, but synchronous for a value. @type {(value: any, next: Function) => any} */
 const after = (value, next) => value?.then ? value.then(next) : next(value);
 
@@ -153,7 +159,7 @@ class Job {
    * @param {boolean} marks
    */
   async settle(marks) {
-    const { lease } = this, { link } = lease;
+    const { lease } = this;
     if (!marks && lease.loss) return false;
     const { open, rolledBack } = await this.#survey().catch((error) => {
       if (marks) throw error;
@@ -164,12 +170,12 @@ class Job {
     const [{ run, xid }] = open;
     lease.limits.guard();
     await this.#call(run, 'fence_release');
-    for (const [name, { at }] of link.handed) {
-      if (at > now() - link.lease) break;
-      link.handed.delete(name);
+    for (const [name, earlier] of handed) {
+      if (earlier.at > now() - earlier.lease.link.lease) break;
+      handed.delete(name);
     }
-    link.handed.delete(`${lease}`);
-    link.handed.set(`${lease}`, { lease, xid, at: now() });
+    handed.delete(`${lease}`);
+    handed.set(`${lease}`, { lease, xid, at: now() });
     return true;
   }
 
@@ -192,4 +198,4 @@ class Job {
   }
 }
 
-module.exports = { Job, isDone };
+module.exports = { Job, handed, isDone };

@@ -2,7 +2,7 @@
 // A leader that campaigns again after a loss. index.d.ts documents it.
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { isBreak } = require('./connection');
+const { isBreak, isFatal } = require('./connection');
 const { ConnectionLost, Refused, UnknownOutcome, driverError, warn } = require('./errors');
 const { Link } = require('./link');
 const { Owner, within } = require('./owner');
@@ -34,12 +34,15 @@ async function lead(connect, namespace, key, ...rest) {
       const end = link.members.get(term.lease);
       term.lease.signal.addEventListener('abort', () => end?.());
       const interrupted = () => term.lease.reported || link.closing.aborted;
+      const { db } = link.calls;
       try {
         const result = await within(term.owner, work);
         if (!interrupted()) return result;
       } catch (/** @type {any} */ error) {
+        // A network error of the application's counts only if the client's connection broke too.
+        const cause = driverError(error);
         const outage = error instanceof ConnectionLost || error instanceof UnknownOutcome
-          || driverError(error)?.severity && isBreak(driverError(error));
+          || isFatal(cause) || isBreak(cause) && link.calls.db !== db;
         if (!interrupted() && !outage) throw error;
         if (!(error instanceof Refused) && error?.name !== 'AbortError') {
           warn(`${link.label} stopped leading ${term.lease}: ${error}`);

@@ -22,11 +22,6 @@ class Link {
   proven = false;
   /** For each campaign and owner, what ends it. @type {Map<Lease, () => Promise<unknown>>} */
   members = new Map();
-  /**
-   * Keys that were released in a transaction of the application's, by their description.
-   * @type {Map<string, {lease: Lease, xid?: string, at: number}>}
-   */
-  handed = new Map();
   #connect; #renewals;
   #closing = new AbortController();
   /** @type {Promise<void> | undefined} */

@@ -29,10 +29,10 @@ const XID = 'pg_catalog.pg_current_xact_id()::text AS xid';
 const OF_KEY = 'WHERE namespace = ? AND key = ?';
 
 const SQL = {
-  // fence_depose came with campaigns.
+  // Campaigns came with fence_depose, and on SQLite with format 6.
   probe: each("SELECT pg_catalog.current_setting('transaction_isolation'), EXISTS (SELECT FROM"
     + " pg_catalog.pg_proc WHERE proname = 'fence_depose')::text",
-  "SELECT name FROM pragma_function_list WHERE name = 'fence_depose'"),
+  "SELECT 1 WHERE json_extract(fence_capabilities(), '$.format') >= 6"),
   campaign: answer('fence_campaign', 5),
   tryAcquire: answer('try_fence_acquire', 3),
   claim: answer('oplog_metadata_upsert', 4),

@@ -5,7 +5,7 @@ const { join } = require('node:path');
 const { test } = require('node:test');
 const { inspect } = require('node:util');
 const { Client, Pool } = require('pg');
-const { ConnectionLost, Owner, UnknownOutcome } = require('fencedb');
+const { ConnectionLost, Owner, UnknownOutcome, lead } = require('fencedb');
 const { ask, claim, entries, insert, newKey, own, start, stored, takeOver, until } =
   require('./place');
 
@@ -97,6 +97,16 @@ test('a release that fails is repeated in the background', async (t) => {
   database = undefined;
   await own(t, { wait: 20_000 }, undefined, owner.key);
   await until(async () => (await ask(`SELECT pid ${sessionsOf('brief')}`)).length === 0);
+});
+
+test("lead takes the application's network error for an outage only during one", async () => {
+  const connect = () => new Client({ application_name: 'leader' });
+  let terms = 0;
+  await assert.rejects(lead(connect, 'app', newKey(), async () => {
+    if (++terms === 1) await ask(`SELECT pg_terminate_backend(pid, 20000) ${sessionsOf('leader')}`);
+    await new Client({ port: 1 }).connect();
+  }), { syscall: 'connect' });
+  assert.equal(terms, 2);
 });
 
 test('an owner takes no key without a connection to renew on, or one to write on', async (t) => {

@@ -102,6 +102,7 @@ test('the same key twice in one open transaction is an error, and later is not',
   await knexOf(t).transaction(async (trx) => {
     await mine.acquire('app', key, (owner) => owner.assertOn(trx));
     await assert.rejects(mine.acquire('app', key, assert.fail), /still open; commit it/);
+    await assert.rejects(Owner.run(connect, 'app', key, assert.fail), /still open; commit it/);
   });
   assert.equal(await mine.acquire('app', key, { wait: 0 }, (owner) => owner.epoch), 2n);
 });
