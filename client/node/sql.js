@@ -32,7 +32,7 @@ const SQL = {
   // Campaigns came with fence_depose, and on SQLite with format 6.
   probe: each("SELECT pg_catalog.current_setting('transaction_isolation'), EXISTS (SELECT FROM"
     + " pg_catalog.pg_proc WHERE proname = 'fence_depose')::text",
-  "SELECT 1 WHERE json_extract(fence_capabilities(), '$.format') >= 6"),
+  "SELECT 1 WHERE json_extract(fence_capabilities(), '$.format') + 0 >= 6"),
   campaign: answer('fence_campaign', 5),
   tryAcquire: answer('try_fence_acquire', 3),
   claim: answer('oplog_metadata_upsert', 4),
