@@ -5,10 +5,10 @@ import sys
 
 import node_modules
 import pytest
+import readme_leader
 import transcript
 import variant
-from program import LONGEST, wait_until
-from test_sql_examples import statements
+from program import LONGEST
 
 pytestmark = pytest.mark.slow
 
@@ -20,39 +20,31 @@ def blocks(page, language):
             if found == language]
 
 
-@pytest.mark.parametrize("page, name, most_lines, last_words", [
-    ("docs/guide/leases.md", "leader.py", 20, "no longer leading: (ZF001|57P01|connection lost)"),
-    # These end silently, or with the refusal if they were paused in a transaction.
-    ("README.md", "leader.py", 10, r"\A\Z|Refused"),
-    ("README.md", "leader.js", 12, r"\A\Z|Refused")])
-def test_a_paused_leader_is_replaced_and_stops(page_server, start, tmp_path, page, name, most_lines,
-                                               last_words):
-    page, program = transcript.TOP / page, tmp_path / name
-    source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
-               if body.split()[1:2] == [name])
-    assert source.count("\n") <= most_lines
-    program.write_text(source)
+@pytest.mark.parametrize("name, most_lines", [("leader.py", 10), ("leader.js", 12)])
+def test_the_leader_of_the_readme(page_server, start, tmp_path, name, most_lines):
+    program = readme_leader.save(name, tmp_path)
+    assert program.read_text().count("\n") <= most_lines
     if name.endswith(".js"):
         node_modules.link_modules(tmp_path)
     command = ["node" if name.endswith(".js") else sys.executable, program]
-    environment = {**page_server.variables(), **transcript.packages()}
-    with page_server.connect() as db:
-        for _, sql, _ in statements(page, "PostgreSQL")[:2]:
-            db.execute(sql)
 
-        def epochs():
-            return db.execute("SELECT string_agg(epoch::text, '' ORDER BY at) FROM tick").fetchone()
+    readme_leader.play(page_server, lambda: start(
+        *command, environment={**page_server.variables(), **transcript.packages()}))
 
-        first = start(*command, environment=environment)
-        wait_until(lambda: epochs()[0])
-        first.freeze()
-        start(*command, environment=environment)
-        wait_until(lambda: "2" in epochs()[0])
-        first.thaw()
-        first.process.wait(LONGEST)
 
-        assert re.search(last_words, first.said())
-        assert re.fullmatch("1+2+", epochs()[0])
+def test_the_crontab_line_runs_its_job_once_on_three_hosts(page_server, start, tmp_path):
+    line, = (text for text in blocks(GUIDES / "scheduled.md", "text") if "fence run" in text)
+    job = tmp_path / "make-report"
+    job.write_text("#!/bin/sh\necho ran >>runs\n")
+    job.chmod(0o755)
+    command = line.split(maxsplit=5)[5].replace("postgresql:///app", "postgresql:///fence")
+    variables = {**page_server.variables(), "PATH": f"{variant.built('client')}:/usr/bin:/bin"}
+
+    hosts = [start("sh", "-c", f"cd '{tmp_path}' && {command}", environment=variables)
+             for _ in range(3)]
+
+    assert [host.process.wait(LONGEST) for host in hosts] == [0, 0, 0]
+    assert (tmp_path / "runs").read_text() == "ran\n"
 
 
 def test_the_first_cpp_program_builds_and_runs(tmp_path):

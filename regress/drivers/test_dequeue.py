@@ -2,13 +2,13 @@
 import json
 
 import pytest
-from shard_database import code_of, one
+from places import AND_SQL_EDITION
+from shard_database import Refused, code_of, one
 
 DEQUEUE = """
     UPDATE jobs SET state = 'running'
     WHERE id = (SELECT id FROM jobs WHERE state = 'queued' ORDER BY id LIMIT 1 {locking})
     RETURNING id, CAST(fence_acquire('jobs', id, 0) AS text)"""
-LOCKING = {"postgresql": "FOR UPDATE SKIP LOCKED", "sqlite": ""}
 APPEND = "SELECT fenced_append_text('jobs', ?, ?, ?, 1, 'done')"
 
 
@@ -16,7 +16,8 @@ APPEND = "SELECT fenced_append_text('jobs', ?, ?, ?, 1, 'done')"
 def dequeue_of(engine, database):
     """A function that returns the job, the epoch and the writer."""
     def dequeue():
-        [(job, text)] = database.rows(DEQUEUE.format(locking=LOCKING[engine]))
+        locking = "" if engine == "sqlite" else "FOR UPDATE SKIP LOCKED"
+        [(job, text)] = database.rows(DEQUEUE.format(locking=locking))
         lease = json.loads(text)
         return job, int(lease["epoch"]), lease["writer"]
 
@@ -48,6 +49,7 @@ def test_a_rollback_undoes_both(database, dequeue):
     assert one(database, APPEND, *owner) == 1
 
 
+@AND_SQL_EDITION
 def test_a_job_that_is_queued_again_is_taken_from_its_first_worker(database, dequeue):
     first = dequeue()
     database.rows("UPDATE jobs SET state = 'queued'")
@@ -55,3 +57,16 @@ def test_a_job_that_is_queued_again_is_taken_from_its_first_worker(database, deq
 
     assert code_of(database, APPEND, *first) == "ZF001"
     assert one(database, APPEND, *second) == 1
+
+
+@AND_SQL_EDITION
+def test_a_protected_queue_is_written_after_the_acquire(database, dequeue, engine):
+    database.rows("""SELECT fence_protect('jobs', 'jobs', '["id"]')""")
+    if engine != "postgresql":
+        with pytest.raises(Refused, match="not_asserted"):
+            dequeue()
+
+    for statement in ("BEGIN", "SELECT fence_acquire('jobs', 7, 0)",
+                      "UPDATE jobs SET state = 'running' WHERE id = 7", "COMMIT"):
+        database.rows(statement)
+    assert state(database) == ([(7,)], [("7",)])

@@ -14,6 +14,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+import readme_leader
 from commands import BUILD, make_variable
 from node_modules import node_path
 from pgserver import TOP, Server
@@ -156,6 +157,7 @@ class Pip:
         self.install = [python, "-m", "pip", "install", "--no-index", "--no-cache-dir",
                         "--find-links=/usr/share/python-wheels"]
         self.job = [python, shutil.copy(HERE / "job.py", folder)]
+        self.leader = [python, readme_leader.save("leader.py", folder)]
 
 
 class Npm:
@@ -167,6 +169,7 @@ class Npm:
         self.install = ["npm", "install", "--offline", "--no-audit", "--no-update-notifier"]
         self.job = ["env", f"NODE_PATH={TOP / BUILD}/node/node_modules", "node",
                     shutil.copy(HERE / "job.js", folder)]
+        self.leader = [*self.job[:-1], readme_leader.save("leader.js", folder)]
 
 
 @pytest.fixture(params=[Pip, Npm])
@@ -208,6 +211,12 @@ def supersede(tool, folder, server, start):
 
 
 @pytest.fixture
+def lead(tool, server, start):
+    return lambda: readme_leader.play(
+        server, lambda: start(*tool.leader, environment=server.variables()))
+
+
+@pytest.fixture
 def git_url(repository, folder):
     run("git", "clone", "-q", "--bare", repository, "source.git", cwd=folder)
     return f"git+file://{folder}/source.git"
@@ -237,17 +246,19 @@ def test_the_tarball_is_typed_and_requires_nothing(packages):
                                                 for name in manifest["peerDependencies"]}
 
 
-def test_the_package_needs_no_compiler(tool, folder, packages, supersede):
+def test_the_package_needs_no_compiler(tool, folder, packages, supersede, lead):
     run(*tool.install, packages / tool.package, cwd=folder,
         PATH=path_without(folder, "make", "gmake", "c++", "g++", "cc", "gcc"))
+    lead()
     supersede("sqlite")
     supersede("postgresql")
     supersede("sql")
 
 
-def test_a_git_url_installs_despite_new_warnings(tool, folder, git_url, supersede):
+def test_a_git_url_installs_despite_new_warnings(tool, folder, git_url, supersede, lead):
     run(*tool.install, git_url, cwd=folder, CXXFLAGS="-O0 -Wpadded")
     shutil.rmtree(folder / "source.git")
+    lead()
     supersede("sqlite")
     supersede("postgresql")
     supersede("sql")

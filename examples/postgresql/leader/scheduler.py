@@ -7,11 +7,12 @@ is replaced. When it resumes, its next write is refused and it waits with the ot
 import argparse
 import contextlib
 import time
+import uuid
 from typing import Any
 
 import psycopg
 
-ACQUIRE = "SELECT fence.try_fence_acquire('services', 'scheduler', %s, wait_ms => 60000)"
+CAMPAIGN = "SELECT fence.fence_campaign('services', 'scheduler', %s, %s, %s)"
 RUN_DUE = """
     WITH due AS (
       UPDATE schedule SET due = clock_timestamp() + every
@@ -41,14 +42,22 @@ def lead(conn: psycopg.Connection[Any], name: str, lease_ms: int, term: int, wri
         conn.execute("SELECT fence.fence_release(%s, %s, %s, %s)", me)
 
 
+def campaign(conn: psycopg.Connection[Any], name: str, lease_ms: int) -> tuple[int, str]:
+    """Polls, because a statement that waits would hold back VACUUM in the whole database."""
+    writer = str(uuid.uuid4())
+    while True:
+        [(got,)] = conn.execute(CAMPAIGN, [writer, lease_ms, name])
+        if got["owned"]:
+            return int(got["epoch"]), writer
+        time.sleep(0.2)
+
+
 def serve(name: str, conninfo: str, lease_ms: int) -> None:
     while True:
         try:
             with psycopg.connect(conninfo, autocommit=True) as conn:
                 while True:
-                    [(got,)] = conn.execute(ACQUIRE, [lease_ms])
-                    if got["owned"]:
-                        lead(conn, name, lease_ms, int(got["epoch"]), got["writer"])
+                    lead(conn, name, lease_ms, *campaign(conn, name, lease_ms))
         except psycopg.OperationalError as error:
             print(f"{name} is reconnecting:", error.sqlstate or "connection lost", flush=True)
             time.sleep(1)

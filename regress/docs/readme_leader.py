@@ -1,0 +1,49 @@
+"""Takes a leader of the README through the steps of docs/guide/leases.md."""
+import re
+import signal
+import time
+
+import transcript
+from program import LONGEST, wait_until
+from test_sql_examples import statements
+
+README = transcript.TOP / "README.md"
+
+
+def save(name, folder, page=README):
+    """The block that begins with this file name in a comment."""
+    source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
+               if body.split()[1:2] == [name])
+    (folder / name).write_text(source)
+    return folder / name
+
+
+def play(server, start_leader, **administrator):
+    with server.connect(**administrator) as db:
+        for _, sql, _ in statements(README, "PostgreSQL")[:2]:
+            db.execute(sql)
+
+        def ask(sql):
+            return db.execute(sql).fetchone()[0]
+
+        def epochs():
+            return ask("SELECT coalesce(string_agg(epoch::text, '' ORDER BY at), '') FROM tick")
+
+        first = start_leader()
+        wait_until(epochs)
+        first.freeze()
+        second = start_leader()
+        wait_until(lambda: "2" in epochs())
+        first.thaw()
+        wait_until(lambda: ask("SELECT count(*) FROM fence.fence_candidates") == 2)
+        assert "scheduler" in first.said()
+
+        sent = time.monotonic()
+        second.process.send_signal(signal.SIGTERM)
+        wait_until(lambda: ask("SELECT max(epoch) FROM fence.fence_leases") == 3)
+        assert time.monotonic() - sent < 5  # the lease would have lasted longer
+        second.process.wait(LONGEST)
+        wait_until(lambda: "3" in epochs())
+        first.kill()
+        assert re.fullmatch("1+2+3+", epochs())
+        db.execute("DROP TABLE tick")
