@@ -147,8 +147,10 @@ check-model:
 	@scripts/deps model || :
 	@$(call pytest,model) --dist load regress/model
 
+# The long scenes mostly wait, for five minutes each, so they run side by side.
 check-long: built node-modules
-	@$(call pytest,long) -m long $(SUITES:%=regress/%)
+	@status=0; $(call pytest,long) -m long --ignore regress/client/scenes $(SUITES:%=regress/%) || status=1; \
+	$(call pytest,scenes) -m long -n 6 --dist load regress/client/scenes || status=1; exit $$status
 
 check-mutations: built
 	@$(call pytest,mutations) -m mutations --dist load regress/stress/mutations
