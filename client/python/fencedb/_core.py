@@ -6,6 +6,7 @@ import os
 import weakref
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 from typing import Any, Callable
 from uuid import uuid4
 
@@ -28,6 +29,12 @@ sessions: dict[int, weakref.ref[Core]] = {}
 
 def all_sessions() -> list[Core]:
     return [core for one in list(sessions.values()) if (core := one())]
+
+
+def forget(number: int, keeper: Keeper, _: object) -> None:
+    """A session that was dropped without keys must not leave its thread behind."""
+    sessions.pop(number, None)
+    keeper.stopped_at = min(keeper.stopped_at, now())
 
 
 def forget_parent() -> None:
@@ -80,8 +87,7 @@ class Core:
                 await links.prepare(links.renewing, links.patience)
                 await links.give(await links.take(links.patience))
                 self.opened = True
-                number = id(self)
-                sessions[number] = weakref.ref(self, lambda _: sessions.pop(number, None))
+                sessions[id(self)] = weakref.ref(self, partial(forget, id(self), self.keeper))
                 self.keeper.start()
         except BaseException as error:
             await links.renewing.close()

@@ -20,6 +20,10 @@ SUPPORTED = ("a connection of psycopg, psycopg2, asyncpg or sqlite3, Django's co
 OUTSIDE = "the connection has no open transaction; begin one, and assert the key inside it"
 
 
+def first(rows: Any) -> Any:
+    return rows[0][0] if rows else None
+
+
 class Joined:
     xid = 0  # on PostgreSQL
     mark = ""  # under `once`, what it wrote to show that it was not rolled back
@@ -49,21 +53,21 @@ class Joined:
             with closing(db.cursor()) as cursor:
                 cursor.row_factory = None
                 rows = cursor.execute(query.sqlite, values).fetchall()
-            return rows[0][0] if rows else None
+            return first(rows)
         text = query.marked.replace("?", "%s")
         if not hasattr(db, "pgconn"):
             import psycopg2.extensions  # type: ignore[import]
             with db.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
                 cursor.execute(text, values)
-                return cursor.fetchone()[0]
+                return first(cursor.fetchall())
         import psycopg  # plain cursors, whatever factories the connection has
         rows_as, selects = psycopg.rows.tuple_row, text.startswith("SELECT")
         if isinstance(db, psycopg.AsyncConnection):
             waiting = psycopg.AsyncCursor(db, row_factory=rows_as)
             await waiting.execute(text, values, prepare=False)
-            return (await waiting.fetchall())[0][0] if selects else None
+            return first(await waiting.fetchall()) if selects else None
         plain = psycopg.Cursor(db, row_factory=rows_as).execute(text, values, prepare=False)
-        return plain.fetchall()[0][0] if selects else None
+        return first(plain.fetchall()) if selects else None
 
 
 class JoinedThroughAdapter(Joined):
@@ -79,7 +83,7 @@ class JoinedThroughAdapter(Joined):
             with closing(connection.connection.cursor()) as cursor:
                 cursor.execute(query.numbered if numbered else query.marked.replace("?", "%s"),
                                values)
-                return cursor.fetchone()[0]
+                return first(cursor.fetchall())
         return await self.connection.run_sync(execute)
 
 

@@ -60,6 +60,8 @@ class Keeper:
         if any(one._renew_at <= began for one in owners):
             due = [one for one in owners if one._renew_at <= began + self.lease / 6
                    and one._may_renew()][:MOST_AT_ONCE]
+            if self.failing:  # against Fence 0.2, a locked key would hold back the same others
+                due.reverse()
             if due:
                 await self.try_renewing(link, due, own)
         self.due_at = min((min(one._renew_at, one._lost_at) for one in list(self.owners)

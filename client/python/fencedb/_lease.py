@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 TICK, MARK = "fence.tick", "fence.tick.run"
 IGNORED = "the transaction was rolled back after an ignored error"
+OUTDATED = ("the SQLite file is locked, or has changed since this transaction first read it;"
+            " acquire the key before the transaction begins, and assert it before any read")
 # The latest keys that were released inside a transaction of the application, which may still be
 # open or roll back. Maps database, namespace and key to the holder, transaction ID and owner.
 left_open: dict[tuple[Any, ...], tuple[object, int, tuple[Any, ...]]] = {}
@@ -82,9 +84,12 @@ class Lease:
         """Why the key is no longer owned, or None. It sends nothing. Besides a refusal, the reason
         can be that the lease was not renewed, so that only a quarter of it is left."""
         if self._loss is None and now() >= self._lost_at:
-            self._latch(Refused("the lease was not renewed in time and may expire"
-                                if self._renew_at < math.inf else
-                                "the key was held for longer than max_hold"), cut=True)
+            reason = "the lease was not renewed in time and may expire"
+            if self._renew_at == math.inf:
+                reason = "the key was held for longer than max_hold"
+            elif self._links.sqlite:
+                reason += "; a long write transaction may have locked the SQLite file"
+            self._latch(Refused(reason), cut=True)
         return self._loss
 
     def _latch(self, error: FenceError, cut: bool = False) -> FenceError:
@@ -291,12 +296,10 @@ class Lease:
         try:
             return await joined.run(query, *values)
         except Exception as error:
-            explained = await self._explain(error)
-            if is_locked(error):
-                explained = FenceError(
-                    "the SQLite file is locked, or has changed since this transaction first read"
-                    " it; assert the key before any read, or begin with BEGIN IMMEDIATE")
-            if explained is error:
+            explained: Exception = FenceError(OUTDATED)
+            if joined.sqlite and str(error).startswith(("ZF001", "ZF002", "ZF003", "ZF004")):
+                await self._call(sql.CHECK, self._me)  # the snapshot may be older than the owner
+            elif not is_locked(error) and (explained := await self._explain(error)) is error:
                 raise
         raise explained
 
@@ -374,7 +377,6 @@ class Lease:
         inside = still_open[0] if still_open else None
         if inside:
             self._require_key()
-            await self._run_in(inside, sql.ASSERT, *self._me)
         if self._tick is not None and not (self._finished and await self._is_done(inside)):
             self._require_key()
             if self._finished or not await self._work_stands(inside):
@@ -383,6 +385,7 @@ class Lease:
                                  " transaction was rolled back, perhaps after an ignored error")
             await (self._mark_tick(inside) if inside else self._mark_tick_alone())
         if inside:
+            await self._run_in(inside, sql.ASSERT, *self._me)  # a release does not raise a refusal
             await self._run_in(inside, sql.RELEASE, *self._me)
             self._stop_owning()
             left_open[(self._links.place, *self._me[:2])] = self._holder, inside.xid, self._me

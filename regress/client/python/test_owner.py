@@ -1,7 +1,6 @@
 """Owner on both engines and AsyncOwner on PostgreSQL (both editions), through one set of tests."""
 import asyncio
 import contextlib
-import functools
 import inspect
 import sqlite3
 import sys
@@ -12,50 +11,12 @@ from pathlib import Path
 import psycopg
 import pytest
 import variant
-from pooler import Pooler
-from program import LONGEST, wait_until
-from shard_database import answer, one
-
-sys.path.append(str(variant.built("python-package")))
-import fencedb  # noqa: E402
+from either import (EXTENSIONS, do, everywhere, fencedb, in_loop, inside, on_postgresql, stored,
+                    terminate_others)
+from program import wait_until
+from shard_database import one
 
 pytestmark = pytest.mark.slow
-
-EXTENSIONS = [("sqlite", False), ("postgresql", False), ("postgresql", True)]
-everywhere = pytest.mark.parametrize("engine, awaits", [*EXTENSIONS, ("sql", False)])
-on_postgresql = pytest.mark.parametrize("engine, awaits", [*EXTENSIONS[1:], ("sql", True)])
-
-
-def in_loop(test):
-    @functools.wraps(test)
-    def run(**fixtures):
-        asyncio.run(asyncio.wait_for(test(**fixtures), LONGEST))
-    return run
-
-
-async def do(result):
-    return await result if inspect.isawaitable(result) else result
-
-
-@contextlib.asynccontextmanager
-async def inside(manager):
-    async with contextlib.AsyncExitStack() as stack:
-        yield (await stack.enter_async_context(manager) if hasattr(manager, "__aenter__")
-               else stack.enter_context(manager))
-
-
-@pytest.fixture(name="own")
-def make_owners(place, database, awaits):
-    """own(**options) is an owner of the key 7, whose row in the table `account` is protected."""
-    database.rows("CREATE TABLE account(id bigint PRIMARY KEY, cents bigint)")
-    database.rows("""SELECT fence_protect('account', 'bank', '["id"]')""")
-
-    def own(dsn=place[1], driver=(), **options):
-        connect = (sqlite3.connect if place[0] == "sqlite" else
-                   psycopg.AsyncConnection.connect if awaits else psycopg.connect)
-        kind = fencedb.AsyncOwner if awaits else fencedb.Owner
-        return inside(kind(functools.partial(connect, dsn, **dict(driver)), "bank", 7, **options))
-    return own
 
 
 @pytest.fixture(name="proxy")
@@ -74,16 +35,6 @@ def start_proxy(start, place_server, place):
 
 def take_over(database, epoch=9):
     database.rows("SELECT oplog_metadata_upsert('bank', '7', ?, ?)", epoch, str(uuid.uuid4()))
-
-
-def terminate_others(database):
-    database.rows("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity"
-                  " WHERE datname = current_database() AND pid <> pg_backend_pid()")
-
-
-def stored(database):
-    return (database.rows("SELECT cents FROM account"),
-            [row[0] for row in database.rows("SELECT payload FROM oplog_entries ORDER BY idx")])
 
 
 async def deposit(db):
@@ -165,17 +116,6 @@ async def test_an_error_rolls_back_and_stays_the_callers_own(own, database):
     assert stored(database) == ([], [b"kept"])
 
 
-@everywhere
-@in_loop
-async def test_the_lease_is_renewed_until_a_takeover_is_signalled(own, database):
-    async with own(lease=1.2) as owner:
-        assert await do(owner.wait_for_loss(1.5)) is None
-        assert not answer(database, "SELECT try_fence_acquire('bank', '7')")["owned"]
-        take_over(database)
-        loss = await do(owner.wait_for_loss())
-    assert (loss.code, loss.detail["stored_epoch"]) == ("ZF001", "9")
-
-
 @pytest.mark.parametrize("engine, awaits", [("sqlite", False)])
 @in_loop
 async def test_a_busy_owner_does_not_lock_out_its_own_renewals(own):
@@ -240,26 +180,6 @@ async def test_an_ignored_error_does_not_pass_for_a_commit(own):
 
 @on_postgresql
 @in_loop
-async def test_it_survives_the_end_of_its_connections(own, database):
-    async with own(lease=1.2) as owner:
-        await do(owner.wait_for_loss(0.5))  # now the renewals have a connection too
-        terminate_others(database)
-        assert await do(owner.append("resent")) == 1
-        terminate_others(database)
-        with pytest.raises(fencedb.ConnectionLost):
-            async with inside(owner.transaction()) as db:
-                terminate_others(database)
-                await deposit(db)
-        assert await do(owner.wait_for_loss(1.2)) is None
-        async with inside(owner.transaction()) as db:
-            await deposit(db)
-        terminate_others(database)
-    assert stored(database) == ([(100,)], [b"resent"])
-    assert database.rows("SELECT * FROM fence_leases") == []
-
-
-@on_postgresql
-@in_loop
 async def test_an_evicted_owner_learns_that_it_was_superseded(own, database):
     async with own() as owner:
         with pytest.raises(fencedb.Refused, match="^ZF001") as refused:
@@ -293,7 +213,8 @@ async def test_lost_replies(own, database, proxy):
 @on_postgresql
 @in_loop
 async def test_a_hanging_renewal_is_a_loss_before_the_lease_ends(own, database, proxy):
-    proxy.obey("hold fence_renew")
+    for _ in range(5):  # each new connection hangs too
+        proxy.obey("hold fence_renew")
     async with own(proxy.dsn, lease=2) as owner:
         assert (await do(owner.wait_for_loss())).code is None
         assert one(database, "SELECT count(*) FROM fence_leases") == 1
@@ -325,18 +246,6 @@ async def test_a_label_does_not_confuse_the_detail(own, database):
     assert (raised.value.code, raised.value.detail["label"]) == ("ZF016", label)
 
 
-@on_postgresql
-@in_loop
-async def test_behind_a_pooler(own, database, place_server, place):
-    with Pooler(place_server, 2) as pooler:
-        dsn = f"{place[1]} host={pooler.folder} port={pooler.port}"
-        async with own(dsn, {"prepare_threshold": None}, lease=0.9) as owner:
-            async with inside(owner.transaction()) as db:
-                assert await do(owner.wait_for_loss(1)) is None
-                await deposit(db)
-    assert stored(database) == ([(100,)], [])
-
-
 @pytest.mark.parametrize("engine, awaits", [("postgresql", True)])
 @in_loop
 async def test_tasks_take_turns_and_a_cancelled_append_ends_the_ownership(own, database, proxy):
@@ -357,32 +266,3 @@ async def test_tasks_take_turns_and_a_cancelled_append_ends_the_ownership(own, d
             await asyncio.wait_for(owner.append("cancelled"), 0.1)
         assert isinstance(owner.loss, fencedb.UnknownOutcome)
     assert database.rows("SELECT * FROM fence_leases") == []
-
-
-LEADER = """
-import sqlite3, sys, fencedb, psycopg
-connect = sqlite3.connect if sys.argv[1] == "sqlite" else psycopg.connect
-with fencedb.Owner(lambda: connect(sys.argv[2]), "bank", 7, lease=0.6) as owner:
-    print("leading", flush=True)
-    sys.stdin.readline()
-    with owner.transaction() as db:
-        db.execute("INSERT INTO account VALUES (7, 100)")
-"""
-
-
-@pytest.mark.parametrize("awaits", [False])
-@in_loop
-async def test_a_paused_process_is_replaced(own, database, place, start):
-    old = start(sys.executable, "-c", LEADER, *place[:2], takes_orders=True,
-                environment={"PYTHONPATH": str(variant.built("python-package"))})
-    old.wait_until_it_says("leading")
-    if place[0] == "sqlite":  # so that it is not paused while it holds the write lock
-        database.rows("BEGIN IMMEDIATE")
-    old.freeze()
-    database.connection.commit()
-    async with own() as successor:
-        old.thaw()
-        old.order("go")
-        assert old.process.wait(LONGEST) == 1 and "Refused" in old.said()
-        assert successor.epoch == 2
-    assert stored(database) == ([], [])

@@ -7,9 +7,7 @@ import sys
 import psycopg
 import pytest
 import variant
-
-sys.path.append(str(variant.built("python-package")))
-import fencedb  # noqa: E402
+from either import fencedb
 
 pytestmark = pytest.mark.slow
 

@@ -1,0 +1,199 @@
+"""assert_on and finish, in transactions that the application begins and ends."""
+import asyncio
+import contextlib
+import sqlite3
+import time
+import traceback
+
+import psycopg
+import pytest
+from applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE, django_on
+from either import do, fencedb, in_loop, inside, leases, stored, values
+
+pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
+
+SOME = [("sqlite", "django"), ("postgresql", "django"), ("sql", "asyncpg")]
+DEPOSIT = "INSERT INTO account VALUES (7, 100)"
+
+
+def with_drivers(*pairs):
+    return pytest.mark.parametrize("engine, driver", pairs)
+
+
+@pytest.fixture(name="awaits")
+def driver_awaits(driver):
+    return driver in ASYNC
+
+
+@pytest.fixture(name="begin")
+def begin_transaction(place, driver):
+    return lambda: ALL[driver](place)
+
+
+@with_drivers(*ON_SQLITE, *ON_POSTGRESQL, ("sql", "psycopg"))
+@in_loop
+async def test_the_block_may_end_after_the_transaction_or_before_it(open_session, begin, database):
+    async with open_session() as session:
+        async with inside(session.once("bank", 7, 1)) as owner, begin() as (db, execute):
+            await do(owner.assert_on(db))
+            await do(execute(DEPOSIT))
+        assert (values(database), leases(database)) == ({"fence.tick": b"1"}, [])
+
+        async with begin() as (db, execute):
+            async with inside(session.once("bank", 7, 2, wait=0)) as owner:
+                await do(owner.assert_on(db))
+                await do(execute("INSERT INTO account VALUES (7, 200)"))
+            assert (values(database), leases(database)) == ({"fence.tick": b"1"}, [("7",)])
+        assert (values(database), leases(database)) == ({"fence.tick": b"2"}, [])
+
+        with pytest.raises(fencedb.Refused) as refused:
+            async with inside(session.acquire("bank", 7, wait=0)) as owner, begin() as (db, _):
+                database.rows("SELECT fence_depose('bank', '7')")
+                await do(owner.assert_on(db))
+    assert refused.value is owner.loss and owner.loss.code == "ZF003"
+    assert owner.writer not in "".join(traceback.format_exception(refused.value))
+    assert stored(database)[0] == [(100,), (200,)]
+
+
+@with_drivers(*ON_POSTGRESQL, ("sql", "django"))
+@in_loop
+async def test_an_evicted_transaction_leaves_the_block_as_refused(own, begin, database, engine):
+    database.rows("SELECT fence_setting('evict_after', 100)" if engine == "sql" else
+                  "SET fence.evict_after = 100")
+    with pytest.raises(fencedb.Refused) as refused:
+        async with own() as owner, begin() as (db, execute):
+            await do(owner.assert_on(db))
+            await do(execute(DEPOSIT))
+            database.rows("SELECT fence_depose('bank', '7')")
+            await do(execute("SELECT 1"))
+    assert (refused.value.code, refused.value.in_doubt, stored(database)[0]) == ("ZF003", False, [])
+
+
+@with_drivers(("postgresql", "psycopg"), ("sql", "psycopg"))
+@in_loop
+async def test_it_is_refused_also_if_the_depose_commits_later(own, begin, database):
+    async def deposed():
+        async with own() as owner, begin() as (db, execute):
+            owner.assert_on(db)
+            database.rows("BEGIN")
+            database.rows("SELECT fence_depose('bank', '7')")
+            loop.call_soon_threadsafe(commit_when_awaited.set)
+            execute("SELECT 1")
+
+    loop, commit_when_awaited = asyncio.get_running_loop(), asyncio.Event()
+    work = asyncio.ensure_future(asyncio.to_thread(asyncio.run, deposed()))
+    await commit_when_awaited.wait()
+    await asyncio.wait([work], timeout=0.5)  # time enough for a wrong answer
+    database.rows("COMMIT")
+    with pytest.raises(fencedb.Refused, match="ZF003"):
+        await work
+
+
+@with_drivers(*SOME)
+@in_loop
+async def test_a_key_is_not_awaited_inside_the_transaction_that_releases_it(own, begin, database):
+    with contextlib.suppress(KeyError):
+        async with begin() as (db, execute):
+            async with own() as owner:
+                await do(owner.assert_on(db))
+            began = time.monotonic()
+            with pytest.raises(fencedb.FenceError, match="transaction (open|holds it)"):
+                async with own():
+                    pass
+            assert time.monotonic() - began < 5
+            raise KeyError
+    async with own(wait=5) as owner:  # the rollback undid the release, but nobody uses the lease
+        assert owner.epoch == 2
+
+
+@with_drivers(("sqlite", "django"))
+@in_loop
+async def test_a_second_key_inside_a_sqlite_transaction_gets_advice(open_session, begin, database):
+    async with open_session() as session:
+        async with begin() as (db, execute):
+            with session.acquire("bank", 7) as owner:
+                owner.assert_on(db)
+                execute(DEPOSIT)
+                for call in lambda: session.acquire("bank", 8), lambda: owner.append("a"):
+                    with pytest.raises(fencedb.FenceError, match="before the transaction begins"):
+                        call()
+        with pytest.raises(fencedb.FenceError, match="before any read"):
+            async with begin() as (db, execute):
+                execute("SELECT * FROM account")
+                with session.acquire("bank", 8) as owner:
+                    owner.assert_on(db)
+    assert (stored(database), leases(database)) == (([(100,)], []), [])
+
+
+@with_drivers(*SOME)
+@pytest.mark.parametrize("finishes", [False, True])
+@in_loop
+async def test_a_rolled_back_tick_is_not_done(open_session, begin, database, finishes):
+    async def job(owner, db):
+        await do((owner.finish if finishes else owner.assert_on)(db))
+
+    async with open_session() as session:
+        with pytest.raises(fencedb.FenceError, match="tick 1 is not done"):
+            async with inside(session.once("bank", 7, 1)) as owner:
+                with contextlib.suppress(KeyError):
+                    async with begin() as (db, execute):
+                        await job(owner, db)
+                        raise KeyError
+        async with begin() as (db, execute):
+            with pytest.raises(fencedb.FenceError, match="tick 1 is not done"):
+                async with inside(session.once("bank", 7, 1, wait=0)) as owner:
+                    await do(execute("SAVEPOINT job"))
+                    await job(owner, db)
+                    await do(execute("ROLLBACK TO job"))
+        assert values(database) == {}
+
+        async with inside(session.once("bank", 7, 1, wait=5)) as owner:
+            for fails in True, False:  # a retry that commits counts
+                with contextlib.suppress(KeyError):
+                    async with begin() as (db, execute):
+                        await job(owner, db)
+                        if fails:
+                            raise KeyError
+    assert (values(database), leases(database)) == ({"fence.tick": b"1"}, [])
+
+
+@with_drivers(("postgresql", "psycopg"), ("sql", "django"))
+@in_loop
+async def test_a_tick_is_not_done_after_a_swallowed_error(open_session, begin, database):
+    async with open_session() as session:
+        with pytest.raises(fencedb.FenceError, match="tick 1 is not done"):
+            async with inside(session.once("bank", 7, 1)) as owner, begin() as (db, execute):
+                owner.assert_on(db)
+                with contextlib.suppress(Exception):
+                    execute("SELECT 1 / 0")
+    assert (values(database), leases(database)) == ({}, [])
+
+
+@with_drivers(("sqlite", "sqlite3"))
+@in_loop
+async def test_busy_transactions_keep_the_lease_on_sqlite(own, place):
+    db = sqlite3.connect(place[1])
+    async with own(lease=2) as owner:
+        for _ in range(25):
+            with db:
+                owner.assert_on(db)
+                assert owner.wait_for_loss(0.1) is None
+
+
+@with_drivers(("postgresql", "psycopg"))
+@in_loop
+async def test_what_assert_on_refuses(own, place):
+    engine = pytest.importorskip("sqlalchemy").create_engine("sqlite://")
+    async with own() as owner, await psycopg.AsyncConnection.connect(place[1]) as waiting:
+        with (psycopg.connect(place[1], autocommit=True) as db, django_on(place) as django,
+              engine.connect() as connection):
+            for outside in db, django.connection, connection:
+                with pytest.raises(fencedb.FenceError, match="no open transaction"):
+                    owner.assert_on(outside)
+            for wrong, advice in ((db.cursor(), "psycopg2, asyncpg"), (engine, "or Session"),
+                                  (waiting, "AsyncSession"), (None, "not NoneType"),
+                                  (sqlite3.connect(":memory:"), "the key is in")):
+                with pytest.raises(TypeError, match=advice):
+                    owner.assert_on(wrong)
+            with pytest.raises(RuntimeError, match="session.once"):
+                owner.finish(db)

@@ -1,0 +1,173 @@
+"""What the scenes leave out of Session and lead."""
+import asyncio
+import sqlite3
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+
+import psycopg
+import pytest
+from either import (EXTENSIONS, connector, do, fencedb, in_loop, inside, leases, only, stored,
+                    terminate_others, values)
+from program import LONGEST, wait_until
+from shard_database import one
+
+pytestmark = pytest.mark.slow
+
+OTHER = "aaaaaaaa-0000-4000-8000-000000000001"
+on_extensions = pytest.mark.parametrize("engine, awaits", EXTENSIONS)
+
+
+@on_extensions
+@in_loop
+async def test_a_tick_is_done_only_after_a_normal_end(open_session, database):
+    noon = datetime(2030, 1, 1, 12, 0, 0, 999999, timezone.utc)
+    async with open_session() as session:
+        with pytest.raises(KeyError):
+            async with inside(session.once("bank", 7, noon)):
+                raise KeyError
+        async with inside(session.once("bank", 7, noon, wait=0)) as owner:
+            await do(owner.release())
+        with pytest.raises(fencedb.Refused):
+            async with inside(session.once("bank", 7, noon, wait=0)):
+                database.rows("SELECT fence_depose('bank', '7')")
+        assert values(database) == {}
+        for tick, runs in (noon, True), (1893499200, False), (1893499201, True):
+            async with inside(session.once("bank", 7, tick, wait=0)) as owner:
+                assert bool(owner) == runs
+    assert (values(database), leases(database)) == ({"fence.tick": b"1893499201"}, [])
+
+
+@only("postgresql", awaits=True)
+@in_loop
+async def test_the_transactions_of_two_owners_can_be_nested(open_session, database):
+    async with open_session() as session:
+        a, b = await session.acquire("bank", 1), await session.claim("bank", 2, 5)
+        async with a.transaction(), b.transaction():
+            assert await asyncio.gather(a.append("x"), b.append("x")) == [1, 1]
+    assert (stored(database)[1], leases(database)) == ([b"x", b"x"], [])
+
+
+@only("sqlite")
+@in_loop
+async def test_on_sqlite_they_get_advice(open_session):
+    async with open_session() as session:
+        a, b = session.acquire("bank", 1), session.acquire("bank", 2)
+        with a.transaction():
+            b.check()
+            with pytest.raises(fencedb.FenceError, match="has a transaction open"), b.transaction():
+                pass
+        assert b.append("x") == 1
+
+
+@pytest.mark.parametrize("engine, awaits", EXTENSIONS[:2])
+@in_loop
+async def test_threads_take_turns_on_one_session(open_session, database):
+    def job(_):
+        with session.acquire("bank", 7) as owner:
+            return owner.append("x")
+
+    async with open_session() as session:
+        with ThreadPoolExecutor(4) as pool:
+            assert sorted(pool.map(job, range(20))) == list(range(1, 21))
+            session.acquire("bank", 7)
+            waiter = pool.submit(job, 0)
+            wait_until(lambda: one(database, "SELECT count(*) FROM fence_candidates") == 2)
+            database.rows("SELECT oplog_metadata_upsert('bank', '7', 99, ?)", OTHER)
+            database.rows("SELECT fence_renew('bank', '7', 99, ?)", OTHER)
+            session.close()
+            with pytest.raises(RuntimeError, match="closed"):
+                waiter.result(LONGEST)
+    assert one(database, "SELECT count(*) FROM fence_candidates") == 1
+
+
+@on_extensions
+@in_loop
+async def test_another_owner_in_the_same_thread_does_not_wait_for_the_first(own):
+    async with own():
+        with pytest.raises(fencedb.Contended, match="already holds"):
+            async with own():
+                pass
+
+
+def test_a_long_wait_says_once_whom_it_waits_for(place, database, caplog, monkeypatch):
+    monkeypatch.setattr(fencedb._core, "LONG_WAIT", 0.05)
+    database.rows("SELECT fence_campaign('bank', '7', ?, 60000, 'web-1:4711')", OTHER)
+    with fencedb.Session(lambda: connector(place, False)(place[1])) as session:
+        with pytest.raises(fencedb.Contended, match="web-1:4711"):
+            session.acquire("bank", 7, wait="1s")
+    assert caplog.text.count("web-1:4711") == 1
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_release_that_fails_is_repeated_in_the_background(place, database):
+    def connect():
+        return psycopg.connect(place[1], **({} if reachable.is_set() else {"dbname": "gone"}))
+
+    (reachable := threading.Event()).set()
+    with fencedb.Owner(connect, "bank", 7, lease=300):
+        reachable.clear()
+        terminate_others(database)
+    assert leases(database) == [("7",)]
+    reachable.set()
+    wait_until(lambda: not leases(database))
+
+
+@pytest.mark.parametrize("engine", ["sqlite"])
+def test_lead_repeats_only_work_that_lost_its_key(place, database):
+    def lead(work):
+        return fencedb.lead(lambda: sqlite3.connect(place[1]), "bank", 7, work,
+                            lease=timedelta(seconds=2))
+
+    def work(owner):
+        if owner.epoch < 3:
+            database.rows("SELECT fence_depose('bank', '7')")
+            owner.wait_for_loss() if owner.epoch == 1 else owner.append("late")
+        return owner.epoch
+
+    async def coroutine(owner):
+        pass
+
+    assert lead(work) == 3
+    with pytest.raises(ZeroDivisionError):
+        lead(lambda owner: 1 / 0)
+    for wrong in coroutine, lambda owner: coroutine(owner):
+        with pytest.raises(TypeError, match="lead_async"):
+            lead(wrong)
+    assert leases(database) == []
+
+
+@pytest.mark.parametrize("engine", ["sqlite"])
+@pytest.mark.parametrize("lease, seconds", [("1h30m", 5400), ("30000ms", 30), (30000, 30000),
+                                            (timedelta(minutes=2), 120)])
+def test_the_forms_of_a_duration(place, database, caplog, lease, seconds):
+    with fencedb.Owner(lambda: sqlite3.connect(place[1]), "bank", 7, lease=lease):
+        assert 0 <= seconds - one(database, "SELECT remaining_ms FROM fence_leases") / 1000 < 10
+    assert ("is in seconds" in caplog.text) == (lease == 30000)
+
+
+@pytest.mark.parametrize("call, error, cause", [
+    (lambda session: fencedb.Session(psycopg.connect, True), TypeError, "lease .* not bool"),
+    (lambda session: fencedb.Session(psycopg.connect, "30"), ValueError, "such as '30s'"),
+    (lambda session: fencedb.Session(psycopg.connect, None), ValueError, "0.1 to"),
+    (lambda session: fencedb.Session(psycopg.connect, label="é" * 128), ValueError, "255 bytes"),
+    (lambda session: session.acquire("n", "a\0b"), ValueError, "key .* without NUL"),
+    (lambda session: session.acquire("n", "\udc80"), ValueError, "valid Unicode"),
+    (lambda session: session.acquire(None, "k"), TypeError, "namespace"),
+    (lambda session: session.acquire("n", "k", max_hold=-1), ValueError, "max_hold"),
+    (lambda session: session.claim("n", "k", "3"), TypeError, "epoch"),
+    (lambda session: session.once("n", "k", 1.5).__enter__(), TypeError, "int or a datetime"),
+    (lambda session: session.once("n", "k", datetime.now()).__enter__(), ValueError, "time zone")])
+def test_wrong_arguments_fail_before_connecting(call, error, cause):
+    with pytest.raises(error, match=cause):
+        call(fencedb.Session(lambda: pytest.fail("it connected")))
+
+
+def test_a_read_only_connection_is_refused(place):
+    def connect():
+        if place[0] == "sqlite":
+            return sqlite3.connect(f"file:{place[1]}?mode=ro", uri=True)
+        return psycopg.connect(place[1], options="-c default_transaction_read_only=on")
+
+    with pytest.raises(fencedb.SetupError, match="read-only"), fencedb.Owner(connect, "bank", 7):
+        pass
