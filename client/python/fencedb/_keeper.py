@@ -20,6 +20,11 @@ MOST_AT_ONCE = 50_000
 Resignation = tuple[Any, ...]
 
 
+def as_json(owners: list[Lease]) -> str:
+    return json.dumps([dict(zip(("namespace", "key", "epoch", "writer"), one._me))
+                       for one in owners])
+
+
 class Keeper:
     def __init__(self, links: Links, lease: float) -> None:
         self.links, self.runtime = links, links.runtime
@@ -53,17 +58,20 @@ class Keeper:
             self.renews = False
             wake(self.sleepers)
 
+    def due(self) -> list[Lease]:
+        """If any lease is due, all that are nearly so."""
+        owners, began = [one for one in list(self.owners) if not one.loss], now()
+        if all(one._renew_at > began for one in owners):
+            return []
+        return [one for one in owners
+                if one._renew_at <= began + self.lease / 6 and one._may_renew()][:MOST_AT_ONCE]
+
     async def renew_due(self, link: Link, own: bool = True) -> None:
         """SQLite's lock has no queue, so a busy writer calls this too, on its link."""
-        owners = [one for one in list(self.owners) if not one.loss]
-        began = now()
-        if any(one._renew_at <= began for one in owners):
-            due = [one for one in owners if one._renew_at <= began + self.lease / 6
-                   and one._may_renew()][:MOST_AT_ONCE]
+        if due := self.due():
             if self.failing:  # against Fence 0.2, a locked key would hold back the same others
                 due.reverse()
-            if due:
-                await self.try_renewing(link, due, own)
+            await self.try_renewing(link, due, own)
         self.due_at = min((min(one._renew_at, one._lost_at) for one in list(self.owners)
                            if not one._loss), default=math.inf)
 
@@ -100,9 +108,7 @@ class Keeper:
         if link.old:
             codes = dict.fromkeys(range(len(due)), "ZF012")
         else:
-            owners = json.dumps([dict(zip(("namespace", "key", "epoch", "writer"), one._me))
-                                 for one in due])
-            (failed,), = await link.run(sql.RENEW_MANY, (owners, self.lease_ms), limit)
+            (failed,), = await link.run(sql.RENEW_MANY, (as_json(due), self.lease_ms), limit)
             codes = {one["index"]: one["code"] for one in json.loads(failed)}
         for index, owner in enumerate(due):
             if index in codes:
@@ -133,9 +139,8 @@ class Keeper:
         """On SQLite, assert_on renews in the application's transactions, which may keep us out."""
         for owner in due:
             sent = now()
-            if owner._joined:
-                for left_ms, in await link.run(sql.REMAINING, owner._me[:3], 0):
-                    owner._count_from(sent + min(left_ms / 1000 - self.lease, 0))
+            for left_ms, in await link.run(sql.REMAINING, owner._me[:3], 0):
+                owner._count_from(sent + min(left_ms / 1000 - self.lease, 0))
 
     async def resign(self, who: Resignation, at_once: bool = True) -> bool:
         """Releases a key or leaves its line. If that fails, it goes on in the background."""

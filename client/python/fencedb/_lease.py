@@ -11,6 +11,7 @@ from ._arguments import Duration, Key, key_text, seconds, text
 from ._errors import (Conflict, ConnectionLost, FenceError, Refused, UnknownOutcome, is_disconnect,
                       is_locked, refusal_in)
 from ._joined import Joined, join
+from ._keeper import as_json
 from ._link import Link
 from ._links import twice, writing
 from ._runtime import log, now, wake
@@ -313,8 +314,12 @@ class Lease:
         self._joined.append(joined)
         if joined.sqlite:
             # This asserts too. As a write, it keeps renewals from outdating the snapshot.
-            lease_ms = self._core.keeper.lease_ms if self._may_renew() else 100
-            await self._run_in(joined, sql.RENEW, *self._me, lease_ms)
+            keeper = self._core.keeper
+            await self._run_in(joined, sql.RENEW, *self._me,
+                               keeper.lease_ms if self._may_renew() else 100)
+            if now() >= keeper.due_at:  # busy transactions may be keeping the renewals out
+                with suppress(Exception):
+                    await joined.run(sql.RENEW_MANY, as_json(keeper.due()), keeper.lease_ms)
             vars(writing)[self._links.place] = joined.may_be_open
         else:
             joined.xid = await self._run_in(joined, sql.JOIN, *self._me)

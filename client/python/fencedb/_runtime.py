@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import selectors
+import select
 import socket
 import sys
 import threading
@@ -26,7 +26,6 @@ now: Callable[[], float] = time.monotonic
 if sys.platform == "linux":
     # CLOCK_BOOTTIME also counts a suspension of the machine. Some builds of Python lack its name.
     now = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", 7))
-Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
 
 def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:
@@ -76,9 +75,11 @@ class Threads:
 
     @staticmethod
     async def ready(sock: socket.socket, write: bool, seconds: float) -> bool:
-        selector = Selector()
-        selector.register(sock, selectors.EVENT_READ | write * selectors.EVENT_WRITE)
-        return bool(selector.select(seconds))
+        if sys.platform == "win32":
+            return any(select.select([sock], [sock] * write, [], seconds))
+        poll = select.poll()  # select() fails above descriptor 1,023
+        poll.register(sock, select.POLLIN | write * select.POLLOUT)
+        return bool(poll.poll(seconds * 1000))
 
     class Gate:
         def __init__(self) -> None:

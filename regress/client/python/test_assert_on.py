@@ -57,9 +57,8 @@ async def test_the_block_may_end_after_the_transaction_or_before_it(open_session
 
 @with_drivers(*ON_POSTGRESQL, ("sql", "django"))
 @in_loop
-async def test_an_evicted_transaction_leaves_the_block_as_refused(own, begin, database, engine):
-    database.rows("SELECT fence_setting('evict_after', 100)" if engine == "sql" else
-                  "SET fence.evict_after = 100")
+async def test_an_evicted_transaction_leaves_the_block_as_refused(own, begin, database):
+    database.rows("SET fence.evict_after = 100")
     with pytest.raises(fencedb.Refused) as refused:
         async with own() as owner, begin() as (db, execute):
             await do(owner.assert_on(db))
@@ -171,13 +170,14 @@ async def test_a_tick_is_not_done_after_a_swallowed_error(open_session, begin, d
 
 @with_drivers(("sqlite", "sqlite3"))
 @in_loop
-async def test_busy_transactions_keep_the_lease_on_sqlite(own, place):
+async def test_busy_transactions_keep_the_leases_on_sqlite(open_session, place):
     db = sqlite3.connect(place[1])
-    async with own(lease=2) as owner:
+    async with open_session(lease=3) as session:
+        owner, idle = session.acquire("bank", 7), session.acquire("bank", 8)
         for _ in range(25):
             with db:
                 owner.assert_on(db)
-                assert owner.wait_for_loss(0.1) is None
+                assert (owner.wait_for_loss(0.1), idle.loss) == (None, None)
 
 
 @with_drivers(("postgresql", "psycopg"))
