@@ -83,8 +83,8 @@ def sqlalchemy_with(in_session, awaits):
         from sqlalchemy.ext import asyncio
         create = asyncio.create_async_engine if awaits else sqlalchemy.create_engine
         engine = (create(f"sqlite:///{place[1]}") if place[0] == "sqlite" else create(
-            "postgresql+asyncpg://" if awaits else "postgresql+psycopg2://", connect_args=address(place),
-            poolclass=sqlalchemy.pool.NullPool))
+            "postgresql+asyncpg://" if awaits else "postgresql+psycopg2://",
+            connect_args=address(place), poolclass=sqlalchemy.pool.NullPool))
         maker = orm.sessionmaker(engine, class_=asyncio.AsyncSession if awaits else orm.Session)
         async with inside(maker() if in_session else engine.connect()) as db, inside(db.begin()):
             yield db, lambda statement: db.execute(sqlalchemy.text(statement))
