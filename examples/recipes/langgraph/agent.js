@@ -20,7 +20,8 @@ async function model() {
 const graph = new StateGraph(MessagesAnnotation)
   .addNode('model', model).addEdge(START, 'model').addEdge('model', END);
 
-function turn(thread, message) {
+async function turn(thread, message) {
+  if (!message) throw new Error('usage: agent.js THREAD MESSAGE');
   return session.acquire('threads', thread, (owner) => {
     const checkpointer = new PostgresSaver(process.env.FENCE === 'off' ? pool : owner.wrap(pool));
     return graph.compile({ checkpointer })
