@@ -65,3 +65,10 @@ def test_every_example_is_run(page):
 def test_the_wording_is_standard(page):
     prose = re.sub(r"```.*?```|`[^`]*`", "", page.read_text(encoding="utf-8"), flags=re.S)
     assert AVOIDED.findall(" ".join(prose.split())) == []
+
+
+def test_the_manual_stays_within_its_budget():
+    """Words as `wc -w` counts them. To add some, first cut what is said twice."""
+    pages = [page for page in MARKDOWN
+             if page == transcript.TOP / "README.md" or transcript.TOP / "docs" in page.parents]
+    assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 39_000
