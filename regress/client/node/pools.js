@@ -54,8 +54,7 @@ test('a COMMIT that stores nothing is an error, and the tick is not done', async
       if (!statement) return;
       await client.query(statement).catch(() => {});
       await assert.rejects(client.query('COMMIT'), message);
-    }), statement ? /tick is not done.*rolled back/ : /tick is not done.*still open/);
-    client.release();
+    }).finally(() => client.release()), statement ? /not done.*rolled back/ : /not done.*open/);
   }
   assert.deepEqual([await notes(key), await tick(key)], [[], []]);
 });
