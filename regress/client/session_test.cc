@@ -243,7 +243,7 @@ TEST_P(CutOffSessions, FailedReleaseIsRepeated) {
   AWAIT(candidates() == "0");
 
   proxy.order("cut-before fence_release");
-  EXPECT_EQ(OUTCOME(Owner::acquire(database, "n", "k").release()), "unknown");
+  EXPECT_EQ(OUTCOME(Owner::acquire(database, "n", "k", {}, 1s).release()), "unknown");
   EXPECT_EQ(Owner::acquire(database, "n", "k", {}, 10s).epoch(), 3);
 }
 
