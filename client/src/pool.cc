@@ -10,6 +10,15 @@ namespace {
 
 constexpr size_t most_idle = 8;
 
+// Both together name a transaction, also behind a pooler and after a restart or failover.
+constexpr const char* identify_transaction =
+    "SELECT pg_catalog.pg_backend_pid(), pg_catalog.transaction_timestamp()";
+// Returns a row while that transaction is open. One that is at work is spared: it may be
+// committing.
+constexpr const char* terminate_transaction =
+    "SELECT CASE WHEN wait_event_type = 'Client' THEN pg_catalog.pg_terminate_backend(pid) END"
+    " FROM pg_catalog.pg_stat_activity WHERE pid = $1 AND xact_start = $2";
+
 // Those in whose transact() this thread is.
 thread_local std::vector<const Pool*> transacting;
 
@@ -72,6 +81,18 @@ class Pool::Loan {
   std::vector<Result> run(const std::vector<Statement>& statements, Effect effect,
                           std::optional<Duration> timeout = {}) {
     std::for_each(statements.begin(), statements.end(), require_sendable);
+    if (reserved_ == nullptr && !connection_->in_transaction()) {
+      end_stranded();
+    }
+    return send(statements, effect, timeout);
+  }
+
+  // The transaction to end by another connection if this one fails.
+  std::optional<ServerTransaction> watched;
+
+ private:
+  std::vector<Result> send(const std::vector<Statement>& statements, Effect effect,
+                           std::optional<Duration> timeout = {}) {
     trace(Trace::sending, statements);
     // Found before COMMIT is sent, it leaves nothing unknown.
     if (connection_->in_transaction() && !connection_->is_sound()) {
@@ -85,7 +106,6 @@ class Pool::Loan {
     return results;
   }
 
- private:
   // SQLite's write lock has no queue: a writer that comes back at once would always get it.
   std::vector<Result> run_renewals_first(const std::vector<Statement>& statements, Effect effect,
                                          Instant deadline) {
@@ -99,6 +119,30 @@ class Pool::Loan {
       std::this_thread::sleep_for(Duration(1));
     }
     return connection_->run(statements, effect, deadline);
+  }
+
+  // A server that never hears of a connection's end keeps its transaction, and so its row locks.
+  void end_stranded() {
+    std::unique_lock lock(pool_->mutex_);
+    for (const ServerTransaction& one : std::set(pool_->stranded_)) {
+      lock.unlock();
+      const bool ended = terminate(one);
+      lock.lock();
+      if (ended) {
+        pool_->stranded_.erase(one);
+      }
+    }
+  }
+
+  // False if it is worth another attempt.
+  bool terminate(const ServerTransaction& transaction) {
+    try {
+      const Result found =
+          send({{terminate_transaction, {transaction.first, transaction.second}}}, Effect::none)[0];
+      return found.rows.empty() || !found.value().is_null();
+    } catch (const ProgrammingError&) {
+      return true;  // this role may not terminate it, which must not fail every later call
+    }
   }
 
   std::unique_ptr<Connection> take_idle() {
@@ -119,18 +163,22 @@ class Pool::Loan {
       [[maybe_unused]] const Connection* the_parents = connection_.release();
       return;
     }
-    const bool sound = connection_->is_sound();
-    if (sound && connection_->in_transaction()) {
+    const auto roll_back = [this] {
       connection_->run({{"ROLLBACK", {}}}, Effect::none, now() + timeout_);
+    };
+    const bool sound = connection_->is_sound() &&
+                       (!connection_->in_transaction() || run_reported(roll_back, nullptr));
+    if (!sound) {
+      pool_->drop_idle();
     }
     connection_->abandoned = nullptr;
-    if (!sound) {
-      const std::lock_guard lock(pool_->mutex_);
-      pool_->idle_.clear();  // they lead to the same server, and would each fail once
-    } else if (reserved_ != nullptr) {
+    if (sound && reserved_ != nullptr) {
       *reserved_ = std::move(connection_);
-    } else {
+    } else if (sound) {
       pool_->take_back(std::move(connection_));
+    } else if (watched) {
+      const std::lock_guard lock(pool_->mutex_);
+      pool_->stranded_.insert(*watched);
     }
   }
 
@@ -159,7 +207,16 @@ class Pool::OpenTransaction final : public Transaction {
     if (assertion) {
       begin.push_back(*assertion);
     }
-    loan_.run(begin, Effect::none);
+    // Without an assertion, this query's snapshot would forbid the caller's SET TRANSACTION.
+    const bool watch = assertion && pool->engine == Engine::postgresql;
+    if (watch) {
+      begin.push_back({identify_transaction, {}});
+    }
+    const std::vector<Result> begun = loan_.run(begin, Effect::none);
+    if (watch) {
+      const Values& identity = begun.back().rows.at(0);
+      loan_.watched = {identity[0].text(), identity[1].text()};
+    }
     transacting.push_back(pool);
   }
 
@@ -298,6 +355,16 @@ void Pool::take_back(std::unique_ptr<Connection> connection) {
 std::unique_ptr<Connection> Pool::connect(Instant deadline) const {
   return (engine == Engine::postgresql ? connect_postgresql : connect_sqlite)(place_, options,
                                                                               deadline);
+}
+
+void Pool::drop_idle() {
+  const std::lock_guard lock(mutex_);
+  idle_.clear();
+}
+
+bool Pool::has_stranded() {
+  const std::lock_guard lock(mutex_);
+  return !stranded_.empty();
 }
 
 Duration Pool::timeout_within(Duration lease) const {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -56,9 +57,12 @@ class Pool : public ProcessLocal {
   // The same for what does no harm twice: again as long as it is unanswered.
   Result insist(const Statement& statement, Effect effect);
 
-  // Database::transact, with an assertion in the round trip of BEGIN.
+  // Database::transact, with an assertion in the round trip of BEGIN. If an asserted transaction
+  // loses its connection, the pool's next statement first ends it on the server, to free its rows.
   void transact(const std::optional<Statement>& assertion, const Work& work,
                 const Terms& terms = {});
+  // Whether such a transaction waits for that statement.
+  bool has_stranded();
 
   // Makes sure that Terms::reserved holds a connection; and returns that one to the pool.
   void reserve(const Terms& terms);
@@ -66,6 +70,9 @@ class Pool : public ProcessLocal {
 
   // One that is not pooled.
   std::unique_ptr<Connection> connect(Instant deadline) const;
+
+  // After one connection has failed: the others lead to the same server, and would each fail once.
+  void drop_idle();
 
   // How long a keeper waits for an answer: a silent connection must not cost the lease.
   Duration timeout_within(Duration lease) const;
@@ -79,12 +86,14 @@ class Pool : public ProcessLocal {
  private:
   class Loan;
   class OpenTransaction;
+  using ServerTransaction = std::pair<std::string, std::string>;  // its pid and start, as text
 
   const Place place_;
   std::atomic<int> renewing_ = 0;               // calls on reserved connections to SQLite
   std::atomic<bool> states_isolation_ = false;  // the default level has been refused
   std::mutex mutex_;
   std::vector<std::unique_ptr<Connection>> idle_;
+  std::set<ServerTransaction> stranded_;
 };
 
 }  // namespace client

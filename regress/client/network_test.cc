@@ -21,8 +21,30 @@ struct Network : Scene {
     AWAIT(!(pid = ask("SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'")).empty());
     return pid;
   }
+  // Work that locks the row "k", and then loses its connection without a sign to either side.
+  Work silenced(const Work& then = nothing) {
+    return [this, then](Transaction& transaction) {
+      increment()(transaction);
+      proxy.order("silence");
+      then(transaction);
+    };
+  }
+  bool row_is_free() {
+    return ask("SELECT count(*) FROM (SELECT FROM item FOR UPDATE SKIP LOCKED) AS free") == "1";
+  }
+  // So that several connections are idle afterwards.
+  static void use_at_once(const Database& database, int count) {
+    if (count > 0) {
+      database.transact([&](Transaction& /*transaction*/) {
+        EXPECT_EQ(meanwhile([&] { use_at_once(database, count - 1); }).get(), "ok");
+      });
+    }
+  }
   Proxy proxy;
 };
+
+void give_up(Transaction& /*transaction*/) { throw DatabaseError("the work gives up"); }
+
 ON(Network, Engine::postgresql);
 
 TEST_P(Network, BatchOfManyLogsIsOneSync) {
@@ -145,13 +167,77 @@ TEST_P(Network, TransactionThatIsCutOffDoesNotBlockTheNextSection) {
   set("evict_after", 100);
   const Locks locks(connect(1, 1s));
   proxy.order("hold vanishes");
-  EXPECT_EQ(OUTCOME(locks.lock("n", "k").transact([](Transaction& transaction) {
-              increment()(transaction);
-              transaction.query("SELECT 'vanishes'");
-            })),
-            "connection");
+  {
+    const Lock lock = locks.lock("n", "k");
+    EXPECT_EQ(OUTCOME(lock.transact([](Transaction& transaction) {
+                increment()(transaction);
+                transaction.query("SELECT 'vanishes'");
+              })),
+              "connection");
+    EXPECT_EQ(lock.remaining(), 0ms);
+  }
   locks.lock("n", "k").transact(increment());
   EXPECT_EQ(ask("SELECT n FROM item"), "1");
+}
+
+TEST_P(Network, SilencedAdmissionFreesItsRowAndKeepsItsShard) {
+  ask("SELECT @shard_space_create('s', 1, 600000)");
+  ask("CREATE TABLE item(id text PRIMARY KEY, n bigint NOT NULL)");
+  ExecutorOptions options;
+  options.space = options.address = "s";
+  Executor executor(connect(1, 1s), options);
+  executor.start();
+  const Admission admission = executor.admit("k");
+  admission.transact(increment());
+  for (const Work& then : {increment(), Work(nothing), Work(give_up)}) {
+    EXPECT_NE(OUTCOME(admission.transact(silenced(then))), "ok");
+    AWAIT(row_is_free());
+  }
+  admission.transact(increment());
+  EXPECT_EQ(ask("SELECT n FROM item"), "2");
+}
+
+TEST_P(Network, SilencedRollbackDoesNotBlockTheNextTransaction) {
+  protect("epoch");
+  const Log log = open(1, 1s);
+  EXPECT_EQ(OUTCOME(log.transact(silenced(give_up))), "database");
+  log.transact(increment());
+  EXPECT_EQ(ask("SELECT n FROM item"), "1");
+}
+
+TEST_P(Network, OnlyTheStrandedTransactionIsTerminated) {
+  protect("epoch");
+  const Database database = connect(1, 1s);
+  const Log log = Log::open(database, "n", "k", 1);
+  std::string backend;
+  EXPECT_EQ(OUTCOME(log.transact([&](Transaction& transaction) {
+              backend = transaction.query("SELECT pg_backend_pid()").value().text();
+              proxy.order("hold ROLLBACK");
+              give_up(transaction);
+            })),
+            "database");
+  proxy.order("silence");
+  proxy.order("free");  // the session lives on without that transaction, as behind a pooler
+  const std::string state = "SELECT state FROM pg_stat_activity WHERE pid = " + backend;
+  AWAIT(ask(state) == "idle");
+  log.transact(increment());
+  log.transact(increment());
+  EXPECT_EQ(sent.count("pg_terminate_backend"), 1);
+  EXPECT_EQ(ask(state), "idle");
+}
+
+TEST_P(Network, OneSilentConnectionRetiresTheIdleOnes) {
+  const Database database = connect(1, 1s);
+  const Work silence_and_give_up = [&](Transaction& transaction) {
+    proxy.order("silence");
+    give_up(transaction);
+  };
+  use_at_once(database, 3);
+  proxy.order("silence");
+  EXPECT_EQ(OUTCOME(database.read("SELECT 1")), "connection");
+  use_at_once(database, 3);
+  EXPECT_EQ(OUTCOME(database.transact(silence_and_give_up)), "database");
+  EXPECT_EQ(OUTCOME(database.read("SELECT 1")), "ok");
 }
 
 TEST_P(Network, FailedStartLeavesNoLease) {
@@ -210,6 +296,22 @@ TEST_P(Network, SteadyStateIsSilentAndARecallIsHeard) {
   };
   AWAIT(is_silent());
   EXPECT_FALSE(Locks(admin).lock("n", "k").recovery());
+}
+
+TEST_P(Network, RecallIsHeardAfterTheListenerWasSilenced) {
+  set("recall_grace", 60000);
+  LockOptions options;
+  options.lease = 300s;
+  const Locks locks(connect(1), options);
+  locks.lock("n", "k").unlock();
+  const auto polls_no_more = [&] {
+    const int before = sent.count("delegation_pending");
+    let_pass(6 * options.poll);
+    return sent.count("delegation_pending") == before;
+  };
+  AWAIT(polls_no_more());
+  proxy.order("silence");
+  EXPECT_FALSE(Locks(admin).lock("n", "k", 25s).recovery());
 }
 
 }  // namespace

@@ -12,20 +12,22 @@ inline namespace client {
 
 class RecallListener {
  public:
-  RecallListener(const Pool* pool, const std::string& holder, bool wanted);
+  RecallListener(Pool* pool, const std::string& holder, bool wanted);
 
-  // Connects where that is due. True: the holder was recalled since the last call, or may have been
-  // while nobody listened.
+  // Connects, or checks the connection, where that is due. True: the holder was recalled since the
+  // last call, or may have been while nobody listened.
   bool has_news();
   // -1: nobody listens, so recalls must be asked for.
   int socket() const noexcept { return socket_; }
 
  private:
-  const Pool* pool_;
+  void check_connection();
+
+  Pool* pool_;
   std::string fingerprint_;
   std::unique_ptr<Connection> connection_;
   int socket_ = -1;
-  Instant connect_at_;
+  Instant due_;  // of the next check or attempt to connect
 };
 
 }  // namespace client

@@ -164,6 +164,13 @@ void ExecutorState::transact(Tenure* tenure, const Work& work) {
     renew_soon_ = true;
     changed_.notify_all();
     throw;
+  } catch (...) {
+    if (pool_->has_stranded()) {  // the renewal frees its rows
+      const Held held(mutex_);
+      renew_soon_ = true;
+      changed_.notify_all();
+    }
+    throw;
   }
 }
 
