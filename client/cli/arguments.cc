@@ -3,6 +3,7 @@
 #include <getopt.h>
 
 #include <algorithm>
+#include <cctype>
 #include <cstdlib>
 
 #include "core/base/number.h"
@@ -28,6 +29,30 @@ std::string fault_in(const std::string& word, bool lacks_value) {
   }
   const bool known_letter = word.size() > 2 && word[2] == '=' && optopt == '=';
   return without_value(word) + (known_letter ? " takes no value" : " is not a valid option");
+}
+
+// Adds up parts such as 1h and 30m. None if it is malformed or above the limit.
+std::optional<Duration> parse_duration(std::string_view text, Duration most) {
+  static const std::map<std::string_view, int64_t> units = {
+      {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", most_ms}};
+  constexpr const char* digits = "0123456789";
+  Duration sum(0);
+  do {
+    if (text.size() > 1 && text[0] == '0' &&
+        std::isdigit(static_cast<unsigned char>(text[1])) != 0) {
+      text.remove_prefix(1);  // `fence status` prints 2h03m
+    }
+    const size_t unit_at = std::min(text.find_first_not_of(digits), text.size());
+    const size_t end = std::min(text.find_first_of(digits, unit_at), text.size());
+    const ParsedNumber count = parse_decimal(text.substr(0, unit_at));
+    const auto unit = units.find(text.substr(unit_at, end - unit_at));
+    if (!count.ok || unit == units.end() || count.value > (most - sum).count() / unit->second) {
+      return std::nullopt;
+    }
+    sum += Duration(count.value * unit->second);
+    text.remove_prefix(end);
+  } while (!text.empty());
+  return sum;
 }
 
 }  // namespace
@@ -113,7 +138,10 @@ void Arguments::check(size_t literal) {
     fits = operands_.size() > 2 && (second || literal == operands_.size() - 2);
   }
   if (!fits) {
-    reject(command_->name + (" takes " + (wanted.empty() ? "no operands" : wanted)));
+    const bool joined =
+        least > 1 && !operands_.empty() && operands_[0].find('/') != std::string::npos;
+    reject(command_->name + (" takes " + (wanted.empty() ? "no operands" : wanted)) +
+           (joined ? ", with a space and not a slash before KEY" : ""));
   }
   for (const Flag& flag : flags) {
     const auto allows = [&](const Flag& one) {
@@ -148,21 +176,17 @@ std::optional<Duration> Arguments::duration(const std::string& flag, Duration le
   if (!has(flag)) {
     return std::nullopt;
   }
-  static const std::map<std::string, int64_t> units = {
-      {"", 1}, {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
   const auto& [typed, text] = given_.at(flag);
-  const size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
-  const ParsedNumber count = parse_decimal(text.substr(0, digits));
-  const auto unit = units.find(text.substr(digits));
-  const bool lacks_unit = bare == Bare::refused && digits == text.size() && text != "0";
-  if (!count.ok || unit == units.end() || lacks_unit ||
-      count.value > Duration(most).count() / unit->second ||
-      count.value * unit->second < least.count()) {
-    reject(typed + " must be a whole number with a unit (ms, s, m or h), from " +
-           std::to_string(least.count()) + "ms to " + std::to_string(most.count()) + "h, not \"" +
-           text + "\"");
+  const bool in_ms = text == "0" || (bare == Bare::milliseconds && parse_decimal(text).ok);
+  const std::optional<Duration> time = parse_duration(in_ms ? text + "ms" : text, most);
+  if (!time || *time < least) {
+    const int64_t hours = most.count();
+    reject(typed + " must be a duration such as 500ms, 30s or 1h30m, from " +
+           std::to_string(least.count()) + "ms to " +
+           (hours > 24 ? std::to_string(hours / 24) + "d" : std::to_string(hours) + "h") +
+           ", not \"" + text + "\"");
   }
-  return Duration(count.value * unit->second);
+  return time;
 }
 
 std::string Arguments::url() const {

@@ -11,7 +11,7 @@
 
 namespace fence::cli {
 
-// A day: the longest of all times that can be given.
+// A day: the longest lease, wait or timeout.
 constexpr int64_t most_ms = 86'400'000;
 
 // What a duration without a unit means. `fence run` refuses one: `--lease 30` reads as seconds.
@@ -30,7 +30,7 @@ class Arguments {
   // The first of the two if the flag is not given.
   std::string choice(const std::string& flag, const std::string& usual,
                      const std::string& other) const;
-  // A number with a unit (ms, s, m, h). None if the flag is not given.
+  // Whole numbers with units (ms, s, m, h, d), as in 1h30m. None if the flag is not given.
   std::optional<Duration> duration(const std::string& flag, Duration least,
                                    Bare bare = Bare::milliseconds,
                                    std::chrono::hours most = std::chrono::hours(24)) const;

@@ -14,7 +14,7 @@ const std::vector<Command> commands = {
     {"status", "[NAMESPACE] [KEY]", "n", status, "show each key's owner, lease and log length",
      "Also shows each owner's label, how long it has held the key, the campaigns that wait, the "
      "engine, the versions and whether fencing is available. Times are measured by the database's "
-     "clock. Writers are shown as fingerprints."},
+     "clock. Writers are shown as fingerprints. NAMESPACE/KEY in one word works too."},
     {"holders", "[NAMESPACE] [KEY]", "n", holders, "list open transactions that have used a key",
      "Shows whether each transaction belongs to the current owner or to a superseded one. On "
      "SQLite, ignores the operands and shows the process that has held the write lock for a second "
@@ -52,7 +52,8 @@ const std::vector<Command> commands = {
     {"evict", "NAMESPACE KEY EPOCH", "", evict, "terminate stalled transactions that used a key",
      "FENCE_WRITER must hold the current owner's writer. Terminates the sessions that have been "
      "waiting for their client for at least fence.evict_after. On SQLite, it only checks "
-     "ownership, because no earlier write transaction can outlast a claim."},
+     "ownership, because no earlier write transaction can outlast a claim. To remove the frozen "
+     "owner of a lease, use depose."},
     {"depose", "NAMESPACE KEY [EPOCH]", "", depose, "end the current ownership of a key",
      "The owner's later writes are refused, and the first waiter can take the key at once. With "
      "EPOCH, does nothing unless that is the key's epoch, so a successor is never deposed by "

@@ -11,8 +11,8 @@ constexpr const char* purpose =
     "inspect and manage key ownership in a PostgreSQL or SQLite database";
 
 constexpr const char* time_text =
-    "TIME is a whole number followed by ms, s, m or h. A bare number means milliseconds, but the "
-    "lease and the wait of run need a unit.";
+    "TIME is one or more whole numbers, each followed by ms, s, m, h or d, as in 1h30m. A bare "
+    "number means milliseconds, but the options that are specific to run need a unit.";
 
 constexpr const char* shells = "bash zsh fish";
 

@@ -53,6 +53,12 @@ Exit verify(const Arguments& arguments) {
   const Database database = arguments.open_to_read(options);
   Values names(arguments.operands().begin(), arguments.operands().end());
   names.resize(2);
+  if (arguments.operands().size() == 1 && names[0].text().find('/') != std::string::npos) {
+    // It is NAMESPACE/KEY unless a namespace has that name, which would sort last.
+    Views(arguments).keys().each_row([&](const Values& row) {
+      names = {row[0], row[0].text() == arguments.operands()[0] ? Value() : row[1]};
+    });
+  }
   const std::string sql = "SELECT severity, object, problem, namespace, key, idx FROM " +
                           database.qualified("fence_verify($1, $2)");
   const Section findings = findings_of("verifying", database, sql, names);

@@ -1,6 +1,7 @@
 #include "client/cli/views.h"
 
 #include "client/src/edition.h"
+#include "core/base/name.h"
 
 namespace fence::cli {
 
@@ -26,6 +27,17 @@ bool has_view(const Database& database, const std::string& name) {
                          ? "SELECT pg_catalog.to_regclass($1)"
                          : "SELECT name FROM sqlite_schema WHERE name = $1";
   return !database.read(find, {database.qualified(name)}).value().is_null();
+}
+
+// Messages spell a key as NAMESPACE/KEY, and both parts can contain slashes.
+std::string or_joined(const std::vector<std::string>& by, const std::string& name, Values* values) {
+  std::string others;
+  for (size_t slash = name.find('/'); slash <= longest_name; slash = name.find('/', slash + 1)) {
+    values->insert(values->end(), {name.substr(0, slash), name.substr(slash + 1)});
+    others += " OR " + by[0] + " = $" + std::to_string(values->size() - 1) + " AND " + by[1] +
+              " = $" + std::to_string(values->size());
+  }
+  return others;
 }
 
 }  // namespace
@@ -74,7 +86,8 @@ Section Views::select(const char* name, const std::string& columns, const std::s
   Values values;
   for (size_t i = 0; i < by.size() && i < operands_.size(); ++i) {
     values.emplace_back(operands_[i]);
-    sql += " AND " + by[i] + " = $" + std::to_string(i + 1);
+    sql += " AND (" + by[i] + " = $" + std::to_string(i + 1);
+    sql += (operands_.size() < by.size() ? or_joined(by, operands_[i], &values) : "") + ")";
   }
   sql += " " + rest + (limit_ == INT64_MAX ? "" : " LIMIT " + std::to_string(limit_ + 1));
   Section section{name, {}};

@@ -302,19 +302,39 @@ class Postgresql final : public Connection {
   bool unconfirmed_ = false;  // no standby may have the commit of the batch under way
 };
 
+bool is_valid(const std::string& url) {
+  PQconninfoOption* parsed = PQconninfoParse(url.c_str(), nullptr);
+  const bool valid = parsed != nullptr;
+  PQconninfoFree(parsed);
+  return valid;
+}
+
+// libpq's own message would repeat the URL, password and all.
+std::string fault_of(const std::string& url) {
+  const size_t query = parameters_at(url);
+  // What looks like a parameter can be the rest of a password with a / or & in it.
+  const bool may_quote = url.find('@', query) == std::string::npos;
+  std::istringstream parameters(url.substr(query));
+  for (std::string one; may_quote && std::getline(parameters, one, '&') &&
+                        one.find("password") == std::string::npos;) {
+    const std::string name = one.substr(0, one.find('='));
+    if (name != one && !is_valid("postgresql://?" + name + "=true")) {
+      return ": libpq has no parameter \"" + name + "\"; hint: remove it" +
+             (name == "schema" ? ", because Fence finds its own schema" : "");
+    }
+  }
+  return "; hint: use the form postgresql://USER@HOST:PORT,HOST:PORT/DATABASE?NAME=VALUE with "
+         "libpq's parameters, and percent-encode any %, /, @ or & in a password";
+}
+
 }  // namespace
 
 std::unique_ptr<Connection> connect_postgresql(const Place& place, const Options& options,
                                                Instant deadline) {
   const std::string& url = place.name;
-  // libpq's own message would repeat the URL, password and all.
-  PQconninfoOption* parsed = PQconninfoParse(url.c_str(), nullptr);
-  if (parsed == nullptr) {
-    throw ProgrammingError(
-        "invalid PostgreSQL URL; hint: use the form "
-        "postgresql://USER@HOST:PORT,HOST:PORT/DATABASE?NAME=VALUE");
+  if (!is_valid(url)) {
+    throw ProgrammingError("invalid PostgreSQL URL" + fault_of(url));
   }
-  PQconninfoFree(parsed);
   // For each host, so that one which is silent leaves time for the next. libpq's least is 2.
   const std::string seconds =
       std::to_string(std::clamp<int64_t>(left_until(deadline).count() / 1000, 2, 5));

@@ -2,6 +2,7 @@
 
 #include <charconv>
 #include <filesystem>
+#include <set>
 #include <sstream>
 
 namespace fence {
@@ -102,12 +103,35 @@ Place locate_file(std::string rest) {
   return place;
 }
 
+// Prisma's URLs have parameters that libpq rejects. These change nothing for this client. Another
+// schema would change which tables the caller's statements mean, so it is not among them.
+std::string without_foreign_parameters(const std::string& url) {
+  static const std::set<std::string> harmless = {
+      "schema=public", "connection_limit", "pool_timeout", "pgbouncer", "statement_cache_size"};
+  const size_t query = parameters_at(url);
+  std::istringstream parameters(url.substr(query));
+  std::string kept = url.substr(0, query);
+  for (std::string one; std::getline(parameters, one, '&');) {
+    if (harmless.count(one) == 0 && harmless.count(one.substr(0, one.find('='))) == 0) {
+      kept += (kept.size() == query ? "" : "&") + one;
+    }
+  }
+  return kept;
+}
+
 }  // namespace
+
+// As in libpq, a password can contain a `?`.
+size_t parameters_at(const std::string& url) {
+  const size_t user_end = url.find_first_of("@/", url.find("//") + 2);
+  const size_t mark = url.find('?', user_end < url.size() && url[user_end] == '@' ? user_end : 0);
+  return mark == std::string::npos ? url.size() : mark + 1;
+}
 
 Place locate(const std::string& url) {
   if (std::string rest = url; url.find('\0') == std::string::npos) {
     if (skip("postgresql://", &rest) || skip("postgres://", &rest)) {
-      return {Engine::postgresql, url};
+      return {Engine::postgresql, without_foreign_parameters(url)};
     }
     if (skip("sqlite:", &rest) || skip("sqlite3:", &rest) || skip("file:", &rest)) {
       return locate_file(rest);

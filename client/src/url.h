@@ -20,6 +20,9 @@ struct Place {
 // Throws ProgrammingError, which never repeats the URL because that can hold a password.
 Place locate(const std::string& url);
 
+// Where the parameters of a PostgreSQL URL begin, behind its `?`. The URL's size if it has none.
+size_t parameters_at(const std::string& url);
+
 }  // namespace client
 }  // namespace fence
 

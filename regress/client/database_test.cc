@@ -25,7 +25,9 @@ std::string message_of(const Action& action) {
 
 TEST(Url, ThatCannotBeIsRejectedAndNotRepeated) {
   for (const char* url : {"", "secret.db", "mysql://a:secret@b",
-                          "sqlite:", "sqlite::memory:", "postgresql://a:secret@[b"}) {
+                          "sqlite:", "sqlite::memory:", "postgresql://a:secret@[b",
+                          "postgresql://a:b/c?secret=d@e", "postgresql://?password=a&secret=b",
+                          "postgresql://a:secret%@b", "postgresql://a:secret@b?c=secret"}) {
     const std::string message = message_of([&] { Database::open(url, Fencing::required); });
     EXPECT_NE(message, "no error");
     EXPECT_EQ(message.find("secret"), std::string::npos);

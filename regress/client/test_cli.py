@@ -82,6 +82,26 @@ def test_status(owned, engine):
     assert "keys (more rows not shown):" in fence("status --limit 1")
 
 
+@AND_SQL_EDITION
+def test_a_key_can_be_spelled_as_in_messages(owned):
+    for name in "a b/c", "a/b c", "a/b d", "a/b/c e":
+        fence(f"claim {name} 1")
+    one(owned, "SELECT fence_renew('n', 'k', 1, ?)", WRITER)
+    shown = answer("status n/k")
+    assert [row["key"] for row in shown["keys"] + shown["leases"]] == ["k", "k"]
+    for operands, keys in ("a/b", "c d"), ("a/b/c", "b/c c e"), ("a/b d", "d"), ("n/", ""):
+        assert [row["key"] for row in answer(f"status {operands}")["keys"]] == keys.split()
+
+
+@BOTH_EDITIONS
+@pytest.mark.usefixtures("owned")
+def test_a_url_with_another_drivers_parameters(url):
+    address, parameters = url.split("?")
+    fence(f"status -d {address}?schema=public&{parameters}&connection_limit=5&pgbouncer=true")
+    for name in "schema", "sslaccept":
+        assert f'libpq has no parameter "{name}"' in fence(f"status -d {url}&{name}=other", status=2)
+
+
 def test_status_and_top_on_the_schema_of_0_1_0(owned, engine, tmp_path, monkeypatch):
     if engine == "sqlite":
         old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.1.0.db", tmp_path)
@@ -267,7 +287,8 @@ def test_shards_locks_top(owned, place, start):
 def test_verify_and_doctor(owned, engine):
     fence("verify typo", status=2)
     append(owned, 20, b"behind a gap")
-    assert [row["severity"] for row in answer("verify n k")["findings"]] == ["info"]
+    for key in "n k", "n/k":
+        assert [row["severity"] for row in answer(f"verify {key}")["findings"]] == ["info"]
     owned.rows({"sqlite": "DROP TRIGGER fence_oplog_insert",
                 "postgresql": "ALTER TABLE fence_internal.entry DISABLE TRIGGER guard_rows"}[engine])
     assert "trigger" in fence("verify", status=1)
@@ -313,8 +334,9 @@ def test_wrong_command_line(line):
     ("status -j=true", "-j takes no value"), ("status -json 5", "-json is not a valid option"),
     ("status --ulr=secret", "--ulr is not a valid option"), ("status -jt", "-jt requires a value"),
     ("doctor -f", "doctor does not accept -f"), ("status -n ten", '-n must be an integer from 0 to 9223372036854775807, not "ten"'),
-    ("status --timeout=5sec", '--timeout must be a whole number with a unit (ms, s, m or h), from 1ms to 24h, not "5sec"'),
-    ("top -i 86400001", '-i must be a whole number with a unit (ms, s, m or h), from 1ms to 24h, not "86400001"')])
+    ("status --timeout=5sec", '--timeout must be a duration such as 500ms, 30s or 1h30m, from 1ms to 24h, not "5sec"'),
+    ("tail n/k", "tail takes NAMESPACE KEY, with a space and not a slash before KEY"),
+    ("top -i 86400001", '-i must be a duration such as 500ms, 30s or 1h30m, from 1ms to 24h, not "86400001"')])
 def test_a_complaint_names_what_was_typed(line, complaint):
     assert answer(line, status=2)["message"] == f"{complaint}; hint: run `fence --help`"
 

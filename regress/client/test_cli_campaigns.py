@@ -8,7 +8,7 @@ import pytest
 import variant
 from log_file import new_writer
 from pgserver import Server
-from places import AND_SQL_EDITION, SQL
+from places import AND_SQL_EDITION, BOTH_EDITIONS, SQL
 from replica import Replica
 from shard_database import code_of, one, open_database
 from sql_edition import INSTALLER, SqlServer
@@ -133,6 +133,20 @@ def test_depose(database):
     fence("depose n k", status=1)
     fence("depose n typo", status=1)
     assert one(database, "SELECT count(*) FROM oplog_status") == 1
+
+
+@BOTH_EDITIONS
+@pytest.mark.expects_in_log("fence terminated process")
+def test_depose_removes_a_frozen_owner_although_another_waits(database, place):
+    owner, waiter = campaign(database, "k", "owner"), campaign(database, "k", "waiter")
+    with contextlib.closing(open_database(place)) as frozen:
+        frozen.rows("BEGIN")
+        frozen.rows("SELECT fence_assert('n', 'k', 1, ?)", owner)
+        assert len(answer("holders n k")["holders"]) == 1
+        fence("depose n k 1")
+        assert answer("holders n k")["holders"] == []
+    campaign(database, "k", "waiter", waiter)
+    assert columns(answer("status n k")["leases"], "epoch", "label") == [("2", "waiter")]
 
 
 @ON_SQLITE

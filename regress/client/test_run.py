@@ -97,6 +97,14 @@ def test_exit_status(run):
     fence("run n k --no-wait -- true")
 
 
+@ON_SQLITE
+@pytest.mark.usefixtures("run")
+@pytest.mark.parametrize("lease, minutes", [("1h05m", 65), ("1d", 1440), ("1m60s60000ms", 3)])
+def test_a_duration_can_have_several_parts(lease, minutes):
+    [shown] = json.loads(fence(f"run n k --lease {lease} -- {FENCE} status --json"))["leases"]
+    assert minutes - 1 < shown["remaining_ms"] / 60000 <= minutes
+
+
 @ON_ALL
 def test_three_take_turns_and_status_shows_them(run, database):
     first = started(run(f"echo in 1 >> turns; {LOOP}; echo out 1 >> turns"))
@@ -274,7 +282,8 @@ def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe
     *((line, "run takes NAMESPACE KEY -- COMMAND")
       for line in ("n k", "n k --", "n k true", "n -- true", "n -- k true", "n k extra -- true")),
     *((f"n k --lease={time} -- true", "from 100ms to 24h")
-      for time in ("", "30", "0", "99ms", "25h", "1.5s", "-1s", "s", "1d", f"{2**63 - 1}h")),
+      for time in ("", "30", "0", "99ms", "25h", "1.5s", "-1s", "s", "1d1ms", "1h30", "1h,5m",
+                   "1hm", f"{2**63 - 1}h", f"1s{2**63 - 1}ms")),
     ("n k --wait 5 -- true", "from 0ms to 24h"),
     ("n k --wait 5s --no-wait -- true", "cannot be used together"),
     ("n k --follow -- true", "run does not accept --follow")])
