@@ -140,8 +140,10 @@ class Pool::Loan {
       const Result found =
           send({{terminate_transaction, {transaction.first, transaction.second}}}, Effect::none)[0];
       return found.rows.empty() || !found.value().is_null();
-    } catch (const ProgrammingError&) {
-      return true;  // this role may not terminate it, which must not fail every later call
+    } catch (const ConnectionError&) {
+      throw;
+    } catch (const Error&) {
+      return true;  // a missing privilege, for one, must not fail every later call
     }
   }
 
