@@ -25,6 +25,8 @@ class Arguments {
   const Command* command() const noexcept { return command_; }  // nullptr: none was named
   const std::vector<std::string>& operands() const noexcept { return operands_; }
   bool has(const std::string& flag) const { return given_.count(flag) > 0; }
+  // As it was typed. Empty if the flag is not given.
+  std::string text(const std::string& flag) const { return has(flag) ? given_.at(flag).value : ""; }
   int64_t number(const std::string& flag, int64_t otherwise, int64_t least = 0,
                  int64_t most = INT64_MAX) const;
   // The first of the two if the flag is not given.

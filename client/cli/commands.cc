@@ -3,14 +3,17 @@
 namespace fence::cli {
 
 const std::vector<Command> commands = {
-    {"run", "NAMESPACE KEY -- COMMAND...", "lN", run_command,
+    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmsHL", run_command,
      "run a command as the only owner of a key",
      "Waits until it can acquire the key, then runs COMMAND with FENCE_NAMESPACE, FENCE_KEY, "
      "FENCE_EPOCH and FENCE_WRITER set. Renews the lease and forwards signals while the command "
      "runs, and releases the key when it ends. If the lease cannot be renewed, the command's "
      "process group receives SIGTERM and then SIGKILL before the lease expires. The exit status is "
      "that of the command (128+N after signal N; 126 or 127 if it cannot be run), 5 if the key is "
-     "busy, or 3 if ownership was lost."},
+     "busy, or 3 if ownership was lost. With --tick or --min-interval, hosts that run the same "
+     "line "
+     "run COMMAND once: the others wait, and skip it with status 0 when it has succeeded. A run "
+     "does not count if COMMAND fails, or exits after a signal was forwarded to it."},
     {"status", "[NAMESPACE] [KEY]", "n", status, "show each key's owner, lease and log length",
      "Also shows each owner's label, how long it has held the key, the campaigns that wait, the "
      "engine, the versions and whether fencing is available. Times are measured by the database's "
@@ -90,6 +93,11 @@ const std::vector<Flag> flags = {
     {"lease", 'l', "TIME", "lease duration, 100ms to 24h (default: 30s)"},
     {"wait", 'w', "TIME", "maximum time to wait for the key (default: no limit)", "run"},
     {"no-wait", 'N', "", "exit with status 5 if the key is busy"},
+    {"tick", 'T', "N", "skip if the command succeeded for this tick or a later one"},
+    {"min-interval", 'm', "TIME", "skip if a successful run began less than TIME ago"},
+    {"skip-status", 's', "N", "exit silently with N after a skip or a wait that ran out"},
+    {"max-hold", 'H', "TIME", "end the command, with status 3, after TIME"},
+    {"label", 'L', "TEXT", "name shown by status and to waiters (default: HOST:PID)"},
     {"yes", 'y', "", "confirm that the original database is out of service"},
     {"edition", 'e', "NAME", "extension, or sql for managed PostgreSQL (default: extension)"},
     {"help", 'h', "", "show help for a command"},

@@ -154,6 +154,8 @@ Exit manual(const Arguments& /*arguments*/) {
       roff_item("FENCE_WRITER", "the writer (a UUID) that claim, drain and evict use") +
       roff_item("FENCE_NAMESPACE, FENCE_KEY, FENCE_EPOCH, FENCE_WRITER",
                 "set by run in the environment of its command") +
+      roff_item("FENCE_RUNS",
+                "set by run, so that a run inside it does not wait for the same key") +
       roff_item("PGHOST, PGUSER, ...", "defaults for the parts that a postgresql:// URL omits") +
       roff_item("TMPDIR", "where a listing of more than 1000 rows is kept until it is printed") +
       ".SH EXIT STATUS\n";
@@ -163,6 +165,8 @@ Exit manual(const Arguments& /*arguments*/) {
   print(page + ".SH EXAMPLES\n" +
         roff_item("fence run cron backup --no-wait -- ./backup.sh",
                   "run a backup on only one host at a time") +
+        roff_item("fence run cron report --min-interval 30m --skip-status 0 -- ./report.sh",
+                  "run an hourly job once, although it is in the crontab of several hosts") +
         roff_item("fence top --url postgresql://db1/orders", "monitor a PostgreSQL database") +
         roff_item("fence depose cron backup 7", "force a handover if the key is still at epoch 7") +
         roff_item("fence tail jobs report --follow --url sqlite:jobs.db",

@@ -24,15 +24,34 @@ namespace {
 
 constexpr int forwarded[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGUSR1,
                              SIGUSR2, SIGALRM, SIGTSTP, SIGCONT, SIGWINCH};
+constexpr int ending[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGALRM};
 
 std::atomic<bool> pending[NSIG];
-const Doorbell* doorbell = nullptr;  // never freed: a signal can come at any time
+std::atomic<int> last_ending = 0;  // of the signals that have come
+std::atomic<Instant> impatient_from = Instant::max();
+// Never freed: a signal can come at any time.
+const Doorbell* doorbell = nullptr;
+const Cancellation* waiting = nullptr;
 
 void note(int number) {
   const int saved = errno;
+  if (std::find(std::begin(ending), std::end(ending), number) != std::end(ending)) {
+    last_ending = number;
+  }
   pending[number] = true;
   doorbell->ring();
   errno = saved;
+}
+
+// A signal that comes just before the command starts is noted, and so reaches the command.
+void cancel_wait(int number) {
+  note(number);
+  waiting->cancel();
+  // timeout(1) sends each signal twice, so a prompt second one shows no impatience.
+  impatient_from = std::min(impatient_from.load(), now() + Duration(1000));
+  if (now() >= impatient_from.load()) {
+    ProcessGroup::end_by_signal();
+  }
 }
 
 // An ignored signal stays ignored, and the command inherits that: nohup relies on it.
@@ -146,6 +165,20 @@ void ProcessGroup::set_deadline(Instant deadline) {
 
 int ProcessGroup::start_error() const { return shared_->start_error; }
 
+void ProcessGroup::cancel_on_signal(const Cancellation& cancellation) {
+  waiting = new Cancellation(cancellation);
+  for (const int number : ending) {
+    handle_unless_ignored(number, cancel_wait);
+  }
+}
+
+void ProcessGroup::end_by_signal() {
+  if (const int number = last_ending; number != 0) {
+    std::signal(number, SIG_DFL);
+    std::raise(number);
+  }
+}
+
 void ProcessGroup::start(std::vector<std::string> command, std::vector<std::string> variables) {
   add_inherited(&variables);
   std::vector<char*> words = pointers_to(command);
@@ -210,6 +243,7 @@ bool ProcessGroup::supervise() {
       follow_stop(WSTOPSIG(how));
     } else if (child == group_) {
       missed_deadline_ = shared_->missed_deadline;
+      was_asked_to_end_ = last_ending != 0;
       status_ = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
     }
   }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/src/clock.h"
+#include "fence/session.h"
 
 namespace fence::cli {
 
@@ -28,6 +29,12 @@ class ProcessGroup {
   // Whether the deadline passed before the command was seen to end.
   bool missed_deadline() const { return missed_deadline_; }
 
+  // Until start(), a signal that would end this process cancels instead. Another one ends it, if it
+  // comes at least a second later.
+  static void cancel_on_signal(const Cancellation& cancellation);
+  // Ends this process by the signal that has cancelled, if there was one.
+  static void end_by_signal();
+
   // Starts the command, found in PATH. variables: NAME=VALUE, added to the environment. From now
   // on, signals to this process are forwarded to the group by supervise().
   void start(std::vector<std::string> command, std::vector<std::string> variables);
@@ -41,6 +48,9 @@ class ProcessGroup {
   // Of the command, once it has ended: its exit status, 128 plus the number of the signal that
   // killed it, 127 if it was not found, or 126 if it could not be run.
   std::optional<int> status() const { return status_; }
+  // Whether the command was still running when this process got a signal that ends a process by
+  // default. Then even a status of 0 does not show that its work is done.
+  bool was_asked_to_end() const { return was_asked_to_end_; }
   // The errno with which the command could not be run, or 0.
   int start_error() const;
 
@@ -60,6 +70,7 @@ class ProcessGroup {
   bool wants_terminal_ = false;
   bool must_continue_ = false;
   bool missed_deadline_ = false;
+  bool was_asked_to_end_ = false;
   std::optional<int> status_;
 };
 

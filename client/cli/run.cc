@@ -1,30 +1,126 @@
 // `fence run`: runs a command while this process owns a key.
+#include <atomic>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
 
 #include "client/cli/process_group.h"
 #include "client/cli/report.h"
+#include "client/src/attempts.h"
 #include "client/src/failure.h"
+#include "core/base/writer.h"
 #include "core/lease/lease.h"
-#include "fence/owner.h"
+#include "fence/session.h"
 
 namespace fence::cli {
 
 namespace {
 
-std::optional<Duration> wait_of(const Arguments& arguments) {
-  if (arguments.has("no-wait") && arguments.has("wait")) {
-    throw ProgrammingError("--wait and --no-wait cannot be used together");
-  }
-  return arguments.has("no-wait") ? Duration(0)
-                                  : arguments.duration("wait", Duration(0), Bare::refused);
-}
+// The fingerprints of the writers of all runs that this process is inside.
+constexpr const char* outer_runs = "FENCE_RUNS";
 
 void warn(const Arguments& arguments, const std::string& text) {
   const std::string line = arguments.has("json") ? json_line({"warning"}, {printable(text)})
                                                  : "fence: " + printable(text);
   std::fprintf(stderr, "%s\n", line.c_str());
+}
+
+// What the flags ask for.
+struct Plan {
+  explicit Plan(const Arguments& arguments) {
+    session.lease = arguments.duration("lease", Duration(least_key_lease_ms), Bare::refused)
+                        .value_or(Duration(default_key_lease_ms));
+    session.label = arguments.text("label");
+    session.on_error = [&arguments](const std::exception& error) { warn(arguments, error.what()); };
+    if (arguments.has("no-wait") && arguments.has("wait")) {
+      throw ProgrammingError("--wait and --no-wait cannot be used together");
+    }
+    acquiring.wait = arguments.has("no-wait")
+                         ? Duration(0)
+                         : arguments.duration("wait", Duration(0), Bare::refused);
+    acquiring.max_hold = arguments.duration("max-hold", Duration(1), Bare::refused);
+    acquiring.on_lost = [](const Error& /*loss*/) { ProcessGroup::wake(); };
+    acquiring.cancellation = cancellation;
+    if (arguments.has("tick")) {
+      schedule.tick = arguments.number("tick", 0);
+    }
+    schedule.min_interval = arguments.duration("min-interval", Duration(1), Bare::refused,
+                                               std::chrono::hours(24 * 366));
+    if (arguments.has("skip-status")) {
+      skip_status = static_cast<Exit>(arguments.number("skip-status", 0, 0, 255));
+    }
+  }
+
+  bool is_scheduled() const { return schedule.tick || schedule.min_interval; }
+
+  Cancellation cancellation;
+  SessionOptions session;
+  AcquireOptions acquiring;
+  Schedule schedule;
+  std::optional<Exit> skip_status;
+};
+
+// The database is asked, because two URLs can name the same one.
+void require_not_nested(const Database& database, const Arguments& arguments, const Plan& plan) {
+  const std::string outer = environment(outer_runs);
+  if (outer.empty()) {
+    return;
+  }
+  const std::string sql = "SELECT writer FROM " + database.qualified("fence_leases") +
+                          " WHERE namespace = $1 AND key = $2";
+  const Value owner =
+      database.read(sql, {arguments.operands()[0], arguments.operands()[1]}).value();
+  if (owner.is_null() || outer.find(owner.text()) == std::string::npos) {
+    return;
+  }
+  const std::string problem =
+      "this command runs inside a `fence run` that owns the same key, so it would wait for itself; "
+      "hint: remove the inner `fence run`, or give it another key";
+  if (plan.acquiring.wait) {  // with the status of a wait that ran out, as scripts expect
+    local_error(Code::contended, problem).raise();
+  }
+  throw ProgrammingError(problem);
+}
+
+std::vector<std::string> variables_of(const Owner& owner) {
+  WriterHash hash{};
+  parse_writer(owner.writer(), &hash);
+  const std::string outer = environment(outer_runs);
+  return {"FENCE_NAMESPACE=" + owner.log().ns(), "FENCE_KEY=" + owner.log().key(),
+          "FENCE_EPOCH=" + std::to_string(owner.epoch()), "FENCE_WRITER=" + owner.writer(),
+          outer_runs + ("=" + outer) + (outer.empty() ? "" : " ") + fingerprint(hash).text};
+}
+
+// None if the job is not due, or if the wait has run out and --skip-status covers that.
+std::optional<Owner> await_turn(const Session& session, const Arguments& arguments,
+                                const Plan& plan) {
+  const std::string& ns = arguments.operands()[0];
+  const std::string& key = arguments.operands()[1];
+  ProcessGroup::cancel_on_signal(plan.cancellation);
+  std::optional<Owner> owner;
+  try {
+    owner = session.acquire_if_due(ns, key, plan.schedule, plan.acquiring);
+  } catch (const Contended& error) {
+    if (error.code() != Code::contended || !plan.skip_status) {
+      throw;
+    }
+  }
+  if (plan.cancellation.cancelled()) {
+    throw Cancelled("the wait was cancelled");
+  }
+  return owner;
+}
+
+Exit skip(const Arguments& arguments, const Plan& plan) {
+  if (!plan.skip_status) {
+    const std::string tick = "for tick " + arguments.text("tick") + " or a later one";
+    const std::string interval = "within " + arguments.text("min-interval");
+    warn(arguments, "skipped: the command has already succeeded " +
+                        (!plan.schedule.tick           ? interval
+                         : !plan.schedule.min_interval ? tick
+                                                       : tick + ", or " + interval));
+  }
+  return plan.skip_status.value_or(Exit::done);
 }
 
 // The owner reports a loss when a quarter of the lease is left. That is when SIGTERM is sent;
@@ -56,45 +152,101 @@ std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration
   return loss;
 }
 
+// Outlasts a short outage, since without the record the next host runs the job again.
+void record_success(const Owner& owner, Duration lease) {
+  const Instant end = now() + lease;
+  const auto finish = [&] { owner.finish(); };
+  try {
+    attempt({INT32_MAX, Duration(10), Duration(500)}, finish,
+            [&](const Error& error) { return is_unanswered(error) && now() < end; });
+  } catch (const Error& error) {
+    Error(error.kind(), "the command succeeded, but that may not be recorded: " + problem_of(error),
+          error.detail())
+        .raise();
+  }
+}
+
+// The library's advice is for its callers, so the command gives its own.
+std::string explained(const Error& loss, Engine engine) {
+  std::string problem = problem_of(loss);
+  if (loss.code() != Code::none) {
+    return problem;
+  }
+  if (problem.find("max_hold") != std::string::npos) {
+    return "the command ran for longer than --max-hold";
+  }
+  return engine != Engine::sqlite
+             ? problem
+             : problem +
+                   "; hint: SQLite cannot renew it while a transaction holds the write lock, even "
+                   "one of the command itself; make --lease three times the longest transaction";
+}
+
+Exit run_as_owner(ProcessGroup* group, Owner* owner, Engine engine, const Arguments& arguments,
+                  const Plan& plan) {
+  const std::vector<std::string> command(arguments.operands().begin() + 2,
+                                         arguments.operands().end());
+  group->set_deadline(kill_time(*owner, plan.session.lease));
+  group->start(command, variables_of(*owner));
+  std::optional<Error> loss = supervise(group, *owner, plan.session.lease);
+  if (!loss && group->missed_deadline()) {
+    loss = Refused("the lease was not renewed in time and may expire");
+  }
+  const int status = group->status().value();
+  if (!loss && status == 0 && plan.is_scheduled()) {
+    if (group->was_asked_to_end()) {
+      warn(arguments,
+           "the command exited with 0 after a signal, so the run does not count as done");
+    } else {
+      record_success(*owner, plan.session.lease);
+    }
+  }
+  bool released = true;
+  run_reported([&] { released = owner->release(); }, plan.session.on_error);
+  if (loss) {
+    throw Refused("ownership was lost: " + explained(*loss, engine), loss->detail());
+  }
+  if (!released) {
+    throw Refused(
+        "ownership was lost: the key was taken over or released while the command was running");
+  }
+  if (group->start_error() != 0) {
+    warn(arguments, "could not run " + command[0] + ": " + std::strerror(group->start_error()));
+  }
+  return static_cast<Exit>(status);
+}
+
+Exit wait_and_run(const Arguments& arguments) {
+  Plan plan(arguments);
+  // The session also logs a loss, which ends this command with a message of its own.
+  std::atomic<bool> tells_wait = !plan.skip_status;
+  plan.session.log = [&](const std::string& line) {
+    if (tells_wait) {
+      warn(arguments, line);
+    }
+  };
+  // Both outlive the group, also when an exception passes.
+  std::optional<Session> session;
+  std::optional<Owner> owner;
+  ProcessGroup group;
+  const Database database = arguments.open({}, {}, Fencing::required);
+  session.emplace(database, plan.session);
+  require_not_nested(database, arguments, plan);
+  owner = await_turn(*session, arguments, plan);
+  tells_wait = false;
+  return owner ? run_as_owner(&group, &*owner, database.engine(), arguments, plan)
+               : skip(arguments, plan);
+}
+
 }  // namespace
 
 Exit run_command(const Arguments& arguments) {
-  const std::vector<std::string>& operands = arguments.operands();
-  const Duration lease = arguments.duration("lease", Duration(least_key_lease_ms), Bare::refused)
-                             .value_or(Duration(default_key_lease_ms));
-  const std::optional<Duration> wait = wait_of(arguments);
-  OwnerOptions options;
-  options.lease = lease;
-  options.on_lost = [](const Error& /*loss*/) { ProcessGroup::wake(); };
-  options.on_error = [&](const std::exception& error) { warn(arguments, error.what()); };
-
-  std::optional<Owner> owner;  // outlives the group, also when an exception passes
-  ProcessGroup group;
-  owner = Owner::acquire(arguments.open({}, {}, Fencing::required), operands[0], operands[1],
-                         options, wait);
-  group.set_deadline(kill_time(*owner, lease));
-  group.start({operands.begin() + 2, operands.end()},
-              {"FENCE_NAMESPACE=" + operands[0], "FENCE_KEY=" + operands[1],
-               "FENCE_EPOCH=" + std::to_string(owner->epoch()), "FENCE_WRITER=" + owner->writer()});
-  std::optional<Error> loss = supervise(&group, *owner, lease);
-  if (!loss && group.missed_deadline()) {
-    loss = Refused("the lease was not renewed in time and may expire");
+  try {
+    return wait_and_run(arguments);
+  } catch (const Cancelled&) {
+    ProcessGroup::end_by_signal();  // now that the place in line is given up
+    throw;
   }
-  run_reported(
-      [&] {
-        if (!owner->release() && !loss) {
-          loss = Refused("the key was taken over or released while the command was running");
-        }
-      },
-      options.on_error);
-  if (loss) {
-    // The advice is for callers of the library.
-    throw Refused("ownership was lost: " + problem_of(*loss), loss->detail());
-  }
-  if (group.start_error() != 0) {
-    warn(arguments, "could not run " + operands[2] + ": " + std::strerror(group.start_error()));
-  }
-  return static_cast<Exit>(group.status().value());
 }
 
 }  // namespace fence::cli

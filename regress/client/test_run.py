@@ -6,8 +6,10 @@ import pty
 import select
 import shlex
 import signal
+import socket
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -39,6 +41,14 @@ def run_in_background(url, start, tmp_path, monkeypatch):
     monkeypatch.setenv("FENCE_URL", url)
     monkeypatch.chdir(tmp_path)
     return lambda script, *flags: start(FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
+
+
+@pytest.fixture(name="proxied")
+def start_proxy(start, place_server, url):
+    """The proxy, and the URL that leads through it."""
+    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
+                  f"{place_server.folder}/.s.PGSQL.{PORT}", takes_orders=True)
+    return proxy, f"{url}&port={wait_until(proxy.said).strip()}"
 
 
 def fence(line, status=0):
@@ -128,14 +138,69 @@ def test_three_take_turns_and_status_shows_them(run, database):
 @ON_ALL
 def test_a_waiter_that_is_interrupted_leaves_the_queue(run, database):
     first = started(run(LOOP))
-    waiter = run("echo ran")
-    await_waiters(database, 1)
-    waiter.process.terminate()
-    assert (status_of(waiter), waiter.said()) == (-signal.SIGTERM, "")
-    await_waiters(database, 0)
+    for number in signal.SIGTERM, signal.SIGUSR1:
+        waiter = run("echo ran")
+        await_waiters(database, 1)
+        waiter.process.send_signal(number)
+        assert (status_of(waiter), waiter.said()) == (-number, "")
+        assert one(database, "SELECT waiters FROM fence_leases") == 0
     Path("go").touch()
     assert status_of(first) == 0
     assert_succeeds_alone(run(SURVIVORS, "--no-wait"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
+def test_a_second_signal_ends_a_waiter_that_cannot_resign(run, database, proxied):
+    proxy, url = proxied
+    one(database, "SELECT fence_acquire('n', 'k', 600000)")
+    waiter = run("echo ran", "--lease", "1h", "--timeout", "1h", "--url", url)
+    await_waiters(database, 1)
+    proxy.freeze()
+    wait_until(lambda: waiter.process.terminate() or waiter.process.poll())
+    assert (status_of(waiter), "ran" in waiter.said().split()) == (-signal.SIGTERM, False)
+
+
+@pytest.mark.slow
+@ON_ALL
+def test_a_long_wait_names_the_owner_and_ends_a_second_after_its_sigterm(run, database):
+    first = started(run(LOOP, "--label", "web-1 backup"))
+    successor = run("date +%s.%N > began")
+    await_waiters(database, 1)
+    quiet = run("true", "--skip-status", "0")
+    await_waiters(database, 2)
+    last = run("true", "--json")
+    for waiter in successor, last:
+        waiter.wait_until_it_says("web-1 backup")
+    assert database.rows("SELECT label FROM fence_candidates WHERE position = 1") == [
+        (f"{socket.gethostname()}:{successor.process.pid}",)]
+    first.process.terminate()
+    signalled = time.time()
+    assert [status_of(program) for program in (first, successor, quiet, last)] == [143, 0, 0, 0]
+    assert float(Path("began").read_text()) - signalled < 1
+    assert (successor.said().count("\n"), quiet.said()) == (1, "")
+    assert "waiting for" in json.loads(last.said())["warning"]
+
+
+@ON_ALL
+@pytest.mark.usefixtures("run")
+def test_a_run_inside_a_run_does_not_wait_for_itself(url, tmp_path):
+    outer = f"run n k -- {FENCE} run"
+    alias = url + ("?mode=rw" if url.startswith("sqlite") else "&application_name=inner")
+    for inner, status in [("n k", 2), (f"n k -d {alias}", 2), (f"n between -- {FENCE} run n k", 2),
+                          ("n k --no-wait", 5), ("n k --wait 1h --skip-status 0", 5)]:
+        assert "would wait for itself" in fence(f"{outer} {inner} -- true", status)
+    fence(f"install -d sqlite:{tmp_path}/other")
+    for inner in "n other", "other k", f"n k -d sqlite:{tmp_path}/other":
+        assert fence(f"{outer} {inner} -- echo ran") == "ran\n"
+
+
+@ON_ALL
+def test_max_hold_ends_the_command_and_frees_the_key(run):
+    program = run("exec sleep 100", "--max-hold", "300ms", "--lease", "1h")
+    assert (status_of(program), program.said()) == (
+        3, "fence: ownership was lost: the command ran for longer than --max-hold\n")
+    fence("run n k --no-wait --max-hold 1h -- true")
 
 
 @ON_SQLITE
@@ -193,11 +258,9 @@ def test_a_takeover_that_only_the_release_finds_is_reported(run):
 
 @pytest.mark.slow
 @BOTH_EDITIONS
-def test_cut_off_the_command_has_ended_before_another_starts(run, start, place_server, url):
-    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
-                  f"{place_server.folder}/.s.PGSQL.{PORT}", takes_orders=True)
-    port = wait_until(proxy.said).strip()
-    first = started(run(STUBBORN, "--lease", LEASE, "--url", f"{url}&port={port}"))
+def test_cut_off_the_command_has_ended_before_another_starts(run, proxied):
+    proxy, url = proxied
+    first = started(run(STUBBORN, "--lease", LEASE, "--url", url))
     proxy.freeze()  # statements and new connections now hang
     assert_succeeds_alone(run(SURVIVORS))
     proxy.kill()
@@ -212,6 +275,16 @@ def test_locked_out_of_the_file_the_command_ends(run, database):
     wait_until(lambda: not survivors())
     database.rows("COMMIT")
     assert status_of(first) == 3 and "not renewed in time" in first.said()
+
+
+@pytest.mark.slow
+@ON_SQLITE
+def test_a_command_that_keeps_the_write_lock_is_told_the_cure(run, place):
+    write = (f"import sqlite3, time; file = sqlite3.connect({place[1]!r});"
+             " file.execute('BEGIN IMMEDIATE'); time.sleep(3)")
+    short = run(shlex.join([sys.executable, "-c", write]), "--lease", "2s")
+    assert status_of(short) == 3 and "write lock" in short.said() and "--lease" in short.said()
+    assert status_of(run(shlex.join([sys.executable, "-c", write]), "--lease", "9s")) == 0
 
 
 @ON_BOTH
@@ -281,9 +354,13 @@ def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe
 @pytest.mark.parametrize("line, complaint", [
     *((line, "run takes NAMESPACE KEY -- COMMAND")
       for line in ("n k", "n k --", "n k true", "n -- true", "n -- k true", "n k extra -- true")),
-    *((f"n k --lease={time} -- true", "from 100ms to 24h")
-      for time in ("", "30", "0", "99ms", "25h", "1.5s", "-1s", "s", "1d1ms", "1h30", "1h,5m",
+    *((f"n k --lease={text} -- true", "from 100ms to 24h")
+      for text in ("", "30", "0", "99ms", "25h", "1.5s", "-1s", "s", "1d1ms", "1h30", "1h,5m",
                    "1hm", f"{2**63 - 1}h", f"1s{2**63 - 1}ms")),
+    ("n k --max-hold 0 -- true", "from 1ms to 24h"),
+    *((f"n k --min-interval {text} -- true", "from 1ms to 366d") for text in ("60", "0s", "367d")),
+    *((f"n k --tick={text} -- true", "--tick must be an integer") for text in ("", "-1", "1.5")),
+    ("n k --skip-status 256 -- true", "from 0 to 255"),
     ("n k --wait 5 -- true", "from 0ms to 24h"),
     ("n k --wait 5s --no-wait -- true", "cannot be used together"),
     ("n k --follow -- true", "run does not accept --follow")])

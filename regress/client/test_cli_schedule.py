@@ -1,0 +1,142 @@
+"""Scheduled jobs under `fence run`: what counts as done, and who skips."""
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+import variant
+from places import BOTH_EDITIONS
+from program import wait_until
+from shard_database import one
+from sql_edition import INSTALLER
+from test_run import (  # noqa: F401 (two are fixtures)
+    FENCE, LEASE, LOOP, ON_ALL, ON_SQLITE, await_waiters, fence, run_in_background, start_proxy,
+    started, status_of)
+
+SCHEDULES = pytest.mark.parametrize("schedule", ["--tick=7", "--min-interval=1h"])
+pytestmark = pytest.mark.usefixtures("run")
+
+
+def runs(flags):
+    return fence(f"run n k {flags} --skip-status 0 -- echo ran") == "ran\n"
+
+
+@ON_ALL
+def test_a_tick_runs_once_and_covers_earlier_ones(database):
+    assert [runs(f"--tick {tick}") for tick in (0, 0, 7, 7, 6, 8)] == [
+        True, False, True, False, False, True]
+    assert [(name, bytes(value)) for name, value in database.rows(
+        "SELECT name, value FROM fenced_values")] == [("fence.tick", b"8")]
+    assert one(database, "SELECT epoch FROM oplog_status") == 3, "a skip does not take the key"
+    assert runs("") and runs(f"--tick {2**63 - 1}") and not runs(f"--tick {2**63 - 1}")
+
+
+@ON_ALL
+def test_an_interval_passes():
+    assert [runs("--min-interval 1h"), runs("--min-interval 30d")] == [True, False]
+    wait_until(lambda: runs("--min-interval 200ms"))
+    assert not runs("--min-interval 1h --tick 1") and runs("--min-interval 1ms --tick 1")
+    assert not runs("--min-interval 1ms --tick 1")
+
+
+@ON_SQLITE
+def test_the_status_and_message_of_a_skip(run):
+    fence("run n k --tick 7 --min-interval 1h -- true")
+    for flags, reason in [("--tick 7", "for tick 7 or a later one"), ("-m 1h", "within 1h"),
+                          ("-T 8 -m 1h", "for tick 8 or a later one, or within 1h")]:
+        assert fence(f"run n k {flags} -- false") == (
+            f"fence: skipped: the command has already succeeded {reason}\n")
+    started(run(LOOP))
+    for flags in "--tick 7", "--no-wait", "--wait 20ms", "--tick 8 --no-wait":
+        assert fence(f"run n k {flags} --skip-status 75 -- true", status=75) == ""
+    assert "ZF016" in fence("run n k --tick 8 --no-wait -- true", status=5)
+    assert "label must be" in fence(f"run n k -s 0 --label {'x' * 256} -- true", status=2)
+
+
+@ON_ALL
+@SCHEDULES
+def test_three_hosts_with_the_same_line_run_the_job_once(run, database, schedule):
+    hosts = [run(f"echo $FENCE_EPOCH >> runs; {LOOP}", schedule) for _ in range(3)]
+    await_waiters(database, 2)
+    Path("go").touch()
+    assert [status_of(host) for host in hosts] == [0, 0, 0]
+    assert not runs(schedule), "a host whose clock is late"
+    assert Path("runs").read_text() == "1\n"
+    assert database.rows("SELECT * FROM fence_candidates") == []
+
+
+@ON_ALL
+@SCHEDULES
+def test_only_a_command_that_succeeds_by_itself_counts(run, schedule):
+    assert status_of(run("exit 1", schedule)) == 1
+    assert status_of(run("kill -KILL $$", schedule)) == 128 + signal.SIGKILL
+    fence(f"run n k {schedule} -- ./missing", status=127)
+    polite = f"trap 'exit 0' TERM HUP; {LOOP}"
+    assert status_of(run(polite, schedule, "--max-hold", "200ms")) == 3
+    assert status_of(run(f"{FENCE} depose n k", schedule)) == 3
+    for number in signal.SIGTERM, signal.SIGHUP:
+        program = started(run(polite, schedule))
+        program.process.send_signal(number)
+        assert status_of(program) == 0 and "does not count as done" in program.said()
+
+    program = started(run(f"trap 'echo resized' WINCH; {LOOP}", schedule))
+    program.process.send_signal(signal.SIGWINCH)
+    program.wait_until_it_says("resized")
+    Path("go").touch()
+    assert status_of(program) == 0 and not runs(schedule)
+
+
+@pytest.mark.slow
+@ON_ALL
+def test_a_waiter_repeats_the_run_of_a_host_that_was_killed(run, database):
+    first = started(run(LOOP, "--tick=7", "--lease", LEASE))
+    waiters = [run("echo $FENCE_EPOCH >> runs", "--tick=7") for _ in range(2)]
+    await_waiters(database, 2)
+    first.kill()
+    assert [status_of(waiter) for waiter in waiters] == [0, 0]
+    assert Path("runs").read_text() == "2\n"
+
+
+@pytest.mark.slow
+@BOTH_EDITIONS
+def test_success_is_recorded_although_connections_are_lost(run, proxied):
+    proxy, url = proxied
+    for count, order in enumerate(["cut-before fenced_put", "cut-after COMMIT"], 2):
+        proxy.order(order)
+        wait_until(lambda lines=count: proxy.said().count("\n") == lines)
+    assert status_of(run("true", "--tick=7", "--url", url)) == 0
+    proxy.order("unspent")
+    wait_until(lambda: proxy.said().endswith("\n0\n"))
+    assert not runs("--tick=7")
+
+
+@BOTH_EDITIONS
+def test_under_a_stricter_default_isolation(monkeypatch):
+    monkeypatch.setenv("PGOPTIONS", r"-c default_transaction_isolation=repeatable\ read")
+    assert [runs("--tick=7"), runs("--tick=7")] == [True, False]
+
+
+@pytest.mark.slow
+@ON_ALL
+def test_against_0_2_0(run, engine, request, tmp_path, monkeypatch):
+    if engine == "sqlite":
+        url = f"sqlite:{shutil.copy(variant.TOP / 'regress/sqlite/fixtures/0.2.0.db', tmp_path)}"
+    else:
+        server = request.getfixturevalue("place_server")
+        owner = INSTALLER if engine == "sql" else "postgres"
+        server.sql(f"CREATE DATABASE old OWNER {owner}")
+        request.addfinalizer(lambda: server.sql("DROP DATABASE old WITH (FORCE)"))
+        if engine == "sql":
+            script = variant.TOP / "migrations/portable/fence-0.2.0.sql"
+            server.psql(owner, "-f", script, database="old")
+        else:
+            server.sql("CREATE EXTENSION fence VERSION '0.2.0'", "old")
+        url = server.url(user=owner, dbname="old")
+    monkeypatch.setenv("FENCE_URL", url)
+
+    flags = "--tick=7", "--min-interval=1h", "--label=old", "--lease", LEASE
+    hosts = [run("echo ran >> runs; sleep 2.5", *flags) for _ in range(3)]  # outlasts the lease
+
+    assert [status_of(host) for host in hosts] == [0, 0, 0]
+    assert Path("runs").read_text() == "ran\n"
+    assert "wait for itself" in fence(f"run n k -- {FENCE} run n k -- true", status=2)
