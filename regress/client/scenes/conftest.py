@@ -1,5 +1,5 @@
 import pytest
-from stage import Stage
+from scene_stage import Stage
 
 
 @pytest.fixture(name="stage")

@@ -4,7 +4,7 @@ import signal
 import time
 
 from program import LONGEST, wait_until
-from stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
+from scene_stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
 
 
 @EVERYWHERE

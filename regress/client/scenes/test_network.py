@@ -4,7 +4,7 @@ import time
 import cast
 from pooler import Pooler
 from program import wait_until
-from stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
+from scene_stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
 
 
 @ON_POSTGRESQL

@@ -3,7 +3,7 @@ import time
 
 import cast
 from program import wait_until
-from stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
+from scene_stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
 
 
 @EVERYWHERE

@@ -7,7 +7,7 @@ from program import wait_until
 from replica import Replica
 from shard_database import open_database
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
-from stage import ON_POSTGRESQL, STEADY, Stage, holds_for, plays
+from scene_stage import ON_POSTGRESQL, STEADY, Stage, holds_for, plays
 
 
 @pytest.fixture(name="own")
@@ -49,7 +49,7 @@ def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
 @ON_POSTGRESQL
 def test_after_a_failover_owners_are_refused_and_a_leader_leads_again(client, own, start, engine):
     if engine == "sql":
-        own.sql("SELECT fence.fence_setting('failover_wait', 1000)")
+        own.sql("SELECT fence.fence_config('failover_wait', 1000)")
     else:
         own.conf(fence__failover_wait="1s")
     address = own.folder / ".s.PGSQL.5430"  # leads to whichever server is the primary

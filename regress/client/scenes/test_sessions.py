@@ -2,7 +2,7 @@
 import time
 
 from program import wait_until
-from stage import EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
+from scene_stage import EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
 
 
 @EVERYWHERE
