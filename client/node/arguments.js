@@ -49,6 +49,7 @@ const OPTIONS = {
   label(name, value) {
     if (Buffer.byteLength(text(name, value)) > 255) throw new RangeError('label is over 255 bytes');
   },
+  writer: text,
   signal(name, value) {
     if (value && !value.throwIfAborted) throw new TypeError('signal must be an AbortSignal');
   },

@@ -55,7 +55,7 @@ class Campaign {
   }
 
   /** @param {Goal} goal */
-  async #persist({ wait = Infinity, epoch, isDone }) {
+  async #persist({ wait = Infinity, epoch, writer, isDone }) {
     const link = this.#link, lease = this.#lease, began = now();
     for (let warned = false; ;) {
       /** @type {any} */
@@ -63,7 +63,7 @@ class Campaign {
       try {
         await link.open();
         if (await isDone?.()) return false;
-        if (epoch !== undefined) return await this.#claim(epoch);
+        if (epoch !== undefined) return await this.#claim(epoch, writer ?? randomUUID());
         obstacle = await this.#awaitCommit(began) ?? await this.#poll();
         if (!obstacle) return !await isDone?.();
       } catch (/** @type {any} */ error) {
@@ -113,10 +113,10 @@ class Campaign {
     return contended(lease, `is held by ${answer.label ?? 'another owner'}`, answer);
   }
 
-  /** @param {bigint} epoch */
-  async #claim(epoch) {
+  /** @param {bigint} epoch @param {string} writer */
+  async #claim(epoch, writer) {
     const lease = this.#lease;
-    [lease.epoch, lease.writer, this.#sent] = [epoch, randomUUID(), true];
+    [lease.epoch, lease.writer, this.#sent] = [epoch, writer, true];
     const { rows } = await this.#link.call(SQL.claim, lease.me, this.#limits);
     this.#link.proven = true;
     lease.last = BigInt(rows[0][0] ?? 0);
@@ -169,6 +169,7 @@ class Campaign {
  * @typedef {object} Goal
  * @property {number} [wait] @property {number} [maxHold] @property {AbortSignal} [signal]
  * @property {bigint} [epoch] claims the key at this epoch
+ * @property {string} [writer] of that claim
  * @property {() => Promise<boolean>} [isDone] makes the key needless
  */
 

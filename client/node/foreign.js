@@ -10,6 +10,8 @@ const { numbered } = require('./sql');
 /** Drizzle's transaction stands for the driver's connection. @type {(db: any) => any} */
 const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.client : db;
 
+const ignore = () => {};
+
 /** @type {(db: any, sqlite: boolean) => Run} */
 function runnerOf(db, sqlite) {
   const native = sqlite ? String : numbered;
@@ -19,7 +21,11 @@ function runnerOf(db, sqlite) {
       query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] } });
   }
   if (sqlite && db?.loadExtension) return (sql, values) => db.prepare(sql).all(values);
-  if (!sqlite && db?.escapeLiteral) return (sql, values) => db.query(native(sql), values);
+  if (!sqlite && db?.escapeLiteral) {
+    // An eviction is an 'error' event, which would end the process. The next query reports it.
+    db.off('error', ignore).on('error', ignore);
+    return (sql, values) => db.query(native(sql), values);
+  }
   // Knex itself and postgres.js are functions too.
   if (typeof db === 'function' && !db.raw && !db.unsafe) {
     return (sql, values) => db(native(sql), values);

@@ -33,21 +33,26 @@ export interface SessionOptions {
   label?: string;
 }
 
-export interface ClaimOptions {
+export interface HoldOptions {
   /** Renewals stop after this many milliseconds, so that stuck work loses its key. */
   maxHold?: number;
   /** Ends the wait with the signal's reason. It has no effect once the key is acquired. */
   signal?: AbortSignal;
 }
 
-export interface AcquireOptions extends ClaimOptions {
+export interface ClaimOptions extends HoldOptions {
+  /** Only for a namespace that is bound to shards, which accepts no other than the executor's. */
+  writer?: string;
+}
+
+export interface AcquireOptions extends HoldOptions {
   /** How many milliseconds to wait for the key. The default is no limit. */
   wait?: number;
 }
 
 export interface Options extends SessionOptions, AcquireOptions {}
 
-export interface LeadOptions extends SessionOptions, ClaimOptions {
+export interface LeadOptions extends SessionOptions, HoldOptions {
   /** Stops leading, as SIGTERM does. */
   signal?: AbortSignal;
 }

@@ -1,7 +1,9 @@
 'use strict';
 // The transactions of one owner's work. They decide where the key is released, and whether a tick
 // is done.
-const { ConnectionLost, FenceError, SetupError, inDoubt } = require('./errors');
+const { isBreak } = require('./connection');
+const { ConnectionLost, FenceError, Refused, SetupError, driverError, inDoubt, refusalIn } =
+  require('./errors');
 const { foreign, unwrap } = require('./foreign');
 const { SQL, XID, numbered, portable } = require('./sql');
 const { now } = require('./time');
@@ -146,6 +148,18 @@ class Job {
       if (transaction === this.last) last = status;
     }
     return { open, rolledBack: last !== 'committed' && last !== 'in progress' };
+  }
+
+  /**
+   * Returns the refusal behind an error that ended an asserted transaction, or else that error. An
+   * ORM wraps the driver's error, and after an eviction it may report only its failed ROLLBACK.
+   * @param {unknown} thrown
+   */
+  async explain(thrown) {
+    if (thrown instanceof FenceError || this.#asserted.length === 0 && !this.#unseen) return thrown;
+    const error = driverError(thrown), refusal = refusalIn(error);
+    if (refusal instanceof Refused) return this.lease.noteIfMine(refusal);
+    return isBreak(error) ? this.lease.explain(thrown) : thrown;
   }
 
   /** Whether a release would wait for the write lock of the application's own transaction. */

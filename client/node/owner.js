@@ -45,7 +45,8 @@ class Owner {
       let result;
       try {
         result = await inside({ lease: owner.#lease }, work, owner);
-      } catch (error) {
+      } catch (thrown) {
+        const error = await owner.#job.explain(thrown);
         await owner.#leave('failure').catch(() => {});
         throw error;
       }

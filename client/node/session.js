@@ -26,7 +26,7 @@ class Session {
   /** @type {(namespace: string, key: Key, epoch: unknown, ...rest: any[]) => Promise<any>} */
   async claim(namespace, key, epoch, ...rest) {
     const [options, work] = check.optionsAndWork(rest);
-    const goal = { ...check.options(options, 'maxHold', 'signal'), wait: 0,
+    const goal = { ...check.options(options, 'maxHold', 'signal', 'writer'), wait: 0,
       epoch: check.integer('epoch', epoch) };
     return this.#own(check.names(namespace, key), goal, work);
   }

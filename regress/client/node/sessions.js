@@ -36,10 +36,12 @@ async function byDriver(t, work, handle = (db) => db) {
   }
   await column(db, 'COMMIT');
 }
+// Behind a function, the client cannot listen for the connection's eviction.
+const listened = (db) => file || db.on('error', () => {});
 const FORMS = {
   driver: byDriver,
-  function: (t, work) => byDriver(t, work, (db) => async (text, values) =>
-    file ? db.prepare(text).all(values) : (await db.query(text, values)).rows),
+  function: (t, work) => byDriver(t, work, (db) => listened(db) && (async (text, values) =>
+    file ? db.prepare(text).all(values) : (await db.query(text, values)).rows)),
   knex: (t, work) => knexOf(t).transaction((trx) =>
     work(trx, (key, text) => trx('note').insert({ key, text }))),
   // On SQLite, Drizzle's transactions cannot await.
@@ -48,6 +50,19 @@ const FORMS = {
 };
 
 for (const [name, transact] of Object.entries(FORMS)) {
+  if (!file) test(`a takeover in the transaction ends the work as Refused: ${name}`, async (t) => {
+    const depose = ({ key }) => ask(`SELECT fence.fence_depose('app', '${key}')`);
+    // Drizzle sends ROLLBACK after a failed COMMIT, which puts a warning in the server's log.
+    for (const take of name === 'drizzle' ? [depose] : [takeOver, depose]) {
+      const work = (owner) => transact(t, async (tx, add) => {
+        await owner.assertOn(tx);
+        await add(owner.key, 'late');
+        await take(owner);
+      });
+      await assert.rejects(session(t).acquire('app', newKey(), work), Refused);
+    }
+  });
+
   test(`a tick and the release share the fate of an outer transaction: ${name}`, async (t) => {
     const mine = session(t);
     for (const call of ['assertOn', 'finish']) {
@@ -268,4 +283,15 @@ test('bad arguments of a session are named', async (t) => {
     [() => owner.wrap(idle), /wrap needs a pg.Pool/],
   ]) await assert.rejects(async () => call(), message);
   assert.equal(owner.loss, null);
+});
+
+test("a claim under a shard takes the executor's writer", async (t) => {
+  const writer = require('node:crypto').randomUUID(), name = newKey();
+  const [edition] = await ask("SELECT fence.fence_capabilities() ->> 'edition'");
+  if (edition === 'sql') return;  // it has no shards
+  await ask(`SELECT fence.shard_space_create('${name}', 1)`);
+  await ask(`SELECT fence.fence_namespace_set('${name}', 'required', false, '${name}')`);
+  await ask(`SELECT fence.executor_register('${name}', '${writer}', '${writer}', 'here')`);
+  await assert.rejects(session(t).claim(name, 1, 0), Refused);
+  assert.equal(await session(t).claim(name, 1, 0, { writer }, (owner) => owner.append('x')), 1n);
 });
