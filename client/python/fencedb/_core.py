@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 from typing import Any, Callable
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 from . import _sql as sql
 from ._arguments import Duration, label_text, lease_seconds
@@ -127,10 +127,10 @@ class Core:
         self.require_open()
         owner._own(me, int(str(last or 0)), sent)
 
-    async def claim(self, owner: Lease, epoch: int) -> None:
+    async def claim(self, owner: Lease, epoch: int, writer: str | UUID | None) -> None:
         await self.open()
         await self.make_way()
-        me = owner.namespace, owner.key, epoch, str(uuid4())
+        me = owner.namespace, owner.key, epoch, str(writer or uuid4())
         try:
             (last,), = await self.links.ask(sql.CLAIM, *me)
             if not self.links.sqlite:  # a paused predecessor may have locked the key's rows

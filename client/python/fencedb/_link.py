@@ -85,7 +85,8 @@ class FileLink(Link):
             raise SetupError("leases are renewed on a second connection, so an in-memory database"
                              " cannot be used; connect to a file")
         load(db)
-        self.old = self.cursor.execute("SELECT fence_version() GLOB '0.2.*'").fetchall()[0][0]
+        self.old = self.cursor.execute(  # the file may be older than the library
+            "SELECT json_extract(fence_capabilities(), '$.format') + 0 < 6").fetchall()[0][0]
         (self.timeout_ms,), = self.cursor.execute("PRAGMA busy_timeout").fetchall()
 
     def wait_at_most(self, seconds: float | None) -> None:

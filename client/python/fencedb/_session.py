@@ -3,6 +3,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, AsyncIterator, Awaitable, Callable, Generator, Generic, Iterator
+from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, seconds, tick_number
 from ._core import Core
@@ -42,12 +43,13 @@ class Session(Generic[Connection]):
         finish(self._core.acquire(owner, seconds("wait", wait)))
         return owner
 
-    def claim(self, namespace: str, key: Key, epoch: int,
-              max_hold: Duration | None = None) -> Owner[Connection]:
+    def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
+              writer: str | UUID | None = None) -> Owner[Connection]:
         """Takes the key at an epoch that something else assigned, without waiting for a lease.
-        Raises Refused unless the epoch is above the key's."""
+        Raises Refused unless the epoch is above the key's. `writer` is only for a namespace that is
+        bound to shards, which accepts no other than the executor's."""
         owner: Owner[Connection] = Owner._of(self._core, namespace, key, max_hold)
-        finish(self._core.claim(owner, integer("epoch", epoch)))
+        finish(self._core.claim(owner, integer("epoch", epoch), writer))
         return owner
 
     @contextmanager
@@ -107,10 +109,10 @@ class AsyncSession(Generic[Connection]):
         owner: AsyncOwner[Connection] = AsyncOwner._of(self._core, namespace, key, max_hold)
         return Acquiring(owner, lambda: self._core.acquire(owner, seconds("wait", wait)))
 
-    def claim(self, namespace: str, key: Key, epoch: int,
-              max_hold: Duration | None = None) -> Acquiring[Connection]:
+    def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
+              writer: str | UUID | None = None) -> Acquiring[Connection]:
         owner: AsyncOwner[Connection] = AsyncOwner._of(self._core, namespace, key, max_hold)
-        return Acquiring(owner, lambda: self._core.claim(owner, integer("epoch", epoch)))
+        return Acquiring(owner, lambda: self._core.claim(owner, integer("epoch", epoch), writer))
 
     @asynccontextmanager
     async def once(self, namespace: str, key: Key, tick: Tick, wait: Duration | None = None,

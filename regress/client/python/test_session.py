@@ -171,3 +171,16 @@ def test_a_read_only_connection_is_refused(place):
 
     with pytest.raises(fencedb.SetupError, match="read-only"), fencedb.Owner(connect, "bank", 7):
         pass
+
+
+@on_extensions
+@in_loop
+async def test_a_claim_under_a_shard_takes_the_executors_writer(open_session, database):
+    database.rows("SELECT shard_space_create('workers', 1)")
+    database.rows("SELECT fence_namespace_set('sharded', 'required', false, 'workers')")
+    database.rows("SELECT executor_register('workers', ?, ?, 'here')", OTHER, OTHER)
+    async with open_session() as session:
+        with pytest.raises(fencedb.Refused):
+            await do(session.claim("sharded", 1, 0))
+        owner = await do(session.claim("sharded", 1, 0, writer=OTHER))
+        assert await do(owner.append("x")) == 1

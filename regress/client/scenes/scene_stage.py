@@ -151,7 +151,7 @@ class Stage:
             "SELECT label FROM fence_candidates WHERE key = ? ORDER BY position", key)]
 
     def leases(self):
-        return self.one("SELECT count(*) FROM fence_leases")
+        return self.one("SELECT count(*) FROM fence_leases WHERE namespace = 'scene'")
 
     def backends(self):
         return {pid for pid, in self.database.rows(

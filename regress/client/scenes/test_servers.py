@@ -1,11 +1,13 @@
 """Servers that restart, fail over, or have an older Fence."""
 import contextlib
+import shutil
 
 import pytest
+import variant
 from pgserver import DATABASE, TOP, Server
 from program import wait_until
 from replica import Replica
-from shard_database import open_database
+from shard_database import answer, open_database
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
 from scene_stage import ON_POSTGRESQL, STEADY, Stage, holds_for, plays
 
@@ -76,6 +78,26 @@ def test_after_a_failover_owners_are_refused_and_a_leader_leads_again(client, ow
         standby.stop()
 
 
+def play_on_0_2_0(stage):
+    a, b = stage.actor("a"), stage.actor("b")
+    assert [a.ask("hold k 3"), a.ask("append k0 x"), a.ask("write k1 a")] == ["ok", "1", "ok"]
+    assert [b.ask("acquire k0 0"), b.ask("claim k2 5")] == ["contended", "5"]
+    waiting = b.send("acquire k0 -")
+
+    holds_for(STEADY / 1000, lambda: stage.leases() == 3 and not waiting.reply())
+    assert [a.losses(), a.ask("release k0"), waiting.answer()] == [["k2"], "ok", "2"]
+    assert [a.ask("once j 1 0"), b.ask("once j 1 0")] == ["ran", "skipped"]
+
+
+@plays("sqlite")
+def test_a_file_of_0_2_0_is_enough(client, engine, start, tmp_path):
+    path = shutil.copy(TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
+    place = engine, path, variant.extension()
+    with contextlib.closing(open_database(place)) as database:
+        play_on_0_2_0(Stage(client, place, database, start))
+        assert answer(database, "SELECT fence_capabilities()")["format"] == "5"
+
+
 @plays("postgresql", "sql")
 def test_a_server_of_0_2_0_is_enough(client, engine, place_server, start):
     server, name = place_server, f"old_{client}"
@@ -87,12 +109,5 @@ def test_a_server_of_0_2_0_is_enough(client, engine, place_server, start):
         server.sql(f"CREATE DATABASE {name}")
         server.sql("CREATE EXTENSION fence VERSION '0.2.0'", database=name)
     with stage_on(server, client, start, name) as stage:
-        a, b = stage.actor("a"), stage.actor("b")
-        assert [a.ask("hold k 3"), a.ask("append k0 x"), a.ask("write k1 a")] == ["ok", "1", "ok"]
-        assert [b.ask("acquire k0 0"), b.ask("claim k2 5")] == ["contended", "5"]
-        waiting = b.send("acquire k0 -")
-
-        holds_for(STEADY / 1000, lambda: stage.leases() == 3 and not waiting.reply())
-        assert [a.losses(), a.ask("release k0"), waiting.answer()] == [["k2"], "ok", "2"]
-        assert [a.ask("once j 1 0"), b.ask("once j 1 0")] == ["ran", "skipped"]
+        play_on_0_2_0(stage)
     server.sql(f"DROP DATABASE {name} WITH (FORCE)")
