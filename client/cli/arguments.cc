@@ -79,6 +79,9 @@ void Arguments::parse(int count, char** words) {
     options.push_back(
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
+  for (const char* abbreviation : {"t", "ti"}) {  // released for --timeout, before --tick existed
+    options.push_back({abbreviation, required_argument, nullptr, 't'});
+  }
   options.emplace_back();
   char** const dashes = std::find(words, words + count, std::string_view("--"));
   const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);

@@ -89,6 +89,16 @@ TEST_P(Sessions, ThreadCannotWaitForItsOwnKey) {
   EXPECT_EQ(session.acquire("n", "k").epoch(), 2);
 }
 
+TEST_P(Sessions, ThreadWaitsForAStandaloneOwnerThatItHandedOn) {
+  Owner first = Owner::acquire(admin, "n", "k");
+  auto worker = meanwhile([&] {
+    AWAIT(candidates() == "2");
+    first.release();
+  });
+  EXPECT_EQ(Owner::acquire(other(), "n", "k").epoch(), 2);
+  EXPECT_EQ(worker.get(), "ok");
+}
+
 // group: slow
 TEST_P(Sessions, SlowCallbackDelaysNoRenewalAndNoLapse) {
   Barrier slow;

@@ -31,6 +31,11 @@ def test_a_tick_runs_once_and_covers_earlier_ones(database):
     assert runs("") and runs(f"--tick {2**63 - 1}") and not runs(f"--tick {2**63 - 1}")
 
 
+@ON_SQLITE
+def test_released_abbreviations_stay_unambiguous():
+    assert runs("--t 9s --ti=9s --tic 1") and not runs("--tick 1")
+
+
 @ON_ALL
 def test_an_interval_passes():
     assert [runs("--min-interval 1h"), runs("--min-interval 30d")] == [True, False]

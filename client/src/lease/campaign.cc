@@ -125,7 +125,9 @@ std::optional<Owner> Campaign::acquire_if_due() {
 std::optional<Owner> Campaign::try_acquire() {
   // In another session, a wait with a limit may be meant to find out whether the key is taken.
   const SessionState* holder = acquired.holder(*pool_, ns_, key_);
-  if (holder == session_.get() || (holder != nullptr && !options_.wait)) {
+  // Programs written for 0.2.0 may hand an Owner to another thread and wait for the key again.
+  const bool may_be_handed_on = holder != nullptr && holder->for_one_key && session_->for_one_key;
+  if (holder == session_.get() || (holder != nullptr && !options_.wait && !may_be_handed_on)) {
     throw ProgrammingError("this thread already owns the key " + name_of(ns_, key_) +
                            "; hint: use that owner, or release it first");
   }
