@@ -1,0 +1,212 @@
+package fencedb
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Option configures Acquire, Claim, Once or Lead.
+type Option func(*request)
+
+// WithWait gives up with ErrContended after this long, and at once for 0. Without it, only the
+// context ends the wait.
+func WithWait(wait time.Duration) Option { return func(r *request) { r.wait = wait } }
+
+// WithMaxHold stops renewing after this long, so that stuck work loses its key.
+func WithMaxHold(hold time.Duration) Option { return func(r *request) { r.maxHold = hold } }
+
+// name identifies a key. In a context, it leads to the key's owner.
+type name struct {
+	session        *Session
+	namespace, key string
+}
+
+func (n name) String() string { return fmt.Sprintf("%q %q", n.namespace, n.key) }
+
+type request struct {
+	name
+	wait, maxHold time.Duration
+	// skip ends the wait without the key if it returns true.
+	skip func(context.Context) (bool, error)
+}
+
+var errClosed = failure(nil, "the session is closed")
+
+func (s *Session) request(ctx context.Context, namespace, key string, options []Option) (request, error) {
+	r := request{name: name{s, namespace, key}, wait: math.MaxInt64}
+	for _, option := range options {
+		option(&r)
+	}
+	switch outer, _ := ctx.Value(r.name).(*Owner); {
+	case !utf8.ValidString(namespace) || !utf8.ValidString(key) || strings.ContainsRune(namespace+key, 0):
+		return r, failure(nil, "a namespace and a key must be UTF-8 without NUL: %v", r.name)
+	case r.maxHold < 0:
+		return r, failure(nil, "WithMaxHold cannot be negative")
+	case outer != nil && outer.Err() == nil:
+		return r, failure(nil, "this work already owns %v, and would wait for itself", r.name)
+	case s.ctx.Err() != nil:
+		return r, errClosed
+	}
+	return r, nil
+}
+
+// Acquire waits in line for a key and returns its owner, which the caller must release. ctx limits
+// only the wait. While it waits it holds no connection, and it outlasts an outage of the database.
+//
+// The error is ErrContended, ErrSetup, ErrConnectionLost, or that of ctx. Acquiring a key under
+// its own owner's context is an error.
+func (s *Session) Acquire(ctx context.Context, namespace, key string, options ...Option) (*Owner, error) {
+	r, err := s.request(ctx, namespace, key, options)
+	if err != nil {
+		return nil, err
+	}
+	return s.campaign(ctx, r)
+}
+
+// standing is the answer to a poll.
+type standing struct {
+	Owned         bool
+	Epoch, Last   json.Number
+	Writer, Label string
+	Position      int
+}
+
+// campaign returns neither an owner nor an error if r.skip ended it.
+func (s *Session) campaign(outer context.Context, r request) (owner *Owner, err error) {
+	ctx, cancel := until(outer, s.ctx.Done())
+	defer cancel()
+	writer, polled := newWriter(), false
+	defer func() {
+		if owner == nil && polled && s.campaigns { // also ends a win whose reply was not read
+			_ = s.undo("SELECT fence.fence_resign($1, $2, $3)", r.namespace, r.key, writer)
+		}
+	}()
+	var now standing
+	began, moved, told := time.Now(), time.Now(), false
+	for {
+		skip, sent, position := false, time.Now(), now.Position
+		if err = nil; r.skip != nil {
+			if skip, err = r.skip(ctx); skip {
+				return nil, nil
+			}
+		}
+		if err == nil {
+			polled = true
+			now, err = s.poll(ctx, r, writer)
+		}
+		switch {
+		case outer.Err() != nil:
+			return nil, outer.Err()
+		case s.ctx.Err() != nil:
+			return nil, errClosed
+		case err != nil && (!isPassing(err) || time.Since(began) >= r.wait):
+			return nil, err
+		case err == nil && now.Owned && s.campaigns && time.Since(sent) > s.lease/3:
+			continue // too little of the lease may be left, and a repeat renews it
+		case err == nil && now.Owned:
+			epoch, _ := now.Epoch.Int64()
+			last, _ := now.Last.Int64()
+			return s.own(outer, r, epoch, now.Writer, last, sent)
+		case time.Since(began) >= r.wait:
+			return nil, &Error{Code: "ZF016", Detail: map[string]any{"label": now.Label}, kind: ErrContended,
+				message: fmt.Sprintf("ZF016 contended: %v is owned by %q", r.name, now.Label)}
+		case now.Position != position:
+			moved = time.Now()
+		case !told && time.Since(began) > 10*time.Second:
+			if told = true; err != nil {
+				s.logf("fencedb: waiting for %v: %v", r.name, err)
+			} else {
+				s.logf("fencedb: waiting for %v, which %q owns", r.name, now.Label)
+			}
+		}
+		pause := time.Since(moved) / 10
+		if least := time.Duration(now.Position+1) * 2 * time.Millisecond; pause < least {
+			pause = least
+		}
+		sleep(ctx, shorter(shorter(pause, 500*time.Millisecond), r.wait-time.Since(began)))
+	}
+}
+
+func (s *Session) poll(ctx context.Context, r request, writer string) (standing, error) {
+	query, values := "SELECT fence.try_fence_acquire($1, $2, $3)", []any{r.namespace, r.key, s.lease.Milliseconds()}
+	if s.campaigns {
+		query = "SELECT fence.fence_campaign($1, $2, $3, $4, $5)"
+		values = []any{r.namespace, r.key, writer, s.lease.Milliseconds(), s.label}
+	}
+	// Cancelling a poll in flight could let it win after the resignation that follows.
+	text, err := ask[[]byte](detached{ctx}, s, nil, query, values...)
+	now := standing{Writer: writer}
+	if stateIn(err) == "42501" {
+		err = failure(ErrSetup, "%v; as an administrator, run SELECT fence.fence_grant_writer(role)", err)
+	} else if err == nil {
+		err = json.Unmarshal(text, &now)
+	}
+	return now, err
+}
+
+// Claim takes a key at once, at an epoch that a queue or a shard assigned. The error is ErrRefused
+// if the key already had this epoch or a higher one.
+func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64, options ...Option) (*Owner, error) {
+	r, err := s.request(ctx, namespace, key, options)
+	if err != nil {
+		return nil, err
+	}
+	writer := newWriter()
+	last, err := ask[sql.NullInt64](ctx, s, nil, "SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)",
+		namespace, key, epoch, writer)
+	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks
+		_, err = ask[any](ctx, s, nil, "SELECT fence.fence_evict($1, $2, $3, $4)", namespace, key, epoch, writer)
+	}
+	if err != nil {
+		return nil, err
+	}
+	sent := time.Now()
+	if _, err = ask[any](ctx, s, nil, "SELECT fence.fence_renew($1, $2, $3, $4, $5)",
+		namespace, key, epoch, writer, s.lease.Milliseconds()); err != nil {
+		return nil, err
+	}
+	return s.own(ctx, r, epoch, writer, last.Int64, sent)
+}
+
+// undo sends a release or a resignation. If the database does not answer, it goes on trying in the
+// background, or this process would have to wait for its own lease.
+func (s *Session) undo(query string, values ...any) error {
+	send := func() error {
+		_, err := ask[any](context.Background(), s, nil, query, values...)
+		return err
+	}
+	err := send()
+	if isPassing(err) {
+		go func() {
+			for end := time.Now().Add(s.lease); time.Now().Before(end); {
+				if !sleep(s.ctx, 250*time.Millisecond) || !isPassing(send()) {
+					return
+				}
+			}
+		}()
+	}
+	return err
+}
+
+func newWriter() string {
+	var b [16]byte
+	if _, err := rand.Read(b[:]); err != nil {
+		panic(errors.New("fencedb: the system has no source of randomness"))
+	}
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+// detached has the values of a context, and never ends.
+type detached struct{ context.Context }
+
+func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (detached) Done() <-chan struct{}       { return nil }
+func (detached) Err() error                  { return nil }

@@ -1,0 +1,3 @@
+module fencedb
+
+go 1.19

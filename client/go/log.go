@@ -1,0 +1,75 @@
+package fencedb
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"math"
+	"sync/atomic"
+)
+
+// Entry is one entry of a key's log.
+type Entry struct {
+	Idx     int64
+	Epoch   int64 // 0 if it was written without one
+	Payload []byte
+}
+
+// Append commits an entry at the end of the key's log and returns its idx. After a lost reply it
+// sends the entry again, which the database stores once. If that gets no reply either, the error
+// is ErrUnknownOutcome, and the owner ends because it no longer knows where its log ends.
+func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
+	o.appending.Lock()
+	defer o.appending.Unlock()
+	if loss := o.Err(); loss != nil {
+		return 0, loss
+	} else if ctx.Err() != nil {
+		return 0, ctx.Err()
+	} else if payload == nil {
+		payload = []byte{} // not NULL
+	}
+	s, values := o.name.session, o.with(o.last+1, payload)
+	var attempts atomic.Int32
+	_, err := repeated(ctx, s, o.ctx.Done(), func(ctx context.Context) (int64, error) {
+		attempts.Add(1)
+		s.letKeeperFirst()
+		return commit[int64](ctx, s, s.db, "SELECT fence.fenced_append($1, $2, $3, $4, $5, $6)", values...)
+	})
+	if err == nil {
+		o.last++
+		return o.last, nil
+	}
+	var refusal *Error
+	neverStored := errors.As(o.noted(err), &refusal) && refusal.Detail["already_stored"] == false
+	if is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) || attempts.Load() > 1 && !neverStored {
+		err = failure(ErrUnknownOutcome, "entry %d may or may not have been stored: %v", o.last+1, err)
+		o.lose(err)
+	}
+	return 0, err
+}
+
+// Read calls visit for each entry of the key's log from idx from on, until visit returns an error.
+// It fetches 100 entries at a time, and holds no connection while visit runs.
+func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) error {
+	for s := o.name.session; o.Err() == nil; {
+		values := []any{o.name.namespace, o.name.key, from}
+		page, err := repeated(ctx, s, o.ctx.Done(), func(ctx context.Context) (page []Entry, err error) {
+			err = s.rows(ctx, s.db, func(rows *sql.Rows) error {
+				page = append(page, Entry{})
+				entry := &page[len(page)-1]
+				return rows.Scan(&entry.Idx, &entry.Epoch, &entry.Payload)
+			}, "SELECT idx, coalesce(epoch, 0), payload FROM fence.oplog_read($1, $2, $3, NULL, 100)", values...)
+			return page, err
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, entry := range page {
+			if err := visit(entry); err != nil || entry.Idx == math.MaxInt64 {
+				return err
+			}
+			from = entry.Idx + 1
+		}
+	}
+	return o.Err()
+}

@@ -1,0 +1,146 @@
+package fencedb
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Owner is the ownership of one key at one epoch. Pass it to the work that it started, and never
+// look one up by key: old work would borrow its successor's epoch. It is safe for concurrent use.
+type Owner struct {
+	name      name
+	epoch     int64
+	writer    func() string // a function, which fmt and loggers cannot print
+	holdUntil time.Time     // zero without WithMaxHold
+	ctx       context.Context
+	cancel    func(cause error)
+
+	appending sync.Mutex
+	last      int64 // the log's highest idx
+
+	mu       sync.Mutex
+	expiry   *time.Timer
+	loss     error
+	asserted *sql.Tx // the last transaction that was given to Assert
+	released bool
+	tick     *int64 // set while Once has a tick to mark
+	finished bool
+}
+
+var errReleased = failure(ErrRefused, "the key was released")
+
+func (s *Session) own(ctx context.Context, r request, epoch int64, writer string, last int64, sent time.Time) (*Owner, error) {
+	o := &Owner{name: r.name, epoch: epoch, writer: func() string { return writer }, last: last}
+	if r.maxHold > 0 {
+		o.holdUntil = sent.Add(r.maxHold)
+	}
+	o.ctx, o.cancel = withCancelCause(context.WithValue(detached{ctx}, r.name, o))
+	s.mu.Lock()
+	closed := s.owners == nil
+	if !closed {
+		s.owners[o] = struct{}{}
+	}
+	s.mu.Unlock()
+	if closed {
+		_ = o.Release()
+		return nil, errClosed
+	}
+	o.renewed(sent)
+	return o, nil
+}
+
+// renewed gives the key up when only a quarter of the lease that began after sent is left. That
+// quarter is the time to stop work that the database cannot fence.
+func (o *Owner) renewed(sent time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.loss != nil || o.expiry != nil && !o.expiry.Stop() {
+		return
+	}
+	o.expiry = time.AfterFunc(time.Until(sent.Add(o.name.session.lease*3/4)), func() {
+		reason := "the lease was not renewed in time and may expire"
+		if !o.holdUntil.IsZero() && time.Now().After(o.holdUntil) {
+			reason = "the key was held for longer than WithMaxHold allows"
+		}
+		o.lose(failure(ErrRefused, "%s", reason))
+	})
+}
+
+// end records the first reason for which the key is not owned, and returns whether this is it.
+func (o *Owner) end(reason error) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.loss != nil {
+		return false
+	}
+	if o.loss = reason; o.expiry != nil {
+		o.expiry.Stop()
+	}
+	o.cancel(reason)
+	s := o.name.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.owners, o)
+	return true
+}
+
+func (o *Owner) lose(reason error) {
+	if s := o.name.session; o.end(reason) {
+		s.logf("fencedb: %s lost %v: %v", s.label, o, reason)
+	}
+}
+
+// noted ends the ownership if err refuses this very owner, and returns err.
+func (o *Owner) noted(err error) error {
+	var refusal *Error
+	if errors.As(err, &refusal) && is(err, ErrRefused, ErrConflict) &&
+		refusal.Detail["namespace"] == o.name.namespace && refusal.Detail["key"] == o.name.key {
+		o.lose(refusal)
+	}
+	return err
+}
+
+// with returns the arguments of a call as this owner.
+func (o *Owner) with(more ...any) []any {
+	return append([]any{o.name.namespace, o.name.key, o.epoch, o.writer()}, more...)
+}
+
+// Epoch returns the number that rises with each new owner of the key.
+func (o *Owner) Epoch() int64 { return o.epoch }
+
+// Writer returns the secret that identifies this owner in SQL. Pass it only as a parameter.
+func (o *Owner) Writer() string { return o.writer() }
+
+// String names the key and the epoch.
+func (o *Owner) String() string { return fmt.Sprintf("%v at epoch %d", o.name, o.epoch) }
+
+// Context ends when the key is lost or released. From Go 1.20 on, its cause is that of Err.
+func (o *Owner) Context() context.Context { return o.ctx }
+
+// Err returns why the key is no longer owned, or nil. It sends nothing. Besides a refusal, the
+// reason can be that renewals have failed until only a quarter of the lease is left.
+func (o *Owner) Err() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.loss
+}
+
+// Release stops renewing and hands the key on. Call it after a loss too. If a transaction that was
+// given to Assert is still open, the release becomes a part of it, so that it can still commit.
+// After an error, the session keeps trying until the lease expires.
+func (o *Owner) Release() error {
+	o.end(errReleased)
+	o.mu.Lock()
+	again, tx := o.released, o.asserted
+	o.released = true
+	o.mu.Unlock()
+	const release = "SELECT fence.fence_release($1, $2, $3, $4)"
+	if again || tx != nil && o.runIn(context.Background(), tx, release) == nil {
+		return nil
+	}
+	return o.name.session.undo(release, o.with()...)
+}

@@ -1,0 +1,185 @@
+// The Go client's actor; see ../../scenes/README.md.
+package main
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"../drivers"
+	"fencedb"
+)
+
+var (
+	session *fencedb.Session
+	owners  sync.Map // key: *fencedb.Owner
+	orders  sync.Map // ID: *order
+	kinds   = map[string]error{"refused": fencedb.ErrRefused, "contended": fencedb.ErrContended,
+		"conflict": fencedb.ErrConflict, "setup": fencedb.ErrSetup, "cancelled": context.Canceled,
+		"connection_lost": fencedb.ErrConnectionLost, "unknown_outcome": fencedb.ErrUnknownOutcome}
+)
+
+type order struct {
+	id     string
+	words  []string
+	ctx    context.Context
+	cancel func()
+	resume chan struct{}
+}
+
+func number(word string) int64 {
+	n, _ := strconv.ParseInt(word, 10, 64)
+	return n
+}
+
+func milliseconds(word string) time.Duration { return time.Duration(number(word)) * time.Millisecond }
+
+func wait(word string) []fencedb.Option {
+	if word == "-" {
+		return nil
+	}
+	return []fencedb.Option{fencedb.WithWait(milliseconds(word))}
+}
+
+func codeOf(err error) string {
+	var refusal *fencedb.Error
+	if errors.As(err, &refusal) && refusal.Code != "" {
+		return refusal.Code
+	}
+	return "-"
+}
+
+func keep(key string, owner *fencedb.Owner, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	owners.Store(key, owner)
+	go func() {
+		<-owner.Context().Done()
+		if !strings.HasSuffix(owner.Err().Error(), "the key was released") {
+			fmt.Println("lost", key, codeOf(owner.Err()))
+		}
+	}()
+	return owner.Epoch(), nil
+}
+
+func (o *order) write(ctx context.Context, owner *fencedb.Owner, note string, finish bool) error {
+	return owner.Transact(ctx, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO work VALUES ($1, $2, $3)", o.words[1], owner.Epoch(), note)
+		if err == nil && o.words[len(o.words)-1] == "pause" {
+			fmt.Println(o.id, "paused")
+			<-o.resume
+		}
+		if err == nil && finish {
+			err = owner.Finish(ctx, tx)
+		}
+		return err
+	})
+}
+
+func (o *order) obey() (any, error) {
+	ctx, words := o.ctx, append(o.words, "", "", "")
+	key := words[1]
+	kept, _ := owners.Load(key)
+	owner, _ := kept.(*fencedb.Owner)
+	switch words[0] {
+	case "acquire":
+		owner, err := session.Acquire(ctx, "scene", key,
+			append(wait(words[2]), fencedb.WithMaxHold(milliseconds(words[3])))...)
+		return keep(key, owner, err)
+	case "claim":
+		owner, err := session.Claim(ctx, "scene", key, number(words[2]))
+		return keep(key, owner, err)
+	case "hold":
+		for i := int64(0); i < number(words[2]); i++ {
+			owner, err := session.Acquire(ctx, "scene", fmt.Sprint(key, i))
+			if _, err := keep(fmt.Sprint(key, i), owner, err); err != nil {
+				return nil, err
+			}
+		}
+	case "nested":
+		owner, err := session.Acquire(ctx, "scene", key)
+		if err == nil {
+			defer owner.Release()
+			_, err = session.Acquire(owner.Context(), "scene", key)
+		}
+		return "", err
+	case "cancel":
+		other, _ := orders.Load(key)
+		other.(*order).cancel()
+	case "go":
+		other, _ := orders.Load(key)
+		close(other.(*order).resume)
+	case "append":
+		return owner.Append(ctx, []byte(words[2]))
+	case "write":
+		return "", o.write(ctx, owner, words[2], false)
+	case "once":
+		ran, err := session.Once(ctx, "scene", key, number(words[2]), func(ctx context.Context, owner *fencedb.Owner) error {
+			return o.write(ctx, owner, words[2], true)
+		}, wait(words[3])...)
+		return map[bool]string{true: "ran", false: "skipped"}[ran], err
+	case "release":
+		return "", owner.Release()
+	case "lead":
+		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+		defer stop()
+		return "", session.Lead(ctx, "scene", key, func(ctx context.Context, owner *fencedb.Owner) (err error) {
+			fmt.Println("leading", key, owner.Epoch())
+			for ; err == nil; time.Sleep(50 * time.Millisecond) {
+				err = o.write(ctx, owner, "led", false)
+			}
+			return err
+		})
+	case "memory":
+		var memory runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&memory)
+		return memory.HeapAlloc, nil
+	}
+	return "", nil
+}
+
+func (o *order) answer() {
+	result, err := o.obey()
+	if err == nil {
+		fmt.Println(o.id, "ok", result)
+		return
+	}
+	kind := "other"
+	for name, value := range kinds {
+		if errors.Is(err, value) {
+			kind = name
+		}
+	}
+	fmt.Println(o.id, "error", kind, codeOf(err), err)
+}
+
+func main() {
+	var err error
+	session, err = fencedb.NewSession(context.Background(), drivers.Open(os.Args[1]),
+		fencedb.WithLease(milliseconds(os.Args[2])), fencedb.WithLabel(os.Args[3]))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer session.Close()
+	fmt.Println("ready")
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		words := strings.Fields(input.Text())
+		o := &order{id: words[0], words: words[1:], resume: make(chan struct{})}
+		o.ctx, o.cancel = context.WithCancel(context.Background())
+		orders.Store(o.id, o)
+		go o.answer()
+	}
+}

@@ -1,0 +1,26 @@
+"""Builds the Go programs of the tests, with scripts/go."""
+import functools
+from pathlib import Path
+
+import pytest
+import variant
+from commands import run
+
+
+def go(*arguments: str | Path, **variables: str) -> str:
+    """What the command prints, or a skip if Go is not installed."""
+    settings = [f"{name}={value}" for name, value in variables.items()]
+    status, output = run("env", *settings, variant.TOP / "scripts/go", *arguments)
+    if status == 77:
+        pytest.skip(output)
+    assert status == 0, output
+    return output
+
+
+@functools.cache
+def under_race_detector(name: str, *command: str) -> Path:
+    """Builds regress/client/go/NAME once, while the other test processes wait for it."""
+    program: Path = variant.built(f"go/bin/{name}")
+    with variant.locked(program.parent):
+        go(*(command or ["build"]), "-race", "-o", program, f"./regress/client/go/{name}")
+    return program
