@@ -233,7 +233,10 @@ include packaging/packages.mk
 # ---- the rest --------------------------------------------------------------
 
 CXX_FOLDERS := core sqlite_ext pg_ext client examples bench regress
-format:
+# Go installs a module from its sources, so the script that it embeds is committed.
+format: $(BUILD)/fence.sql
+	cp $< client/go/fence.sql
+	! command -v gofmt >/dev/null || gofmt -w $(call under,client bench regress,*.go)
 	clang-format -i $(sort $(realpath $(foreach ending,cc h,$(call under,$(CXX_FOLDERS),*.$(ending)))))
 
 dist:

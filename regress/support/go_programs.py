@@ -19,8 +19,8 @@ def go(*arguments: str | Path, **variables: str) -> str:
 
 @functools.cache
 def under_race_detector(name: str, *command: str) -> Path:
-    """Builds regress/client/go/NAME once, while the other test processes wait for it."""
+    """Builds regress/client/go/NAME. Other test processes wait, and then find it up to date."""
     program: Path = variant.built(f"go/bin/{name}")
-    with variant.locked(program.parent):
+    with variant.locked("go"):
         go(*(command or ["build"]), "-race", "-o", program, f"./regress/client/go/{name}")
     return program

@@ -95,12 +95,14 @@ class Stage:
         database.rows("CREATE TABLE work(key text NOT NULL, epoch bigint, note text)")
         database.rows("""SELECT fence_protect('work', 'scene', '["key"]')""")
 
-    def actor(self, label="a", lease=STEADY, client=None, **address):
+    def url(self, **address):
         """`address`: what differs from the database's own, such as a proxy's port."""
-        command, variables = cast.command_of(client or self.client)
         address = {**self.address, **address}
-        url = (f"sqlite:{self.place[1]}" if self.sqlite else
-               f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
+        return (f"sqlite:{self.place[1]}" if self.sqlite else
+                f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
+
+    def actor(self, label="a", lease=STEADY, client=None, **address):
+        (command, variables), url = cast.command_of(client or self.client), self.url(**address)
         actor = Actor(self.start(*command, url, lease, label, environment=variables,
                                  takes_orders=True))
         wait_until(lambda: "ready\n" in actor.said() or actor.program.process.poll() is not None)
@@ -152,6 +154,9 @@ class Stage:
 
     def leases(self):
         return self.one("SELECT count(*) FROM fence_leases WHERE namespace = 'scene'")
+
+    def has_two_connections(self):
+        return self.sqlite or 2 <= len(self.backends()) <= (3 if self.client in cast.POOLED else 2)
 
     def backends(self):
         return {pid for pid, in self.database.rows(

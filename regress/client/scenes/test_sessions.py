@@ -9,7 +9,7 @@ from scene_stage import EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
 def test_a_deposed_key_is_reported_and_the_others_stay(stage):
     a = stage.actor()
     assert a.ask("hold k 100") == "ok"
-    assert stage.sqlite or len(stage.backends()) == 2
+    assert stage.has_two_connections()
     stage.one("SELECT fence_depose('scene', 'k7')")
 
     wait_until(a.losses, STEADY / 1000)
@@ -56,6 +56,6 @@ def test_ten_thousand_keys_for_five_minutes(stage):
     end = time.monotonic() + 300
     while time.monotonic() < end:
         assert stage.leases() == 100 + count - 1
-        assert stage.sqlite or len(stage.backends()) == 2
+        assert stage.has_two_connections()
         time.sleep(5)
     assert a.losses() == ["k7"]

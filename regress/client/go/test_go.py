@@ -1,0 +1,112 @@
+"""The Go client: its own tests, its lint, and the leader of its guide."""
+import itertools
+import shutil
+import subprocess
+
+import pytest
+import readme_leader
+import sources
+import variant
+from commands import succeed
+from go_programs import go, under_race_detector
+from places import AND_SQL_EDITION
+from program import wait_until
+from shard_database import one
+from stage import Stage
+
+pytestmark = pytest.mark.slow
+
+GUIDE = variant.TOP / "docs/guide/go.md"
+MODULE = variant.TOP / "client/go"
+NUMBERS = itertools.count()
+# One test ends its transaction with a ROLLBACK statement.
+ENDED_TWICE = pytest.mark.expects_in_log("there is no transaction in progress")
+
+
+@pytest.mark.quick
+def test_the_embedded_script_is_the_sql_edition():
+    assert (MODULE / "fence.sql").read_text() == variant.built("fence.sql").read_text(), (
+        "run make format")
+
+
+def test_gofmt_and_vet():
+    go("vet", "fencedb", "./regress/client/go/...", "./bench/go_append")
+    assert succeed("gofmt", "-l", *sources.files(".go")) == ""
+
+
+@pytest.fixture(name="run_tests")
+def run_go_tests(place, database, request):
+    def run(program, driver, *flags):
+        stage = Stage("go", place, database, None)
+        variables = [f"GO_DRIVER={driver}", f"DATABASE_URL={stage.url()}"]
+        if not stage.sqlite:
+            server, name = request.getfixturevalue("place_server"), f"go_empty{next(NUMBERS)}"
+            server.sql(f"CREATE DATABASE {name} OWNER {stage.address['user']}")
+            request.addfinalizer(lambda: server.sql(f"DROP DATABASE {name} WITH (FORCE)"))
+            variables.append(f"EMPTY_DATABASE_URL={stage.url(dbname=name)}")
+        return succeed("env", *variables, program, "-test.v", "-test.timeout=120s", *flags)
+
+    return run
+
+
+@ENDED_TWICE
+@pytest.mark.parametrize("engine, driver", [
+    ("sqlite", "sqlite"), ("postgresql", "pgx"), ("postgresql", "pq"), ("sql", "pgx")])
+def test_api(run_tests, driver):
+    assert run_tests(under_race_detector("api", "test", "-c"), driver).count("--- PASS") >= 10
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_newer_go_has_the_cause_in_the_context(run_tests, tmp_path):
+    compiler = variant.built("go-newest/bin/go")
+    if not compiler.exists():
+        pytest.skip("needs a newer Go; scripts/deps ci installs one")
+    go("test", "-c", "-vet=off", "-o", tmp_path / "api", "./regress/client/go/api",
+       GO=str(compiler), CGO_ENABLED="0")
+
+    assert "--- PASS: TestARefusal" in run_tests(tmp_path / "api", "pq", "-test.run=ARefusal")
+
+
+@pytest.fixture(name="build_leader")
+def build_outside(tmp_path):
+    """In a module of its own, with a copy of the client. Debian's drivers are no modules, so the
+    program is built in two steps: without them as a module, and with them in GOPATH mode."""
+    def build(*replacements):
+        go("version")
+        source = readme_leader.save("leader.go", tmp_path, GUIDE)
+        text = source.read_text()
+        assert text.partition("func main() {\n")[2].partition("\n}\n")[0].count("\n") < 20
+        shutil.copytree(MODULE, tmp_path / "fence/client/go")
+        source.write_text(text.replace('_ "github.com/jackc/pgx/v4/stdlib"', ""))
+        command, = (line for line in GUIDE.read_text().splitlines() if line.startswith("go mod"))
+        subprocess.run(["sh", "-ec", f"go mod init app; {command.replace('/path/to', '.')};"
+                        " GOPROXY=off go vet ."], cwd=tmp_path, check=True)
+        for old, new in replacements:
+            text = text.replace(old, new)
+        source.write_text(text)
+        go("build", "-o", tmp_path / "leader", source)
+        return tmp_path / "leader"
+
+    return build
+
+
+@AND_SQL_EDITION
+def test_the_leader_of_the_guide(build_leader, engine, place, database, start, request):
+    if engine != "sqlite":
+        server, leader = request.getfixturevalue("place_server"), build_leader()
+        variables = {**server.variables(), "PGUSER": "app" if engine == "sql" else "postgres"}
+        readme_leader.play(server, lambda: start(leader, environment=variables),
+                           user="installer" if engine == "sql" else "postgres")
+        return
+    leader = build_leader(
+        ('_ "github.com/jackc/pgx/v4/stdlib"', '"github.com/mattn/go-sqlite3"'),
+        ('db, err := sql.Open("pgx", "")',
+         f'sql.Register("f", &sqlite3.SQLiteDriver{{Extensions: []string{{"{place[2]}"}}}})\n'
+         f'db, err := sql.Open("f", "{place[1]}?_txlock=immediate")'))
+    database.rows("CREATE TABLE tick(epoch bigint)")
+    database.rows("SELECT fence_protect('tick', 'services', '[]', 'scheduler')")
+    first = start(leader)
+    wait_until(lambda: one(database, "SELECT max(epoch) FROM tick") == 1)
+    start(leader)
+    first.process.terminate()
+    wait_until(lambda: one(database, "SELECT max(epoch) FROM tick") == 2, 5)
