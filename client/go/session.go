@@ -105,7 +105,7 @@ func (s *Session) inspect(ctx context.Context) error {
 		s.readCommitted = strings.HasSuffix(found, ",read committed")
 		catalog = `(SELECT proname FROM pg_proc WHERE pronamespace = to_regnamespace('fence')) AS found(name)`
 		advice = "run CREATE EXTENSION fence, or on a managed server the SQL of fencedb.SQLEdition()"
-	} else if file, _ := ask[string](ctx, s, nil, "SELECT file FROM pragma_database_list"); file == "" {
+	} else if file, _ := ask[string](ctx, s, nil, "SELECT file FROM pragma_database_list WHERE seq = 0"); file == "" {
 		return failure(ErrSetup, "a session needs two connections to one database; open a file")
 	}
 	count, err := ask[int](ctx, s, nil, fmt.Sprintf(functions, catalog))

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 import variant
+from commands import succeed
 from log_file import new_writer
 from node_modules import node_path
 from pgserver import LOOPBACK, Server, free_port
@@ -184,3 +185,32 @@ def test_the_guide_finds_the_code_as_the_programs_do():
     assert len(rows) == len(programs)
     for row in rows:
         assert any(all(text in program for text in row) for program in programs), row
+
+
+def test_the_java_leader(tcp_server, start, tmp_path):
+    folder, server = variant.TOP / "examples/postgresql/leader", tcp_server
+    java = jdbc()[:2]
+    succeed("javac", "-Xlint:all", "-Werror", "-d", tmp_path, folder / "Scheduler.java")
+    server.sql("DROP DATABASE fence WITH (FORCE)", database="postgres")
+    server.create_database()
+    server.sql((folder / "schema.sql").read_text())
+    server.set_password("scheduler")
+
+    def scheduler(name, lease):
+        return start(*java, f"{JDBC}:{tmp_path}", "Scheduler", name,
+                     server.tcp_variables("scheduler")["JDBC_URL"], lease)
+
+    def terms():
+        return server.sql("SELECT string_agg(term::text, '' ORDER BY id) FROM run")
+
+    first = scheduler("first", 3000)
+    wait_until(terms)
+    first.freeze()
+    second = scheduler("second", 600000)
+    wait_until(lambda: "2" in terms())
+    first.thaw()
+    first.wait_until_it_says("campaigns again")
+    second.process.terminate()
+
+    wait_until(lambda: "3" in terms())
+    assert re.fullmatch("1+2+3+", terms())

@@ -63,7 +63,7 @@ def test_a_lost_reply_repeats_no_effect_and_is_not_taken_for_a_failure(stage):
     for fate, key in ("before", "i"), ("after", "j"):
         assert a.ask(f"acquire {key} 0") == "1"
         write = a.send(f"write {key} {fate} pause").paused()
-        proxy(f"cut-{fate} COMMIT")
+        proxy(f"cut-{fate} {'commit' if stage.client == 'go' else 'COMMIT'}")  # as pgx spells it
         assert write.go() == "unknown_outcome"
     assert (stage.notes(), proxy("unspent")) == (["after"], 0)
 
