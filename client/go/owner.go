@@ -23,6 +23,7 @@ type Owner struct {
 	last      int64 // the log's highest idx
 
 	mu       sync.Mutex
+	expires  time.Time
 	expiry   *time.Timer
 	loss     error
 	asserted *sql.Tx // the last transaction that was given to Assert
@@ -61,13 +62,16 @@ func (o *Owner) renewed(sent time.Time) {
 	if o.loss != nil || o.expiry != nil && !o.expiry.Stop() {
 		return
 	}
-	o.expiry = time.AfterFunc(time.Until(sent.Add(o.name.session.lease*3/4)), func() {
-		reason := "the lease was not renewed in time and may expire"
-		if !o.holdUntil.IsZero() && time.Now().After(o.holdUntil) {
-			reason = "the key was held for longer than WithMaxHold allows"
-		}
-		o.lose(failure(ErrRefused, "%s", reason))
-	})
+	o.expires = sent.Add(o.name.session.lease * 3 / 4)
+	o.expiry = time.AfterFunc(time.Until(o.expires), o.expire)
+}
+
+func (o *Owner) expire() {
+	reason := "the lease was not renewed in time and may expire"
+	if !o.holdUntil.IsZero() && time.Now().After(o.holdUntil) {
+		reason = "the key was held for longer than WithMaxHold allows"
+	}
+	o.lose(failure(ErrRefused, "%s", reason))
 }
 
 // end records the first reason for which the key is not owned, and returns whether this is it.
@@ -90,7 +94,7 @@ func (o *Owner) end(reason error) bool {
 
 func (o *Owner) lose(reason error) {
 	if s := o.name.session; o.end(reason) {
-		s.logf("fencedb: %s lost %v: %v", s.label, o, reason)
+		s.logf("%v: %s lost %v", reason, s.label, o)
 	}
 }
 
@@ -126,6 +130,11 @@ func (o *Owner) Context() context.Context { return o.ctx }
 func (o *Owner) Err() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.loss == nil && !time.Now().Before(o.expires) { // after a pause, before the timer has run
+		o.mu.Unlock()
+		o.expire()
+		o.mu.Lock()
+	}
 	return o.loss
 }
 

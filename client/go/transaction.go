@@ -20,15 +20,12 @@ func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, more ...any
 // Assert lets tx write the key's protected rows, and makes its Commit fail if the key has been
 // taken over by then. The error is ErrRefused if the key is lost already.
 func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
-	o.mu.Lock()
-	loss := o.loss
-	if loss == nil {
-		o.asserted = tx
-	}
-	o.mu.Unlock()
-	if loss != nil {
+	if loss := o.Err(); loss != nil {
 		return loss
 	}
+	o.mu.Lock()
+	o.asserted = tx
+	o.mu.Unlock()
 	return o.runIn(ctx, tx, assert)
 }
 
