@@ -48,7 +48,7 @@ TARGETS = [
     ("… one row vs FOR UPDATE by hand", "protect.one_row.cpu_over_for_update", "<= 1.1"),
     ("unprotected table, CPU (0.03 allowed for noise)", "plain.insert.cpu_ratio", "<= 1.03"),
     *((f"append through fencedb vs the bare driver: {driver}", f"clients.{driver}.ratio", "<= 1.1")
-      for driver in ("psycopg", "psycopg_async", "sqlite3", "pg", "better_sqlite3")),
+      for driver in ("psycopg", "psycopg_async", "sqlite3", "pg", "better_sqlite3", "pgx", "go_sqlite3")),
     ("acquire and release vs lease table: 1 client", "acquire.pair.clients1.throughput_ratio", ">= 1"),
     ("… 8 clients", "acquire.pair.clients8.throughput_ratio", ">= 1"),
     ("renewal vs lease table: 1 client", "acquire.renew.clients1.throughput_ratio", ">= 1"),

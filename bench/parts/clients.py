@@ -1,4 +1,4 @@
-"""An append through the Python and Node clients vs the same call through the bare driver."""
+"""An append through the Python, Node and Go clients vs the same call through the bare driver."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import asyncio
@@ -85,6 +85,14 @@ def with_node(server: Server, url: str, scale: Scale) -> Times:
     return {name: Figure(times) for name, times in json.loads(printed).items()}
 
 
+def with_go(server: Server, url: str, scale: Scale) -> Times:
+    printed = subprocess.check_output(
+        [TOP / "scripts/go", "run", "./bench/go_append", url, str(10 * scale.rounds), str(CALLS),
+         str(PAYLOAD_BYTES)], cwd=TOP,
+        env={**os.environ, "FENCE_EXTENSION": f"{server.build}/sqlite/fence.so"})
+    return {name: Figure(times) for name, times in json.loads(printed).items()}
+
+
 def run(server: Server, scale: Scale, report: Report) -> None:
     sys.path.append(str(server.build / "python-package"))
     fencedb = importlib.import_module("fencedb")
@@ -104,6 +112,9 @@ def run(server: Server, scale: Scale, report: Report) -> None:
     if (server.build / "node/built").exists():
         found["pg"] = with_node(server, server.url(), scale)
         found["better_sqlite3"] = with_node(server, f"sqlite:{server.folder}/node.db", scale)
+    if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode == 0:
+        found["pgx"] = with_go(server, server.url(), scale)
+        found["go_sqlite3"] = with_go(server, f"sqlite:{server.folder}/go.db", scale)
     report.table("An append through fencedb", ("driver", "bare µs", "client µs", "ratio"),
                  [[name, times["bare"].median, times["client"].median,
                    report.note(f"clients.{name}.ratio", times["client"] / times["bare"])]

@@ -112,7 +112,9 @@ func (s *Session) inspect(ctx context.Context) error {
 	if err == nil && count == 0 {
 		return failure(ErrSetup, "this database does not have Fence 0.2 or later; %s", advice)
 	}
-	s.campaigns = count == 2
+	if s.campaigns = count == 2; s.campaigns && s.sqlite { // the file may be older than the library
+		s.campaigns, err = ask[bool](ctx, s, nil, "SELECT coalesce(json_extract(fence_capabilities(), '$.format') + 0 >= 6, 1)")
+	}
 	return err
 }
 
