@@ -23,6 +23,10 @@ func WithWait(wait time.Duration) Option { return func(r *request) { r.wait = wa
 // WithMaxHold stops renewing after this long, so that stuck work loses its key.
 func WithMaxHold(hold time.Duration) Option { return func(r *request) { r.maxHold = hold } }
 
+// WithWriter gives Claim the writer of a shard's executor. A namespace that is bound to shards
+// accepts no other.
+func WithWriter(writer string) Option { return func(r *request) { r.writer = writer } }
+
 // name identifies a key. In a context, it leads to the key's owner.
 type name struct {
 	session        *Session
@@ -34,6 +38,7 @@ func (n name) String() string { return fmt.Sprintf("%q %q", n.namespace, n.key) 
 type request struct {
 	name
 	wait, maxHold time.Duration
+	writer        string
 	// skip ends the wait without the key if it returns true.
 	skip func(context.Context) (bool, error)
 }
@@ -159,7 +164,10 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 	if err != nil {
 		return nil, err
 	}
-	writer := newWriter()
+	writer := r.writer
+	if writer == "" {
+		writer = newWriter()
+	}
 	last, err := ask[sql.NullInt64](ctx, s, nil, "SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)",
 		namespace, key, epoch, writer)
 	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks

@@ -12,7 +12,7 @@ from go_programs import go, under_race_detector
 from places import AND_SQL_EDITION
 from program import wait_until
 from shard_database import one
-from stage import Stage
+from scene_stage import Stage
 
 pytestmark = pytest.mark.slow
 

@@ -101,8 +101,10 @@ func TestReadReturnsEveryPageAndAnyBytes(t *testing.T) {
 func TestARefusalHasItsCodeEndsTheContextAndHidesTheWriter(t *testing.T) {
 	s := open(t)
 	owner := s.acquire()
-	_, err := open(t).Claim(ctx, "scene", s.key, 5)
+	const writer = "5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11"
+	successor, err := open(t).Claim(ctx, "scene", s.key, 5, fencedb.WithWriter(writer))
 	s.is(err, nil)
+	s.equal(successor.Writer(), writer)
 
 	_, err = owner.Append(ctx, nil)
 	var refusal *fencedb.Error
