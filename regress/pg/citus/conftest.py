@@ -25,6 +25,12 @@ def three_servers():
         yield servers
 
 
+@pytest.fixture(autouse=True)
+def dropped_databases(request):
+    """Citus repeats a worker's last words as a warning, when the previous test's database is dropped."""
+    request.node.add_marker(pytest.mark.expects_in_log("57P01 WARNING:  terminating connection due to admin"))
+
+
 @pytest.fixture(name="fresh")
 def cluster_with_local_tables(servers):
     with contextlib.closing(Cluster(servers)) as cluster:
