@@ -3,7 +3,7 @@
 namespace fence::cli {
 
 const std::vector<Command> commands = {
-    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmsHL", run_command,
+    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmSHL", run_command,
      "run a command as the only owner of a key",
      "Waits until it can acquire the key, then runs COMMAND with FENCE_NAMESPACE, FENCE_KEY, "
      "FENCE_EPOCH and FENCE_WRITER set. Renews the lease and forwards signals while the command "
@@ -95,7 +95,7 @@ const std::vector<Flag> flags = {
     {"no-wait", 'N', "", "exit with status 5 if the key is busy"},
     {"tick", 'T', "N", "skip if the command succeeded for this tick or a later one"},
     {"min-interval", 'm', "TIME", "skip if a successful run began less than TIME ago"},
-    {"skip-status", 's', "N", "exit silently with N after a skip or a wait that ran out"},
+    {"skip-status", 'S', "N", "exit silently with N after a skip or a wait that ran out"},
     {"max-hold", 'H', "TIME", "end the command, with status 3, after TIME"},
     {"label", 'L', "TEXT", "name shown by status and to waiters (default: HOST:PID)"},
     {"yes", 'y', "", "confirm that the original database is out of service"},

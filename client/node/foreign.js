@@ -12,10 +12,14 @@ const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.clie
 
 const ignore = () => {};
 
+/** Knex's parent transaction outlasts a nested one. @type {(trx: any) => any} */
+const stillOpen = (trx) =>
+  trx.isCompleted() && trx.parentTransaction ? stillOpen(trx.parentTransaction) : trx;
+
 /** @type {(db: any, sqlite: boolean) => Run} */
 function runnerOf(db, sqlite) {
   const native = sqlite ? String : numbered;
-  if (db?.isTransaction && db.raw) return (sql, values) => db.raw(sql, values);  // Knex
+  if (db?.isTransaction && db.raw) return (sql, values) => stillOpen(db).raw(sql, values);  // Knex
   if (db?.isTransaction && db.executeQuery) {  // Kysely
     return (sql, parameters) => db.executeQuery({ sql: native(sql), parameters, queryId: {},
       query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] } });

@@ -15,6 +15,7 @@ const { now } = require('./time');
 /** @import { Sql } from './sql' */
 
 const GRACE = 5000;  // how long `close` lets transactions go on
+const MOST_IDLE = 2;  // further connections that stay open after a burst of transactions
 const RELEASE = { deadline: 2000 };
 
 class Link {
@@ -106,7 +107,8 @@ class Link {
     if (!this.#further.includes(connection)) this.#further.push(connection);
     const giveBack = () => {
       connection.giveBack();
-      this.#idle.push(connection);
+      if (this.#idle.length < MOST_IDLE) this.#idle.push(connection);
+      else this.#further.splice(this.#further.indexOf(connection), 1)[0].close();
       turns?.leave();
     };
     return { connection, giveBack };

@@ -55,7 +55,7 @@ def test_the_status_and_message_of_a_skip(run):
     for flags in "--tick 7", "--no-wait", "--wait 20ms", "--tick 8 --no-wait":
         assert fence(f"run n k {flags} --skip-status 75 -- true", status=75) == ""
     assert "ZF016" in fence("run n k --tick 8 --no-wait -- true", status=5)
-    assert "label must be" in fence(f"run n k -s 0 --label {'x' * 256} -- true", status=2)
+    assert "label must be" in fence(f"run n k -S 0 --label {'x' * 256} -- true", status=2)
 
 
 @ON_ALL

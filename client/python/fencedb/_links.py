@@ -15,6 +15,7 @@ from ._sql import Sql
 Result = TypeVar("Result")
 # For each SQLite file, a test of whether this thread has a transaction open that may be writing it.
 writing = threading.local()
+MOST_SPARE = 2  # links that stay open after a burst of transactions
 
 
 def is_a(db: object, module: str, *names: str) -> bool:
@@ -158,7 +159,8 @@ class Links:
     async def give(self, link: Link) -> None:
         gated = link is self.main and not link.lent
         try:
-            if self.closed or self.sqlite and link is not getattr(self.local, "link", None):
+            if self.closed or (link is not getattr(self.local, "link", None) if self.sqlite
+                               else link is not self.main and len(self.spare) >= MOST_SPARE):
                 await link.close()
         finally:
             link.busy = link.lent = False

@@ -295,3 +295,14 @@ test("a claim under a shard takes the executor's writer", async (t) => {
   await assert.rejects(session(t).claim(name, 1, 0), Refused);
   assert.equal(await session(t).claim(name, 1, 0, { writer }, (owner) => owner.append('x')), 1n);
 });
+
+if (!file) test("a nested Knex transaction leaves the release to its parent", async (t) => {
+  const key = newKey();
+  await knexOf(t).transaction((outer) => session(t).once('app', key, 1, (owner) =>
+    outer.transaction(async (inner) => {
+      await owner.assertOn(inner);
+      await inner('note').insert({ key, text: 'done' });
+    })));
+  assert.deepEqual([await notes(key), (await tick(key)).length, await isHeld(key)],
+    [['done'], 1, false]);
+});

@@ -31,6 +31,16 @@ def test_a_handler_opens_no_connection_for_each_job(stage):
     assert len(seen) <= 3  # the session's two, and one for the transactions
 
 
+@plays("postgresql", without={"cpp"})  # whose Database has a limit of its own
+def test_a_burst_of_transactions_leaves_few_connections(stage):
+    a = stage.actor(lease=30000)
+    assert a.ask("hold k 10") == "ok"
+    writes = [a.send(f"write k{n} x pause").paused() for n in range(10)]
+    assert [write.go() for write in writes] == ["ok"] * 10
+
+    wait_until(lambda: len(stage.backends()) <= 4)
+
+
 @ON_POSTGRESQL
 def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
     a = stage.actor()
