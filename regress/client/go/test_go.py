@@ -56,6 +56,7 @@ def test_api(run_tests, driver):
     assert run_tests(under_race_detector("api", "test", "-c"), driver).count("--- PASS") >= 10
 
 
+@pytest.mark.long  # it compiles that Go's standard library
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_a_newer_go_has_the_cause_in_the_context(run_tests, tmp_path):
     compiler = variant.built("go-newest/bin/go")

@@ -7,6 +7,7 @@ from node_modules import node_path
 
 CLIENTS = variant.TOP / "regress/client"
 NAMES = ["python", "python_async", "node", "cpp", "go", "go_pq"]
+LONG = {"go_pq"}  # CI has time for one driver of a client
 WITHOUT_SQLITE = {"python_async", "go_pq"}
 # A thread of Python cannot be interrupted by another one.
 WITHOUT_CANCEL = {"python"}

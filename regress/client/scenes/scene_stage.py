@@ -22,8 +22,9 @@ EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL ed
 def plays(*engines, long=(), without=()):
     """Runs a scene with every client on these engines, and in the group long on those."""
     return pytest.mark.parametrize("client, engine", [
-        pytest.param(client, engine,
-                     marks=[pytest.mark.long if engine in long else pytest.mark.slow, EVICTS])
+        pytest.param(client, engine, marks=[
+            pytest.mark.long if engine in long or client in cast.LONG else pytest.mark.slow,
+            EVICTS])
         for client in cast.NAMES if client not in without for engine in (*engines, *long)
         if engine != "sqlite" or client not in cast.WITHOUT_SQLITE])
 

@@ -36,7 +36,7 @@ def test_they_agree_on_which_ticks_are_done(stage):
     def command(tick):
         program = fence_run(stage, "--tick", tick)
         assert program.process.wait(LONGEST) == 0
-        return "ran" if program.said() else "skipped"
+        return "ran" if "ran at" in program.said() else "skipped"
 
     hosts = [command, *(lambda tick, one=one: one.ask(f"once k {tick} -") for one in actors)]
     for turn in range(len(hosts)):  # the ticks pass 10, where text would sort otherwise
