@@ -69,6 +69,7 @@ def test_the_wording_is_standard(page):
 
 def test_the_manual_stays_within_its_budget():
     """Words as `wc -w` counts them. To add some, first cut what is said twice."""
+    at_the_top = {transcript.TOP / "README.md", transcript.TOP / "CHANGELOG.md"}
     pages = [page for page in MARKDOWN
-             if page == transcript.TOP / "README.md" or transcript.TOP / "docs" in page.parents]
+             if page in at_the_top or transcript.TOP / "docs" in page.parents]
     assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 39_000
