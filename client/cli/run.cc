@@ -42,7 +42,7 @@ struct Plan {
     acquiring.on_lost = [](const Error& /*loss*/) { ProcessGroup::wake(); };
     acquiring.cancellation = cancellation;
     if (arguments.has("tick")) {
-      schedule.tick = arguments.number("tick", 0);
+      schedule.tick = arguments.number("tick", 0, INT64_MIN);
     }
     schedule.min_interval = arguments.duration("min-interval", Duration(1), Bare::refused,
                                                std::chrono::hours(24 * 366));

@@ -142,7 +142,10 @@ class Connection {
     if (this.#wakeAt === Infinity) return;
     // After a pause of this process, the answer may be waiting to be read.
     this.#timer = setTimeout(setImmediate, Math.max(this.#wakeAt - now(), 1), () => {
-      if (this.#pending && now() >= this.#dueAt) this.close('it did not answer in time');
+      if (this.#pending && now() >= this.#dueAt) {
+        this.close(this.db ? 'it did not answer in time'
+          : 'connect gave none in time; if it uses a pool, the pool may be full');
+      }
       this.#watch();
     }).unref();
   }

@@ -200,7 +200,10 @@ class Job {
     lease.limits.guard();
     if (this.open > 0 || open.length > 1) throw notDone('a transaction of the job is still open');
     if (this.#finished && open.length === 1) return;
-    if (this.#finished || rolledBack) throw notDone("the job's last transaction was rolled back");
+    if (this.#finished) {
+      throw notDone('the transaction given to finish was rolled back; a retry must call it again');
+    }
+    if (rolledBack) throw notDone("the job's last transaction was rolled back");
     if (this.#unseen) {
       throw notDone('the client cannot see whether a transaction with owner.assertion commits;'
         + " call owner.finish(transaction) in the job's last one");

@@ -23,11 +23,11 @@ def runs(flags):
 
 @ON_ALL
 def test_a_tick_runs_once_and_covers_earlier_ones(database):
-    assert [runs(f"--tick {tick}") for tick in (0, 0, 7, 7, 6, 8)] == [
-        True, False, True, False, False, True]
+    assert [runs(f"--tick {tick}") for tick in (-1, 0, 0, 7, 7, 6, 8)] == [
+        True, True, False, True, False, False, True]
     assert [(name, bytes(value)) for name, value in database.rows(
         "SELECT name, value FROM fenced_values")] == [("fence.tick", b"8")]
-    assert one(database, "SELECT epoch FROM oplog_status") == 3, "a skip does not take the key"
+    assert one(database, "SELECT epoch FROM oplog_status") == 4, "a skip does not take the key"
     assert runs("") and runs(f"--tick {2**63 - 1}") and not runs(f"--tick {2**63 - 1}")
 
 

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
 TICK, MARK = "fence.tick", "fence.tick.run"
 IGNORED = "the transaction was rolled back after an ignored error"
+ROLLED_BACK = "the job's last transaction was rolled back, perhaps after an ignored error"
+UNFINISHED = "the transaction given to finish was rolled back; a retry must call finish again"
 OUTDATED = ("the SQLite file is locked, or has changed since this transaction first read it;"
             " acquire the key before the transaction begins, and assert it before any read")
 # The latest keys that were released inside a transaction of the application, which may still be
@@ -386,9 +388,10 @@ class Lease:
             self._require_key()
             if self._finished or not await self._work_stands(inside):
                 await self._call(sql.CHECK, self._me)
-                raise FenceError(f"tick {self._tick} is not done, because the job's last"
-                                 " transaction was rolled back, perhaps after an ignored error")
+                raise FenceError(f"tick {self._tick} is not done, because " + (
+                    UNFINISHED if self._finished else ROLLED_BACK))
             await (self._mark_tick(inside) if inside else self._mark_tick_alone())
+        self._tick = None  # settled, also for an enclosing with statement
         if inside:
             await self._run_in(inside, sql.ASSERT, *self._me)  # a release does not raise a refusal
             await self._run_in(inside, sql.RELEASE, *self._me)
@@ -410,7 +413,7 @@ class Lease:
         if self._core.forked:
             return
         try:
-            if error is None and not self._given_up:
+            if error is None and (not self._given_up or self._tick is not None):
                 await self._conclude()
             elif isinstance(error, Exception) and (self._joined or self._wrapped):
                 if (explained := await self._explain(error)) is not error:

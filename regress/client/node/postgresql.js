@@ -5,7 +5,7 @@ const { join } = require('node:path');
 const { test } = require('node:test');
 const { inspect } = require('node:util');
 const { Client, Pool } = require('pg');
-const { ConnectionLost, Owner, UnknownOutcome, lead } = require('fencedb');
+const { ConnectionLost, Owner, Session, UnknownOutcome, lead } = require('fencedb');
 const { ask, claim, entries, insert, newKey, own, start, stored, takeOver, until } =
   require('./place');
 
@@ -134,6 +134,13 @@ test("connected clients, a pooler, and the application's settings change nothing
     });
   }
   assert.equal(pool.totalCount, 0);
+});
+
+test('a pool that is too small for a session is named as the cause', async (t) => {
+  const pool = new Pool({ max: 2 }), mine = new Session(() => pool.connect(), { lease: 3000 });
+  t.after(() => mine.close().then(() => pool.end()));
+  await assert.rejects(mine.acquire('app', newKey(), (owner) => owner.transaction(() => {})),
+    /the pool may be full/);
 });
 
 test("a server's error does not quote the writer", async (t) => {

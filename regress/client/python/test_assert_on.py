@@ -156,6 +156,23 @@ async def test_a_rolled_back_tick_is_not_done(open_session, begin, database, fin
     assert (values(database), leases(database)) == ({"fence.tick": b"1"}, [])
 
 
+@with_drivers(*SOME)
+@in_loop
+async def test_a_release_inside_once_needs_a_finished_tick(open_session, begin, database):
+    async with open_session() as session:
+        with pytest.raises(fencedb.Refused, match="released"):
+            async with inside(session.once("bank", 7, 1)) as owner:
+                await do(owner.release())
+        assert values(database) == {}
+        async with inside(session.once("bank", 7, 1, wait=0)) as owner:
+            async with begin() as (db, _):
+                await do(owner.finish(db))
+            await do(owner.release())
+        async with inside(session.once("bank", 7, 2, wait=0)) as owner, inside(owner):
+            pass
+    assert values(database) == {"fence.tick": b"2"}
+
+
 @with_drivers(("postgresql", "psycopg"), ("sql", "django"))
 @in_loop
 async def test_a_tick_is_not_done_after_a_swallowed_error(open_session, begin, database):

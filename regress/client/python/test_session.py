@@ -73,8 +73,10 @@ async def test_threads_take_turns_on_one_session(open_session, database):
             session.acquire("bank", 7)
             waiter = pool.submit(job, 0)
             wait_until(lambda: one(database, "SELECT count(*) FROM fence_candidates") == 2)
+            database.rows("BEGIN")  # or the waiter could take the key before it has a lease
             database.rows("SELECT oplog_metadata_upsert('bank', '7', 99, ?)", OTHER)
             database.rows("SELECT fence_renew('bank', '7', 99, ?)", OTHER)
+            database.rows("COMMIT")
             session.close()
             with pytest.raises(RuntimeError, match="closed"):
                 waiter.result(LONGEST)

@@ -11,6 +11,8 @@ from pgserver import Server
 # What a move leaves behind stays, for who reads it by mistake.
 SETTINGS = {"shared_preload_libraries": "citus", "wal_level": "logical", "citus.shard_count": 4,
             "citus.defer_shard_delete_interval": -1, "max_prepared_transactions": 50}
+# These tasks of the maintenance daemon log warnings when a test stops another node.
+SETTINGS |= {"citus.distributed_deadlock_detection_factor": -1, "citus.recover_2pc_interval": -1}
 
 
 @pytest.fixture(name="servers", scope="session")
