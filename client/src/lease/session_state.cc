@@ -96,7 +96,7 @@ void SessionState::note_loss(const std::shared_ptr<OwnerState>& owner, const Err
   const std::lock_guard lock(mutex_);
   owned_.erase(owner);
   if (!owner->released && !closed_) {
-    losses_.emplace_back(owner, why);
+    losses_.emplace_back(owner, problem_of(why));
     changed_.notify_all();
   }
 }
@@ -135,9 +135,8 @@ void SessionState::watch_keys() {
   }
 }
 
-void SessionState::tell_loss(OwnerState* owner, const Error& why) const {
-  log(options.label + " lost the key " + name_of(owner->log->ns, owner->log->key) + ": " +
-      problem_of(why));
+void SessionState::tell_loss(OwnerState* owner, const std::string& why) const {
+  log(options.label + " lost the key " + name_of(owner->log->ns, owner->log->key) + ": " + why);
   if (owner->on_lost && !owner->released) {
     run_reported([&] { owner->on_lost(*owner->loss()); }, options.on_error);
   }

@@ -58,7 +58,7 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
   Error explained(const Error& refusal, const OwnerState& owner, Duration timeout);
 
   void note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why);
-  void tell_loss(OwnerState* owner, const Error& why) const;
+  void tell_loss(OwnerState* owner, const std::string& why) const;
   std::vector<Result> send_releases(const std::vector<Release>& releases,
                                     const std::function<bool()>& abandoned);
   // With the mutex; then wakes the threads.
@@ -74,7 +74,9 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
   // No key is due before these times, so the threads need not look at the keys until then.
   Instant next_renewal_ = Instant::max();
   Instant next_loss_ = Instant::max();
-  std::deque<std::pair<std::shared_ptr<OwnerState>, Error>> losses_;  // still to be told
+  // Still to be told. A copy of the Error would share its text with the thread that threw it, by a
+  // counter that ThreadSanitizer cannot see.
+  std::deque<std::pair<std::shared_ptr<OwnerState>, std::string>> losses_;
   const OwnerState* telling_ = nullptr;
   bool has_unreleased_ = true;  // an earlier session may have left some
   std::atomic<bool> closed_ = false;
