@@ -27,6 +27,7 @@ type Owner struct {
 	expiry   *time.Timer
 	loss     error
 	asserted *sql.Tx // the last transaction that was given to Assert
+	trace    string  // tells whether it committed; see follow
 	released bool
 	tick     *int64 // set while Once has a tick to mark
 	finished bool

@@ -24,9 +24,12 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 		return loss
 	}
 	o.mu.Lock()
-	o.asserted = tx
+	o.asserted, o.trace = tx, ""
 	o.mu.Unlock()
-	return o.runIn(ctx, tx, assert)
+	if err := o.runIn(ctx, tx, assert); err != nil || o.tick == nil {
+		return err
+	}
+	return o.follow(ctx, tx)
 }
 
 // Transact calls work in a transaction that has asserted the key. It commits if work returns nil,

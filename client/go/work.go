@@ -44,14 +44,19 @@ func (s *Session) Lead(ctx context.Context, namespace, key string, work Work, op
 	}
 }
 
-const markTick = "SELECT fence.fenced_put_text($1, $2, $3, $4, 'fence.tick', $5)"
+const (
+	put       = "SELECT fence.fenced_put_text($1, $2, $3, $4, $5, $6)"
+	tickName  = "fence.tick"
+	traceName = "fence.transaction"
+)
 
 // Once calls work as the key's owner, unless this tick or a later one is done, and returns whether
 // it did. A caller waits while another one runs, so a run that fails or crashes is repeated. For a
 // time, pass the scheduled time's Unix(), as the other clients do.
 //
 // The tick is done when the transaction given to Finish commits, or without Finish when work
-// returns nil. The errors are those of Acquire and of work.
+// returns nil. The errors are those of Acquire and of work. It is also an error, which leaves the
+// tick open, if work returns nil although its last transaction was rolled back.
 func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, work Work, options ...Option) (bool, error) {
 	r, err := s.request(ctx, namespace, key, options)
 	if err != nil {
@@ -59,7 +64,7 @@ func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, w
 	}
 	r.skip = func(ctx context.Context) (bool, error) {
 		text, err := ask[string](ctx, s, nil, "SELECT value FROM fence.fenced_values"+
-			" WHERE namespace = $1 AND key = $2 AND name = 'fence.tick'", namespace, key)
+			" WHERE namespace = $1 AND key = $2 AND name = $3", namespace, key, tickName)
 		if err != nil || text == "" {
 			return false, err
 		}
@@ -81,21 +86,66 @@ func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, w
 	if err := o.run(ctx, work); err != nil {
 		return true, err
 	}
+	return true, o.settle(ctx, r)
+}
 
+// settle marks the tick after work has returned nil, unless its last transaction was rolled back.
+func (o *Owner) settle(ctx context.Context, r request) error {
+	s := o.name.session
 	o.mu.Lock()
-	finished, tx := o.finished, o.asserted
+	finished, tx, trace := o.finished, o.asserted, o.trace
 	o.mu.Unlock()
-	if finished {
-		return true, nil
-	} else if tx != nil {
-		if err := o.Finish(ctx, tx); !errors.Is(err, sql.ErrTxDone) {
-			return true, err
+	if tx != nil {
+		// database/sql says only that a transaction has ended, and not how.
+		err, committed := o.runIn(ctx, tx, assert), false
+		switch {
+		case err == nil && finished:
+			return nil
+		case err == nil:
+			return o.Finish(ctx, tx)
+		case !errors.Is(err, sql.ErrTxDone):
+			return err
+		case finished:
+			if committed, err = r.skip(detached{ctx}); err != nil {
+				return failure(ErrUnknownOutcome, "cannot confirm that tick %d is done: %v", *o.tick, err)
+			}
+		case trace == "": // its assertion failed
+			err = o.Err()
+		case s.sqlite:
+			committed, err = ask[bool](detached{ctx}, s, nil, "SELECT count(*) FROM fence.fenced_values"+
+				" WHERE namespace = $1 AND key = $2 AND name = $3 AND CAST(value AS TEXT) = $4",
+				r.namespace, r.key, traceName, trace)
+		default:
+			committed, err = ask[bool](detached{ctx}, s, nil, "SELECT pg_xact_status($1::text::xid8) = 'committed'", trace)
 		}
-	} else if loss := o.Err(); loss != nil {
-		return true, loss
+		if err == nil && !committed {
+			return failure(nil, "tick %d is not done, because the job's last transaction was rolled back", *o.tick)
+		} else if err != nil || finished {
+			return err
+		}
 	}
-	_, err = ask[any](detached{ctx}, s, o.ctx.Done(), markTick, o.with(strconv.FormatInt(tick, 10))...)
-	return true, o.noted(err)
+	if loss := o.Err(); loss != nil {
+		return loss
+	}
+	_, err := ask[any](detached{ctx}, s, o.ctx.Done(), put, o.with(tickName, strconv.FormatInt(*o.tick, 10))...)
+	return o.noted(err)
+}
+
+// follow notes what settle needs to find out whether tx committed: its ID on PostgreSQL, and on
+// SQLite, which has none, a value that tx stores.
+func (o *Owner) follow(ctx context.Context, tx *sql.Tx) (err error) {
+	s, trace := o.name.session, newWriter()
+	if s.sqlite {
+		err = o.runIn(ctx, tx, put, traceName, trace)
+	} else {
+		trace, err = bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (string, error) {
+			return value[string](ctx, s, tx, "SELECT pg_current_xact_id()::text")
+		})
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.trace = trace
+	return err
 }
 
 // Finish marks the tick of Once as done in the job's last transaction, so that the job's rows and
@@ -109,5 +159,5 @@ func (o *Owner) Finish(ctx context.Context, tx *sql.Tx) error {
 	o.mu.Lock()
 	o.finished, o.asserted = true, tx
 	o.mu.Unlock()
-	return o.runIn(ctx, tx, markTick, strconv.FormatInt(*o.tick, 10))
+	return o.runIn(ctx, tx, put, tickName, strconv.FormatInt(*o.tick, 10))
 }

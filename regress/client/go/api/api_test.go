@@ -178,6 +178,27 @@ func TestOnlyAJobThatSucceedsMarksItsTick(t *testing.T) {
 	s.says(s.acquire().Finish(ctx, nil), "from Once")
 }
 
+func TestATickIsDoneOnlyIfTheLastTransactionCommitted(t *testing.T) {
+	s := open(t)
+	for tick, join := range []func(*fencedb.Owner, context.Context, *sql.Tx) error{(*fencedb.Owner).Assert, (*fencedb.Owner).Finish} {
+		job := func(ends ...func(*sql.Tx) error) (bool, error) {
+			return s.Once(ctx, "scene", s.key, int64(tick), func(ctx context.Context, owner *fencedb.Owner) error {
+				for _, end := range ends {
+					tx := s.begin()
+					s.equal([]any{join(owner, ctx, tx), end(tx)}, []any{nil, nil})
+				}
+				return nil
+			}, fencedb.WithWait(0))
+		}
+		_, err := job((*sql.Tx).Rollback)
+		s.says(err, "is not done")
+		ran, err := job((*sql.Tx).Rollback, (*sql.Tx).Commit)
+		s.equal([]any{ran, err}, []any{true, nil})
+		ran, err = job()
+		s.equal([]any{ran, err}, []any{false, nil})
+	}
+}
+
 func TestLeadReturnsTheErrorOfItsWorkAndReleases(t *testing.T) {
 	s := open(t)
 	s.is(s.Lead(ctx, "scene", s.key, func(context.Context, *fencedb.Owner) error { return os.ErrClosed }), os.ErrClosed)
