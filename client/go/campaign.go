@@ -16,8 +16,8 @@ import (
 // Option configures Acquire, Claim, Once or Lead.
 type Option func(*request)
 
-// WithWait gives up with ErrContended after this long, and at once for 0. Without it, only the
-// context ends the wait.
+// WithWait gives up with ErrContended after this long, and at once for 0. It limits the wait for
+// another owner. Only the context also limits the wait for a slow database or a full pool.
 func WithWait(wait time.Duration) Option { return func(r *request) { r.wait = wait } }
 
 // WithMaxHold stops renewing after this long, so that stuck work loses its key.
@@ -84,8 +84,35 @@ type standing struct {
 	Position      int
 }
 
-// campaign returns neither an owner nor an error if r.skip ended it.
-func (s *Session) campaign(outer context.Context, r request) (owner *Owner, err error) {
+// campaign returns neither an owner nor an error if r.skip ended it. When ctx ends, a poll in
+// flight and the resignation get a second, and then go on in the background.
+func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
+	var owner *Owner
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		owner, err = s.stand(ctx, r)
+	}()
+	select {
+	case <-done:
+		return owner, err
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+		return owner, err
+	case <-time.After(time.Second):
+	}
+	go func() {
+		if <-done; owner != nil {
+			_ = owner.Release()
+		}
+	}()
+	return nil, ctx.Err()
+}
+
+func (s *Session) stand(outer context.Context, r request) (owner *Owner, err error) {
 	ctx, cancel := until(outer, s.ctx.Done())
 	defer cancel()
 	writer, polled := newWriter(), false

@@ -28,6 +28,7 @@ type Owner struct {
 	loss     error
 	asserted *sql.Tx // the last transaction that was given to Assert
 	trace    string  // tells whether it committed; see follow
+	failed   bool    // the last transaction was one of Transact's, and did not commit
 	released bool
 	tick     *int64 // set while Once has a tick to mark
 	finished bool
@@ -139,9 +140,9 @@ func (o *Owner) Err() error {
 	return o.loss
 }
 
-// Release stops renewing and hands the key on. Call it after a loss too. If a transaction that was
-// given to Assert is still open, the release becomes a part of it, so that it can still commit.
-// After an error, the session keeps trying until the lease expires.
+// Release stops renewing and hands the key on. Call it after a loss too. If the last transaction
+// that was given to Assert is still open, the release becomes a part of it, so that it can still
+// commit; close its Rows first. After an error, the session keeps trying until the lease expires.
 func (o *Owner) Release() error {
 	o.end(errReleased)
 	o.mu.Lock()

@@ -24,7 +24,7 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 		return loss
 	}
 	o.mu.Lock()
-	o.asserted, o.trace = tx, ""
+	o.asserted, o.trace, o.failed = tx, "", false
 	o.mu.Unlock()
 	if err := o.runIn(ctx, tx, assert); err != nil || o.tick == nil {
 		return err
@@ -33,9 +33,17 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 }
 
 // Transact calls work in a transaction that has asserted the key. It commits if work returns nil,
-// and returns nil only if that succeeded. Otherwise the error is that of work, ErrRefused,
+// and returns nil only if that succeeded. Otherwise the error is that of work or of ctx, ErrRefused,
 // ErrConnectionLost or ErrUnknownOutcome. work must not commit or roll back.
 func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
+	err := o.transact(ctx, work)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.failed = err != nil
+	return err
+}
+
+func (o *Owner) transact(ctx context.Context, work func(*sql.Tx) error) error {
 	s, lost := o.name.session, o.ctx.Done()
 	if loss := o.Err(); loss != nil {
 		return loss
@@ -84,6 +92,9 @@ func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 // explained returns what to report for an error that ended a transaction before its commit.
 func (o *Owner) explained(ctx context.Context, err error) error {
 	err = o.noted(FromDriver(err))
+	if ctx.Err() != nil && o.Err() == nil && (isBroken(err) || errors.Is(err, sql.ErrTxDone)) {
+		return ctx.Err() // database/sql has rolled back, and may have closed the connection
+	}
 	if isBroken(err) { // the usual cause is eviction by a successor
 		_, check := ask[any](ctx, o.name.session, o.ctx.Done(), "SELECT fence.fence_check($1, $2, $3, $4)", o.with()...)
 		if _ = o.noted(check); !errors.Is(err, ErrConnectionLost) {

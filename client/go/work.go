@@ -14,7 +14,16 @@ type Work func(ctx context.Context, owner *Owner) error
 func (o *Owner) run(outer context.Context, work Work) error {
 	ctx, cancel := until(o.ctx, outer.Done())
 	defer cancel()
+	succeeded := false
+	defer func() { // also after a panic
+		if !succeeded { // a release inside the transaction would let a failed job's writes commit
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			o.asserted = nil
+		}
+	}()
 	err := FromDriver(work(ctx, o))
+	succeeded = err == nil
 	if loss := o.Err(); loss != nil && errors.Is(err, context.Canceled) {
 		return loss
 	}
@@ -55,8 +64,9 @@ const (
 // time, pass the scheduled time's Unix(), as the other clients do.
 //
 // The tick is done when the transaction given to Finish commits, or without Finish when work
-// returns nil. The errors are those of Acquire and of work. It is also an error, which leaves the
-// tick open, if work returns nil although its last transaction was rolled back.
+// returns nil before ctx ends. If the last transaction was rolled back, Once returns an error and
+// leaves the tick open. If it is still open, it gets the mark, and the caller must commit it. The
+// other errors are those of Acquire, of work and of ctx.
 func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, work Work, options ...Option) (bool, error) {
 	r, err := s.request(ctx, namespace, key, options)
 	if err != nil {
@@ -93,11 +103,16 @@ func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, w
 func (o *Owner) settle(ctx context.Context, r request) error {
 	s := o.name.session
 	o.mu.Lock()
-	finished, tx, trace := o.finished, o.asserted, o.trace
+	finished, failed, tx, trace := o.finished, o.failed, o.asserted, o.trace
 	o.mu.Unlock()
-	if tx != nil {
+	rolledBack := failure(nil, "tick %d is not done, because the job's last transaction was rolled back", *o.tick)
+	if !finished && ctx.Err() != nil { // work may have stopped halfway
+		return ctx.Err()
+	} else if !finished && failed {
+		return rolledBack
+	} else if tx != nil {
 		// database/sql says only that a transaction has ended, and not how.
-		err, committed := o.runIn(ctx, tx, assert), false
+		err, committed := o.runIn(detached{ctx}, tx, assert), false
 		switch {
 		case err == nil && finished:
 			return nil
@@ -112,14 +127,14 @@ func (o *Owner) settle(ctx context.Context, r request) error {
 		case trace == "": // its assertion failed
 			err = o.Err()
 		case s.sqlite:
-			committed, err = ask[bool](detached{ctx}, s, nil, "SELECT count(*) FROM fence.fenced_values"+
+			committed, err = ask[bool](ctx, s, nil, "SELECT count(*) FROM fence.fenced_values"+
 				" WHERE namespace = $1 AND key = $2 AND name = $3 AND CAST(value AS TEXT) = $4",
 				r.namespace, r.key, traceName, trace)
 		default:
-			committed, err = ask[bool](detached{ctx}, s, nil, "SELECT pg_xact_status($1::text::xid8) = 'committed'", trace)
+			committed, err = ask[bool](ctx, s, nil, "SELECT pg_xact_status($1::text::xid8) = 'committed'", trace)
 		}
 		if err == nil && !committed {
-			return failure(nil, "tick %d is not done, because the job's last transaction was rolled back", *o.tick)
+			return rolledBack
 		} else if err != nil || finished {
 			return err
 		}

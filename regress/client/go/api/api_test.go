@@ -199,6 +199,57 @@ func TestATickIsDoneOnlyIfTheLastTransactionCommitted(t *testing.T) {
 	}
 }
 
+func TestAJobThatStopsHalfwayLeavesItsTickOpen(t *testing.T) {
+	s := open(t)
+	once := func(ctx context.Context, work fencedb.Work) error {
+		ran, err := s.Once(ctx, "scene", s.key, 1, work, fencedb.WithWait(0))
+		s.equal(ran, true)
+		return err
+	}
+	s.says(once(ctx, func(ctx context.Context, owner *fencedb.Owner) error {
+		s.is(owner.Transact(ctx, func(*sql.Tx) error { return os.ErrClosed }), os.ErrClosed)
+		return nil
+	}), "is not done")
+
+	stopping, stop := context.WithCancel(ctx)
+	defer stop()
+	s.is(once(stopping, func(ctx context.Context, owner *fencedb.Owner) error {
+		s.is(owner.Transact(stopping, func(*sql.Tx) error { stop(); return sql.ErrTxDone }), context.Canceled)
+		s.is(owner.Transact(owner.Context(), s.insert), nil)
+		return nil
+	}), context.Canceled)
+
+	if !sqlite { // where the release waits for the transaction
+		tx := s.begin()
+		s.is(once(ctx, func(ctx context.Context, owner *fencedb.Owner) error {
+			s.is(owner.Assert(ctx, tx), nil)
+			s.is(s.insert(tx), nil)
+			return os.ErrClosed
+		}), os.ErrClosed)
+		s.is(fencedb.FromDriver(tx.Commit()), fencedb.ErrRefused)
+	}
+	s.is(once(ctx, func(context.Context, *fencedb.Owner) error { return nil }), nil)
+	s.equal(s.rows(), 1)
+}
+
+func TestAContextEndsTheWaitForAFullPool(t *testing.T) {
+	s := open(t)
+	s.db.SetMaxOpenConns(2)
+	last, err := s.db.Conn(ctx)
+	s.is(err, nil)
+	defer last.Close()
+	brief, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { _, err := s.Acquire(brief, "scene", s.key); ended <- err }()
+	select {
+	case err := <-ended:
+		s.is(err, context.DeadlineExceeded)
+	case <-time.After(9 * time.Second): // less than a statement's own limit
+		s.Fatal("Acquire still waits")
+	}
+}
+
 func TestLeadReturnsTheErrorOfItsWorkAndReleases(t *testing.T) {
 	s := open(t)
 	s.is(s.Lead(ctx, "scene", s.key, func(context.Context, *fencedb.Owner) error { return os.ErrClosed }), os.ErrClosed)
