@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <charconv>
 #include <cstdlib>
 
 #include "core/base/number.h"
@@ -59,12 +60,14 @@ std::optional<Duration> parse_duration(std::string_view text, Duration most) {
 
 int64_t parse_number(const std::string& name, const std::string& text, int64_t least,
                      int64_t most) {
-  const ParsedNumber parsed = parse_decimal(text);
-  if (!parsed.ok || parsed.value < least || parsed.value > most) {
+  int64_t number = 0;  // it may have leading zeros, as from date +%j
+  const char* end = text.data() + text.size();
+  const std::from_chars_result parsed = std::from_chars(text.data(), end, number);
+  if (parsed.ec != std::errc() || parsed.ptr != end || number < least || number > most) {
     reject(name + " must be an integer from " + std::to_string(least) + " to " +
            std::to_string(most) + ", not \"" + text + "\"");
   }
-  return parsed.value;
+  return number;
 }
 
 std::string environment(const char* name) { return Value(std::getenv(name)).text(); }

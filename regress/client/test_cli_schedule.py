@@ -23,7 +23,7 @@ def runs(flags):
 
 @ON_ALL
 def test_a_tick_runs_once_and_covers_earlier_ones(database):
-    assert [runs(f"--tick {tick}") for tick in (-1, 0, 0, 7, 7, 6, 8)] == [
+    assert [runs(f"--tick {tick}") for tick in (-1, 0, 0, 7, 7, 6, "008")] == [
         True, True, False, True, False, False, True]
     assert [(name, bytes(value)) for name, value in database.rows(
         "SELECT name, value FROM fenced_values")] == [("fence.tick", b"8")]

@@ -40,7 +40,8 @@ SURVIVORS = ("for p in $(cat pids); do grep -s '^State:.[^ZX]' /proc/$p/status; 
 def run_in_background(url, start, tmp_path, monkeypatch):
     monkeypatch.setenv("FENCE_URL", url)
     monkeypatch.chdir(tmp_path)
-    return lambda script, *flags: start(FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
+    return lambda script, *flags: start("env", "--default-signal=HUP",  # which nohup would hide
+                                        FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
 
 
 @pytest.fixture(name="proxied")

@@ -26,8 +26,6 @@ async def test_a_tick_is_done_only_after_a_normal_end(open_session, database):
         with pytest.raises(KeyError):
             async with inside(session.once("bank", 7, noon)):
                 raise KeyError
-        async with inside(session.once("bank", 7, noon, wait=0)) as owner:
-            await do(owner.release())
         with pytest.raises(fencedb.Refused):
             async with inside(session.once("bank", 7, noon, wait=0)):
                 database.rows("SELECT fence_depose('bank', '7')")
