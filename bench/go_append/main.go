@@ -1,9 +1,11 @@
 // An append through fencedb vs the same call through the bare driver, in alternating rounds:
 //
-//	go_append sqlite:FILE|postgresql://... ROUNDS CALLS PAYLOAD_BYTES
+//	go_append sqlite:FILE|postgresql://... ROUNDS CALLS PAYLOAD_BYTES [deadline]
 //
 // It prints {"client": [...], "bare": [...]}: the microseconds per call of each round. Commits are
-// not flushed, which would hide the client's share. FENCE_EXTENSION names the SQLite extension.
+// not flushed, which would hide the client's share. With the last word, the bare call has a
+// deadline too, for which database/sql and pgx each start a goroutine. FENCE_EXTENSION names the
+// SQLite extension.
 package main
 
 import (
@@ -42,18 +44,25 @@ func main() {
 		db = must(sql.Open("pgx", url+"&synchronous_commit=off"))
 		query = strings.Replace(query, "fenced", "fence.fenced", 1)
 	}
+	namespace := "go" + strings.Join(os.Args[5:], "") // each run begins its logs
 	session := must(fencedb.NewSession(ctx, db))
 	defer session.Close()
 
 	times := map[string][]float64{}
 	// On SQLite, the key that sorts first costs some percent more, so each side gets it half the time.
 	for _, keys := range [][2]string{{"a", "b"}, {"d", "c"}} {
-		owner, other := must(session.Acquire(ctx, "go", keys[0])), must(session.Acquire(ctx, "go", keys[1]))
+		owner, other := must(session.Acquire(ctx, namespace, keys[0])), must(session.Acquire(ctx, namespace, keys[1]))
 		idx := int64(0)
 		work := map[string]func(){
 			"client": func() { must(owner.Append(ctx, payload)) },
 			"bare": func() {
-				must(0, db.QueryRowContext(ctx, query, "go", keys[1], other.Epoch(), other.Writer(), idx+1, payload).Scan(&idx))
+				ctx := ctx
+				if len(os.Args) > 5 {
+					limited, cancel := context.WithTimeout(ctx, 10*time.Second)
+					defer cancel()
+					ctx = limited
+				}
+				must(0, db.QueryRowContext(ctx, query, namespace, keys[1], other.Epoch(), other.Writer(), idx+1, payload).Scan(&idx))
 			}}
 		for round := 0; round < rounds; round++ {
 			name := []string{"client", "bare", "bare", "client"}[round%4]

@@ -85,10 +85,10 @@ def with_node(server: Server, url: str, scale: Scale) -> Times:
     return {name: Figure(times) for name, times in json.loads(printed).items()}
 
 
-def with_go(server: Server, url: str, scale: Scale) -> Times:
+def with_go(server: Server, url: str, scale: Scale, *flags: str) -> Times:
     printed = subprocess.check_output(
         [TOP / "scripts/go", "run", "./bench/go_append", url, str(10 * scale.rounds), str(CALLS),
-         str(PAYLOAD_BYTES)], cwd=TOP,
+         str(PAYLOAD_BYTES), *flags], cwd=TOP,
         env={**os.environ, "FENCE_EXTENSION": f"{server.build}/sqlite/fence.so"})
     return {name: Figure(times) for name, times in json.loads(printed).items()}
 
@@ -114,6 +114,7 @@ def run(server: Server, scale: Scale, report: Report) -> None:
         found["better_sqlite3"] = with_node(server, f"sqlite:{server.folder}/node.db", scale)
     if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode == 0:
         found["pgx"] = with_go(server, server.url(), scale)
+        found["pgx_deadline"] = with_go(server, server.url(), scale, "deadline")
         found["go_sqlite3"] = with_go(server, f"sqlite:{server.folder}/go.db", scale)
     report.table("An append through fencedb", ("driver", "bare µs", "client µs", "ratio"),
                  [[name, times["bare"].median, times["client"].median,
