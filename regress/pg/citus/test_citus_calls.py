@@ -65,6 +65,7 @@ def test_call_that_citus_does_not_pass_on_is_told_the_node(cluster):
     assert cluster.append(1, 1, by=cluster.connect_to(other)) == 1
 
 
+@pytest.mark.expects_in_log("applies only to the current node")
 def test_what_needs_all_keys_is_refused_rather_than_answered_in_part(cluster):
     cluster.claim(1)
     cluster.at_key().execute("SELECT fence.shard_space_create('space', 4)")
@@ -94,6 +95,7 @@ def test_rights_are_given_on_all_nodes(cluster):
 
 
 @pytest.mark.parametrize("setting", ["fence_namespace_set('n', 'optional')", "fence_grant_reader('postgres')"])
+@pytest.mark.expects_in_log("applies only to the current node")
 def test_setting_on_one_node_alone_is_warned_of(cluster, setting):
     warnings = []
     cluster.observer.add_notice_handler(lambda notice: warnings.append(notice.message_primary))

@@ -125,6 +125,7 @@ def test_typed_key_reaches_the_node_of_its_text(cluster: Cluster, keys: Any) -> 
         assert outcome(cluster.ask, f"SELECT fence.fence_acquire('n', NULL::{kind})") == "ZF010"
 
 
+@pytest.mark.expects_in_log("canceling wait for synchronous replication")
 def test_policy_is_that_of_the_keys_node(cluster: Cluster) -> None:
     """No standby exists, so the node gets its policy as from a dump."""
     assert cluster.ask("SELECT bool_and(success) FROM"

@@ -53,6 +53,7 @@ def test_entry_is_flushed_before_a_move_can_pass_it(cluster):
         assert cluster.ask("SELECT pg_current_wal_flush_lsn() > %s", written, by=writer)
 
 
+@pytest.mark.expects_in_log("already a transaction in progress")
 def test_move_with_a_timeout_gives_way_to_the_successor_of_a_frozen_owner(cluster):
     zombie, mover = cluster.at_key(), cluster.connect()
     cluster.claim(1)

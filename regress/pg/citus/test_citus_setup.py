@@ -74,6 +74,7 @@ def test_table_of_the_user_is_distributed_as_ever_and_then_not_said_to_be_protec
         cluster.ask(PROTECT)
 
 
+@pytest.mark.expects_in_log("shared_preload_libraries", "EXTENSION IF NOT EXISTS citus")
 def test_dump_of_the_coordinator_brings_all_keys_to_one_server(cluster):
     cluster.claim(5)
     cluster.append(5, 1)

@@ -66,6 +66,7 @@ def test_answers_are_those_of_one_server(cluster: Cluster) -> None:
         assert answers(cluster.observer) == expected
 
 
+@pytest.mark.expects_in_log("applies only to the current node")
 def test_role_sees_its_namespaces_on_each_node(cluster: Cluster) -> None:
     fill(cluster)
     cluster.grant("n")
