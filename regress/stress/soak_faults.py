@@ -46,7 +46,7 @@ def kill_client(world, random):
 
 def commit_of(role, random):
     return random.choice({"writer": ["COMMIT", "fenced_append"], "holder": ["COMMIT"],
-                          "owner": ["COMMIT", "fence_acquire", "fence_renew", "fence_release"]}[role])
+                          "owner": ["COMMIT", "fence_campaign", "fence_renew", "fence_release"]}[role])
 
 
 def kill_in_commit(moment, world, random):
@@ -132,7 +132,7 @@ ON_BOTH = {
     "SIGSTOP in a holder's transaction": partial(freeze, "holder", "before COMMIT"),
     "SIGSTOP holding a lease": partial(freeze, "owner", "before BEGIN"),
     "SIGSTOP in an owner's transaction": partial(freeze, "owner", "before COMMIT"),
-    "SIGSTOP inside fence_acquire": partial(freeze, "owner", "inside fence_acquire"),
+    "SIGSTOP inside fence_campaign": partial(freeze, "owner", "inside fence_campaign"),
     "SIGSTOP inside fence_renew": partial(freeze, "owner", "inside fence_renew"),
     "SIGSTOP inside fence_release": partial(freeze, "owner", "inside fence_release"),
     "kill -9 of a client": kill_client,
