@@ -92,7 +92,7 @@ func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		owner, err = s.stand(ctx, r)
+		owner, err = s.waitInLine(ctx, r)
 	}()
 	select {
 	case <-done:
@@ -112,7 +112,7 @@ func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
 	return nil, ctx.Err()
 }
 
-func (s *Session) stand(outer context.Context, r request) (owner *Owner, err error) {
+func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, err error) {
 	ctx, cancel := until(outer, s.ctx.Done())
 	defer cancel()
 	writer, polled := newWriter(), false

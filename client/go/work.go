@@ -16,10 +16,8 @@ func (o *Owner) run(outer context.Context, work Work) error {
 	defer cancel()
 	succeeded := false
 	defer func() { // also after a panic
-		if !succeeded { // a release inside the transaction would let a failed job's writes commit
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			o.asserted = nil
+		if !succeeded {
+			o.releaseOutside()
 		}
 	}()
 	err := FromDriver(work(ctx, o))
@@ -28,6 +26,14 @@ func (o *Owner) run(outer context.Context, work Work) error {
 		return loss
 	}
 	return err
+}
+
+// releaseOutside keeps Release out of an open transaction, where it would let the writes of a
+// failed job commit.
+func (o *Owner) releaseOutside() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.asserted = nil
 }
 
 // Lead campaigns for a key and calls work, and does both again whenever the key is lost or work
@@ -96,7 +102,10 @@ func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, w
 	if err := o.run(ctx, work); err != nil {
 		return true, err
 	}
-	return true, o.settle(ctx, r)
+	if err = o.settle(ctx, r); err != nil {
+		o.releaseOutside()
+	}
+	return true, err
 }
 
 // settle marks the tick after work has returned nil, unless its last transaction was rolled back.

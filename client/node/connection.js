@@ -144,7 +144,7 @@ class Connection {
     this.#timer = setTimeout(setImmediate, Math.max(this.#wakeAt - now(), 1), () => {
       if (this.#pending && now() >= this.#dueAt) {
         this.close(this.db ? 'it did not answer in time'
-          : 'connect gave none in time; if it uses a pool, the pool may be full');
+          : 'connect did not return in time; if it uses a pool, the pool may be full');
       }
       this.#watch();
     }).unref();

@@ -220,13 +220,18 @@ func TestAJobThatStopsHalfwayLeavesItsTickOpen(t *testing.T) {
 	}), context.Canceled)
 
 	if !sqlite { // where the release waits for the transaction
-		tx := s.begin()
-		s.is(once(ctx, func(ctx context.Context, owner *fencedb.Owner) error {
-			s.is(owner.Assert(ctx, tx), nil)
-			s.is(s.insert(tx), nil)
-			return os.ErrClosed
-		}), os.ErrClosed)
-		s.is(fencedb.FromDriver(tx.Commit()), fencedb.ErrRefused)
+		for _, result := range []error{context.Canceled, nil} {
+			tx := s.begin()
+			stopping, stop := context.WithCancel(ctx)
+			defer stop()
+			s.is(once(stopping, func(ctx context.Context, owner *fencedb.Owner) error {
+				s.is(owner.Assert(ctx, tx), nil)
+				s.is(s.insert(tx), nil)
+				stop()
+				return result
+			}), context.Canceled)
+			s.is(fencedb.FromDriver(tx.Commit()), fencedb.ErrRefused)
+		}
 	}
 	s.is(once(ctx, func(context.Context, *fencedb.Owner) error { return nil }), nil)
 	s.equal(s.rows(), 1)
