@@ -360,7 +360,7 @@ def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe
                    "1hm", f"{2**63 - 1}h", f"1s{2**63 - 1}ms")),
     ("n k --max-hold 0 -- true", "from 1ms to 24h"),
     *((f"n k --min-interval {text} -- true", "from 1ms to 366d") for text in ("60", "0s", "367d")),
-    *((f"n k --tick={text} -- true", "--tick must be an integer") for text in ("", "-1", "1.5")),
+    *((f"n k --tick={text} -- true", "--tick must be an integer") for text in ("", "1.5", "1x")),
     ("n k --skip-status 256 -- true", "from 0 to 255"),
     ("n k --wait 5 -- true", "from 0ms to 24h"),
     ("n k --wait 5s --no-wait -- true", "cannot be used together"),
