@@ -147,6 +147,8 @@ TEST_P(Network, LateCommitDoesNotUndoALaterChange) {
 
 TEST_P(Network, LateCommitDoesNotLandInTheNextSection) {
   protect("delegation");
+  // As for a role that may not call it. Otherwise the pool ends the transaction before its COMMIT.
+  ask("ALTER FUNCTION pg_terminate_backend RENAME TO unavailable");
   LockOptions options;
   options.poll = 1h;
   const Locks locks(connect(1, 1s), options);

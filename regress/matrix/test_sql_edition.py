@@ -22,6 +22,7 @@ DIFFERENCES = {
     "remove": {"keeps": ROW},
     "protect": {"keeps": 10 * ROW},
     "protect columns": {"keeps": 4 * ROW},  # it replaces a trigger
+    "override": {"keeps": 8},  # the server's array of subtransaction ids, which doubles
     "purge": {"needs": ANYWHERE, "keeps": ROW},
     **dict.fromkeys(("adopt", "declare restore", "accept lineage"), {"needs": ANYWHERE}),
 }

@@ -22,7 +22,9 @@ def test_every_fault_and_no_violation(engine):  # L60
     assert (status, said.splitlines()[-1]) == (0, "  no violation")
 
 
-@pytest.mark.parametrize("layers, violation", [(variant.OWNERSHIP_CHECK, FALLING), (variant.LOCK_CHECK, TWO_HOLDERS)])
+# With tail_seal, SQLite refuses every call on a log after its first stale entry, and the soak is stuck.
+@pytest.mark.parametrize("layers, violation", [(f"{variant.OWNERSHIP_CHECK},tail_seal", FALLING),
+                                               (variant.LOCK_CHECK, TWO_HOLDERS)])
 def test_without_the_check_a_violation_within_a_minute(engine, layers, violation):  # L60
     build = variant.pg_build(layers) if engine == "postgresql" else Path(variant.build_unchecked(layers)).parents[1]
     status, said = soak(engine, "--minutes=1", f"--build={build}")
