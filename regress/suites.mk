@@ -145,12 +145,12 @@ check-asserts:
 # Without spin, the searches are skipped and the other tests still run.
 check-model:
 	@scripts/deps model || :
-	@$(call pytest,model) --dist load regress/model
+	@$(call pytest,model) --timeout=0 --dist load regress/model
 
 # The long scenes mostly wait, for five minutes each, so they run side by side.
 check-long: built node-modules
-	@status=0; $(call pytest,long) -m long --ignore regress/client/scenes $(SUITES:%=regress/%) || status=1; \
-	$(call pytest,scenes) -m long -n 6 --dist load regress/client/scenes || status=1; exit $$status
+	@status=0; $(call pytest,scenes) -m long -n 6 --dist load regress/client/scenes || status=1; \
+	$(call pytest,long) -m long --ignore regress/client/scenes $(SUITES:%=regress/%) || status=1; exit $$status
 
 check-mutations: built
 	@$(call pytest,mutations) -m mutations --dist load regress/stress/mutations
@@ -238,10 +238,14 @@ check-fuzz:
 	  EXTRA_CXXFLAGS='-fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all'
 	@$(call pytest,fuzz) --timeout=0 --dist load regress/stress/fuzz
 
-# What .ci/run leaves out comes early.
+# The packages are built beside the failovers and the long scenes, which mostly wait. What runs in
+# the background gets its dependencies first, since apt installs for one caller at a time.
 check-all:  ## run every check, plus longer stress, fuzz and mutation tests
-	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks check 'check-tidy&' \
-	  $(addprefix check-,mutations long packages platforms threads fuzz majors ha slow model sanitize asserts)
+	@scripts/deps model || :
+	@scripts/deps check-packages || :
+	@STRESS_SECONDS=30 FENCE_LOCK_SECONDS=15 FENCE_FUZZ_STEPS=20000 regress/support/run-checks \
+	  check 'check-tidy&' 'check-model&' $(addprefix check-,mutations majors platforms threads fuzz slow sanitize asserts) \
+	  'check-packages&' check-ha check-long
 
 # ---- by hand ---------------------------------------------------------------
 
