@@ -183,7 +183,8 @@ char* describe_for_log(const RecordName& name, MemoryContext memory);
 // For how long one holder has waited for its client, looked at every few milliseconds.
 class IdleWatch {
  public:
-  // Whether the holder waits now and has waited for all of fence.evict_after.
+  // Whether the holder waits now and has waited for all of fence.evict_after, or is exiting after
+  // end_holder().
   bool is_due(const VirtualTransactionId& id);
   // The same where its process is known. Safe in a signal handler.
   bool is_due(const VirtualTransactionId& id, const PGPROC* process);
@@ -192,12 +193,13 @@ class IdleWatch {
   int64_t idle_ms() const;
   // After is_due(): terminates the holder's session if it still waits for its client and
   // may_terminate(), and logs that it stood in the way of `name`.
-  bool end_holder(const RecordName& name) const;
+  bool end_holder(const RecordName& name);
 
  private:
   VirtualTransactionId id_{};
   int changes_ = 0;  // see compat::SessionState
   int64_t since_ = 0;
+  bool terminated_ = false;
 };
 
 // 55P03.

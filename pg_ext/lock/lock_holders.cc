@@ -125,6 +125,10 @@ void log_eviction(const Eviction& eviction, const char* key) {
 bool IdleWatch::is_due(const VirtualTransactionId& id) { return is_due(id, find_process(id)); }
 
 bool IdleWatch::is_due(const VirtualTransactionId& id, const PGPROC* process) {
+  // A terminated session keeps its locks while it aborts, and would look as if it were at work.
+  if (terminated_ && VirtualTransactionIdEquals(id, id_)) {
+    return true;
+  }
   if (process == nullptr || !in_client_wait(process)) {
     since_ = 0;
     return false;
@@ -132,6 +136,7 @@ bool IdleWatch::is_due(const VirtualTransactionId& id, const PGPROC* process) {
   const compat::SessionState state = compat::find_state(id);
   if (since_ == 0 || !VirtualTransactionIdEquals(id, id_) || state.changes != changes_) {
     id_ = id;
+    terminated_ = false;
     changes_ = state.changes;
     // In a pipeline it is "active" all the while: then it waits since now at least.
     const long waited =
@@ -143,7 +148,10 @@ bool IdleWatch::is_due(const VirtualTransactionId& id, const PGPROC* process) {
 
 int64_t IdleWatch::idle_ms() const { return monotonic_ms() - since_; }
 
-bool IdleWatch::end_holder(const RecordName& name) const {
+bool IdleWatch::end_holder(const RecordName& name) {
+  if (terminated_) {
+    return true;
+  }
   const PGPROC* process = find_process(id_);
   if (process == nullptr || !may_terminate(id_)) {
     return false;
@@ -153,6 +161,7 @@ bool IdleWatch::end_holder(const RecordName& name) const {
   if (find_process(id_) != process || !in_client_wait(process) || kill(pid, SIGTERM) != 0) {
     return false;
   }
+  terminated_ = true;
   log_eviction({pid, idle_ms(), false}, describe_for_log(name, CurrentMemoryContext));
   return true;
 }

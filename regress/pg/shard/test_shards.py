@@ -115,12 +115,12 @@ def test_whatever_moves_shards_ends_a_register_that_hangs(scene, server, call):
 
 
 def test_renewal_that_hangs_keeps_no_lease_for_ever(scene, server):
-    """Given a process that froze between its renewal and the end of that."""
-    space = make_space(scene, lease_ms=300)
+    """Given a process that froze between its renewal and the end of that. Its session takes a while
+    to exit, because it frees 200 MB before it releases its locks."""
+    space, frozen = make_space(scene, lease_ms=600), Wire(server)
     lease, answer = space.register()
     assert answer.shards[3] == 0
-    frozen = Wire(server)
-    suspend(frozen, space.renew_sql(lease))
+    suspend(frozen, f"{space.renew_sql(lease)}, octet_length(repeat(rpad(random()::text, 1000), 200000))")
     wait_until(lambda: space.remaining(lease) == 0)
     _, answer = space.register()
     assert answer.shards == {shard: 1 for shard in range(4)}
