@@ -287,8 +287,9 @@ def test_without_the_check_of_the_queue_shares_are_unequal(start, make_place):
 def test_without_the_check_of_ownership_an_update_is_lost(start, make_place):
     contest = Contest(start, make_place(lacking(variant.OWNERSHIP_CHECK)), SHORT_LEASE_MS, count=2)
     contest.tell_all("go")
-    contest.freeze_owner(contest.alive[0], "between read and write")
-    wait_until(contest.lost_updates)
+    # An owner that thaws between two turns still gets ZF003, so it may take several freezes.
+    wait_until(lambda: contest.lost_updates()
+               or contest.freeze_owner(contest.alive[0], "between read and write"))
 
 
 @pytest.mark.long
@@ -296,5 +297,5 @@ def test_without_the_check_of_ownership_a_deposed_owner_undoes_a_correction(star
     contest = Contest(start, make_place(lacking(variant.OWNERSHIP_CHECK)), LONG_LEASE_MS, count=2,
                       role="mixer")
     contest.tell_all("go")
-    contest.freeze_owner(contest.alive[0], "between read and write", meanwhile=contest.depose)
-    wait_until(contest.lost_updates)
+    wait_until(lambda: contest.lost_updates() or contest.freeze_owner(
+        contest.alive[0], "between read and write", meanwhile=contest.depose))

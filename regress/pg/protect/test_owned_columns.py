@@ -49,6 +49,8 @@ WAYS = {
 @pytest.mark.parametrize("way", WAYS)
 def test_the_owners_data_does_not_change_without_an_assertion(table, way):
     prepare, write = WAYS[way]
+    if "icu" in prepare and not table.scene.ask("""SELECT to_regcollation('"und-x-icu"')"""):
+        pytest.skip("the server is built without ICU, so no collation ignores case")
     table.create().list_columns(inserts="anyone").administer(prepare or "SELECT")
     before = table.ask(STORED)
     assert table.code(write) == "ZF005"
