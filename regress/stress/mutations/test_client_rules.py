@@ -112,5 +112,7 @@ def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     def passes(program):
         return subprocess.run([program, f"--gtest_filter=*{test}*", "--gtest_fail_fast"], cwd=TOP, timeout=300,
                               env={**environment, "TEST_TMPDIR": f"{tmp_path}/"}, check=False).returncode == 0
-    assert passes(TOP / BUILD / "regress/client") and not passes(tmp_path / "mutant")
+    assert passes(TOP / BUILD / "regress/client")
+    # A mutant that only opens a race can win it, as a renewal that finds the write lock free does.
+    assert not all(passes(tmp_path / "mutant") for _ in range(5))
     (tmp_path / "mutant").unlink()
