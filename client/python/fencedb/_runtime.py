@@ -16,7 +16,6 @@ from collections import deque
 from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar, copy_context
 from functools import partial
-from queue import Empty, SimpleQueue
 from typing import Any, AsyncIterator, Callable, Coroutine, TypeVar, Union
 
 Result = TypeVar("Result")
@@ -64,12 +63,18 @@ class Threads:
     async def sleep(seconds: float, sleepers: list[Callable[[], object]],
                     done: Callable[[], object]) -> None:
         """Ends early if `done()` holds, or on `wake(sleepers)`."""
-        queue: SimpleQueue[None] = SimpleQueue()
-        sleepers.append(sleeper := partial(queue.put, None))
+        # Not an Event, whose set() can deadlock in a signal handler, nor a SimpleQueue, whose get()
+        # never returns if the thread is descheduled for its whole timeout (seen in Python 3.11).
+        lock = threading.Lock()
+        lock.acquire()
+
+        def sleeper() -> None:
+            with suppress(RuntimeError):  # it was woken already
+                lock.release()
+        sleepers.append(sleeper)
         try:
             if not done():
-                with suppress(Empty):
-                    queue.get(timeout=max(seconds, 0))
+                lock.acquire(timeout=max(seconds, 0))
         finally:
             sleepers.remove(sleeper)
 

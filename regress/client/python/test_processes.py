@@ -98,6 +98,15 @@ def test_a_signal_interrupts_a_leader(run, database, awaits, sent, status, last_
     assert (leases(database), stored(database)) == ([], ([], []))
 
 
+def test_a_sleep_ends_even_if_its_time_is_up_before_it_blocks(start):
+    """On a loaded machine that happens to the pauses of campaigns and renewals."""
+    program = start(sys.executable, "-c", """
+from fencedb._runtime import Threads, finish
+for nanoseconds in range(1, 5000):
+    finish(Threads.sleep(nanoseconds / 1e9, [], bool))""", environment=PACKAGE)
+    assert program.process.wait(LONGEST) == 0
+
+
 def test_a_program_for_0_2_0_runs_unchanged(place, bank, start):
     program = start(sys.executable, Path(__file__).with_name("written_for_0_2_0.py"), *place[:2],
                     environment=PACKAGE)
