@@ -93,10 +93,13 @@ def all_engines(capped_server: Server) -> Iterator[dict[str, Database]]:
 
 @pytest.fixture(name="db", params=["sqlite", "postgresql"])
 def one_engine(engines: dict[str, Database], request: Any) -> Iterator[Database]:
-    """The process that Fence runs in has the memory cap. For SQLite it is this one."""
+    """The process that Fence runs in has the memory cap. For SQLite it is this one, so the cap
+    comes on top of what earlier tests have left mapped."""
     soft, hard = resource.getrlimit(resource.RLIMIT_AS)
     if request.param == "sqlite":
-        resource.setrlimit(resource.RLIMIT_AS, (MEMORY_CAP, hard))
+        with open("/proc/self/statm") as pages:
+            mapped = int(pages.read().split()[0]) * resource.getpagesize()
+        resource.setrlimit(resource.RLIMIT_AS, (mapped + MEMORY_CAP, hard))
     yield engines[request.param]
     resource.setrlimit(resource.RLIMIT_AS, (soft, hard))
 
