@@ -25,13 +25,13 @@ def freeze(process: subprocess.Popen) -> None:
 
 
 class Program:
-    def __init__(self, command, output, environment=None, takes_orders=False):
+    def __init__(self, command, output, environment=None, takes_orders=False, own_session=False):
         self.output = output
         with output.open("wb") as file:
             self.process = subprocess.Popen(
                 list(map(str, command)), stdout=file, stderr=subprocess.STDOUT,
                 stdin=subprocess.PIPE if takes_orders else subprocess.DEVNULL,
-                env={**os.environ, **(environment or {})})
+                env={**os.environ, **(environment or {})}, start_new_session=own_session)
 
     def order(self, text):
         """A line on its standard input."""

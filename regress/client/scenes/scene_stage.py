@@ -102,10 +102,10 @@ class Stage:
         return (f"sqlite:{self.place[1]}" if self.sqlite else
                 f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
 
-    def actor(self, label="a", lease=STEADY, client=None, **address):
+    def actor(self, label="a", lease=STEADY, client=None, own_session=False, **address):
         (command, variables), url = cast.command_of(client or self.client), self.url(**address)
         actor = Actor(self.start(*command, url, lease, label, environment=variables,
-                                 takes_orders=True))
+                                 takes_orders=True, own_session=own_session))
         wait_until(lambda: "ready\n" in actor.said() or actor.program.process.poll() is not None)
         assert "ready\n" in actor.said(), actor.said()
         self.actors.append(actor)

@@ -55,7 +55,9 @@ def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
 
 @plays(long=["sqlite", "postgresql", "sql"])
 def test_ten_thousand_keys_for_five_minutes(stage):
-    a, count = stage.actor(lease=10000), 1000 if stage.sqlite else 10000
+    # Linux's autogroup scheduler gives each session an equal share of the CPU, and every backend
+    # is a session. Actors that divide pytest's share get too little to renew so many keys in time.
+    a, count = stage.actor(lease=10000, own_session=True), 1000 if stage.sqlite else 10000
     assert a.ask("hold warm 100") == "ok"
     before = int(a.ask("memory"))
     assert a.ask(f"hold k {count}", 400) == "ok"
