@@ -138,6 +138,8 @@ def test_policy_is_that_of_the_keys_node(cluster: Cluster) -> None:
         call = Background(acquire, cluster, 100, 0, cluster.connect())
         wait_until(lambda: node.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity"
                                     " WHERE wait_event = 'SyncRep' AND query ~ 'fence_acquire'"))
-        assert call.get() == "08007"
+        # If the node's socket has closed by then, Citus does not read the last message from it.
+        assert call.get() in ("08007", "08006")
+        assert " 08007 " in node.log()
     finally:
         node.conf(synchronous_standby_names=None)
