@@ -55,8 +55,8 @@ def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
 
 @plays(long=["sqlite", "postgresql", "sql"])
 def test_ten_thousand_keys_for_five_minutes(stage):
-    # Linux's autogroup scheduler gives each session an equal share of the CPU, and every backend
-    # is a session. Actors that divide pytest's share get too little to renew so many keys in time.
+    # Linux's autogroup scheduler gives an equal share of the CPU to each process that has called
+    # setsid(), as every backend has. Actors that divide pytest's share would renew too late.
     a, count = stage.actor(lease=10000, own_session=True), 1000 if stage.sqlite else 10000
     assert a.ask("hold warm 100") == "ok"
     before = int(a.ask("memory"))
