@@ -160,6 +160,8 @@ def test_a_renewal_and_a_takeover_never_both_succeed(tmp_path, edition, races):
     assert first_violation(tmp_path, edition, races) is None
 
 
+# Without the lock both sides may update the lease's row, and PostgreSQL refuses the second.
+@pytest.mark.expects_in_log("tuple concurrently updated", r"STATEMENT:  SELECT fence\.")
 @pytest.mark.long
 @pytest.mark.parametrize("layer", ["renewal_locks", "awaits_renewer"])
 @pytest.mark.parametrize("edition", ["extension", "sql"])
