@@ -6,7 +6,8 @@
 #include <string_view>
 
 #include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/protect/protection_sql.h"
+#include "sqlite_ext/protect/table_shape.h"
+#include "sqlite_ext/state/protection_store.h"
 
 namespace fence {
 

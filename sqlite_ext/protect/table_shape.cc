@@ -1,10 +1,11 @@
+#include "sqlite_ext/protect/table_shape.h"
+
 #include <cstring>
 
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/own_rows.h"
-#include "sqlite_ext/protect/protection_sql.h"
 #include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
