@@ -11,6 +11,7 @@ DATABASES = {
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     "not_upgraded_0_1_0": (Postgresql(version="0.1.0"), ""),
     "not_upgraded_0_2_0": (Postgresql(version="0.2.0"), ""),
+    "not_upgraded_0_3_0": (Postgresql(version="0.3.0"), ""),
     "sql": (SqlEdition(), ""),
 }
 QUICK = ("sqlite", "postgresql", "sql")

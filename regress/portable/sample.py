@@ -63,9 +63,13 @@ class Database:
         assert status == 0, text
         return [line for line in text.splitlines() if not line.startswith("\\")]
 
-    def views(self):
+    def views(self, queries=release.PORTABLE_QUERIES):
         with self.connect(SUPERUSER) as db:
-            return release.answers(db, release.PORTABLE_QUERIES)
+            return release.answers(db, queries)
+
+    def assert_as_recorded(self, version, folder=release.PORTABLE):
+        recorded = release.recorded(folder, version)
+        assert self.views(recorded) == recorded
 
     def settings(self):
         return self.rows(SUPERUSER, "SELECT relation::text, columns, inserts, mode, warned_at"
@@ -78,9 +82,10 @@ class Database:
         for repair, in self.rows(user, "SELECT DISTINCT repair FROM fence_doctor()"):
             self.execute(user, repair)
 
-    def fill(self):
+    def fill(self, version=None):
         self.execute(SUPERUSER, AUDITOR)
-        self.server.psql(INSTALLER, "-f", release.PORTABLE / "make-state.sql", database=self.name)
+        self.server.psql(INSTALLER, *release.state_files(release.PORTABLE, version),
+                         database=self.name)
         return self
 
 

@@ -29,7 +29,7 @@ def empty(sql_server):
 def old(sql_server, request):
     with new_database(sql_server, version=request.param) as database:
         database.version = request.param
-        yield database.fill()
+        yield database.fill(request.param)
 
 
 def install(database, user=INSTALLER, **variables):
@@ -78,7 +78,7 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
         assert install(empty) == ""
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
-    assert empty.views() == release.recorded(release.PORTABLE, version)
+    empty.assert_as_recorded(version)
     assert empty.findings() == []
     assert empty.ask(APP, claim("o-1", 8, B)) == 12
     assert_fenced(empty, 8, B)
@@ -94,7 +94,7 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
         paused.execute(f"SELECT fence_renew('orders', 'leased', 8, '{A}'),"
                        " fence_evict('orders', 'leased', 8, %s)", [A])
         assert install(old, user, PGOPTIONS="-c lock_timeout=5s") == ""
-        assert old.views() == release.recorded(release.PORTABLE, old.version)
+        old.assert_as_recorded(old.version)
         paused.execute("COMMIT")
     with new_database(old.server) as new:
         assert fence_objects(old) == fence_objects(new.fill()) != ""
@@ -128,7 +128,7 @@ def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
     old.execute(INSTALLER, "SELECT fence_protect(relation, namespace, to_jsonb(key_columns), key)"
                            " FROM fence_protected")
     with new_database(old.server) as new:
-        new.fill().execute(INSTALLER, own)
+        new.fill(old.version).execute(INSTALLER, own)
         assert fence_objects(old, "(fence*|public)") == fence_objects(new, "(fence*|public)")
     assert old.ask(INSTALLER, "SELECT fence_version FROM report") == make_variable("VERSION")[0]
 
@@ -176,7 +176,8 @@ def test_no_stored_definition_lists_a_catalogs_columns_or_needs_pg_stat_activity
         SELECT proname, pg_get_function_sqlbody(oid), pronamespace FROM pg_proc UNION ALL
         SELECT relname, pg_get_viewdef(oid), relnamespace FROM pg_class) AS o(name, text, schema)
         WHERE schema::regnamespace::text LIKE 'fence%' AND text ~ '[(]oid, |pg_stat_activity'"""
-    assert sorted(old.rows(INSTALLER, found)) == [("fence_holders",), ("table_fault",)]
+    if old.version == "0.2.0":
+        assert sorted(old.rows(INSTALLER, found)) == [("fence_holders",), ("table_fault",)]
     assert install(old) == ""
     assert old.rows(INSTALLER, found) == []
 

@@ -27,8 +27,9 @@ def server():
 
 @pytest.fixture
 def old(server, request):
-    with new_database(server, version=getattr(request, "param", None)) as database:
-        yield database.fill()
+    version = getattr(request, "param", None)
+    with new_database(server, version=version) as database:
+        yield database.fill(version)
 
 
 def script_of(server):

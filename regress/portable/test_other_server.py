@@ -162,10 +162,10 @@ def test_an_upgraded_release_moves_to_a_later_major(version, move):
     """`make check-majors` names the server of 15; PG_CONFIG is the later one."""
     with empty_database(pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, \
             empty_database() as new:
-        install_release(old, version).fill()
+        install_release(old, version).fill(version)
         assert old.psql(INSTALLER, old.server.script) == ""
         move(old, new)
-        assert new.views() == release.recorded(release.PORTABLE, version)
+        new.assert_as_recorded(version)
         late = append("o-1", 7, A, 13)
         assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007"] * 2
         new.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")

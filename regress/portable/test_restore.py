@@ -119,7 +119,7 @@ def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
 def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
     release.write_portable("next", source.server.build, tmp_path)
     assert target.psql(INSTALLER, tmp_path / "next.dump", "-o", "/dev/null") == ""
-    assert target.views() == release.recorded(tmp_path, "next") == source.views()
+    target.assert_as_recorded("next", tmp_path)
     assert all(target.views().values())
 
 

@@ -21,7 +21,7 @@ from sql_edition import INSTALLER, SqlServer
 
 PG, SQLITE, CLIENT, PORTABLE = (TOP / f"regress/{suite}/fixtures"
                                 for suite in ("pg", "sqlite", "client", "portable"))
-VERSIONS = ["0.1.0", "0.2.0"]
+VERSIONS = ["0.1.0", "0.2.0", "0.3.0"]
 A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
 ROLES = "CREATE ROLE app; CREATE ROLE auditor"
 
@@ -42,6 +42,8 @@ PG_QUERIES = [*QUERIES, "SELECT role, namespace, may_write FROM fence_grants"]
 PORTABLE_QUERIES = [
     *(query for query in PG_QUERIES if not re.search("shard_assign|executors|membership", query)),
     "SELECT namespace, key, epoch, writer FROM fence_leases"]
+SINCE_0_3_0 = ["SELECT namespace, key, label, epoch FROM fence_candidates WHERE position = 0",
+               "SELECT relation, columns, inserts, mode FROM fence_protected_settings"]
 
 
 def answers(connection: Any, queries: Iterable[str]) -> dict[str, list[str]]:
@@ -76,9 +78,17 @@ def command_flags(fence: Path) -> dict[str, list[str]]:
             for name in re.findall(r"^  ([a-z]+) ", help_of(), re.M)}
 
 
-def store_pg_state(server: Server, database: str) -> None:
+def state_files(folder: Path, version: str | None) -> list[str | Path]:
+    """The arguments with which psql stores the state of a release, or what all releases share."""
+    later = [PG / f"make-state-{one}.sql" for one in VERSIONS[:VERSIONS.index(version) + 1]
+             ] if version else []
+    return [word for path in (folder / "make-state.sql", *later) if path.exists()
+            for word in ("-f", path)]
+
+
+def store_pg_state(server: Server, database: str, version: str | None) -> None:
     server.output([server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", database,
-                   "-f", PG / "make-state.sql"], env=server.environment())
+                   *state_files(PG, version)], env=server.environment())
 
 
 def write_dump(server: Server, folder: Path, version: str) -> None:
@@ -91,18 +101,18 @@ def write_portable(version: str, build: Path, folder: Path = PORTABLE) -> None:
     """The dump has the functions too, so it needs no script to restore."""
     with SqlServer(build=build) as server:
         server.sql("CREATE ROLE auditor")
-        server.psql(INSTALLER, "-f", PORTABLE / "make-state.sql")
+        server.psql(INSTALLER, *state_files(PORTABLE, VERSIONS[-1]))
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
-            record(folder, version, answers(connection, PORTABLE_QUERIES))
+            record(folder, version, answers(connection, PORTABLE_QUERIES + SINCE_0_3_0))
         write_dump(server, folder, version)
 
 
 def write_pg(version: str, build: Path) -> None:
     with Server(build=build) as server:
         server.sql(ROLES)
-        store_pg_state(server, "fence")
+        store_pg_state(server, "fence", version)
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
-            record(PG, version, answers(connection, PG_QUERIES))
+            record(PG, version, answers(connection, PG_QUERIES + SINCE_0_3_0))
         write_dump(server, PG, version)
         server.stop()
         with tarfile.open(PG / f"{version}-pg15.tar.xz", "w:xz") as archive:
@@ -114,7 +124,7 @@ def write_pg(version: str, build: Path) -> None:
 def write_sqlite(version: str, build: Path) -> None:
     library, path = build / "sqlite/fence.so", SQLITE / f"{version}.db"
     shell = ["sqlite3", "-bail", "-cmd", f".load {library}", "-cmd", ".timeout 10000", str(path)]
-    subprocess.check_output([*shell, f".read {SQLITE}/make-format-5.sql"], cwd=TOP)
+    subprocess.check_output([*shell, f".read {SQLITE}/make-format-6.sql"], cwd=TOP)
     with contextlib.closing(sqlite3.connect(path, timeout=10)) as connection:
         # Only a waiter that is killed leaves its row.
         with subprocess.Popen([*shell, f"SELECT delegation_grant('docs', 'd2', '{B}', 100, 30000)"]
@@ -129,7 +139,7 @@ def write_sqlite(version: str, build: Path) -> None:
         connection.load_extension(str(library))
         interface = {name for name in sqlite_interface(connection) - builtin
                      if not name.startswith("account_total.")}
-        record(SQLITE, version, {"answers": answers(connection, QUERIES),
+        record(SQLITE, version, {"answers": answers(connection, QUERIES + SINCE_0_3_0),
                                  "interface": sorted(interface)})
     (SQLITE / f"{version}.dump").write_bytes(subprocess.check_output([*shell, ".dump"]))
 
@@ -141,6 +151,8 @@ def main(version: str, build: Path) -> None:
     write_pg(version, build)
     write_portable(version, build)
     record(CLIENT, version, command_flags(build / "client/fence"))
+    with tarfile.open(CLIENT / f"{version}-headers.tar.xz", "w:xz") as archive:
+        archive.add(build.parent / "client/include/fence", "fence")
 
 
 if __name__ == "__main__":

@@ -30,10 +30,7 @@ const char* const steps[] = {
     ,
 #include "migrations/sqlite/0.1.0--0.2.0.inc"
     ,
-#include "sql/sqlite/lease/campaigns.inc"
 #include "migrations/sqlite/0.2.0--0.3.0.inc"
-#include "sql/sqlite/lease/campaign-triggers.inc"
-#include "sql/sqlite/protect/settings.inc"
 };
 // clang-format on
 

@@ -73,7 +73,7 @@ def create(server, database, version="", partitions=1):
     server.sql(f"CREATE DATABASE {database}")
     server.sql(f"SET fence.entry_partitions = {partitions}; CREATE EXTENSION fence {version}",
                database)
-    release.store_pg_state(server, database)
+    release.store_pg_state(server, database, server.release)
     return database
 
 
