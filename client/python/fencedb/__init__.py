@@ -6,7 +6,7 @@ from ._lead import lead, lead_async
 from ._owner import AsyncOwner, Entry, Owner
 from ._session import AsyncSession, Session
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 __all__ = ["AsyncOwner", "AsyncSession", "Conflict", "ConnectionLost", "Contended", "Entry",
            "FenceError", "Owner", "Refused", "Session", "SetupError", "UnknownOutcome", "lead",
            "lead_async", "load", "loadable_path", "sql_edition"]

@@ -1,0 +1,4 @@
+\ir ../../sql/pg/admin/note-objects.sql
+\changes fence-0.3.0.sql ../../sql/portable/definitions.sql
+\ir ../../sql/portable/views.sql
+\ir ../../sql/portable/finish.sql
