@@ -28,10 +28,12 @@ const PQcommMethods* direct = nullptr;  // nullptr: nothing is held
 PQcommMethods holding;
 StringInfoData held;  // each message behind its Header
 size_t most_held_bytes = 0;
-int rows_begin = 0;  // in `held`: only rows follow
+int rows_begin = 0;  // in `held`: only the result of an unfinished statement follows
 bool after_notice = false;
 bool transaction_ended = false;
 bool silenced = false;
+// A background worker, such as pg_cron's, sends its messages to a queue in shared memory.
+bool reports_to_worker_queue = false;
 
 void send_held() {
   while (held.cursor < held.len) {
@@ -58,12 +60,16 @@ void stop_holding() {
   }
 }
 
+// DataRow, CopyData, CopyDone and FunctionCallResponse. The commit can still fail after each of
+// them.
+bool is_result(char type) { return type == 'D' || type == 'd' || type == 'c' || type == 'V'; }
+
 void hold_message(char type, const char* body, size_t size) {
   const Header header = {size, type};
   enlargeStringInfo(&held, static_cast<int>(sizeof header + size));  // no header without its body
   appendBinaryStringInfo(&held, reinterpret_cast<const char*>(&header), sizeof header);
   appendBinaryStringInfo(&held, body, static_cast<int>(size));
-  rows_begin = type == 'D' || type == 'd' ? rows_begin : held.len;
+  rows_begin = is_result(type) ? rows_begin : held.len;
 }
 
 int put_message(char type, const char* body, size_t size) {
@@ -102,11 +108,36 @@ int flush() {
   return flush_direct();
 }
 
+// The server sends nothing more after a terminated wait, so this cannot be left until later.
+void send_fatal(const char* message, const char* hint) {
+  char fields[1024];
+  const int length = snprintf(fields, sizeof fields, "SFATAL%cVFATAL%cC08007%cM%s%cH%s%c", 0, 0, 0,
+                              message, 0, hint, 0);
+  const size_t size = static_cast<size_t>(length) + 1;
+  if (direct != nullptr) {
+    // Without blocking, since the commit has its locks and cannot be interrupted.
+    const PQcommMethods* ours = PqCommMethods;
+    PqCommMethods = direct;  // putmessage_noblock() calls through it
+    pq_putmessage_noblock('E', fields, size);
+    pq_flush_if_writable();
+    PqCommMethods = ours;
+    silenced = true;
+  } else if (reports_to_worker_queue) {
+    // A queue's putmessage_noblock() always raises an error. The server has just sent its own
+    // warning about the wait this way.
+    pq_putmessage('E', fields, size);
+  }
+}
+
 }  // namespace
 
 void hold_reply() {
   transaction_ended = false;
   if (direct != nullptr || whereToSendOutput != DestRemote) {
+    return;
+  }
+  if (MyProcPort == nullptr) {
+    reports_to_worker_queue = true;
     return;
   }
   if (held.data == nullptr) {
@@ -127,19 +158,7 @@ void release_reply() { transaction_ended = true; }
 void end_session_in_doubt(const char* message, const char* hint) {
   ereport(LOG_SERVER_ONLY, (errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN), errmsg("%s", message),
                             errhidestmt(true), errhidecontext(true)));  // they show the writer
-  if (direct != nullptr) {
-    char fields[1024];
-    const int size = snprintf(fields, sizeof fields, "SFATAL%cVFATAL%cC08007%cM%s%cH%s%c", 0, 0, 0,
-                              message, 0, hint, 0);
-    // Without blocking, since the commit has its locks and cannot be interrupted. The server sends
-    // nothing more after a terminated wait, so this cannot be left until later.
-    const PQcommMethods* ours = PqCommMethods;
-    PqCommMethods = direct;  // putmessage_noblock() calls through it
-    pq_putmessage_noblock('E', fields, static_cast<size_t>(size) + 1);
-    pq_flush_if_writable();
-    PqCommMethods = ours;
-    silenced = true;
-  }
+  send_fatal(message, hint);
   ProcDiePending = true;
   InterruptPending = true;
   SetLatch(MyLatch);

@@ -7,7 +7,7 @@ from locks import Lock, outcome
 from pgserver import Server
 from scene import Background, Scene, owner, wait_until
 from synchronous import Pair
-from wire import FLUSH, SYNC, Wire, extended, query
+from wire import FLUSH, SYNC, Wire, call, extended, query
 
 pytestmark = [pytest.mark.slow,
               pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")]
@@ -93,13 +93,13 @@ def cut_short(pair, *messages, how="cancel", before=None, **settings):
 
 def test_every_change_of_ownership_and_its_repeat_waits(pair, scene):
     pair.cut()
-    for call in "fence_campaign", "fence_resign":
-        assert cut_short(pair, query(f"SELECT fence.{call}('all', 'left', '{A}')")) == IN_DOUBT
-    for call in CHANGES:
-        if call.startswith("fenced_publish"):
+    for name in "fence_campaign", "fence_resign":
+        assert cut_short(pair, query(f"SELECT fence.{name}('all', 'left', '{A}')")) == IN_DOUBT
+    for change in CHANGES:
+        if change.startswith("fenced_publish"):
             scene.ask(f"SELECT fence.fenced_append('all', 'staged', 1, '{A}', 1, 'entry')")
         for _ in range(2):
-            assert cut_short(pair, query(f"SELECT fence.{call}")) == IN_DOUBT, call
+            assert cut_short(pair, query(f"SELECT fence.{change}")) == IN_DOUBT, change
     assert A not in pair.primary.log()
 
 
@@ -219,6 +219,23 @@ def test_a_client_that_stops_reading_a_later_result_is_evicted(pair, scene):
 def test_one_that_stops_reading_a_held_result_keeps_no_lock_and_can_be_ended(pair, scene, last):
     wire = stop_reading(pair, scene, f"SELECT ({scene.claim_sql(1)}), {last}, {ROWS}")
     assert scene.key_locks(wire.pid) == []
+    assert scene.ask("SELECT pg_terminate_backend(%s, 5000)", wire.pid)
+    wire.close()
+
+
+@pytest.mark.parametrize("result", ["copy", "function_call"])
+def test_nor_does_one_whose_commit_fails_after_a_held_result(pair, scene, result):
+    """The server sends an error before it releases any lock, and cannot be interrupted then."""
+    scene.observer.execute(f"""
+        CREATE TABLE {scene.key}(id int UNIQUE INITIALLY DEFERRED);
+        CREATE FUNCTION {scene.key}() RETURNS text LANGUAGE sql AS $$
+          INSERT INTO {scene.key} VALUES (1), (1); {scene.claim_sql(1)}; SELECT repeat('x', 4 << 20) $$""")
+    wire = Wire(pair.primary)
+    wire.send(query(f"COPY (SELECT {scene.key}()) TO STDOUT") if result == "copy"
+              else call(scene.ask("SELECT %s::regproc::oid", scene.key)))
+    wait_until(lambda: select.select([wire.socket], [], [], 0)[0])
+    wait_until(lambda: scene.key_locks(wire.pid) == [], 5)
+    assert wire.answers()[-2:] == ["error 23505", "ready I"]
     assert scene.ask("SELECT pg_terminate_backend(%s, 5000)", wire.pid)
     wire.close()
 
