@@ -77,9 +77,10 @@ def test_each_command_works_or_names_the_extension(database, url, monkeypatch):
     monkeypatch.setenv("FENCE_URL", f"{url}&user={INSTALLER}")
     database.rows("CREATE TABLE item(id text PRIMARY KEY)")
     database.rows("""SELECT fence_protect('item', 'n', '["id"]')""")
-    fence("doctor")
+    errors = [row for row in answer("doctor", status=1)["findings"] if row["severity"] == "error"]
+    assert [row["object"] for row in errors] == ["setting fsync"]
     database.rows("ALTER TABLE item DISABLE TRIGGER fence_insert")
-    assert "item" in fence("doctor", status=1)
+    assert "fence_insert on public.item" in fence("doctor", status=1)
 
 
 def test_adopt(sql_server, empty, monkeypatch):

@@ -1,17 +1,19 @@
 """The pattern of the tests of fence_doctor: healthy, no row; broken, exactly these rows; their
-repair run as printed, no row again. The cases are lists in the test_doctor files; that they name
-every kind of row is asserted in test_doctor.py."""
+repair run as printed, no row again. The cases are lists in the test_doctor files.
+conformance/test_doctor_checks.py compares their kinds with the list of checks."""
 import functools
 import json
 import re
 import subprocess
 from typing import NamedTuple
+from unittest import mock
 
 import pytest
 from scene import wait_until
 
 # Nothing in a case waits for the disk; what a session says for itself is no weakness.
 FAST = "-c synchronous_commit=off"
+ALL_MAJORS = (15, 99)
 
 WORLD = """
 CREATE SCHEMA shop;
@@ -35,7 +37,7 @@ SELECT fence.fence_grant_writer('doc App', 'shop'),
 AFTER_WORLD = """
 SET client_min_messages = error;
 SELECT fence.fence_unprotect(relation) FROM fence_internal.protected;
-SELECT fence.fence_namespace_set(namespace, 'required') FROM fence_internal.namespace WHERE mode <> 'required';
+SELECT fence.fence_namespace_set(namespace, 'required') FROM fence.fence_namespaces WHERE mode <> 'required';
 DROP SCHEMA shop CASCADE;
 DO $$
 DECLARE
@@ -61,10 +63,11 @@ class Case(NamedTuple):
     breaks: str
     rows: list
     setup: str = ""
-    majors: tuple = (15, 99)
+    majors: tuple = ALL_MAJORS
     undo: str = ""
     name: str = ""
     mends: str = ""  # what somebody does by whom a comment was printed for a repair
+    options: str = FAST  # of the session that calls fence_doctor
 
 
 def remade(table, name, timing, function):
@@ -76,6 +79,39 @@ def remade(table, name, timing, function):
 
 def label(case):
     return f"{case.kind}-{case.name}" if case.name else case.kind
+
+
+def each(cases):
+    """Runs a test for each case. CI has time for one of each kind."""
+    first = {case.kind: case for case in reversed(cases)}
+
+    def decorate(test):
+        test.kinds = set(first)
+        return pytest.mark.parametrize("case", [
+            pytest.param(case, id=label(case), marks=pytest.mark.slow if case is first[case.kind] else pytest.mark.long)
+            for case in cases])(test)
+    return decorate
+
+
+def provokes(*kinds):
+    """For a test that is no Case. It fails unless its calls of doctor() have returned these kinds."""
+    def decorate(test):
+        @functools.wraps(test)
+        def checked(*arguments, **fixtures):
+            seen = set()
+
+            def recording(server, *more, plain=doctor, **options):
+                found = plain(server, *more, **options)
+                seen.update(kinds_in(server, found))
+                return found
+
+            with mock.patch(f"{__name__}.doctor", recording):
+                test(*arguments, **fixtures)
+            assert seen >= set(kinds)
+
+        checked.kinds = kinds
+        return checked
+    return decorate
 
 
 def psql(server, text, database="fence", port="5432"):
@@ -115,23 +151,27 @@ def assert_rows(found, rows, what):
 
 @functools.lru_cache
 def known(server):
-    """(the major, {kind: a pattern of its problem})"""
-    major = int(run_sql(server, "SHOW server_version_num")) // 10000
+    """{kind: a pattern of its problem}"""
     texts = json.loads(run_sql(server, "SELECT json_object_agg(kind, problem) FROM fence_internal.weakness"))
-    return major, {kind: ".*".join(re.escape(part) for part in text.split("%s")) for kind, text in texts.items()}
+    return {kind: ".*".join(re.escape(part) for part in text.split("%s")) for kind, text in texts.items()}
+
+
+def kinds_in(server, found):
+    return {kind for kind, pattern in known(server).items() for row in found if re.fullmatch(pattern, row[2])}
 
 
 def check_case(server, case):
-    major, patterns = known(server)
-    if not case.majors[0] <= major <= case.majors[1]:
+    if case.majors != ALL_MAJORS and not (
+            case.majors[0] <= int(run_sql(server, "SHOW server_version_num")) // 10000 <= case.majors[1]):
         pytest.skip("not in this major")
     try:
         run_sql(server, WORLD + case.setup)
-        assert_rows(doctor(server), [], "healthy")
+        if case.setup:  # the end of most cases shows that WORLD alone is healthy
+            assert_rows(doctor(server), [], "healthy")
         run_sql(server, case.breaks)
-        found = doctor(server)
+        found = doctor(server, case.options)
         assert_rows(found, case.rows, "broken")
-        assert any(re.fullmatch(patterns[case.kind], row[2]) for row in found), found
+        assert case.kind in kinds_in(server, found), found
         for row in found:
             assert row[3].startswith("--") == bool(case.mends)
             run_sql(server, case.mends or row[3])

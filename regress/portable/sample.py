@@ -18,6 +18,10 @@ from sql_edition import APP, GRANTS, INSTALLER
 RELEASES = release.VERSIONS[1:]  # 0.1.0 had no SQL edition
 SUPERUSER = "postgres"
 AUDITOR = "DO $$BEGIN CREATE ROLE auditor LOGIN; EXCEPTION WHEN duplicate_object THEN END$$"
+# Without what the tests' own set-up causes.
+FINDINGS = f"""fence_doctor() WHERE object <> 'setting fsync'
+    AND NOT (object = 'role {APP}' AND problem ~ '^has no .*_timeout|holds TRUNCATE on')
+    AND NOT (object = 'role auditor' AND severity = 'info')"""
 
 
 class Database:
@@ -76,10 +80,10 @@ class Database:
                                     " FROM fence_protected_settings ORDER BY 1")
 
     def findings(self, user=INSTALLER):
-        return self.rows(user, "SELECT severity, object, problem FROM fence_doctor() ORDER BY 2, 3")
+        return self.rows(user, f"SELECT severity, object, problem FROM {FINDINGS} ORDER BY 2, 3")
 
     def repair(self, user=INSTALLER):
-        for repair, in self.rows(user, "SELECT DISTINCT repair FROM fence_doctor()"):
+        for repair, in dict.fromkeys(self.rows(user, f"SELECT repair FROM {FINDINGS}")):
             self.execute(user, repair)
 
     def fill(self, version=None):

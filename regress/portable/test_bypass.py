@@ -95,11 +95,11 @@ def test_plain_sql_is_refused(scene, old):
 
 
 def test_the_doctor_reports_the_trigger_privilege_granted_again(scene):
-    doctor = "SELECT problem, repair FROM fence.fence_doctor() WHERE object = 'table public.job'"
+    doctor = "SELECT problem, repair FROM fence.fence_doctor() WHERE problem ~ 'TRIGGER.*public.job'"
     scene.installer.execute("GRANT ALL ON job TO PUBLIC")
     assert scene.run(scene.connect(), replace("fence_update AFTER UPDATE ON job")) == "42710"
     (problem, repair), = scene.installer.execute(doctor).fetchall()
-    assert "TRIGGER privilege" in problem
+    assert "holds TRIGGER, TRUNCATE" in problem
     scene.installer.execute(repair)
     assert scene.installer.execute(doctor).fetchall() == []
 

@@ -29,7 +29,8 @@ def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evic
 
 def findings(scene, role):
     return scene.installer.execute("SELECT problem, repair FROM fence.fence_doctor()"
-                                   " WHERE object = %s", [f"role {role}"]).fetchall()
+                                   " WHERE object = %s AND problem ~ 'evict|refused'",
+                                   [f"role {role}"]).fetchall()
 
 
 def test_the_doctor_says_what_evicts_a_member_of_the_writer(scene, sql_server):

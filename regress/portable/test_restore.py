@@ -147,7 +147,8 @@ def test_the_doctor_repairs_a_restore_without_privileges(source, target):
     restore(source, target, load=["--no-acl"])
     target.execute(INSTALLER, "SELECT fence_adopt(); GRANT SELECT, INSERT, UPDATE, DELETE"
                               " ON ALL TABLES IN SCHEMA public TO app")
-    assert [one[:2] for one in target.findings()] == [("error", "schema fence")]
+    assert [one[:2] for one in target.findings()] == [("warning", "role PUBLIC"),
+                                                      ("error", "schema fence")]
     target.repair()
     assert target.findings() == []
     target.execute(INSTALLER, "SELECT fence_lineage_accept()")

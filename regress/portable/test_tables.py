@@ -1,4 +1,6 @@
 """fence_protect on tables of every shape, and fence_doctor for what weakens it."""
+import re
+
 import psycopg
 import pytest
 from copies import outcome
@@ -60,8 +62,8 @@ def test_later_partitions(database):
         assert write(database, keys, "INSERT INTO other VALUES (0, 2, 'us')") == result
     for keys, result in ((["eu/1"], "ZF005"), (["us/1"], "ZF005"), (["eu/1", "us/1"], 1)):
         assert write(database, keys, "UPDATE t SET region = 'us' WHERE n = 1") == result
-    assert [one[1:] for one in database.findings() if one[0] == "error"] == [
-        (f"table public.{name}", "trigger fence_truncate is missing") for name in ("other", "t_us")]
+    assert [one[1] for one in database.findings() if one[0] == "error"] == [
+        f"trigger fence_truncate on public.{name}" for name in ("other", "t_us")]
     database.repair()
     assert database.findings() == []
     assert database.ask(APP, "TRUNCATE other") == "ZF005"
@@ -124,13 +126,14 @@ def test_unsupported_tables(database):
 
 
 HARM = {"DROP TRIGGER {name} ON {table}": "missing",
-        "ALTER TABLE {table} DISABLE TRIGGER {name}": "disabled",
-        "ALTER TABLE {table} ENABLE TRIGGER {name}": "not ENABLE ALWAYS"}
+        "ALTER TABLE {table} DISABLE TRIGGER {name}": "not set to ENABLE ALWAYS",
+        "ALTER TABLE {table} ENABLE TRIGGER {name}": "not set to ENABLE ALWAYS"}
 TRIGGERS = [*(("public.t", f"fence_{on}") for on in ("insert", "update", "delete", "truncate")),
             ("public.t_eu", "fence_truncate"), ("fence_internal.assertion", "check_at_commit"),
-            ("fence_internal.entry", "check_entry")]
+            ("fence_internal.entry", "check_entry"), ("fence_internal.access", "forget_grantee")]
 
 
+@pytest.mark.slow
 def test_the_doctor_finds_and_repairs_every_trigger(database):
     database.execute(INSTALLER, EVENTS)
     triggers = "SELECT pg_get_triggerdef(oid), tgenabled FROM pg_trigger ORDER BY 1"
@@ -139,10 +142,11 @@ def test_the_doctor_finds_and_repairs_every_trigger(database):
         healthy = db.execute(triggers).fetchall()
         for table, name, harm in [*cases, ("public.t_eu", "fence_update", list(HARM)[1])]:
             db.execute(harm.format(table=table, name=name))
-            found = db.execute("SELECT * FROM fence_doctor()").fetchall()
-            assert ("error", f"table {table}", f"trigger {name} is {HARM[harm]}") in [
-                one[:3] for one in found]
-            db.execute(found[0][3])
+            (severity, problem, repair), = db.execute(
+                "SELECT severity, problem, repair FROM fence_doctor() WHERE object = %s",
+                [f"trigger {name} on {table}"])
+            assert severity == "error" and problem.startswith(f"is {HARM[harm]}")
+            db.execute(repair)
             assert db.execute(triggers).fetchall() == healthy
 
 
@@ -151,8 +155,7 @@ def test_the_doctor_finds_a_table_that_was_swapped_in(database, old):
     database.execute(INSTALLER, f"""
         CREATE TABLE t(id int NOT NULL); SELECT fence_protect('t', 'orders', '["id"]');
         CREATE TABLE new(LIKE t); {old}; ALTER TABLE new RENAME TO t""")
-    assert [one[:2] for one in database.findings() if one[0] == "error"] == [
-        ("error", "table public.t")]
+    assert {one[:2] for one in database.findings()} == {("error", "table public.t")}
     database.repair()
     assert database.findings() == []
     assert database.ask(APP, "INSERT INTO t VALUES (1)") == "ZF005"
@@ -161,7 +164,7 @@ def test_the_doctor_finds_a_table_that_was_swapped_in(database, old):
 def test_the_doctor_finds_other_changes(database):
     database.execute(INSTALLER, EVENTS + "; ALTER TABLE t_eu SET UNLOGGED")
     [(severity, table, problem)] = database.findings()
-    assert (severity, table) == ("error", "table public.t") and "unlogged" in problem
+    assert (severity, table) == ("error", "table public.t_eu") and "unlogged" in problem
     database.execute(INSTALLER, "ALTER TABLE t_eu SET LOGGED; ALTER TABLE t ALTER n DROP NOT NULL")
     assert write(database, ["eu"], "INSERT INTO t VALUES ('eu', NULL)") == "ZF010"
     database.execute(SUPERUSER, f"ALTER TABLE t OWNER TO {APP}")
@@ -169,7 +172,7 @@ def test_the_doctor_finds_other_changes(database):
     database.execute(APP, "DROP TABLE t")
     database.execute(SUPERUSER, "CREATE ROLE gone; SELECT fence_grant_writer('gone');"
                                 "DROP OWNED BY gone; DROP ROLE gone")
-    assert [one[2].partition(",")[0] for one in database.findings()] == [
-        "role was dropped", "protected table was dropped"]
+    assert [re.split(",| [(]", one[2])[0] for one in database.findings()] == [
+        "role was dropped", "is registered as protected but no longer exists"]
     database.repair()
     assert database.findings() == [] and database.ask(APP, claim("k", 1, A)) is None

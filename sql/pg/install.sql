@@ -24,6 +24,7 @@
 \ir protect/protect.sql
 \ir protect/settings.sql
 \ir protect/partitions.sql
+\ir diagnose/shared/weaknesses.sql
 \ir diagnose/weaknesses.sql
 \ir protect/ddl-guard.sql
 \ir protect/triggers.sql
@@ -31,15 +32,15 @@
 \ir diagnose/protection-faults.sql
 \ir diagnose/verify.sql
 \ir diagnose/doctor-homes.sql
-\ir diagnose/doctor-tools.sql
-\ir diagnose/doctor.sql
+\ir diagnose/shared/server.sql
+\ir diagnose/shared/roles.sql
 \ir diagnose/doctor-policy.sql
-\ir diagnose/doctor-roles.sql
 \ir diagnose/evidence.sql
 \ir admin/traits.sql
 \ir admin/distribution.sql
 \ir admin/install.sql
 \ir admin/begin-access.sql
 \ir admin/access.sql
+\ir diagnose/doctor.sql
 \ir finish.sql
 \ir admin/public.sql

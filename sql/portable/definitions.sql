@@ -15,10 +15,10 @@
 \ir unasserted.sql
 \ir views.sql
 \ir admin.sql
-\ir doctor.sql
 \ir retired.sql
 \ir lacking.sql
 \ir ../pg/admin/traits.sql
 \ir ../pg/admin/access.sql
-\from_extension
 \ir privileges.sql
+\ir doctor.sql
+\from_extension

@@ -1,4 +1,144 @@
--- What weakens the protection or keeps Fence from working, each with a repair.
+-- fence_doctor, and the checks that differ from the extension's. A finder returns kind, object, detail and repair.
+
+\ir ../pg/diagnose/shared/weaknesses.sql
+
+CREATE VIEW fence_internal.weakness(kind, severity, problem) AS
+TABLE fence_internal.shared_weakness UNION ALL VALUES
+  ('impostor', 'error', 'table has taken the name of a protected table, but is not protected'),
+  ('copy_incomplete', 'error', 'database is a schema-only copy that has not been completed'),
+  ('role_dropped', 'warning', 'role was dropped, and after a restore its grants could go to another role'),
+  ('no_writer', 'warning', 'only the installer may write, and it can bypass the check: it can change Fence''s tables'
+    ' and functions, and disable the triggers of its own tables'),
+  ('cannot_evict', 'warning', 'Fence cannot evict paused sessions of this writer'),
+  ('catalog_refused', 'warning', '%s'),
+  ('detection_refused', 'warning', '%s'),
+  ('checks_skipped', 'info', 'some checks were skipped: %s');
+
+CREATE VIEW fence_internal.protected_settings AS SELECT relation, columns, inserts, mode FROM fence_internal.protected;
+
+-- With the table's settings, or these instead. The triggers know the present names of the key columns, unless modified.
+CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL,
+  subscriber text DEFAULT NULL, name text DEFAULT NULL) RETURNS text STABLE LANGUAGE sql AS $$
+  SELECT format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)', coalesce($4, p.relation::text),
+    p.namespace, to_jsonb(coalesce($2, nullif(d.key_columns, '{}'), p.key_columns)),
+    CASE WHEN $2 IS NULL THEN p.key END, coalesce($3, p.subscriber))
+  FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation) WHERE p.relation = $1
+$$;
+
+\ir ../pg/diagnose/shared/tables.sql
+\ir ../pg/diagnose/shared/server.sql
+\ir ../pg/diagnose/shared/roles.sql
+\ir ../pg/diagnose/shared/grants.sql
+
+-- tgtype: 1 is FOR EACH ROW, 2 BEFORE, 4 INSERT, 8 DELETE, 16 UPDATE and 32 TRUNCATE.
+CREATE FUNCTION fence_internal.own_table_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT CASE WHEN g.oid IS NULL THEN 'own_trigger_missing' WHEN as_made THEN 'own_trigger_weak'
+      ELSE 'own_trigger_hollow' END, format('trigger %s on %s', t.name, t.relation), NULL,
+    format(CASE WHEN as_made THEN '' ELSE 'DROP TRIGGER IF EXISTS %2$s ON %1$s; CREATE %3$s %2$s AFTER %4$s ON %1$s'
+        ' %5$s %6$sEXECUTE FUNCTION fence_internal.%2$s(); ' END || 'ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s',
+      t.relation, t.name, CASE WHEN t.deferred THEN 'CONSTRAINT ' ELSE '' END || 'TRIGGER', t.events,
+      CASE WHEN t.deferred THEN 'DEFERRABLE INITIALLY DEFERRED ' ELSE '' END || 'FOR EACH ROW',
+      'WHEN (' || t.condition || ') ')
+  FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 21, 'INSERT OR UPDATE', true, NULL),
+    ('fence_internal.entry', 'check_entry', 5, 'INSERT', true, 'NEW.xact_start = now()'),
+    ('fence_internal.access', 'forget_grantee', 25, 'UPDATE OR DELETE', false, 'OLD.may_write')
+  ) AS t(relation, name, type, events, deferred, condition)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.relation::regclass, t.name),
+    coalesce((g.tgtype, g.tgfoid, g.tginitdeferred, g.tgattr::text, g.tgqual IS NULL)
+      = (t.type, ('fence_internal.' || t.name)::regproc, t.deferred, '', t.condition IS NULL), false) AS as_made
+  WHERE NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  -- Only a trigger before each row can change or skip what Fence writes.
+  SELECT CASE g.tgtype & 3 WHEN 3 THEN 'own_trigger_foreign' ELSE 'own_trigger_observer' END,
+    format('trigger %I on %s', g.tgname, c.oid::regclass), NULL,
+    format('DROP TRIGGER %I ON %s', g.tgname, c.oid::regclass)
+  FROM pg_class AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid JOIN pg_proc AS p ON p.oid = g.tgfoid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND p.pronamespace <> c.relnamespace AND NOT g.tgisinternal
+  UNION ALL
+  SELECT 'own_unlogged', format('table %s', t), NULL, format('ALTER TABLE %s SET LOGGED', t)
+  FROM fence_internal.logged_tables() AS t JOIN pg_class AS c ON c.oid = t WHERE c.relpersistence <> 'p'
+  UNION ALL SELECT * FROM fence_internal.own_part_faults()
+$$;
+
+-- Tables are found by their names in the catalog, because a cast would need USAGE on their schemas.
+CREATE FUNCTION fence_internal.protection_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  WITH protected AS (
+    SELECT p.*, c.oid IS NULL AS is_gone, (SELECT other.oid FROM pg_class AS other
+        WHERE other.relname = (parse_ident(p.name))[2] AND other.relkind IN ('r', 'p')
+          AND other.oid::regclass::text = p.name) AS namesake,
+      -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
+      (SELECT string_agg(quote_ident(k.name), ', ') FROM unnest(now.key_columns) AS k(name) WHERE NOT EXISTS (
+        SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)) AS lost_key
+    FROM fence_internal.protected AS p JOIN fence_internal.protection AS now USING (relation)
+    LEFT JOIN pg_class AS c ON c.oid = p.relation
+  )
+  SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
+    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
+  FROM protected AS p WHERE p.is_gone
+  UNION ALL
+  SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
+  FROM protected AS p WHERE NOT p.is_gone AND p.namesake IS NULL AND parse_ident(p.name) <> parse_ident(p.relation::text)
+  UNION ALL
+  SELECT 'impostor', 'table ' || p.name, NULL, fence_internal.protect_call(p.relation, name => p.name)
+    || CASE WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
+      ELSE format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns), p.inserts) END
+  FROM protected AS p WHERE p.namesake NOT IN (SELECT relation FROM protected)
+  UNION ALL
+  SELECT 'key_dropped', 'table ' || p.relation, p.lost_key, format('SELECT fence.fence_unprotect(%L)', p.relation)
+  FROM protected AS p WHERE NOT p.is_gone AND p.lost_key IS NOT NULL
+  UNION ALL
+  SELECT CASE WHEN g.oid IS NULL THEN 'trigger_missing' WHEN as_made THEN 'trigger_weak' ELSE 'trigger_hollow' END,
+    format('trigger %s on %s', w.name, t.name), NULL, CASE WHEN as_made
+      THEN format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', t.name, w.name)
+      ELSE fence_internal.protect_call(t.protected) END
+  FROM protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.relkind <> 'f'
+  CROSS JOIN (VALUES ('fence_insert', 5), ('fence_update', 17), ('fence_delete', 9), ('fence_truncate', 34)) AS w(name, type)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.part, w.name),
+    -- A row is checked in the WHEN clause.
+    coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
+        = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
+      AND CASE w.type WHEN 34 THEN g.tgqual IS NULL
+        ELSE g.tgqual LIKE format('%%:funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
+  WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  -- The finding copy_incomplete covers the tables of a schema-only copy.
+  SELECT 'unregistered', 'table ' || d.relation, 'its settings do not apply and fence_doctor does not check it',
+    'SELECT fence.fence_install()'
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT relation FROM protected) AND EXISTS (TABLE fence_internal.lineage)
+  UNION ALL
+  SELECT 'detached', 'table ' || g.tgrelid::regclass, NULL,
+    format('DROP TRIGGER fence_truncate ON %s', g.tgrelid::regclass)
+  FROM pg_trigger AS g WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc
+    AND g.tgrelid NOT IN (SELECT t.part FROM fence_internal.protected_part AS t)
+    AND g.tgrelid NOT IN (SELECT i.inhrelid FROM pg_inherits AS i WHERE i.inhdetachpending)
+  GROUP BY g.tgrelid HAVING bool_and(g.tgname = 'fence_truncate')
+  UNION ALL SELECT kind, object, detail, repair
+  FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
+  UNION ALL SELECT * FROM fence_internal.protection_choices()
+$$;
+
+CREATE FUNCTION fence_internal.database_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT * FROM fence_internal.lineage_faults(fence.fence_capabilities())
+  UNION ALL SELECT 'copy_incomplete', 'database', NULL, 'SELECT fence.fence_install()'
+  WHERE NOT EXISTS (TABLE fence_internal.lineage)
+  UNION ALL SELECT DISTINCT 'role_dropped', 'role ' || a.role, NULL,
+    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid)
+  FROM fence_internal.access AS a WHERE a.role NOT IN (SELECT r.oid FROM pg_roles AS r)
+  UNION ALL SELECT 'no_writer', format('role %I', current_user), NULL,
+    '-- give the application a role of its own, with fence_grant_writer'
+  WHERE NOT EXISTS (SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role WHERE a.may_write)
+  UNION ALL SELECT 'detection_refused', 'server', u.problem,
+    '-- after such an event, run SELECT fence.fence_declare_restore()'
+  FROM (VALUES
+    ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
+    ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')
+  ) AS u(name, problem) WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
+$$;
 
 -- A waiter that has got its key keeps its ticket, and is then honoured.
 CREATE FUNCTION fence_internal.long_waiters() RETURNS TABLE(pid integer, since timestamptz) LANGUAGE plpgsql AS $$
@@ -11,98 +151,54 @@ EXCEPTION WHEN insufficient_privilege THEN  -- another finding
   RETURN;
 END $$;
 
-CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text,
-  repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
-  WITH protected AS (
-    SELECT p.relation, listed.name, listed.columns, listed.inserts, listed.mode, p.namespace, p.key, p.subscriber, t.arguments,
-      format('SELECT fence.fence_protect(%L, %s)', p.relation, t.arguments) AS repair
-    FROM fence_internal.protection AS p JOIN fence_internal.protected AS listed USING (relation),
-      format('%L, %L, %L, subscriber => %L', p.namespace, to_jsonb(p.key_columns), p.key, p.subscriber) AS t(arguments)
-  ), expected(relation, name, function, repair) AS (
-    SELECT c.oid, t.name, 'fence_internal.refuse_write'::regproc, p.repair FROM protected AS p, fence_internal.tree(p.relation) AS c,
-      unnest('{fence_insert, fence_update, fence_delete, fence_truncate}'::text[]) AS t(name)
-    UNION ALL SELECT t.relation::regclass, t.name, ('fence_internal.' || t.name)::regproc, format('DROP TRIGGER IF EXISTS %2$s ON %1$s;'
-      ' CREATE CONSTRAINT TRIGGER %2$s AFTER %3$s ON %1$s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW %4$s EXECUTE FUNCTION fence_internal.%2$s();'
-      ' ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s', t.relation, t.name, t.events, t.condition)
-    FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 'INSERT OR UPDATE', ''),
-      ('fence_internal.entry', 'check_entry', 'INSERT', 'WHEN (NEW.xact_start = now())')) AS t(relation, name, events, condition)
-  ), writer AS (
-    -- With the login roles that are members. The installer may have joined a writer to evict it, and brings its own members.
-    SELECT DISTINCT r.oid, r.rolname, r.rolcanlogin FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
-      OR r.rolcanlogin AND NOT r.rolsuper AND pg_has_role(r.oid, a.role, 'MEMBER')
-        AND NOT (pg_has_role(r.oid, current_user, 'MEMBER') AND pg_has_role(a.role, 'MEMBER'))
-    WHERE a.may_write
-  )
-  SELECT 'error', 'table ' || e.relation::regclass, format('trigger %s is %s', e.name,
-    CASE WHEN g.oid IS NULL THEN 'missing' WHEN g.tgenabled = 'D' THEN 'disabled' ELSE 'not ENABLE ALWAYS' END), e.repair
-  FROM expected AS e LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname, g.tgfoid) = (e.relation, e.name, e.function)
-  WHERE g.tgenabled IS DISTINCT FROM 'A'
-  UNION ALL SELECT 'error', 'table ' || p.relation, 'protection is incomplete because ' || fence_internal.table_fault(p.relation), '-- undo that change'
-  FROM protected AS p WHERE fence_internal.table_fault(p.relation) IS NOT NULL
-  UNION ALL SELECT 'error', 'table ' || p.relation, format('table has lost the owner''s column %s, so every UPDATE needs an assertion'
-      ' (the repair lists all columns; better, correct the list)', c.missing),
-    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', p.relation, p.inserts)
-  FROM protected AS p JOIN pg_class ON pg_class.oid = p.relation, LATERAL (
-    SELECT string_agg(quote_ident(k.name), ', ' ORDER BY k.place) FROM unnest(p.columns) WITH ORDINALITY AS k(name, place)
-    WHERE NOT EXISTS (SELECT FROM pg_attribute AS a
-      WHERE a.attrelid = p.relation AND a.attname = k.name AND a.attnum > 0 AND a.attgenerated = '')) AS c(missing)
-  WHERE c.missing IS NOT NULL
-  UNION ALL SELECT 'warning', 'table ' || p.relation, 'table is in mode warn, so writes without an assertion are accepted'
-      ' (repair once warned_at in fence_protected_settings stops moving)', format('SELECT fence.fence_protect_mode(%L, ''refuse'')', p.relation)
-  FROM protected AS p JOIN pg_class AS c ON c.oid = p.relation WHERE p.mode = 'warn'
-  UNION ALL SELECT 'info', 'table ' || p.relation, format('table has one constant key for all rows, which equals the name of its column %I'
-      ' (the repair takes each row''s key from that column)', p.key),
-    format('SELECT fence.fence_protect(%L, %L, %L, subscriber => %L)', p.relation, p.namespace, jsonb_build_array(p.key), p.subscriber)
-  FROM protected AS p JOIN pg_attribute AS a ON a.attrelid = p.relation AND a.attname = p.key AND a.attnum > 0
-  UNION ALL SELECT DISTINCT 'warning', 'table ' || p.relation, 'a role with the TRIGGER privilege can replace fence_truncate', p.repair
-  FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a
-    WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
-  UNION ALL SELECT 'error', 'table ' || p.name, 'table has taken the name of a protected table, but is not protected',
-    format('SELECT fence.fence_protect(%L, %s)', p.name, p.arguments) || CASE WHEN p.columns IS NOT NULL OR p.inserts <> 'owner'
-      THEN format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns), p.inserts) ELSE '' END
-  FROM protected AS p JOIN pg_class AS c ON c.oid::regclass::text = p.name
-  WHERE c.relkind IN ('r', 'p') AND c.oid NOT IN (SELECT relation FROM protected)
-  UNION ALL SELECT 'warning', 'table ' || coalesce(p.name, p.relation::text), 'protected table was dropped',
-    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
-  FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
-  UNION ALL SELECT DISTINCT 'warning', 'role ' || a.role, 'role was dropped, and after a restore its grants could go to another role',
-    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid) FROM fence_internal.access AS a
-      WHERE a.role NOT IN (SELECT oid FROM pg_roles)
-  UNION ALL SELECT 'error', 'database', 'database was restored, copied or upgraded and has not been adopted', 'SELECT fence.fence_adopt()'
-  FROM fence_internal.not_adopted WHERE fence_internal.mirrored_subscription() IS NULL
-  UNION ALL SELECT 'error', 'database', 'database is a subscriber and has not been adopted', '-- ' || (@subscriber)[3]
-  WHERE fence_internal.mirrored_subscription() IS NOT NULL
-  UNION ALL SELECT 'error', 'database', 'database is a schema-only copy that has not been completed', 'SELECT fence.fence_install()'
-  WHERE NOT EXISTS (TABLE fence_internal.lineage)
-  UNION ALL SELECT 'error', 'schema fence', 'privileges were not restored', 'SELECT fence_internal.set_privileges()'
-  WHERE NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
-    OR EXISTS (SELECT FROM fence_internal.access AS a WHERE NOT has_schema_privilege(a.role, 'fence', 'USAGE')
-      AND a.role IN (SELECT oid FROM pg_roles))
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), 'writer can change Fence''s tables directly, and so bypass the check',
-    '-- give the application a role that is not a member of the installer or of pg_write_all_data'
-  FROM writer AS w WHERE has_table_privilege(w.oid, 'fence_internal.assertion', 'INSERT, UPDATE, DELETE')
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), format('writer can disable the triggers of protected table %s, as its owner'
-    ' or a member of the owner', p.relation), format('-- give %s to a role that the application does not use', p.relation)
-  FROM writer AS w, protected AS p JOIN pg_class AS c ON c.oid = p.relation WHERE pg_has_role(w.oid, c.relowner, 'MEMBER')
-  UNION ALL SELECT 'warning', format('role %I', current_user), 'only the installer may write, and it can bypass the check: it can change'
-    ' Fence''s tables and functions, and disable the triggers of its own tables', '-- give the application a role of its own, with fence_grant_writer'
-  WHERE NOT EXISTS (TABLE writer)
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), 'Fence cannot evict paused sessions of this writer',
-    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
-  FROM writer AS w WHERE w.rolcanlogin AND NOT pg_has_role(w.oid, 'USAGE')
-    AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
-  UNION ALL SELECT 'warning', format('role %I', current_user), format('%s is refused, so %s', n.name, n.effect),
-    format('GRANT %s %s TO %I', CASE WHEN n.name LIKE '%)' THEN 'EXECUTE ON FUNCTION' ELSE 'SELECT ON' END, n.name, current_user)
-  FROM (SELECT unnest(ARRAY['pg_stat_activity', 'pg_stat_get_activity(integer)', 'pg_stat_progress_copy', 'pg_stat_clear_snapshot()',
-      'pg_terminate_backend(integer, bigint)']), 'Fence cannot evict paused sessions'
-    UNION ALL SELECT unnest(ARRAY['pg_locks', 'pg_blocking_pids(integer)']), 'a call that must wait for a key can fail') AS n(name, effect)
-  WHERE NOT CASE WHEN n.name LIKE '%)' THEN has_function_privilege(n.name, 'EXECUTE') ELSE has_table_privilege(n.name, 'SELECT') END
-  UNION ALL SELECT 'warning', format('process %s', w.pid),
-    format('process has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted after that', w.since),
+CREATE FUNCTION fence_internal.session_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'long_acquire', format('process %s', w.pid), w.since::text,
     '-- poll with fence_campaign, or pass a shorter wait_ms'
   FROM fence_internal.long_waiters() AS w
-  UNION ALL SELECT 'warning', 'server', u.problem, '-- after such an event, run SELECT fence.fence_declare_restore()'
-  FROM (VALUES ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
-    ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')) AS u(name, problem)
-  WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
+  UNION ALL
+  SELECT 'catalog_refused', format('role %I', current_user), format('%s is refused, so %s', n.name, n.effect),
+    format('GRANT %s %s TO %I', CASE WHEN n.name LIKE '%)' THEN 'EXECUTE ON FUNCTION' ELSE 'SELECT ON' END, n.name,
+      current_user)
+  FROM (
+    SELECT unnest(ARRAY['pg_stat_activity', 'pg_stat_get_activity(integer)', 'pg_stat_progress_copy',
+      'pg_stat_clear_snapshot()', 'pg_terminate_backend(integer, bigint)']), 'Fence cannot evict paused sessions'
+    UNION ALL SELECT unnest(ARRAY['pg_locks', 'pg_blocking_pids(integer)']), 'a call that must wait for a key can fail'
+  ) AS n(name, effect)
+  WHERE NOT CASE WHEN n.name LIKE '%)' THEN has_function_privilege(n.name, 'EXECUTE')
+    ELSE has_table_privilege(n.name, 'SELECT') END
+$$;
+
+CREATE FUNCTION fence_internal.eviction_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'cannot_evict', format('role %I', w.name), NULL,
+    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
+  FROM fence_internal.writer AS w WHERE NOT pg_has_role(w.oid, 'USAGE')
+    AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
+$$;
+
+-- A provider may refuse any catalog. That costs the findings of one finder, and not the others.
+CREATE FUNCTION fence_internal.findings()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  finder text;
+BEGIN
+  FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting, replication, writer,
+    privilege, role_setting, owner, grant}'::text[]
+  LOOP
+    BEGIN
+      RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);
+    EXCEPTION WHEN insufficient_privilege THEN
+      RETURN QUERY SELECT 'checks_skipped', 'server', SQLERRM,
+        format('-- grant that privilege to role %I, if the provider allows it', current_user);
+    END;
+  END LOOP;
+END $$;
+
+CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text, repair text)
+STABLE SECURITY DEFINER LANGUAGE sql AS $$
+  SELECT * FROM (
+    SELECT DISTINCT w.severity, f.object, format(w.problem, f.detail) AS problem, f.repair
+    FROM fence_internal.findings() AS f JOIN fence_internal.weakness AS w ON w.kind = f.kind
+  ) AS f ORDER BY array_position('{error,warning,info}', f.severity), f.object COLLATE "C", f.problem COLLATE "C"
 $$;

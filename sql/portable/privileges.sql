@@ -1,19 +1,24 @@
--- Also the repair after a restore without privileges.
-CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
-  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
-  -- Views, triggers and fence_protect call these as their user. With the installer's privileges, check_row and
-  -- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
-  -- answers only a replication worker, and the others require the table's owner.
-  GRANT USAGE ON SCHEMA fence_internal TO PUBLIC;
-  GRANT EXECUTE ON FUNCTION fence_internal.check_row, fence_internal.register, fence_internal.refuse_write, fence_internal.drop_triggers,
-    fence_internal.tree, fence_internal.table_fault, fence_internal.joined, fence_internal.refuse, fence_internal.require,
-    fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
-    fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
-    fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
-    fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
-    fence_internal.place_counts, fence_internal.check_update, fence_internal.passes, fence_internal.own_protection,
-    fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
-  GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
-  SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
-    FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
+-- What Fence grants to PUBLIC. fence_doctor reports anything more.
+--
+-- Views, triggers and fence_protect call these functions as their user. With the installer's privileges, check_row and
+-- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
+-- answers only a replication worker, and the others require the table's owner.
+CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
+  VALUES ('USAGE', 'SCHEMA fence_internal'), ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  UNION ALL SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
+  WHERE p.pronamespace = 'fence_internal'::regnamespace AND p.proname = ANY ('{check_row, register, refuse_write,
+    drop_triggers, tree, table_fault, joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,
+    check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left, sessions, may_replicate,
+    places, place_counts, check_update, passes, own_protection, require_protection, store_mode, column_names,
+    declare_settings}')
 $$;
+
+-- Also the repair after a restore without privileges.
+CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
+    FROM fence_internal.public_privileges() AS p);
+  PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
+  FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role;
+END $$;

@@ -1,13 +1,9 @@
 """fence_doctor about Fence's own tables, the extension, the server and namespaces. About
 protected tables: test_doctor_tables.py; about roles: test_doctor_roles.py; about shards:
-test_doctor_shards.py; about record locks: test_doctor_homes.py."""
+test_doctor_shards.py; about record locks: test_doctor_homes.py; about grants: test_doctor_grants.py."""
 import doctor
 import psycopg
 import pytest
-import test_doctor_homes
-import test_doctor_roles
-import test_doctor_shards
-import test_doctor_tables
 from doctor import Case
 from pgserver import Server
 from replica import Replica
@@ -73,8 +69,8 @@ EXTENSION = [
          [("error", "table fence_internal.access", "no longer a member of the extension"),
           ("error", "table fence_internal.access", "is excluded from dumps")]),
     fault("not_member", "ALTER EXTENSION fence DROP TABLE fence_internal.install;", "install", "no longer a member of the extension", "install"),
-    Case("policies_lost", "GRANT INSERT ON fence_internal.entry TO PUBLIC;",
-         [("warning", "table fence_internal.entry", "row security is disabled")]),
+    Case("policies_lost", 'GRANT INSERT ON fence_internal.entry TO "doc App";',
+         [("warning", "table fence_internal.entry", "row security is disabled"), ("info", 'role "doc App"', "on fence_internal.entry,")]),
     fault("not_dumped", "ALTER EXTENSION fence DROP TABLE fence_internal.entry; ALTER EXTENSION fence ADD TABLE fence_internal.entry;",
           "entry", "is excluded from dumps"),
     Case("not_dumped", "UPDATE pg_extension SET extconfig = NULL, extcondition = NULL WHERE extname = 'fence';",
@@ -136,10 +132,6 @@ NAMESPACES = [
           ("error", "table shop.events", "under namespace shop")]),
 ]
 CASES = OWN + EXTENSION + SETTINGS + NAMESPACES
-# Tests of their own, in these files.
-ALONE = {"update_outstanding", "no_synchronous_standby", "old_snapshot_threshold", "subscription", "writer_owns_extension",
-         "policy_local", "quorum_without_standby", "long_acquire",
-         "column_missing", "mode_warn", "constant_key"}
 
 
 @pytest.fixture(name="healthy", scope="module")
@@ -148,24 +140,42 @@ def start_healthy():
         yield server
 
 
-def test_every_kind_of_row_is_tested(healthy):
-    tested = {case.kind for case in CASES + test_doctor_tables.TABLES + test_doctor_roles.ROLES + test_doctor_shards.SHARDS
-              + test_doctor_homes.HOMES}
-    listed = doctor.run_sql(healthy, "SELECT kind FROM fence_internal.weakness").split("\n")
-    assert sorted(listed) == sorted(tested | ALONE)
-
-
-@pytest.mark.parametrize("case", CASES, ids=doctor.label)
+@doctor.each(CASES)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 
 
+@doctor.provokes("update_outstanding")
 def test_a_library_that_is_newer_than_the_extension_is_named(healthy):
-    with healthy.connect(autocommit=False) as connection:
-        connection.execute("UPDATE pg_extension SET extversion = '0.1.9' WHERE extname = 'fence'")
-        found = connection.execute("SELECT object, repair FROM fence.fence_doctor()").fetchall()
-        assert found == [("extension fence", "ALTER EXTENSION fence UPDATE")]
-        connection.rollback()
+    version = "UPDATE pg_extension SET extversion = {} WHERE extname = 'fence'".format
+    doctor.run_sql(healthy, version("'0.1.9'"))
+    try:
+        assert [row[1::2] for row in doctor.doctor(healthy)] == [("extension fence", "ALTER EXTENSION fence UPDATE")]
+    finally:
+        doctor.run_sql(healthy, version("fence.fence_version()"))
+
+
+@doctor.provokes("not_adopted")
+def test_a_copy_is_named_until_it_is_adopted(healthy):
+    healthy.sql("CREATE DATABASE doc_copy TEMPLATE fence", database="postgres")
+    row, = doctor.doctor(healthy, dbname="doc_copy")
+    assert row[:2] == ("error", "database")
+    doctor.run_sql(healthy, row[3], database="doc_copy")
+    assert doctor.doctor(healthy, dbname="doc_copy") == []
+    doctor.run_sql(healthy, "DROP DATABASE doc_copy")
+
+
+@doctor.provokes("subscriber")
+def test_a_subscriber_to_fences_tables_is_named(healthy):
+    healthy.sql("CREATE DATABASE doc_publisher TEMPLATE fence", database="postgres")
+    doctor.run_sql(healthy, "CREATE PUBLICATION p FOR TABLE fence_internal.record", database="doc_publisher")
+    doctor.run_sql(healthy, f"CREATE SUBSCRIPTION s CONNECTION '{healthy.dsn(dbname='doc_publisher')}' PUBLICATION p"
+                   " WITH (create_slot = false, slot_name = NONE, enabled = false, copy_data = false)")
+    try:
+        row, = doctor.doctor(healthy)
+        assert row[:2] == ("error", "database") and row[3].startswith("-- stop the publisher's writers")
+    finally:
+        doctor.run_sql(healthy, "DROP SUBSCRIPTION s; DROP DATABASE doc_publisher")
 
 
 def test_database_without_anything_is_healthy(healthy):
@@ -199,6 +209,7 @@ def test_what_has_no_repair_by_sql_is_left_to_fence_verify(healthy):
         connection.rollback()
 
 
+@doctor.provokes("old_snapshot_threshold")
 def test_setting_that_takes_a_restart():
     with Server(conf={"fsync": "on", "old_snapshot_threshold": "1h"}) as server:
         row, = doctor.doctor(server)
@@ -208,6 +219,7 @@ def test_setting_that_takes_a_restart():
         assert doctor.doctor(server) == []
 
 
+@doctor.provokes("no_synchronous_standby", "policy_local", "quorum_without_standby")
 def test_standby_that_nobody_waits_for():
     """P56: what a failover can lose. On the standby itself the same rows, but for this one."""
     with Server(conf={"fsync": "on"}) as server:
@@ -244,6 +256,7 @@ def test_standby_that_nobody_waits_for():
             standby.stop()
 
 
+@doctor.provokes("subscription")
 def test_protected_table_that_receives_changes(healthy):
     """P33: the worker would stop at the first one."""
     doctor.run_sql(healthy, doctor.WORLD + "CREATE DATABASE doc_publisher;")
@@ -276,7 +289,8 @@ def test_asked_by_a_role_that_was_given_the_call(healthy):
                                f"CREATE OPERATOR shop.= (LEFTARG = {kind}, RIGHTARG = {kind}, FUNCTION = shop.differs)")
         connection.execute("CREATE FUNCTION shop.format(text, text) RETURNS text LANGUAGE plpgsql AS"
                            " $$BEGIN RAISE EXCEPTION 'used by %', current_user; END$$; SET search_path = shop, pg_catalog")
-        assert connection.execute("SELECT object FROM fence.fence_doctor()").fetchall() == [("trigger fence_rows on shop.orders",)]
+        assert connection.execute("SELECT object FROM fence.fence_doctor()").fetchall() == [
+            ("trigger fence_rows on shop.orders",), ('role "doc App"',)]
         for sql in ("SELECT * FROM fence_internal.protection_faults()", "SELECT * FROM fence_internal.writer"):
             with pytest.raises(psycopg.errors.InsufficientPrivilege):
                 connection.execute(sql)

@@ -42,8 +42,7 @@ HOMES = [
 ]
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("case", HOMES, ids=doctor.label)
+@doctor.each(HOMES)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

@@ -50,6 +50,9 @@ ROLES = [
     Case("write_all_data", "GRANT pg_write_all_data TO doc_other;", [("warning", "role doc_other", "is a member of pg_write_all_data")],
          setup=OTHER, undo=OTHER_GONE, name="P35"),
     app("write_all_data", 'GRANT pg_write_all_data TO "doc group";', "is a member of pg_write_all_data", "group", setup=GROUP + JOIN),
+    app("read_all_data", 'GRANT pg_read_all_data TO "doc App";', "is a member of pg_read_all_data", severity="info"),
+    Case("administrator", "SELECT format('GRANT %s TO doc_other', nspowner::regrole) FROM pg_namespace WHERE nspname = 'fence' \\gexec",
+         [("info", "role doc_other", "which owns Fence")], setup=OTHER, undo=OTHER_GONE),
     app("parameter", 'GRANT SET ON PARAMETER session_replication_role TO "doc App";', "can set session_replication_role", "P29"),
     Case("parameter", "GRANT ALTER SYSTEM ON PARAMETER session_replication_role TO PUBLIC;",
          [("warning", APP, "can set session_replication_role"), ("warning", "role doc_other", "can set session_replication_role")],
@@ -68,12 +71,12 @@ ROLES = [
 ]
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("case", ROLES, ids=doctor.label)
+@doctor.each(ROLES)
 def test_weakness_of_a_role_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 
 
+@doctor.provokes("writer_owns_fence")
 def test_installer_that_is_no_superuser_any_more_and_writes(healthy):
     doctor.run_sql(healthy, "CREATE ROLE doc_installer SUPERUSER LOGIN; CREATE DATABASE doc_installed;"
                    "ALTER ROLE doc_installer SET idle_in_transaction_session_timeout = '1min';"
@@ -81,7 +84,7 @@ def test_installer_that_is_no_superuser_any_more_and_writes(healthy):
     doctor.run_sql(healthy, "SET ROLE doc_installer; CREATE EXTENSION fence; SELECT fence.fence_grant_writer('doc_installer');"
                    "RESET ROLE; ALTER ROLE doc_installer NOSUPERUSER;", database="doc_installed")
     row, = doctor.doctor(healthy, dbname="doc_installed")
-    assert row[:2] == ("warning", "role doc_installer") and "is the extension's owner" in row[2]
+    assert row[:2] == ("warning", "role doc_installer") and "is Fence's owner" in row[2]
     doctor.run_sql(healthy, row[3], database="doc_installed")
     assert doctor.doctor(healthy, dbname="doc_installed") == []
     doctor.run_sql(healthy, "DROP DATABASE doc_installed; DROP ROLE doc_installer;")

@@ -61,8 +61,7 @@ SHARDS = [
 ]
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("case", SHARDS, ids=doctor.label)
+@doctor.each(SHARDS)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

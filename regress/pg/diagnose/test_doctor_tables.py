@@ -50,6 +50,10 @@ TABLES = [
          name="collation"),
     Case("key_nullable", "ALTER TABLE shop.events ALTER n DROP NOT NULL;",
          [("error", "table shop.events", "allows NULL in key column n,")]),
+    Case("column_missing", "ALTER TABLE shop.orders DROP state;", [("error", "table shop.orders", "has lost the owner's column state,")],
+         setup="""SELECT fence.fence_protect_columns('shop.orders', '["state"]');"""),
+    Case("mode_warn", "SELECT fence.fence_protect_mode('shop.orders', 'warn');", [("warning", "table shop.orders", "is in mode warn")]),
+    Case("constant_key", "SELECT fence.fence_protect('shop.orders', 'shop', key => 'id');", [("info", "table shop.orders", "its column id")]),
     Case("trigger_missing", "DROP TRIGGER fence_rows ON shop.orders;", [("error", ROWS, "is missing")]),
     Case("trigger_missing", "DROP TRIGGER fence_rows ON shop.events; DROP TRIGGER fence_truncate ON shop.events_eu;",
          [("error", "trigger fence_rows on shop.events", "is missing"),
@@ -112,8 +116,7 @@ TABLES = [
 ]
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("case", TABLES, ids=doctor.label)
+@doctor.each(TABLES)
 def test_weakness_of_a_table_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

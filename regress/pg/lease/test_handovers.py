@@ -3,6 +3,7 @@ runs these tests too."""
 import json
 import time
 
+import doctor
 import psycopg
 import pytest
 from pooler import Pooler
@@ -315,10 +316,11 @@ def test_many_standbys_in_a_small_pool_hold_nothing_back(scene):
 
 
 @pytest.mark.long
+@doctor.provokes("long_acquire")
 def test_the_doctor_names_a_session_that_has_waited_a_minute(scene):
     def findings():
-        return getattr(scene, "installer", scene.observer).execute(
-            "SELECT object FROM fence.fence_doctor() WHERE problem ~ 'fence_acquire'").fetchall()
+        return [row[1:2] for row in doctor.doctor(scene.server, user="postgres")
+                if "fence_acquire" in row[2]]
 
     call(scene, scene.observer, TAKE["campaign"])
     waiter = scene.connect()

@@ -1,5 +1,4 @@
--- What fence_doctor finds in the database and the server: kind, object, detail, repair. What it
--- finds of roles: doctor-roles.sql.
+-- fence_doctor, and the checks that only the extension makes. A finder returns kind, object, detail and repair.
 
 -- As tables.sql gives it to pg_extension_config_dump.
 CREATE VIEW fence_internal.dumped(relation, condition) AS
@@ -66,56 +65,10 @@ BEGIN ATOMIC
   UNION ALL
   SELECT 'event_trigger_weak', format('event trigger %s', t.evtname), NULL, format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', t.evtname)
   FROM pg_catalog.pg_event_trigger AS t
-  WHERE t.evtname IN ('fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A'
-  UNION ALL
-  SELECT 'other_owner', format('%s %s', i.type, i.identity), quote_ident(pg_get_userbyid(o.owner)),
-    format('ALTER %s %s OWNER TO %I', i.type, i.identity, pg_get_userbyid(e.extowner))
-  FROM pg_catalog.pg_extension AS e JOIN pg_catalog.pg_depend AS p ON p.refclassid = 'pg_catalog.pg_extension'::regclass AND p.refobjid = e.oid AND p.deptype = 'e'
-  JOIN (
-    SELECT 'pg_catalog.pg_class'::regclass AS class, c.oid, c.relowner AS owner FROM pg_catalog.pg_class AS c
-    UNION ALL SELECT 'pg_catalog.pg_proc'::regclass, f.oid, f.proowner FROM pg_catalog.pg_proc AS f
-    UNION ALL SELECT 'pg_catalog.pg_namespace'::regclass, n.oid, n.nspowner FROM pg_catalog.pg_namespace AS n
-  ) AS o ON o.class = p.classid AND o.oid = p.objid,
-    pg_identify_object(p.classid, p.objid, 0) AS i
-  WHERE e.extname = 'fence' AND o.owner <> e.extowner;
+  WHERE t.evtname IN ('fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A';
 END;
 COMMENT ON FUNCTION fence_internal.extension_faults() IS
-'Returns fence_doctor findings about the extension''s dump settings, event triggers and object owners';
-
--- A setting as the server has it, without what the caller's session, role or database makes of
--- it: where that hides it, as the files say, which an owner who is no superuser may not read.
-CREATE FUNCTION fence_internal.server_setting(name text) RETURNS text STABLE
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  found record;
-  written text;
-BEGIN
-  SELECT s.setting, s.boot_val, s.source INTO found FROM pg_settings AS s WHERE s.name = $1;
-  IF found.source IN ('default', 'environment variable', 'configuration file', 'command line', 'override') THEN
-    RETURN found.setting;
-  END IF;
-  IF has_table_privilege('pg_file_settings', 'SELECT') AND has_function_privilege('pg_show_all_file_settings()', 'EXECUTE') THEN
-    SELECT f.setting INTO written FROM pg_file_settings AS f WHERE lower(f.name) = lower($1) AND f.applied ORDER BY f.seqno DESC LIMIT 1;
-  END IF;
-  RETURN coalesce(written, found.boot_val);
-END
-$$;
-COMMENT ON FUNCTION fence_internal.server_setting(text) IS
-'Returns the server-wide value of a setting, ignoring session, role and database overrides, or NULL if it does not exist';
-
-CREATE FUNCTION fence_internal.setting_faults()
-RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
-BEGIN ATOMIC
-  SELECT s.name, format('setting %s', s.name), NULL::text, format('ALTER SYSTEM SET %s = %s; SELECT pg_reload_conf()', s.name, s.wanted)
-  FROM (VALUES ('fsync', '^off$', 'on'), ('full_page_writes', '^off$', 'on'), ('hot_standby_feedback', '^on$', 'off'),
-    ('vacuum_defer_cleanup_age', '[^0]', '0'), ('old_snapshot_threshold', '^[^-]', '-1'),
-    ('synchronous_commit', '^(off|false|no|0)$', 'on')) AS s(name, is_weak, wanted)
-  WHERE lower(fence_internal.server_setting(s.name)) ~ s.is_weak
-  UNION ALL
-  SELECT 'event_triggers_off', 'setting event_triggers', NULL, 'ALTER SYSTEM SET event_triggers = on; SELECT pg_reload_conf()'
-  WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
-END;
-COMMENT ON FUNCTION fence_internal.setting_faults() IS 'Returns fence_doctor findings about server settings';
+'Returns fence_doctor findings about the extension''s dump settings and event triggers';
 
 CREATE FUNCTION fence_internal.namespace_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -128,16 +81,9 @@ BEGIN ATOMIC
   SELECT 'protected_unfenced', format('table %s', t.name), n.namespace,
     format('SELECT fence.fence_namespace_set(%L, ''required'', %s, %L)', n.namespace, n.identical_repeat::text, n.shard_space)
   FROM fence_internal.protected AS p JOIN fence_internal.namespace AS n ON n.namespace = p.namespace AND n.mode = 'unfenced'
-  JOIN fence_internal.protected_part AS t ON t.part = p.relation AND t.protected = p.relation
-  UNION ALL
-  SELECT 'subscription', format('table %s', t.name), quote_ident(s.subname), fence_internal.protect_call(p.relation, NULL, 'apply')
-  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation
-  JOIN pg_catalog.pg_subscription_rel AS r ON r.srrelid = t.part JOIN pg_catalog.pg_subscription AS s ON s.oid = r.srsubid
-  WHERE p.subscriber = 'refuse' AND NOT (
-    EXISTS (SELECT FROM pg_catalog.pg_subscription_rel AS own WHERE own.srrelid = 'fence_internal.record'::regclass)
-    AND fence.fence_capabilities()->'fencing' = 'false');
+  JOIN fence_internal.protected_part AS t ON t.part = p.relation AND t.protected = p.relation;
 END;
-COMMENT ON FUNCTION fence_internal.namespace_faults() IS 'Returns fence_doctor findings about namespaces and subscriptions';
+COMMENT ON FUNCTION fence_internal.namespace_faults() IS 'Returns fence_doctor findings about namespaces';
 
 -- The numbers are tag_waiter and any_waiter_tag() in key_lock.h. Only a waiter for a record lock has the second.
 CREATE FUNCTION fence_internal.waiter_faults()
@@ -192,3 +138,53 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.shard_faults() IS
 'Returns fence_doctor findings about shard spaces and the namespaces bound to them';
+
+-- The server has recorded what the extension's script granted.
+CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT a.privilege_type, format('FUNCTION %s', p.oid::regprocedure)
+  FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_init_privs AS i ON i.classoid = p.tableoid AND i.objoid = p.oid,
+    aclexplode(i.initprivs) AS a
+  WHERE p.pronamespace = 'fence_internal'::regnamespace AND a.grantee = 0;
+END;
+COMMENT ON FUNCTION fence_internal.public_privileges() IS 'Returns the internal privileges that Fence grants to PUBLIC';
+
+\ir shared/grants.sql
+
+-- With the rights of the owner, as fence_verify; it takes no argument and writes nothing.
+CREATE FUNCTION fence.fence_doctor()
+RETURNS TABLE(severity text, object text, problem text, repair text) STABLE
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+  WITH own AS MATERIALIZED (SELECT * FROM fence_internal.own_table_faults())
+  SELECT f.severity, f.object, f.problem, f.repair
+  FROM (
+    SELECT o.severity, o.object, o.problem, o.repair FROM own AS o WHERE o.repair IS NOT NULL
+    UNION ALL SELECT p.severity, p.object, p.problem, p.repair FROM fence_internal.protection_faults() AS p
+    UNION ALL
+    SELECT w.severity, r.object, format(w.problem, r.detail), r.repair
+    FROM (
+      SELECT * FROM fence_internal.extension_faults()
+      UNION ALL SELECT * FROM fence_internal.setting_faults()
+      UNION ALL SELECT * FROM fence_internal.standby_faults()
+      UNION ALL SELECT * FROM fence_internal.replication_faults()
+      -- fence_capabilities raises if one of Fence's tables is damaged.
+      UNION ALL SELECT * FROM fence_internal.lineage_faults(
+        CASE WHEN NOT EXISTS (SELECT FROM own AS o WHERE o.severity = 'error') THEN fence.fence_capabilities() END)
+      UNION ALL SELECT * FROM fence_internal.namespace_faults()
+      UNION ALL SELECT * FROM fence_internal.protection_choices()
+      UNION ALL SELECT * FROM fence_internal.waiter_faults()
+      UNION ALL SELECT * FROM fence_internal.shard_faults()
+      UNION ALL SELECT * FROM fence_internal.home_faults()
+      UNION ALL SELECT * FROM fence_internal.tool_faults()
+      UNION ALL SELECT * FROM fence_internal.writer_faults()
+      UNION ALL SELECT * FROM fence_internal.privilege_faults()
+      UNION ALL SELECT * FROM fence_internal.owner_faults()
+      UNION ALL SELECT * FROM fence_internal.grant_faults()
+      UNION ALL SELECT * FROM fence_internal.role_setting_faults()
+    ) AS r JOIN fence_internal.weakness AS w ON w.kind = r.kind
+  ) AS f
+  ORDER BY array_position('{error,warning,info}', f.severity), f.object COLLATE "C", f.problem COLLATE "C";
+END;
+COMMENT ON FUNCTION fence.fence_doctor() IS
+'Returns one finding for each condition that weakens the protection, with SQL that repairs it. Severity error means that the protection does not hold, warning that it could be removed or a likely failure would be costly, and info that the condition may be intended. For administrators; it changes nothing and also runs on a standby.';

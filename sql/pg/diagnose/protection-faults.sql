@@ -17,23 +17,6 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.function_faults() IS 'Returns the Fence trigger functions that have been replaced';
 
--- The tables that are protected, and their partitions at any depth.
--- Reads pg_inherits, because pg_partition_tree would lock every partition.
-CREATE VIEW fence_internal.protected_part AS
-WITH RECURSIVE tree(protected, part) AS (
-  SELECT p.relation::oid, p.relation::oid FROM fence_internal.protected AS p
-  UNION ALL
-  SELECT t.protected, i.inhrelid
-  FROM tree AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part AND NOT i.inhdetachpending
-  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid AND c.relispartition
-)
-SELECT t.protected, t.part, format('%I.%I', n.nspname, c.relname) AS name, c.relkind, c.relpersistence, c.relhastriggers,
-  format('%I.%I', root_n.nspname, root.relname) AS protected_name
-FROM tree AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-JOIN pg_catalog.pg_class AS root ON root.oid = t.protected JOIN pg_catalog.pg_namespace AS root_n ON root_n.oid = root.relnamespace;
-COMMENT ON VIEW fence_internal.protected_part IS
-'Protected tables and their partitions. Each protected table also appears as a part of itself';
-
 -- With the settings that are registered, or these instead.
 CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL, subscriber text DEFAULT NULL, authority text DEFAULT NULL)
 RETURNS text STABLE LANGUAGE sql
@@ -50,6 +33,8 @@ END;
 COMMENT ON FUNCTION fence_internal.protect_call(oid, text[], text, text) IS
 'Returns the fence_protect call that protects a table again, with its registered settings or the given ones';
 
+\ir shared/tables.sql
+
 CREATE FUNCTION fence_internal.protected_table_faults()
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
@@ -62,38 +47,7 @@ BEGIN ATOMIC
   FROM fence_internal.protected_part AS t JOIN fence_internal.protected AS p ON p.relation = t.protected
   WHERE t.part = t.protected AND t.name <> p.protected_as
   UNION ALL
-  SELECT t.protected, t.part, 'unlogged', format('table %s', t.name), NULL, format('ALTER TABLE %s SET LOGGED', t.name)
-  FROM fence_internal.protected_part AS t WHERE t.relpersistence <> 'p'
-  UNION ALL
-  SELECT t.protected, t.part, 'triggers_unseen', format('table %s', t.name), NULL,
-    format('UPDATE pg_catalog.pg_class SET relhastriggers = true WHERE oid = %L::regclass', t.name)
-  FROM fence_internal.protected_part AS t WHERE NOT t.relhastriggers
-    AND EXISTS (SELECT FROM pg_catalog.pg_trigger AS g WHERE g.tgrelid = t.part)
-  UNION ALL
-  SELECT t.protected, i.inhrelid, 'child', format('table %I.%I', n.nspname, c.relname), t.name,
-    format('ALTER TABLE %I.%I NO INHERIT %s', n.nspname, c.relname, t.name)
-  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part
-  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid AND NOT c.relispartition
-  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'f')
-  UNION ALL
-  SELECT t.protected, i.inhrelid, 'detach_pending', format('table %I.%I', n.nspname, c.relname), t.name,
-    format('ALTER TABLE %s DETACH PARTITION %I.%I FINALIZE; DROP TRIGGER fence_truncate ON %2$I.%3$I', t.name, n.nspname, c.relname)
-  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part AND i.inhdetachpending
-  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
-  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-  UNION ALL
-  SELECT t.protected, t.part, CASE c.relkind WHEN 'p' THEN 'attached' ELSE 'parent' END, format('table %s', t.name), format('%I.%I', n.nspname, c.relname),
-    CASE c.relkind WHEN 'p' THEN format('ALTER TABLE %I.%I DETACH PARTITION %s', n.nspname, c.relname, t.name)
-      ELSE format('ALTER TABLE %s NO INHERIT %I.%I', t.name, n.nspname, c.relname) END
-  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhrelid = t.part
-  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhparent
-  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE t.part = t.protected
-  UNION ALL
-  SELECT t.protected, t.part, 'foreign_partition', format('foreign table %s', t.name), t.protected_name,
-    format('ALTER TABLE %I.%I DETACH PARTITION %s', n.nspname, c.relname, t.name)
-  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhrelid = t.part
-  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhparent
-  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE t.relkind = 'f' AND t.part <> t.protected;
+  SELECT * FROM fence_internal.shape_faults('{fence_rows, fence_truncate}');
 END;
 COMMENT ON FUNCTION fence_internal.protected_table_faults() IS 'Returns findings about protected tables themselves';
 
@@ -134,33 +88,6 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.key_faults() IS 'Returns findings about the key columns of protected tables';
 
-CREATE FUNCTION fence_internal.column_faults()
-RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
-BEGIN ATOMIC
-  -- Leaving the column out of the list would open it to everyone, if it was only renamed.
-  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name), string_agg(quote_ident(c.name), ', ' ORDER BY c.place),
-    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', t.name, s.inserts)
-  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
-  CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
-  LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
-  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts;
-END;
-COMMENT ON FUNCTION fence_internal.column_faults() IS 'Returns findings about the columns that fence_protect_columns has listed';
-
--- Not among the protection_faults, because the DDL guard refuses every statement on a table that has one of those.
-CREATE FUNCTION fence_internal.protection_choices()
-RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
-BEGIN ATOMIC
-  SELECT 'mode_warn', format('table %s', t.name), NULL, format('SELECT fence.fence_protect_mode(%L, ''refuse'')', t.name)
-  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
-  WHERE s.mode = 'warn'
-  UNION ALL
-  SELECT 'constant_key', format('table %s', t.name), quote_ident(p.key), fence_internal.protect_call(p.relation, ARRAY[p.key])
-  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.part = p.relation
-  JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = p.key AND a.attnum > 0;
-END;
-COMMENT ON FUNCTION fence_internal.protection_choices() IS 'Returns fence_doctor findings about how tables were chosen to be protected';
-
 -- tgtype: 29 is after INSERT, UPDATE and DELETE of each row, 34 before TRUNCATE. A constraint
 -- trigger cannot be put in the place of one by a role that has no more than TRIGGER.
 CREATE FUNCTION fence_internal.protection_trigger_faults()
@@ -179,15 +106,8 @@ BEGIN ATOMIC
     (wanted.type::smallint, wanted.function::oid, '', true, false, wanted.is_constraint), false)) AS as_made(yes)
   WHERE t.relkind <> 'f' AND NOT (as_made.yes AND g.tgenabled = 'A')
   UNION ALL
-  -- That of a partition goes with the one that it was made for.
-  SELECT t.protected, t.part, 'foreign_trigger', format('trigger %I on %s', g.tgname, t.name), NULL, format('DROP TRIGGER %I ON %s', g.tgname, t.name)
-  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_trigger AS g ON g.tgrelid = t.part
-  WHERE NOT g.tgisinternal AND g.tgparentid = 0 AND g.tgname NOT IN ('fence_rows', 'fence_truncate')
-  UNION ALL
-  SELECT t.protected, t.part, 'rule', format('rule %I on %s', r.rulename, t.name), NULL, format('DROP RULE %I ON %s', r.rulename, t.name)
-  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = t.part
-  UNION ALL
-  SELECT NULL, s.part, CASE WHEN s.has_rows THEN 'unregistered' ELSE 'detached' END, format('table %s', s.name), NULL, s.repair
+  SELECT NULL, s.part, CASE WHEN s.has_rows THEN 'unregistered' ELSE 'detached' END, format('table %s', s.name),
+    'all writes are refused', s.repair
   FROM (
     SELECT g.tgrelid AS part, format('%I.%I', n.nspname, c.relname) AS name, bool_or(g.tgfoid = 'fence_internal.check_row()'::regprocedure) AS has_rows,
       CASE WHEN bool_or(g.tgnargs = 1 AND g.tgname = 'fence_rows') THEN 'SELECT fence.fence_install()'
@@ -203,7 +123,7 @@ BEGIN ATOMIC
   ) AS s;
 END;
 COMMENT ON FUNCTION fence_internal.protection_trigger_faults() IS
-'Returns findings about the triggers and rules on protected tables';
+'Returns findings about Fence''s triggers on protected tables';
 
 CREATE FUNCTION fence_internal.protection_faults(of regclass DEFAULT NULL)
 RETURNS TABLE(protected regclass, part regclass, kind text, severity text, object text, problem text, repair text) STABLE LANGUAGE sql

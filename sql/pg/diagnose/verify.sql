@@ -33,7 +33,7 @@ COMMENT ON FUNCTION fence_internal.shard_suffix(name) IS
 CREATE FUNCTION fence_internal.own_guard_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT f.kind, format('trigger %s on fence_internal.%s', f.name, f.table_name), NULL,
+  SELECT f.kind, format('trigger %s on fence_internal.%s', f.name, f.table_name), ' (run fence_verify after the repair)',
     CASE WHEN f.kind = 'own_trigger_hollow' THEN format('DROP TRIGGER %I ON fence_internal.%I; ', f.name, f.table_name) ELSE '' END
     || CASE WHEN f.kind <> 'own_trigger_weak' THEN format('CREATE TRIGGER %I BEFORE %s ON fence_internal.%I FOR EACH %s EXECUTE FUNCTION %s(); ',
       f.name, f.events, f.table_name, f.each, f.function) ELSE '' END
@@ -90,11 +90,6 @@ END;
 COMMENT ON FUNCTION fence_internal.foreign_part_repair(regclass, text) IS
 'Returns the SQL that removes the extra object named by fence_internal.table_fault, or NULL for other faults';
 
-CREATE FUNCTION fence_internal.is_rebuilt_index(index oid) RETURNS boolean STABLE LANGUAGE sql
-RETURN (SELECT c.relname ~ '_cc(new|old)[0-9]*$|^index_[0-9]+$' FROM pg_catalog.pg_class AS c WHERE c.oid = index);
-COMMENT ON FUNCTION fence_internal.is_rebuilt_index(oid) IS
-'Returns whether an index has a temporary name from REINDEX CONCURRENTLY or pg_repack';
-
 CREATE FUNCTION fence_internal.own_table_faults()
 RETURNS TABLE(kind text, severity text, object text, problem text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
@@ -102,19 +97,11 @@ BEGIN ATOMIC
   FROM (
     SELECT * FROM fence_internal.own_guard_faults()
     UNION ALL
-    -- But for those that REINDEX CONCURRENTLY makes or leaves behind.
-    SELECT 'own_index', format('index fence_internal.%I', c.relname), NULL, format('REINDEX INDEX fence_internal.%I', c.relname)
-    FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
-    WHERE c.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND NOT fence_internal.is_rebuilt_index(c.oid)
+    SELECT * FROM fence_internal.own_part_faults()
     UNION ALL
     SELECT 'own_fault', format('table fence_internal.%I', c.relname), f.fault, fence_internal.foreign_part_repair(c.oid, f.fault)
     FROM pg_catalog.pg_class AS c, fence_internal.table_fault(c.oid) AS f(fault)
     WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p') AND f.fault IS NOT NULL
-    UNION ALL
-    SELECT 'own_rule', format('rule %I on fence_internal.%I', r.rulename, c.relname), NULL,
-      format('DROP RULE %I ON fence_internal.%I', r.rulename, c.relname)
-    FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
-    WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p')
     UNION ALL
     -- What a home knows of its keys is forgotten together, and on purpose (homes.sql).
     SELECT CASE c.relpersistence WHEN 'p' THEN 'own_logged' ELSE 'own_unlogged' END, format('table fence_internal.%I', c.relname), NULL,

@@ -26,6 +26,10 @@ JOIN (
   SELECT m.member, bool_or(s.rolsuper) AS is_superuser, bool_or(s.rolcreaterole) AS creates_roles, bool_or(a.role IS NOT NULL) AS may_write
   FROM fence_internal.membership AS m JOIN pg_catalog.pg_roles AS s ON s.oid = m.role
   LEFT JOIN fence_internal.access AS a ON a.role = m.role AND a.may_write
+    -- The installer of the SQL edition may have joined a writer to evict it, and brings its own members.
+    AND (a.role = m.member OR fence_internal.is_extension() OR NOT (
+      pg_has_role(m.member, fence_internal.fence_owner(), 'MEMBER') AND a.role <> fence_internal.fence_owner()
+      AND pg_has_role(fence_internal.fence_owner(), a.role, 'MEMBER')))
   GROUP BY m.member
 ) AS reach ON reach.member = r.oid
 WHERE r.rolcanlogin AND reach.may_write;
@@ -62,8 +66,8 @@ BEGIN ATOMIC
   FROM (
     -- 10 made the cluster, and stays a superuser.
     SELECT 'writer_superuser' AS kind, w.name, NULL AS detail,
-      CASE WHEN w.oid IN (10, e.extowner) THEN fence_internal.stop_writing_call(w.oid) ELSE format('ALTER ROLE %I NOSUPERUSER', w.name) END AS repair
-    FROM fence_internal.writer AS w, pg_catalog.pg_extension AS e WHERE w.is_superuser AND e.extname = 'fence'
+      CASE WHEN w.oid IN (10, e.owner) THEN fence_internal.stop_writing_call(w.oid) ELSE format('ALTER ROLE %I NOSUPERUSER', w.name) END AS repair
+    FROM fence_internal.writer AS w, fence_internal.fence_owner() AS e(owner) WHERE w.is_superuser
     UNION ALL
     SELECT 'writer_becomes_superuser', w.name, quote_ident(r.rolname), fence_internal.leave_call(w.oid, r.oid)
     FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
@@ -79,14 +83,22 @@ BEGIN ATOMIC
     FROM fence_internal.writer AS w
     WHERE w.is_bound AND w.creates_roles AND current_setting('server_version_num')::integer < 160000
     UNION ALL
-    SELECT 'writer_owns_extension', w.name, NULL, CASE w.oid WHEN e.extowner THEN fence_internal.stop_writing_call(w.oid) ELSE fence_internal.leave_call(w.oid, e.extowner) END
+    SELECT 'writer_owns_fence', w.name, NULL, CASE w.oid WHEN e.owner THEN fence_internal.stop_writing_call(w.oid) ELSE fence_internal.leave_call(w.oid, e.owner) END
     FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
-    JOIN pg_catalog.pg_extension AS e ON e.extowner = m.role
-    WHERE w.is_bound AND e.extname = 'fence'
+    JOIN fence_internal.fence_owner() AS e(owner) ON e.owner = m.role
+    WHERE w.is_bound
     UNION ALL
-    SELECT 'write_all_data', r.rolname, NULL, fence_internal.leave_call(r.oid, m.role)
-    FROM pg_catalog.pg_roles AS r JOIN fence_internal.membership AS m ON m.member = r.oid
-    WHERE r.rolcanlogin AND NOT r.rolsuper AND m.role = to_regrole('pg_write_all_data')::oid
+    -- These memberships reach Fence's tables without a grant. Fence's owner has that anyway.
+    SELECT k.kind, r.rolname, k.detail, fence_internal.leave_call(r.oid, m.role)
+    FROM fence_internal.fence_owner() AS e(owner), LATERAL (VALUES
+      ('write_all_data', to_regrole('pg_write_all_data')::oid, CASE WHEN fence_internal.is_extension()
+        THEN 'lock any table, write to any unprotected table and reset the token counter'
+        ELSE 'change Fence''s tables directly, and so bypass the check' END),
+      ('read_all_data', to_regrole('pg_read_all_data')::oid, NULL),
+      ('administrator', e.owner, quote_ident(pg_get_userbyid(e.owner)))) AS k(kind, role, detail)
+    JOIN fence_internal.membership AS m ON m.role = k.role JOIN pg_catalog.pg_roles AS r ON r.oid = m.member
+    WHERE r.rolcanlogin AND NOT r.rolsuper AND r.oid <> e.owner
+      AND (k.kind <> 'administrator' OR r.oid NOT IN (SELECT w.oid FROM fence_internal.writer AS w))
   ) AS f;
 END;
 COMMENT ON FUNCTION fence_internal.writer_faults() IS 'Returns fence_doctor findings about role attributes and memberships';
@@ -113,19 +125,19 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
 BEGIN ATOMIC
   SELECT 'writer_owns_table', format('role %I', w.name), t.protected_name, string_agg(DISTINCT
     CASE WHEN fence_internal.should_leave(w.oid, c.relowner) THEN fence_internal.leave_call(w.oid, c.relowner)
-      WHEN c.relowner = e.extowner THEN fence_internal.stop_writing_call(w.oid)
-      ELSE format('ALTER TABLE %s OWNER TO %I', t.name, pg_get_userbyid(e.extowner)) END, '; ')
-  FROM pg_catalog.pg_extension AS e, fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+      WHEN c.relowner = e.owner THEN fence_internal.stop_writing_call(w.oid)
+      ELSE format('ALTER TABLE %s OWNER TO %I', t.name, pg_get_userbyid(e.owner)) END, '; ')
+  FROM fence_internal.fence_owner() AS e(owner), fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
   JOIN pg_catalog.pg_class AS c ON c.relowner = m.role JOIN fence_internal.protected_part AS t ON t.part = c.oid
-  WHERE w.is_bound AND e.extname = 'fence'
+  WHERE w.is_bound
   GROUP BY w.name, t.protected_name
   UNION ALL
   SELECT 'writer_owns_schema', format('role %I', w.name), quote_ident(n.nspname),
     CASE WHEN fence_internal.should_leave(w.oid, n.nspowner) THEN fence_internal.leave_call(w.oid, n.nspowner)
-      ELSE format('ALTER SCHEMA %I OWNER TO %I', n.nspname, pg_get_userbyid(e.extowner)) END
-  FROM pg_catalog.pg_extension AS e, fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+      ELSE format('ALTER SCHEMA %I OWNER TO %I', n.nspname, pg_get_userbyid(e.owner)) END
+  FROM fence_internal.fence_owner() AS e(owner), fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
   JOIN pg_catalog.pg_namespace AS n ON n.nspowner = m.role
-  WHERE w.is_bound AND e.extname = 'fence' AND n.nspowner <> e.extowner AND EXISTS (
+  WHERE w.is_bound AND n.nspowner <> e.owner AND EXISTS (
     SELECT FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part WHERE c.relnamespace = n.oid)
   UNION ALL
   SELECT 'writer_privilege', format('role %I', w.name), format('%s on %s', string_agg(DISTINCT a.privilege_type, ', '), t.protected_name),
@@ -148,7 +160,8 @@ BEGIN ATOMIC
     CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ')
   FROM pg_catalog.pg_parameter_acl AS p CROSS JOIN aclexplode(p.paracl) AS a
   JOIN fence_internal.grantee AS m ON m.grantee = a.grantee JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
-  WHERE r.rolcanlogin AND NOT r.rolsuper AND p.parname IN ('session_replication_role', 'event_triggers')
+  WHERE r.rolcanlogin AND NOT r.rolsuper AND r.oid <> fence_internal.fence_owner()
+    AND (p.parname = 'session_replication_role' OR p.parname = 'event_triggers' AND fence_internal.is_extension())
   GROUP BY r.rolname, p.parname;
 END;
 COMMENT ON FUNCTION fence_internal.privilege_faults() IS 'Returns fence_doctor findings about object ownership and privileges';
@@ -206,34 +219,3 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.role_setting_faults() IS
 'Returns fence_doctor findings about the settings of writer roles in this database';
-
--- With the rights of the owner, as fence_verify; it takes no argument and writes nothing.
-CREATE FUNCTION fence.fence_doctor()
-RETURNS TABLE(severity text, object text, problem text, repair text) STABLE
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-BEGIN ATOMIC
-  SELECT f.severity, f.object, f.problem, f.repair
-  FROM (
-    SELECT o.severity, o.object, o.problem, o.repair FROM fence_internal.own_table_faults() AS o WHERE o.repair IS NOT NULL
-    UNION ALL SELECT p.severity, p.object, p.problem, p.repair FROM fence_internal.protection_faults() AS p
-    UNION ALL
-    SELECT w.severity, r.object, format(w.problem, r.detail), r.repair
-    FROM (
-      SELECT * FROM fence_internal.extension_faults()
-      UNION ALL SELECT * FROM fence_internal.setting_faults()
-      UNION ALL SELECT * FROM fence_internal.standby_faults()
-      UNION ALL SELECT * FROM fence_internal.namespace_faults()
-      UNION ALL SELECT * FROM fence_internal.protection_choices()
-      UNION ALL SELECT * FROM fence_internal.waiter_faults()
-      UNION ALL SELECT * FROM fence_internal.shard_faults()
-      UNION ALL SELECT * FROM fence_internal.home_faults()
-      UNION ALL SELECT * FROM fence_internal.tool_faults()
-      UNION ALL SELECT * FROM fence_internal.writer_faults()
-      UNION ALL SELECT * FROM fence_internal.privilege_faults()
-      UNION ALL SELECT * FROM fence_internal.role_setting_faults()
-    ) AS r JOIN fence_internal.weakness AS w ON w.kind = r.kind
-  ) AS f
-  ORDER BY array_position('{error,warning,info}', f.severity), f.object COLLATE "C", f.problem COLLATE "C";
-END;
-COMMENT ON FUNCTION fence.fence_doctor() IS
-'Returns one finding for each condition that weakens the protection, with SQL that repairs it. Severity error means that the protection does not hold, warning that it could be removed or a likely failure would be costly, and info that the condition may be intended. For administrators; it changes nothing and also runs on a standby.';
