@@ -169,6 +169,8 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
     database.rows("CREATE TABLE item(id text PRIMARY KEY)")
     database.rows("""SELECT fence_protect('item', 'jobs', '["id"]')""")
     server.conf(fsync="on")  # or the doctor has a finding
+    if site.is_sql_edition:
+        server.sql("ALTER ROLE app NOLOGIN")  # it has no timeouts
     with site.exporter() as scrape:
         never_taken = scrape()
         site.lead(100)

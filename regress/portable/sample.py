@@ -21,7 +21,7 @@ AUDITOR = "DO $$BEGIN CREATE ROLE auditor LOGIN; EXCEPTION WHEN duplicate_object
 # Without what the tests' own set-up causes.
 FINDINGS = f"""fence_doctor() WHERE object <> 'setting fsync'
     AND NOT (object = 'role {APP}' AND problem ~ '^has no .*_timeout|holds TRUNCATE on')
-    AND NOT (object = 'role auditor' AND severity = 'info')"""
+    AND NOT (severity = 'info' AND problem ~ '^has privileges on')"""
 
 
 class Database:

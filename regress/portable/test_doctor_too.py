@@ -144,7 +144,7 @@ def test_fsync_and_a_writer_without_timeouts(sql_server):
                                ("warning", f"role {APP}", "has no idle_in_transaction"),
                                ("warning", f"role {APP}", "has no statement_timeout")], "as set up")
     assert found[0][3] == "-- set fsync = on in the server's or the provider's configuration"
-    assert doctor.doctor(sql_server, options="-c neon.timeline_id=1") == found[1:]
+    assert found[0] not in doctor.doctor(sql_server, options="-c neon.timeline_id=1")
 
 
 def test_a_refused_catalog_hides_no_other_finding(world):

@@ -30,6 +30,11 @@ def empty_database(**options):
         yield Database(server)
 
 
+def after_cutover(database):
+    """The findings, except that the subscription can no longer write the protected tables."""
+    return [one for one in database.findings() if "refuses replicated changes" not in one[2]]
+
+
 @pytest.fixture(name="pair")
 def filled_and_empty():
     with empty_database() as old, empty_database() as new:
@@ -81,7 +86,7 @@ def test_a_cutover_loses_nothing_and_ends_the_publishers_writes(pair, prepare):
                                "database is a subscriber and has not been adopted")]
 
     assert new.ask(INSTALLER, "SELECT fence_adopt()") == 2
-    assert new.findings() == []
+    assert after_cutover(new) == []
     assert new.ask(APP, append("leased", 8, A, 1)) == "ZF007"
     assert new.ask(APP, claim("leased", 9, B)) is None
     old.execute(APP, append("leased", 8, A, 1, "late"))
@@ -123,7 +128,7 @@ def test_the_doctor_finds_a_grant_that_came_without_its_privileges(pair):
     subscribe(old.server, new.server)
     catch_up(old.server, new.server)
     new.execute(INSTALLER, "SELECT fence_adopt()")
-    assert new.findings() == [("error", "schema fence", "privileges were not restored")]
+    assert after_cutover(new) == [("error", "schema fence", "privileges were not restored")]
     new.repair()
     assert new.ask(APP, claim("leased", 9, B)) is None
 
@@ -169,6 +174,6 @@ def test_an_upgraded_release_moves_to_a_later_major(version, move):
         late = append("o-1", 7, A, 13)
         assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007"] * 2
         new.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
-        assert new.findings() == []
+        assert after_cutover(new) == []
         assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007", 12]
         assert_fenced(new, 8, B)

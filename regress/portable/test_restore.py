@@ -225,7 +225,7 @@ def test_a_promoted_standby(primary):
             assert outcome(db, "SELECT max(position) FROM fence_candidates") == 0
             assert outcome(db, "SELECT count(*) FROM oplog_read('orders', 'o-1')") == 5
             assert outcome(db, CAPABILITIES)["edition"] == "sql"
-            assert standby.findings() == []
+            assert [one[1] for one in standby.findings()] == ["setting synchronous_commit"]
             calls = (append("o-1", 7, A, 13), claim("o-1", 7, A), acquire("known"),
                      f"SELECT fence_check('orders', 'o-1', 7, '{A}')")
             assert [outcome(db, call) for call in calls] == ["25006"] * 4

@@ -66,7 +66,7 @@ def test_later_partitions(database):
         f"trigger fence_truncate on public.{name}" for name in ("other", "t_us")]
     database.repair()
     assert database.findings() == []
-    assert database.ask(APP, "TRUNCATE other") == "ZF005"
+    assert database.ask(INSTALLER, "TRUNCATE other") == "ZF005"
 
 
 def test_renamed_columns_and_tables_stay_protected(database):
