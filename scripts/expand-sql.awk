@@ -8,6 +8,8 @@
 #   @name               the integer constant of that name; the Reason or ListRule, as
 #                       ARRAY[SQLSTATE, message, hint]; or the setting, as name, default, least, most
 #   @VERSION            the version
+#
+# It also puts pg_catalog before the type and collation of each PL/pgSQL variable; see qualified().
 
 BEGIN {
   # The placeholders of core/base/refusal.h, in the order of the words in fence_internal.refuse.
@@ -105,7 +107,7 @@ function from_extension(earlier,    i, name, refusal, result, query, lacking, te
     name = substr(text, RSTART + 6, RLENGTH - 7)
     if (name in lacking) sub(/ IS[ \n]'.*/, " IS 'Requires the extension. The SQL edition raises ZF012.';", text)
     else sub(/';$/, differences "';", text)
-    sql = sql text "\n"
+    sql = sql expand_line(text)
   }
   return sql
 }
@@ -154,10 +156,23 @@ function expand_line(line,    name, sql) {
   return sql line "\n"
 }
 
-function expand(path,    folder, line, status, word, sql) {
+# A function's SET search_path does not protect its DECLARE section. Whoever may call it can have
+# plpgsql_validator() compile it first, under a path on which "text" is a domain with a CHECK.
+function qualified(line,    name) {
+  if (!match(line, /^  [a-z_]+ [a-z]/)) return line
+  name = substr(line, 1, RLENGTH - 1)
+  line = substr(line, RLENGTH)
+  sub(/^[a-z]+(\[\])? COLLATE /, "&pg_catalog.", line)
+  # The grammar resolves these three names itself.
+  return name (line ~ /^([a-z_]+[.]|(bigint|boolean|integer)[[ ;])/ ? "" : "pg_catalog.") line
+}
+
+function expand(path,    folder, line, status, word, sql, declares) {
   folder = path
   sub(/[^\/]*$/, "", folder)
   while ((status = (getline line < path)) > 0) {
+    if (line ~ /^(DECLARE|BEGIN)$/) declares = line == "DECLARE" && path !~ /[0-9][.]sql$/
+    else if (declares) line = qualified(line)
     split(line, word, " ")
     if (line ~ /^\\ir /) sql = sql expand(folder word[2])
     else if (line ~ /^\\changes /) sql = sql changes(folder word[2], folder word[3])

@@ -132,6 +132,13 @@ enum class Layer {
   reopen_asserts,      // PostgreSQL: a re-open inside a transaction takes no exclusive lock
   acquire_evicts,      // PostgreSQL: an acquire ends the frozen transactions of earlier owners
   watches_earlier,     // PostgreSQL: and those that freeze after it has returned
+  watch_restarts,      // PostgreSQL: also after any errors in the watching session
+  renewal_evicts,      // PostgreSQL: and so does fence_renew_many
+  evicts_last,         // PostgreSQL: nobody is evicted while a renewal can prevent the takeover
+  evict_spares,        // PostgreSQL: fence_evict spares an uncommitted acquire, campaign or depose
+  removed_record,      // PostgreSQL: a key that was deposed or purged after the snapshot is not new
+  override_owner,      // PostgreSQL: an override counts only for the table's owner
+  users_code,          // PostgreSQL: a table's functions do not run as Fence's owner
   quorum,              // PostgreSQL: under that policy a change of ownership waits for standbys
   cancelled_wait,      // PostgreSQL: and ends the session if they have not confirmed it
   held_reply,          // PostgreSQL: and sends no result before they have

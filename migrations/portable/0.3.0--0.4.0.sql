@@ -2,3 +2,4 @@
 \changes fence-0.3.0.sql ../../sql/portable/definitions.sql
 \ir ../../sql/portable/views.sql
 \ir ../../sql/portable/finish.sql
+GRANT EXECUTE ON FUNCTION fence_internal.owned_columns TO PUBLIC;

@@ -60,7 +60,7 @@ FENCE_FUNCTION(fence_pg_begin_access) {
   }
   table_close(table, NoLock);
   warn_of_other_nodes();
-  commit_like_a_write();
+  flush_with_this_transaction();
   PG_RETURN_OID(get_role_oid(NameStr(*DatumGetName(arguments.datum(0))), false));
 }
 

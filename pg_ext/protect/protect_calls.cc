@@ -247,6 +247,7 @@ FENCE_FUNCTION(fence_pg_protect) {
   check_not_in_use(tree, "fence_protect");
   make_protection_triggers(tree, wanted);
   write_protection(table, wanted);
+  flush_with_this_transaction();
   PG_RETURN_VOID();
 }
 
@@ -271,6 +272,7 @@ FENCE_FUNCTION(fence_pg_unprotect) {
   check_home(protection.ns);
   drop_protection_triggers(tree);
   remove_protection(protection);
+  flush_with_this_transaction();
   PG_RETURN_VOID();
 }
 

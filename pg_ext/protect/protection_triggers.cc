@@ -21,6 +21,7 @@ extern "C" {
 #include "tcop/tcopprot.h"
 #include "utils/array.h"
 #include "utils/lsyscache.h"
+#include "utils/partcache.h"
 #include "utils/syscache.h"
 }
 
@@ -147,6 +148,28 @@ void create(Oid table, const TriggerShape& shape, const char* definition = "") {
   CommandCounterIncrement();
 }
 
+// Changing the triggers of a partitioned table loads its partition key, which calls the immutable
+// functions in the key's expressions. So the keys are loaded first, as each table's owner. While a
+// table is open, the server keeps its key, and those functions cannot add a partition to it.
+template <typename Work>
+void as_owner_of_fence_on(const List* tree, Work work) {
+  List* partitioned = NIL;
+  for (int i = 0; i < list_length(tree); ++i) {
+    if (get_rel_relkind(list_nth_oid(tree, i)) == RELKIND_PARTITIONED_TABLE) {
+      partitioned = lappend(partitioned, table_open(list_nth_oid(tree, i), NoLock));
+    }
+  }
+  for (int i = 0; i < list_length(partitioned) && layer(Layer::users_code); ++i) {
+    auto* table = static_cast<Relation>(list_nth(partitioned, i));
+    as_owner_of(table, [&] { RelationGetPartitionKey(table); });
+  }
+  as_owner_of_fence(work);
+  for (int i = 0; i < list_length(partitioned); ++i) {
+    table_close(static_cast<Relation>(list_nth(partitioned, i)), NoLock);
+  }
+  list_free(partitioned);
+}
+
 void drop(Oid trigger) {
   const ObjectAddress address = {TriggerRelationId, trigger, 0};
   performDeletion(&address, DROP_RESTRICT, PERFORM_DELETION_INTERNAL);
@@ -263,7 +286,7 @@ const char* find_foreign_trigger(const List* tree) {
 }
 
 void make_protection_triggers(const List* tree, const Protection& protection) {
-  as_owner_of_fence([&] {
+  as_owner_of_fence_on(tree, [&] {
     make_rows(tree, protection);
     for (int i = 0; i < list_length(tree); ++i) {
       CHECK_FOR_INTERRUPTS();
@@ -291,7 +314,7 @@ int mend_protection_triggers(Oid table) {
 void complete_protection_triggers(Oid table, bool restore) {
   LockRelationOid(table, AccessShareLock);
   const List* tree = find_all_inheritors(table, AccessShareLock, nullptr);
-  as_owner_of_fence([&] {
+  as_owner_of_fence_on(tree, [&] {
     for (int i = 0; i < list_length(tree); ++i) {
       CHECK_FOR_INTERRUPTS();
       complete(list_nth_oid(tree, i), restore);
@@ -376,6 +399,23 @@ FENCE_FUNCTION(fence_pg_recomputed_column) {
     PG_RETURN_NULL();
   }
   PG_RETURN_DATUM(text_datum(change->name));
+}
+
+// (table). Planning a query would call the immutable functions of its indexes and statistics.
+FENCE_FUNCTION(fence_pg_has_rows) {
+  Relation table = table_open(PG_GETARG_OID(0), AccessShareLock);
+  if (table->rd_rel->relkind != RELKIND_RELATION) {
+    elog(ERROR, "relation %u is not a table", RelationGetRelid(table));
+  }
+  FreshSnapshot snapshot;
+  TupleTableSlot* row = table_slot_create(table, nullptr);
+  TableScanDesc scan = table_beginscan(table, snapshot.get(), 0, nullptr);
+  const bool found = table_scan_getnextslot(scan, ForwardScanDirection, row);
+  table_endscan(scan);
+  ExecDropSingleTupleTableSlot(row);
+  snapshot.end();
+  table_close(table, NoLock);
+  PG_RETURN_BOOL(found);
 }
 
 // (protected, restore)

@@ -107,6 +107,7 @@ FENCE_FUNCTION(fence_pg_protect_columns) {
   resolve_columns(table, settings);
   write_protection_settings(table, *settings);
   declare_settings(table, *settings);
+  flush_with_this_transaction();
   PG_RETURN_VOID();
 }
 
@@ -122,6 +123,7 @@ FENCE_FUNCTION(fence_pg_protect_mode) {
   Protection protection = lock_protection(table);
   protection.settings.mode = mode;
   write_protection_settings(table, protection.settings);
+  flush_with_this_transaction();
   PG_RETURN_VOID();
 }
 

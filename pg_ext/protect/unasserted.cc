@@ -1,6 +1,7 @@
 #include "pg_ext/protect/unasserted.h"
 
 #include "core/base/layer.h"
+#include "pg_ext/base/compat.h"
 #include "pg_ext/state/protection_settings_store.h"
 
 namespace fence {
@@ -87,7 +88,10 @@ void watch_unasserted_writes() {
 
 void begin_override(Oid table) { overridden.add(table); }
 
-bool is_overridden(Oid table) { return overridden.contains(table); }
+bool is_overridden(Oid table) {
+  return overridden.contains(table) &&
+         (compat::owns_relation(table, GetUserId()) || !layer(Layer::override_owner));
+}
 
 bool note_warned_write(Oid table) { return warned.add(table); }
 

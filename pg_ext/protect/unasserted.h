@@ -12,6 +12,8 @@ namespace fence {
 void watch_unasserted_writes();
 
 void begin_override(Oid table);
+// Only while the current role has the owner's privileges. A SECURITY DEFINER function that calls
+// fence_override must not open the table to its caller.
 bool is_overridden(Oid table);
 
 // Has the commit set the table's warned_at. Returns true for the transaction's first such write.

@@ -118,8 +118,9 @@ void remove_protection_settings(const ProtectionSettings& settings) {
 }
 
 void advance_warned_at(Oid table) {
-  // VACUUM FULL or pg_repack may have the table.
-  if (!ConditionalLockRelationOid(relations().protected_setting.table, RowExclusiveLock)) {
+  // This transaction may have dropped the extension. VACUUM FULL or pg_repack may have the table.
+  if (!is_installed() || relations().format() < 3 ||
+      !ConditionalLockRelationOid(relations().protected_setting.table, RowExclusiveLock)) {
     return;
   }
   const TimestampTz now = GetCurrentTimestamp();

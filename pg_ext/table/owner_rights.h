@@ -7,6 +7,10 @@
 #include "pg_ext/base/server.h"
 #include "pg_ext/table/relations.h"
 
+extern "C" {
+#include "utils/guc.h"
+}
+
 namespace fence {
 
 // The owner of Fence's tables.
@@ -25,6 +29,19 @@ void as_owner_of_fence(Work work) {
   GetUserIdAndSecContext(&caller, &context);
   SetUserIdAndSecContext(fence_owner(), context | SECURITY_LOCAL_USERID_CHANGE);
   work();
+  SetUserIdAndSecContext(caller, context);
+}
+
+// For work that may run the table's own functions. As in VACUUM, those cannot change the session.
+template <typename Work>
+void as_owner_of(Relation table, Work work) {
+  Oid caller = InvalidOid;
+  int context = 0;
+  GetUserIdAndSecContext(&caller, &context);
+  SetUserIdAndSecContext(table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
+  const int level = NewGUCNestLevel();
+  work();
+  AtEOXact_GUC(false, level);
   SetUserIdAndSecContext(caller, context);
 }
 

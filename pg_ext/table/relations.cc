@@ -136,6 +136,11 @@ void check_column_types(Relation table, const Oid* types, int count) {
   }
 }
 
+bool is_installed() {
+  const Oid schema = get_namespace_oid("fence_internal", true);
+  return OidIsValid(schema) && OidIsValid(get_relname_relid(shapes::install.name, schema));
+}
+
 const Relations& relations() {
   static bool registered = false;
   if (!registered) {

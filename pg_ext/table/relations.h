@@ -80,6 +80,7 @@ constexpr int campaign_columns = 6;
 // Looked up anew after anything about them changed; always the same object. ZF012 where
 // they do not exist.
 const Relations& relations();
+bool is_installed();
 
 // That table, or nullptr where it is none of them.
 const OwnTable* find_own_table(Oid table);

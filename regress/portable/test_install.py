@@ -1,5 +1,6 @@
 """Building, installing, upgrading and removing the script. A refusal is tested under plain
 `psql -f`, which goes on after an error."""
+import re
 import shutil
 import subprocess
 
@@ -180,6 +181,14 @@ def test_no_stored_definition_lists_a_catalogs_columns_or_needs_pg_stat_activity
         assert sorted(old.rows(INSTALLER, found)) == [("fence_holders",), ("table_fault",)]
     assert install(old) == ""
     assert old.rows(INSTALLER, found) == []
+
+
+def test_every_update_and_delete_has_a_where_clause(sql_server):
+    """Some providers load the module safeupdate, which refuses the others."""
+    bodies = sql_server.sql("SELECT prosrc FROM pg_proc WHERE pronamespace"
+                            " IN ('fence'::regnamespace, 'fence_internal'::regnamespace)")
+    writes = re.findall(r"\b(?:DELETE FROM|UPDATE) fence_internal[^;]*", bodies)
+    assert len(writes) > 20 and [one for one in writes if "WHERE" not in one] == []
 
 
 def test_refusals_change_nothing(empty, sql_server):

@@ -41,7 +41,7 @@ BEGIN
   -- each test, and block readers.
   LOCK fence_internal.lineage, fence_internal.record, fence_internal.entry, fence_internal.value, fence_internal.lease,
     fence_internal.handover, fence_internal.campaign IN EXCLUSIVE MODE;
-  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s', name), ';')
+  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s WHERE true', name), ';')  -- the module safeupdate wants a WHERE
     FROM unnest('{lineage, record, entry, value, lease, handover, campaign, namespace}'::text[]) AS name);
   PERFORM fence.fence_install(), fence_internal.check_home(NULL), setval('fence_internal.term_began', 0), setval('fence_internal.wait_began', 0),
     CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE') THEN fence_internal.set_privileges() END;
@@ -102,5 +102,6 @@ BEGIN
   PERFORM fence_internal.require(role IS NOT NULL, @no_role), CASE WHEN namespace IS NOT NULL
     THEN fence_internal.checked(namespace, @longest_name, @bad_namespace) END;
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
+  PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;
 END $$;

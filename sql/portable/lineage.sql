@@ -87,7 +87,7 @@ BEGIN
   PERFORM fence_internal.check_subscription_complete();  -- first, because a worker that copies a table has a lock on lineage
   LOCK fence_internal.lineage IN EXCLUSIVE MODE;
   IF declared OR fence_internal.judge_home() IS NOT NULL THEN
-    PERFORM fence_internal.begin_term(), fence_internal.end_mirroring();
+    PERFORM fence_internal.begin_term(), fence_internal.end_mirroring(), fence_internal.flush_at_commit();
     INSERT INTO fence_internal.lineage SELECT coalesce(max(l.generation), 1) + 1, fence_internal.current_home() FROM fence_internal.lineage AS l;
     -- A declared restore keeps its site, so each claim must lose it, including those that fence_lineage_accept would
     -- revive. The lock waits for open claims, whose records the UPDATE would not see.

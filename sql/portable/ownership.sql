@@ -6,6 +6,10 @@
 CREATE FUNCTION fence_internal.reads_latest() RETURNS boolean STABLE LANGUAGE sql
 RETURN current_setting('transaction_isolation') IN ('read committed', 'read uncommitted');
 
+-- Makes this transaction survive a crash, whatever synchronous_commit says.
+CREATE FUNCTION fence_internal.flush_at_commit() RETURNS boolean LANGUAGE sql
+RETURN current_setting('synchronous_commit') <> 'off' OR set_config('synchronous_commit', 'local', true) IS NOT NULL;
+
 -- Why the caller does not own the key, or NULL. These are the rules of judge_owner in core/state/ownership.cc.
 CREATE FUNCTION fence_internal.judge_owner(r fence_internal.record, me fence_internal.claimant) RETURNS text[] LANGUAGE sql
 RETURN CASE
@@ -249,9 +253,7 @@ BEGIN
   ELSIF NOT NEW.claimed THEN
     RETURN NULL;
   END IF;
-  IF current_setting('synchronous_commit') = 'off' THEN
-    PERFORM set_config('synchronous_commit', 'local', true);
-  END IF;
+  confirmed := fence_internal.flush_at_commit();  -- an assignment costs less than PERFORM
   RETURN NULL;
 END $$;
 CREATE CONSTRAINT TRIGGER check_at_commit AFTER INSERT OR UPDATE ON fence_internal.assertion

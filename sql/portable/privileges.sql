@@ -11,7 +11,7 @@ CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
     fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
     fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
     fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
-    fence_internal.place_counts, fence_internal.check_update, fence_internal.passes, fence_internal.own_protection,
+    fence_internal.place_counts, fence_internal.check_update, fence_internal.owned_columns, fence_internal.passes, fence_internal.own_protection,
     fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
   GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
   SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)

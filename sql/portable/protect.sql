@@ -33,6 +33,12 @@ BEGIN
   END LOOP;
 END $$;
 
+-- NULL if there is no such table.
+CREATE FUNCTION fence_internal.caller_owns(target regclass) RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c WHERE c.oid = target);
+END $$;
+
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
 -- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
 CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[], inserts boolean DEFAULT false)
@@ -53,7 +59,7 @@ BEGIN
   END IF;
   -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
   IF inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
-    AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE')
+    AND fence_internal.caller_owns(relation)
   THEN
     RETURN false;
   ELSIF NOT fence_internal.passes(relation, CASE WHEN octet_length(row_key) BETWEEN 1 AND @longest_key THEN row_key END, inserts, false) THEN
@@ -97,7 +103,7 @@ CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_inter
 DECLARE
   declared fence_internal.protected;
 BEGIN
-  IF EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target AND NOT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE')) THEN
+  IF NOT fence_internal.caller_owns(target) THEN
     RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
   SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
@@ -114,6 +120,11 @@ DECLARE
   kept text := (fence_internal.own_protection(target)).mode;
   listed boolean;
 BEGIN
+  -- A dropped table has no owner, and its row is how fence_doctor reports it.
+  IF fence_internal.caller_owns(target) IS NULL AND NOT has_function_privilege(fence_internal.caller(), 'fence.fence_unprotect(regclass)', 'EXECUTE') THEN
+    RAISE insufficient_privilege USING MESSAGE = 'permission denied for function fence_unprotect';
+  END IF;
+  PERFORM fence_internal.flush_at_commit();
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
   INSERT INTO fence_internal.protected SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts, kept
@@ -136,10 +147,13 @@ END $$;
 CREATE FUNCTION fence_internal.column_names(relation regclass, list jsonb, argument text, most integer, longest integer, reason text[], ns text)
 RETURNS text[] LANGUAGE plpgsql AS $$
 DECLARE
-  names text[] := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
-      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name)
-        ORDER BY a.attname <> k.name LIMIT 1), k.name)
-    FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name));
+  -- A join, because a search of the columns for each name takes seconds on the widest table.
+  names text[] := ARRAY(SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
+    FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name, place)
+    CROSS JOIN LATERAL (VALUES (1, k.name), (2, lower(k.name)),
+      (3, replace(substring(k.name FROM '^"((?:[^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
+    LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attnum > 0 AND a.attname = s.spelled::name AND a.attname::text = s.spelled
+    ORDER BY k.place, a.attname IS NULL, s.rank);
 BEGIN
   PERFORM fence_internal.check_list(list, argument, most, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, longest),
     CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END) FROM fence_internal.elements(list) AS k), reason, ns);

@@ -41,6 +41,7 @@ BEGIN
     RETURN true;
   ELSIF EXISTS (SELECT FROM fence_internal.override AS o WHERE o.relation = target
     AND (o.xact, o.began) = (pg_current_xact_id(), now())  -- layer: override_ends
+    AND fence_internal.caller_owns(o.relation)  -- layer: override_owner
   ) THEN
     RETURN true;
   ELSIF p.mode IS DISTINCT FROM 'warn' THEN
@@ -54,30 +55,40 @@ BEGIN
   RETURN true;
 END $$;
 
+-- The columns that only a key's owner may update, as a select list. NULL means all. The table's triggers show them to anyone.
+CREATE FUNCTION fence_internal.owned_columns(target regclass) RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  names text[] := (fence_internal.latest_protection(target)).columns;
+BEGIN
+  RETURN substr(format(repeat(', %I', cardinality(names)), VARIADIC names), 3);
+END $$;
+
 -- For an UPDATE that moves a row, or whose key is not asserted. Returns false or raises. The trigger passes whole
 -- rows, because a column that it named could not change its type, and would take the trigger along when dropped.
+-- It runs as its caller, because the installer must not evaluate anything on a user's types.
 CREATE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[], new_key text[], old_row record, new_row record)
-RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
-  owned text[];
-  name text;
-  old_values text;
-  new_values text;
+  owned text;
+  versions refcursor;
+  old_values record;
+  new_values record;
   unchanged boolean := false;
 BEGIN
   IF old_key IS DISTINCT FROM new_key THEN
     RETURN fence_internal.check_row(relation, ns, old_key) OR fence_internal.check_row(relation, ns, new_key);
   END IF;
-  owned := (fence_internal.latest_protection(relation)).columns;
+  owned := fence_internal.owned_columns(relation);
   IF owned IS NOT NULL THEN
-    FOREACH name IN ARRAY owned LOOP
-      old_values := concat_ws(', ', old_values, '($1).' || quote_ident(name));
-      new_values := concat_ws(', ', new_values, '($2).' || quote_ident(name));
-    END LOOP;
     BEGIN
-      -- In WHERE, because the server takes a missing column such as count for a call of that aggregate.
-      EXECUTE format('SELECT true WHERE record_image_eq(ROW(%s), ROW(%s))', old_values, new_values) INTO unchanged USING old_row, new_row;
-    EXCEPTION WHEN syntax_error_or_access_rule_violation THEN  -- a column is missing
+      -- The names are bare, because the server takes r.name for a function call if the column is missing. It takes
+      -- a bare name for the whole row if that is the alias, so the alias is a name that no column can have.
+      OPEN versions FOR EXECUTE format('SELECT %s FROM unnest(ARRAY[$1, $2]) AS ctid', owned) USING old_row, new_row;
+      FETCH versions INTO old_values;
+      FETCH versions INTO new_values;
+      CLOSE versions;
+      unchanged := record_image_eq(old_values, new_values);
+    EXCEPTION WHEN undefined_column THEN
       NULL;
     END;
   END IF;
@@ -103,7 +114,7 @@ END $$;
 
 CREATE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require_protection(target);
+  PERFORM fence_internal.require_protection(target), fence_internal.flush_at_commit();
   UPDATE fence_internal.protected AS p SET mode = store_mode.mode WHERE p.relation = target;
 END $$;
 
@@ -138,7 +149,7 @@ BEGIN
     facts => jsonb_build_object('f', format('column "%s" %s', k.name, CASE WHEN a.attnum IS NULL THEN 'does not exist'
       ELSE 'is a generated column' END)))
   FROM unnest(names) AS k(name), LATERAL (SELECT min(attnum) AS attnum, min(attgenerated::text) AS generated FROM pg_attribute
-    WHERE attrelid = relation AND attname::text = k.name AND attnum > 0 AND NOT attisdropped) AS a
+    WHERE attrelid = relation AND attname = k.name::name AND attname::text = k.name AND attnum > 0 AND NOT attisdropped) AS a
   WHERE a.generated IS DISTINCT FROM '';
   p := fence_internal.require_protection(relation);
   PERFORM fence_internal.declare_settings(relation, p.namespace, names, inserts), fence_internal.register(relation);

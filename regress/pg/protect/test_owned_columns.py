@@ -1,5 +1,9 @@
 """fence_protect_columns and fence_override against an application's role. The SQL edition runs
 these tests too."""
+import json
+import re
+from pathlib import Path
+
 import psycopg
 import pytest
 from shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
@@ -72,18 +76,20 @@ def test_values_are_compared_by_their_bytes_after_a_change_of_type(table, type, 
     assert table.code(f"UPDATE {{t}} SET state = {equal}") == "ZF005"
 
 
-# The server would take ($1).count for a call of count().
-@pytest.mark.parametrize("change", ["DROP count CASCADE", "RENAME count TO total"])
-def test_every_update_is_refused_while_a_listed_column_is_missing(table, change):
-    table.create().administer("ALTER TABLE {t} ADD count int")
-    table.list_columns('["count", "state"]', "anyone")
+# The server would take ($1).name for a call of that function, and a bare name for a query's alias.
+@pytest.mark.parametrize("name, change", [
+    ("count", "DROP count CASCADE"), ("count", "RENAME count TO total"),
+    ("pg_typeof", "DROP pg_typeof"), ("unnest", "DROP unnest")])
+def test_every_update_is_refused_while_a_listed_column_is_missing(table, name, change):
+    table.create().administer(f"ALTER TABLE {{t}} ADD {name} int")
+    table.list_columns(f'["{name}", "state"]', "anyone")
     assert table.code("UPDATE {t} SET cancel = false") is None
     table.administer(f"ALTER TABLE {{t}} {change}")
-    assert table.code("UPDATE {t} SET cancel = true") == "ZF005"
+    assert table.code("UPDATE {t} SET cancel = false") == "ZF005"
     assert table.code("BEGIN", "{assert}", "UPDATE {t} SET cancel = true", "COMMIT") is None
 
     (severity, problem, repair), = table.findings()
-    assert severity == "error" and "column count," in problem
+    assert severity == "error" and f"column {name}," in problem
     table.administer(repair)
     assert table.findings() == [] and table.settings() == (None, "anyone", "refuse")
 
@@ -93,6 +99,20 @@ def test_columns_may_have_the_names_of_a_triggers_rows(table):
     table.list_columns('["old"]')
     assert [table.code(f"UPDATE {{t}} SET {name} = 'x'") for name in ("new", "old")] == [
         None, "ZF005"]
+
+
+def test_the_widest_table_needs_little_memory(table):
+    def peak_kb():
+        status = Path(f"/proc/{table.app.info.backend_pid}/status").read_text()
+        return int(re.search(r"VmHWM:\s*(\d+)", status)[1])
+
+    names = [f"c{number}" for number in range(1596)]
+    table.create(PLAIN.replace("result json", "result json" + "".join(
+        f", {name} int DEFAULT 1" for name in names))).list_columns(json.dumps(names))
+    before = peak_kb()
+    assert table.code("UPDATE {t} SET cancel = true") is None
+    assert table.code("UPDATE {t} SET c1595 = 2") == "ZF005"
+    assert peak_kb() - before < 100_000
 
 
 def test_partitions_share_the_settings_and_a_move_is_a_delete(table):
@@ -158,6 +178,23 @@ def test_an_override_is_for_its_transaction_alone_and_blocks_nobody(table, defin
     assert table.ask(STORED) == []
     assert table.fill(f'role "{table.admin_role}" called fence_override for table "public.{{t}}"') \
         in table.scene.server.log()
+
+
+def test_an_override_counts_only_for_the_tables_owner(table):
+    table.create().administer("""
+        CREATE FUNCTION {t}() RETURNS void SECURITY DEFINER LANGUAGE plpgsql
+          AS $$ BEGIN PERFORM fence.fence_override('{t}'); UPDATE {t} SET cancel = true; END $$""")
+    # The SQL edition checks the session's role.
+    called = "42501" if hasattr(table.scene, "installer") else None
+    assert table.code("BEGIN", "SELECT {t}()", "ROLLBACK") == called
+    assert table.code("BEGIN", "SELECT {t}()", "DELETE FROM {t}") == (called or "ZF005")
+
+    getattr(table.scene.server, "provider", table.scene.server).sql(
+        f"GRANT {table.role} TO {table.admin_role}")
+    for write in "DELETE FROM {t}", "TRUNCATE {t}":
+        for role, code in ("{role}", "ZF005"), ("NONE", None):
+            assert table.code("BEGIN", "SELECT fence_override('{t}')", "SET LOCAL ROLE {role}",
+                              f"SET LOCAL ROLE {role}", write, "ROLLBACK", by=table.admin) == code
 
 
 def test_an_override_in_autocommit_opens_nothing(table):

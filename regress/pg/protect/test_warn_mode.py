@@ -80,6 +80,22 @@ def test_a_superseded_owner_that_asserts_is_still_refused(table):
     assert table.code("COMMIT") == "ZF001"
 
 
+def test_a_transaction_may_remove_fence_after_a_reported_write(scene):
+    provider = getattr(scene.server, "provider", scene.server)
+    name, is_edition = f"dropped_{scene.key}", hasattr(scene, "installer")
+    if is_edition:
+        provider.create_database(name)
+    else:
+        provider.sql(f"CREATE DATABASE {name}")
+        provider.sql("CREATE EXTENSION fence", name)
+    drop = "SCHEMA fence, fence_internal" if is_edition else "EXTENSION fence"
+    provider.sql("CREATE TABLE run(id int); SELECT fence.fence_protect('run', 'n', key => 'k'),"
+                 " fence.fence_protect_mode('run', 'warn')", name)
+    provider.sql(f"BEGIN; INSERT INTO run VALUES (1); DROP {drop} CASCADE; COMMIT", name)
+    assert provider.sql("TABLE run", name) == "1"
+    provider.sql(f"DROP DATABASE {name}")
+
+
 def is_waiting(table, connection):
     return wait_until(lambda: connection.info.backend_pid
                       in [pid for pid, *_ in table.scene.waiting()])

@@ -1,7 +1,16 @@
--- Functions by default, the rest where ALTER DEFAULT PRIVILEGES gave it.
-REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
-REVOKE ALL ON ALL TABLES IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
-REVOKE ALL ON SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+-- Functions are PUBLIC's by default, and ALTER DEFAULT PRIVILEGES may have given anything to any role.
+DO $$
+DECLARE
+  roles text := concat_ws(', ', 'PUBLIC', (SELECT string_agg(DISTINCT a.grantee::regrole::text, ', ')
+    FROM pg_default_acl AS d, aclexplode(d.defaclacl) AS a
+    WHERE pg_get_userbyid(d.defaclrole) = current_user AND a.grantee NOT IN (0, d.defaclrole)));
+  objects text;
+BEGIN
+  FOREACH objects IN ARRAY '{ALL FUNCTIONS IN, ALL TABLES IN, ALL SEQUENCES IN, ""}'::text[] LOOP
+    EXECUTE format('REVOKE ALL ON %s SCHEMA fence, fence_internal FROM %s', objects, roles); -- layer: nothing_public
+  END LOOP;
+END
+$$;
 
 -- The server clones this trigger onto a new partition with the rights of whoever makes it. Nobody
 -- can name the function without USAGE on its schema, and on a table that is not protected it

@@ -56,6 +56,9 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.protected_in(oid) IS 'Returns the protected tables in a schema';
 
+CREATE FUNCTION fence_internal.has_rows(relation oid) RETURNS boolean STRICT LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_has_rows';
+COMMENT ON FUNCTION fence_internal.has_rows(oid) IS 'Returns whether a table has a row, without running any function of the table';
+
 -- The statement has named the partition; its schema is the caller's business, so all of that name
 -- are looked at.
 -- An empty table is allowed: it brings no unchecked rows, and partitions are often rotated this
@@ -64,15 +67,13 @@ CREATE FUNCTION fence_internal.check_attached(parent oid, name text) RETURNS voi
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   part regclass;
-  filled boolean;
 BEGIN
   FOR part IN
     SELECT t.relid FROM pg_inherits AS i JOIN pg_class AS attached ON attached.oid = i.inhrelid,
     LATERAL pg_partition_tree(attached.oid) AS t JOIN pg_class AS c ON c.oid = t.relid
     WHERE i.inhparent = parent AND attached.relname = name AND c.relkind = 'r'
   LOOP
-    EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %s)', part) INTO filled;
-    IF filled THEN
+    IF fence_internal.has_rows(part) THEN
       PERFORM fence_internal.refuse_ddl(format('attaching %s adds rows whose keys have not been asserted', part));
     END IF;
   END LOOP;
@@ -232,6 +233,7 @@ BEGIN
   IF enabled IS NULL THEN
     PERFORM fence_internal.raise_error('ZF010', 'out_of_range: enabled is NULL', 'pass true or false');
   END IF;
+  PERFORM set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off';
   FOR guard IN
     SELECT * FROM (VALUES
       -- RENAME takes a table for an index, and RENAME COLUMN and ATTRIBUTE take it for anything.
