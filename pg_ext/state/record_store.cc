@@ -9,8 +9,10 @@
 #include "pg_ext/table/key_table.h"
 #include "pg_ext/table/relations.h"
 #include "pg_ext/table/row_place.h"
+#include "pg_ext/table/row_writes.h"
 
 extern "C" {
+#include "access/transam.h"
 #include "access/xlog.h"
 #include "access/xloginsert.h"
 #include "catalog/pg_control.h"
@@ -173,6 +175,33 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   }
   scan.end();
   return record;
+}
+
+bool was_removed_since_snapshot(const RecordName& name) {
+  IndexScan scan(table_of(relations().record, name));
+  scan.equal(name.ns);
+  scan.equal(name.key);
+  scan.begin(SnapshotAny);
+  bool found = false;
+  while (!found && layer(Layer::removed_record) && scan.next(BackwardScanDirection)) {
+    HeapTupleHeader version = ExecFetchSlotHeapTuple(scan.row(), false, nullptr)->t_data;
+    if (may_be_replaced(scan.row()) && !HEAP_XMAX_IS_LOCKED_ONLY(version->t_infomask)) {
+      const TransactionId remover = HeapTupleHeaderGetUpdateXid(version);
+      found =
+          XidInMVCCSnapshot(remover, GetTransactionSnapshot()) && TransactionIdDidCommit(remover);
+    }
+  }
+  scan.end();
+  return found;
+}
+
+void leave_removed_record(const RecordName& name) {
+  StoredRecord record;
+  record.epoch = 0;
+  write_record(name, record);
+  RowWriter table(table_of(relations().record, name));
+  table.remove(find_current(name).row);
+  table.end();
 }
 
 Maybe<RecordName> find_row_holder(const OwnTable& own, const RecordName& name,

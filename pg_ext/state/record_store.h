@@ -93,6 +93,15 @@ bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadlin
 // As the caller's snapshot has it; nor do they come to depend on that.
 StoredRecord read_record_in_snapshot(const RecordName& name);
 
+// Whether a transaction that the snapshot of this REPEATABLE READ or SERIALIZABLE transaction
+// cannot see has deleted a record of the key. That snapshot keeps VACUUM from removing the row
+// version.
+bool was_removed_since_snapshot(const RecordName& name);
+
+// For a key without a record: inserts one and deletes it, so that was_removed_since_snapshot()
+// finds this transaction. The caller holds Exclusive on the key.
+void leave_removed_record(const RecordName& name);
+
 // A glance at many keys: the table is opened once.
 class RecordReader {
  public:

@@ -104,12 +104,12 @@ void ClaimScope::show_rows() const {
 }
 
 void ClaimScope::check_takeover(const RecordName& name, const StoredRecord& record) const {
-  if (!IsolationUsesXactSnapshot() || !record.exists || is_claimed_here(name) ||
-      !layer(Layer::takeover_snapshot)) {
+  if (!IsolationUsesXactSnapshot() || is_claimed_here(name) || !layer(Layer::takeover_snapshot)) {
     return;
   }
   const bool commits_at_once = is_first() || (has_claimed() && in_autocommit());
-  if (!commits_at_once || may_read_after(call_)) {
+  if ((!commits_at_once || may_read_after(call_)) &&
+      (record.exists || was_removed_since_snapshot(name))) {
     raise_error(about(name, snapshot_too_old));
   }
 }

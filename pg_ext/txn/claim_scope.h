@@ -28,7 +28,8 @@ class ClaimScope {
   void honour_for(int64_t duration_ms) { honoured_ms_ = is_open() ? duration_ms : 0; }
 
   // ZF012 if the transaction's snapshot would hide what the key's previous owner commits before the
-  // lock is granted, unless the call is the whole statement and the transaction ends with it.
+  // lock is granted, unless the call is the whole statement and the transaction ends with it. A key
+  // without a record passes, unless it was deposed or purged after the snapshot.
   void check_takeover(const RecordName& name, const StoredRecord& record) const;
 
   // Takes Exclusive on the key, after every commit in progress. False, with nothing locked, as for
