@@ -1,4 +1,4 @@
--- Fence 0.3.0, SQL edition. Run this as a role that may create schemas in the database, and that
+-- Fence 0.4.0, SQL edition. Run this as a role that may create schemas in the database, and that
 -- the application does not use. See docs/operations/managed.md.
 --
 -- It installs, upgrades an earlier version, completes a schema-only copy, or leaves the same or a later version as it is.
@@ -25,7 +25,7 @@ BEGIN
   IF EXISTS (SELECT FROM pg_extension WHERE extname = 'fence') THEN
     RAISE 'configuration: cannot install the SQL edition because this database has the extension fence'
       USING ERRCODE = 'ZF012', HINT = 'keep using the extension, which has everything that the SQL edition has';
-  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.3.0', '.')::integer[] THEN
+  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.4.0', '.')::integer[] THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
   ELSIF installed IS NOT NULL THEN
     IF NOT pg_has_role(installer, 'MEMBER') THEN
@@ -1874,7 +1874,7 @@ COMMENT ON FUNCTION fence.fence_resign(text, text, text) IS
 COMMENT ON VIEW fence.fence_candidates IS
 'The owner of each running lease at position 0, and the campaigns that wait for a key from position 1, each with its label and since when it has owned or waited. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
-'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most @most_renewed to at least lease_ms (0, or 100 to 86400000), without waiting or asserting. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element. For how the SQL edition differs, see docs/operations/managed.md.';
+'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most 100000 to at least lease_ms (0, or 100 to 86400000), without waiting or asserting. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_depose(text, text, bigint) IS
 'Ends the ownership of a key, and returns whether it had an owner. It locks the key, and lets the transaction write the key''s protected rows. If epoch is given and is not the key''s, it does nothing and returns false. Raises ZF012 where fence_acquire does. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON VIEW fence.fence_leases IS
@@ -2065,8 +2065,1496 @@ GRANT EXECUTE ON FUNCTION fence_internal.ms_left, fence_internal.sessions, fence
 GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
   installed := '0.3.0';
 END IF;
-IF installed <> '0.3.0' THEN
-  RAISE 'configuration: this script of Fence 0.3.0 does not know version % of the SQL edition', installed
+IF installed = '0.3.0' THEN
+-- Notes Fence's objects and their row versions, so that the rest of a script can tell which it has created
+-- or replaced, and leaves the others with the privileges and settings that users gave them. A row's xmin would not
+-- tell, because several steps of an upgrade run in one transaction.
+DO $$
+BEGIN
+  IF to_regclass('fence_internal.access') IS NOT NULL THEN
+    LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;  -- as fence_grant_writer does; writers do not wait
+  END IF;
+  PERFORM set_config('fence_script.earlier', coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.ctid), '{}')::text, true)
+  FROM (SELECT tableoid, oid, ctid, pronamespace FROM pg_proc UNION ALL SELECT tableoid, oid, ctid, relnamespace FROM pg_class
+    UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
+  WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.plain(name text, most_bytes integer) RETURNS text STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  shown pg_catalog.text COLLATE pg_catalog."C" := left(name, most_bytes);
+BEGIN
+  WHILE octet_length(shown) > most_bytes LOOP
+    shown := left(shown, -1);
+  END LOOP;
+  RETURN replace(regexp_replace(shown, E'[\\u0001-\\u001f\\u007f-\\u009f\\u061c\\u200e\\u200f\\u2028-\\u202e\\u2066-\\u2069{}]',
+    chr(63), 'g'), '; hint: ', chr(63) || ' hint: ') || CASE WHEN length(shown) < length(name) THEN '...' ELSE '' END;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, facts jsonb DEFAULT '{}')
+RETURNS void STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  words pg_catalog.text[] := ARRAY[
+    coalesce('key "' || fence_internal.plain(ns, 64) || '/' || fence_internal.plain(key, 64) || '"', 'the key'),
+    coalesce('namespace "' || fence_internal.plain(ns, 64) || '"', 'the namespace'),
+    facts->>'asserted_epoch', facts->>'stored_epoch', facts->>'stored_writer', facts->>'n', fence_internal.plain(facts->>'f', 512),
+    '; a writer that owns no key needs fence_protect_columns, fence_depose or fence_override'];
+  detail pg_catalog.text COLLATE pg_catalog."C" := json_build_object('code', reason[1], 'namespace', ns, 'key', key,
+    'asserted_epoch', facts->>'asserted_epoch', 'stored_epoch', facts->>'stored_epoch',
+    'asserted_writer', facts->'asserted_writer', 'stored_writer', facts->'stored_writer',
+    'already_stored', facts->'already_stored', 'deleted', facts->'deleted');
+BEGIN
+  detail := left(detail, -1) || coalesce(', "remaining_ms" : ' || (facts->>'remaining_ms')
+    || ', "label" : ' || coalesce(facts->'label', 'null')::text, '') || '}';
+  detail := CASE WHEN detail ~ '[^ -~]' THEN fence_internal.escaped(detail) ELSE detail END;
+  IF facts->>'warning' IS NULL THEN
+    RAISE USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words), HINT = format(reason[3], VARIADIC words), DETAIL = detail;
+  END IF;
+  RAISE WARNING USING ERRCODE = reason[1], MESSAGE = format(reason[2], VARIADIC words) || fence_internal.escaped(facts->>'warning'),
+    HINT = format(reason[3], VARIADIC words), DETAIL = detail;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.check_list(list jsonb, name text, most integer, faults text[], reason text[], ns text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  fault pg_catalog.text := CASE WHEN jsonb_typeof(list) IS DISTINCT FROM 'array' THEN name || ' is not a JSON array'
+    WHEN jsonb_array_length(list) > most THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
+    ELSE (SELECT format('element %s of %s %s', f.place, name, f.words)
+      FROM unnest(faults) WITH ORDINALITY AS f(words, place) WHERE f.words IS NOT NULL ORDER BY f.place LIMIT 1) END;
+BEGIN
+  IF fault IS NOT NULL THEN
+    PERFORM fence_internal.refuse(reason, ns, NULL, jsonb_build_object('f', fault));
+  END IF;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.identify(ns text, key text, epoch bigint, writer text) RETURNS fence_internal.claimant
+LANGUAGE plpgsql AS $$
+DECLARE
+  hash pg_catalog.bytea := fence_internal.writer_hash(writer);
+BEGIN
+  IF epoch < 0 OR epoch >= 0 AND hash IS NULL THEN
+    PERFORM fence_internal.refuse(CASE WHEN epoch < 0 THEN ARRAY['ZF010', 'out_of_range: epoch must be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, as a number or as decimal text'] ELSE ARRAY['ZF010', 'out_of_range: writer is not a valid UUID', 'pass the writer that fence_acquire returned, or a random UUID generated once per process start, as text'] END, ns, key);
+  END IF;
+  RETURN ROW(ns, key, epoch, hash)::fence_internal.claimant;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  reason pg_catalog.text[] := fence_internal.judge_home();
+BEGIN
+  IF reason IS NOT NULL THEN
+    PERFORM fence_internal.refuse(reason, ns);
+  ELSIF current_setting('transaction_read_only')::boolean THEN
+    RETURN;
+  ELSIF NOT EXISTS (SELECT FROM fence_internal.lineage) THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: this schema-only copy of Fence has not been completed',
+      'run SELECT fence.fence_install() as the installer'], ns);
+  ELSIF pg_sequence_last_value('fence_internal.timeline') IS DISTINCT FROM fence_internal.current_timeline() THEN
+    PERFORM fence_internal.begin_term();
+  END IF;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.adopt(declared boolean) RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_subscription_complete();  -- first, because a worker that copies a table has a lock on lineage
+  LOCK fence_internal.lineage IN EXCLUSIVE MODE;
+  IF declared OR fence_internal.judge_home() IS NOT NULL THEN
+    PERFORM fence_internal.begin_term(), fence_internal.end_mirroring(), fence_internal.flush_at_commit();
+    INSERT INTO fence_internal.lineage SELECT coalesce(max(l.generation), 1) + 1, fence_internal.current_home() FROM fence_internal.lineage AS l;
+    -- A declared restore keeps its site, so each claim must lose it, including those that fence_lineage_accept would
+    -- revive. The lock waits for open claims, whose records the UPDATE would not see.
+    LOCK fence_internal.record IN SHARE ROW EXCLUSIVE MODE;
+    UPDATE fence_internal.record AS r SET site = 0
+    WHERE r.site IN (fence_internal.site(), fence_internal.current_home() # (fence_internal.current_timeline() - 1));
+  END IF;
+  RETURN (SELECT coalesce(max(l.generation), 1) FROM fence_internal.lineage AS l);
+END $$;
+CREATE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS boolean LANGUAGE sql
+RETURN NOT ((id & 65535 = 0 OR fence_internal.is_free(id & ~65535)) AND (id & 65535 = 1 OR fence_internal.is_free(id & ~65535 | 1))
+  AND (id & 65535 = 2 OR fence_internal.is_free(id & ~65535 | 2)) AND (id & 65535 = 3 OR fence_internal.is_free(id & ~65535 | 3)));
+CREATE FUNCTION fence_internal.honoured_claimants(me fence_internal.claimant) RETURNS SETOF integer LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    RETURN QUERY SELECT l.pid FROM fence_internal.lock AS l
+    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured());
+  END IF;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.is_honoured(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM fence_internal.honoured_claimants(me));
+END $$;
+CREATE FUNCTION fence_internal.waits_for_us(pids integer[]) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN pg_backend_pid() IN (
+    WITH RECURSIVE blocker(pid) AS (SELECT unnest(pids) UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
+END $$;
+CREATE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE plpgsql AS $$
+DECLARE
+  due pg_catalog.timestamptz := clock_timestamp() - fence_internal.setting_ms('evict_after') * interval '1 ms';
+  pids integer[];
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  pids := ARRAY(SELECT s.pid FROM fence_internal.sessions() AS s WHERE s.since IS NOT NULL AND s.idle_since <= due);
+  IF pids = '{}' THEN
+    RETURN NULL;
+  END IF;
+  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l WHERE l.pid = ANY (pids) AND NOT l.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  RETURN NULL;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint) SET client_min_messages = error LANGUAGE plpgsql AS $$
+DECLARE
+  after_ms bigint := fence_internal.setting_ms('evict_after');
+  one pg_catalog.record;
+BEGIN
+  IF pids = '{}' THEN
+    RETURN;
+  END IF;
+  PERFORM pg_stat_clear_snapshot();
+  FOR one IN
+    SELECT a.pid, CASE WHEN a.wait_event = 'ClientRead' AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+      THEN fence_internal.ms_since(a.state_change) END AS idle_ms
+    FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
+    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
+      AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
+      AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
+  LOOP
+    IF one.idle_ms IS NULL OR one.idle_ms < after_ms THEN
+      spared := spared || one.pid;
+      due_ms := least(due_ms, after_ms - one.idle_ms);
+    ELSIF pg_terminate_backend(one.pid) THEN
+      evicted := evicted || one.pid;
+      RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms, so that process % can use key %',
+        one.pid, one.idle_ms, pg_backend_pid(), fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
+    END IF;
+  END LOOP;
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  spared := NULL;
+  due_ms := NULL;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  last_busy pg_catalog.timestamptz := began;
+  pids integer[];
+  ended integer[] := '{}';
+  round pg_catalog.record;
+BEGIN
+  LOOP
+    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
+      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
+      EXCEPT SELECT fence_internal.honoured_claimants(me)  -- layer: evict_spares
+    );
+    -- fence_evict does not lock the key. So the record is read after the list, which then has no successor.
+    EXIT WHEN pids = '{}' OR (fence_internal.read_record(me)).epoch > me.epoch;
+    PERFORM fence_internal.check_snapshot(me);
+    round := fence_internal.evict(me, ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
+    ended := ended || round.evicted;
+    IF fence_internal.ms_since(began) < busy_ms AND EXISTS (SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
+      WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
+        AND c.relnamespace <> 'fence_internal'::regnamespace AND NOT fence_internal.waits_for_us(ARRAY[l.pid])) THEN
+      last_busy := clock_timestamp();
+    ELSIF round.due_ms IS NULL AND NOT pids && ended
+      OR fence_internal.ms_since(last_busy) > fence_internal.setting_ms('evict_after') + 300 THEN
+      EXIT;
+    END IF;
+    PERFORM pg_sleep(least(10 + fence_internal.ms_since(began) / 50, 50) / 1000.0);
+  END LOOP;
+  RETURN cardinality(ended);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.lock_key(me fence_internal.claimant, purpose text, began timestamptz, most_ms bigint DEFAULT NULL)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  takes boolean := purpose IN ('claim', 'take');
+  callers_timeout pg_catalog.text;
+  waited_ms bigint;
+  slice_ms bigint;
+  pids integer[];
+BEGIN
+  IF (CASE purpose WHEN 'commit' THEN pg_try_advisory_xact_lock_shared(wanted) ELSE pg_try_advisory_xact_lock(wanted) END) THEN
+    RETURN true;
+  END IF;
+  callers_timeout := current_setting('lock_timeout');
+  waited_ms := fence_internal.ms_since(began);
+  slice_ms := coalesce(most_ms, least(fence_internal.setting_ms('commit_wait'),
+    nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
+  IF slice_ms <= 0 AND most_ms IS NULL THEN
+    RAISE lock_not_available USING MESSAGE = format('could not lock key "%s/%s" within %s ms',
+      fence_internal.plain(me.ns, 64), fence_internal.plain(me.key, 64), waited_ms),
+      HINT = 'retry, and run fence_doctor to see whether Fence can evict paused sessions';
+  END IF;
+  IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
+    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
+    -- The server would let the new owner lose, whose wait for our row began first.
+    IF NOT takes AND fence_internal.waits_for_us(pids) THEN
+      RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key',
+        HINT = 'retry the transaction';
+    END IF;
+    slice_ms := least(slice_ms, (fence_internal.evict(me,
+      ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured() WHERE purpose <> 'claim'))).due_ms);
+  END IF;
+  BEGIN
+    PERFORM set_config('lock_timeout',
+      greatest(1, least(slice_ms, greatest(waited_ms, 20), CASE WHEN NOT takes THEN 100 END))::text, true);
+    PERFORM CASE purpose WHEN 'commit' THEN pg_advisory_xact_lock_shared(wanted) ELSE pg_advisory_xact_lock(wanted) END;
+    PERFORM set_config('lock_timeout', callers_timeout, true);
+    RETURN true;
+  EXCEPTION WHEN lock_not_available THEN
+    -- If both timeouts are pending, the server reports only the earlier one.
+    IF takes AND clock_timestamp() - statement_timestamp() > nullif(current_setting('statement_timeout')::interval, '0') THEN
+      RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
+    END IF;
+    RETURN false;
+  END;
+END $$;
+CREATE FUNCTION fence_internal.flush_at_commit() RETURNS boolean LANGUAGE sql
+RETURN current_setting('synchronous_commit') <> 'off' OR set_config('synchronous_commit', 'local', true) IS NOT NULL;
+CREATE OR REPLACE FUNCTION fence_internal.check_owner(me fence_internal.claimant, stored boolean DEFAULT NULL) RETURNS fence_internal.record
+LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.read_record(me);
+  reason pg_catalog.text[] := fence_internal.judge_owner(r, me);
+BEGIN
+  IF reason IS NOT NULL THEN
+    PERFORM fence_internal.check_home(me.ns);
+    IF reason[1] = 'ZF004' THEN  -- the caller's own claim may be newer than the snapshot
+      PERFORM fence_internal.check_snapshot(me);
+    END IF;
+    PERFORM fence_internal.refuse_owner(reason, me, r, jsonb_build_object('already_stored', CASE reason[1] WHEN 'ZF001' THEN stored END));
+  END IF;
+  RETURN r;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.is_commit() RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  stack pg_catalog.text COLLATE pg_catalog."C";
+BEGIN
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  RETURN stack NOT LIKE E'%\n%\n%' AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.confirm(me fence_internal.claimant, releases boolean) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  locked boolean := false;
+BEGIN
+  WHILE NOT locked LOOP
+    locked := true
+      AND fence_internal.lock_key(me, CASE WHEN releases THEN 'release' ELSE 'commit' END, began)  -- layer: commit_lock
+    ;
+    PERFORM fence_internal.check_owner(me);  -- layer: commit_check
+    IF NOT fence_internal.reads_latest() THEN  -- an old snapshot still shows the superseded record
+      PERFORM fence_internal.check_snapshot(me);  -- layer: commit_snapshot
+    END IF;
+  END LOOP;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.check_at_commit() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  confirmed boolean := NEW.claimed;
+BEGIN
+  -- Fired early, the trigger defers itself again. It does so once for each statement, or a commit would loop.
+  IF NOT fence_internal.is_commit() THEN
+    IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
+      PERFORM fence_internal.refuse(ARRAY['ZF006', 'cannot_prepare: cannot prepare a transaction that has fenced writes or assertions, because ownership cannot be checked at COMMIT PREPARED', 'repeat the transaction, which was rolled back, and end it with COMMIT']);
+    ELSIF NEW.deferred_at IS DISTINCT FROM statement_timestamp() THEN
+      SET CONSTRAINTS fence_internal.check_at_commit DEFERRED;
+      UPDATE fence_internal.assertion SET deferred_at = statement_timestamp() WHERE ctid = NEW.ctid;
+      RETURN NULL;
+    END IF;
+  END IF;
+  DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid;
+  IF NOT FOUND THEN  -- the row was updated, and its new version has its own event
+    RETURN NULL;
+  END IF;
+  IF NOT confirmed
+    AND fence_internal.reads_latest()  -- layer: commit_snapshot
+    AND NOT NEW.released AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))  -- layer: commit_lock
+  THEN
+    PERFORM FROM fence_internal.record AS r WHERE r.namespace = NEW.namespace AND r.key = NEW.key
+      AND r.epoch = NEW.epoch AND r.writer = NEW.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()  -- layer: commit_check
+    ;
+    confirmed := FOUND;
+  END IF;
+  IF NOT confirmed THEN
+    PERFORM fence_internal.confirm(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer), NEW.released);
+  END IF;
+
+  IF NEW.trimmed >= 0 THEN
+    UPDATE fence_internal.record AS r SET trimmed = greatest(r.trimmed, NEW.trimmed) WHERE (r.namespace, r.key) = (NEW.namespace, NEW.key);
+  END IF;
+  IF NEW.released THEN
+    PERFORM fence_internal.end_ownership(NEW.namespace, NEW.key);
+  ELSIF NEW.lease_ms > 0 THEN
+    IF pg_advisory_xact_lock_shared(fence_internal.lease_lock(fence_internal.key_lock(NEW.namespace, NEW.key))) IS NULL
+      OR NOT fence_internal.is_free(fence_internal.renewing_lock()) THEN
+      PERFORM fence_internal.await_renewer(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer));
+    END IF;
+    PERFORM fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer), NEW.lease_ms);
+  ELSIF NOT NEW.claimed THEN
+    RETURN NULL;
+  END IF;
+  confirmed := fence_internal.flush_at_commit();  -- an assignment costs less than PERFORM
+  RETURN NULL;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint, writer text) RETURNS void
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']), NULL, NULL, NULL);
+  names pg_catalog.text[];
+BEGIN
+  PERFORM fence_internal.check_list(keys, 'keys', 10000000,
+    ARRAY(SELECT fence_internal.string_fault(k.element, 1024) FROM fence_internal.elements(keys) AS k), ARRAY['ZF010', 'out_of_range: %7$s', 'pass an array of integers or strings of 1 to 1024 bytes'], me.ns);
+  me := fence_internal.identify(me.ns, NULL, epoch, writer);
+  PERFORM fence_internal.admit(me, 'own');
+  names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
+  PERFORM fence_internal.check_epoch(ROW(me.ns, k.key, me.epoch, me.writer)) FROM unnest(names) AS k(key);
+  PERFORM fence_internal.own(ROW(me.ns, k.key, me.epoch, me.writer), findable => k.place <= 64)
+  FROM unnest(names) WITH ORDINALITY AS k(key, place);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_drain(namespace text, key text, epoch bigint, writer text, timeout_ms bigint) RETURNS boolean
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  began pg_catalog.timestamptz := clock_timestamp();
+  r fence_internal.record;
+BEGIN
+  PERFORM fence_internal.require(timeout_ms >= 0, ARRAY['ZF010', 'out_of_range: timeout_ms must be an integer from 0 to 9223372036854775807', 'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns, me.key), fence_internal.admit(me, 'own');
+  r := fence_internal.check_owner(me);
+  PERFORM fence_internal.check_snapshot(me);
+  WHILE EXISTS (SELECT FROM fence_internal.lock AS l WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0)
+      AND l.id <> r.holder AND l.pid <> pg_backend_pid()) LOOP
+    IF fence_internal.ms_since(began) >= timeout_ms THEN
+      RETURN false;
+    END IF;
+    PERFORM pg_sleep(0.01);
+  END LOOP;
+  RETURN true;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.take(me fence_internal.claimant, given_writer text) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  last bigint := fence_internal.last_idx(me);
+  spelling pg_catalog.bytea := sha256(textsend(given_writer));
+  -- With this lock, a revocation is either visible already or waits for the commit; see forget_grantee.
+  role pg_catalog.oid := CASE WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0)) THEN fence_internal.grantee(me.ns, true) END;
+BEGIN
+  PERFORM fence_internal.replace_assertion(me);
+  UPDATE fence_internal.record AS r SET (epoch, writer, deleted_at, tail, site, spelled, grantee, holder)
+    = (me.epoch, me.writer, NULL, last, fence_internal.site(), spelling, role, fence_internal.next_holder_lock(me, r.holder))
+  WHERE (r.namespace, r.key) = (me.ns, me.key);
+  IF NOT FOUND THEN
+    INSERT INTO fence_internal.record VALUES (me.ns, me.key, me.epoch, me.writer, NULL, last, -1, me.epoch - 1, fence_internal.site(),
+      spelling, role, fence_internal.next_holder_lock(me, NULL));
+  END IF;
+  RETURN nullif(last, -1);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.judge_claim(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.read_record(me);
+  reason pg_catalog.text[];
+BEGIN
+  IF r.epoch IS NULL THEN
+    r.epoch := (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns);
+  END IF;
+  IF me.epoch > coalesce(r.epoch, -1) THEN
+    RETURN true;
+  END IF;
+  reason := CASE
+    WHEN r.key IS NULL THEN ARRAY['ZF001', 'stale_epoch: cannot claim %1$s at epoch %3$s because keys in its namespace were purged up to epoch %4$s', 'claim an epoch above %4$s']
+    WHEN r.deleted_at IS NOT NULL THEN ARRAY['ZF001', 'stale_epoch: cannot claim %1$s at epoch %3$s because it was deleted at epoch %4$s', 'claim an epoch above %4$s']
+    WHEN r.writer IS NULL THEN ARRAY['ZF001', 'stale_epoch: cannot claim %1$s at epoch %3$s because its epochs up to %4$s are used up, although it has no owner', 'claim an epoch above %4$s']
+    WHEN me.epoch < r.epoch THEN ARRAY['ZF001', 'stale_epoch: cannot claim %1$s at epoch %3$s because it is already owned at epoch %4$s (writer %5$s)', 'stop work on the key, or claim an epoch above %4$s to take it over']
+    WHEN r.site <> fence_internal.site() THEN ARRAY['ZF007', 'lineage_changed: %1$s was claimed at epoch %4$s before a failover, restore or copy of the database', 'call fence_acquire or claim an epoch above %4$s']
+    WHEN me.writer <> r.writer THEN ARRAY['ZF002', 'other_writer: cannot claim %1$s at epoch %4$s because another writer (%5$s) owns it at that epoch', 'stop work on the key, and give each owner a higher epoch than the last'] END;
+  IF reason IS NOT NULL THEN
+    PERFORM fence_internal.refuse_owner(reason, me, r, jsonb_build_object('deleted', CASE reason[1] WHEN 'ZF001'
+      THEN r.deleted_at IS NOT NULL END));
+  END IF;
+  RETURN false;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.claim(me fence_internal.claimant, writer text) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  locked boolean := false;
+BEGIN
+  WHILE fence_internal.judge_claim(me) LOOP
+    IF locked THEN
+      RETURN fence_internal.take(me, writer);
+    END IF;
+    PERFORM fence_internal.check_isolation(me);
+    locked := fence_internal.lock_key(me, 'claim', began);
+  END LOOP;
+  PERFORM fence_internal.own(me);
+  RETURN nullif(fence_internal.last_idx(me), -1);
+END $$;
+CREATE OR REPLACE FUNCTION fence.try_oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+  detail pg_catalog.text;
+BEGIN
+  RETURN jsonb_build_object('owned', true, 'last', fence.oplog_metadata_upsert(namespace, key, epoch, writer)::text);
+EXCEPTION WHEN SQLSTATE 'ZF001' OR SQLSTATE 'ZF002' THEN
+  GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+  RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.json_epoch(given jsonb) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  number pg_catalog.numeric := CASE WHEN jsonb_typeof(given) = 'number' OR given #>> '{}' ~ '^(0|[1-9][0-9]{0,18})$' THEN given #>> '{}' END;
+BEGIN
+  RETURN CASE WHEN number BETWEEN 0 AND 9223372036854775807 AND number = trunc(number) THEN number END;
+END $$;
+CREATE OR REPLACE FUNCTION fence.oplog_metadata_upsert_many(namespace text, claims jsonb, writer text) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']), NULL, NULL, NULL);
+  claimants fence_internal.claimant[];
+  keys pg_catalog.text[];
+  repeated bigint;
+BEGIN
+  me := fence_internal.identify(me.ns, NULL, 0, writer);
+  PERFORM fence_internal.check_list(claims, 'claims', 1000000,
+    ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c), ARRAY['ZF010', 'out_of_range: %7$s', 'pass a JSON array of objects with the members key and epoch'], me.ns);
+  keys := ARRAY(SELECT fence_internal.json_key(c.element->'key') FROM fence_internal.elements(claims) AS c);
+  repeated := (SELECT min(second) FROM (SELECT (array_agg(k.place ORDER BY k.place))[2]
+    FROM unnest(keys) WITH ORDINALITY AS k(key, place) GROUP BY k.key) AS places(second));
+  PERFORM fence_internal.require(repeated IS NULL, ARRAY['ZF010', 'out_of_range: duplicate key in element %6$s of claims', 'list each key only once'], me.ns, NULL, repeated);
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
+  claimants := ARRAY(SELECT ROW(me.ns, c.key, fence_internal.json_epoch(c.element->'epoch'), me.writer)::fence_internal.claimant
+    FROM ROWS FROM (unnest(keys), jsonb_array_elements(claims)) AS c(key, element));
+  PERFORM fence_internal.judge_claim(c) FROM unnest(claimants) AS c;
+  RETURN (SELECT coalesce(jsonb_agg(jsonb_build_object('key', t.key, 'last', t.last::text) ORDER BY t.ordinality), '[]') FROM (
+    SELECT c.key, c.ordinality, fence_internal.claim(ROW(c.ns, c.key, c.epoch, c.writer), $3) AS last
+    FROM unnest(claimants) WITH ORDINALITY AS c ORDER BY c.key) AS t);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fenced_delete(namespace text, key text, epoch bigint, writer text) RETURNS bigint
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  began pg_catalog.timestamptz := clock_timestamp();
+  locked boolean := false;
+  r fence_internal.record;
+  entries bigint;
+BEGIN
+  PERFORM fence_internal.admit(me, 'write'), fence_internal.check_home(me.ns);
+  LOOP
+    r := fence_internal.read_record(me);
+    IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
+      RETURN 0;
+    END IF;
+    PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete %1$s');
+    EXIT WHEN locked;
+    locked := fence_internal.lock_key(me, 'take', began);
+  END LOOP;
+  PERFORM fence_internal.replace_assertion(me);
+  SELECT count(*) INTO entries FROM fence_internal.log_entry AS e WHERE (e.namespace, e.key) = (me.ns, me.key);
+  UPDATE fence_internal.record AS one SET deleted_at = clock_timestamp(), buried = me.epoch, trimmed = -1
+    WHERE (one.namespace, one.key) = (me.ns, me.key);
+  UPDATE fence_internal.assertion AS a SET trimmed = -1
+    WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key) AND a.trimmed >= 0;
+  PERFORM fence_internal.erase(me);
+  RETURN entries;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.await_renewer(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+BEGIN
+  WHILE NOT (fence_internal.is_free(fence_internal.renewing_lock()) OR fence_internal.lock_lease(me)) LOOP
+    IF fence_internal.ms_since(began) > fence_internal.setting_ms('commit_wait') THEN
+      RAISE lock_not_available USING MESSAGE = 'could not lock a lease that another session is renewing', HINT = 'retry the transaction';
+    END IF;
+  END LOOP;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writer text) RETURNS boolean
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  began pg_catalog.timestamptz := clock_timestamp();
+  locked boolean := false;
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  IF (r.epoch = me.epoch AND r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()
+    AND pg_has_role(fence_internal.caller(), r.grantee, 'USAGE')) IS NOT TRUE THEN
+    PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
+  END IF;
+  LOOP
+    IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
+      PERFORM fence_internal.check_snapshot(me);
+      RETURN false;
+    ELSIF r.site = fence_internal.site() THEN
+      RETURN fence_internal.add_assertion(r, true, releases => true);
+    ELSIF locked THEN  -- an owner from before a failover may end its lease, but must not get an assertion
+      PERFORM fence_internal.end_ownership(me.ns, me.key);
+      RETURN true;
+    END IF;
+    locked := fence_internal.lock_key(me, 'release', began);
+    r := fence_internal.read_record(me);
+  END LOOP;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  minted pg_catalog.text := gen_random_uuid();
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, minted);
+  began pg_catalog.timestamptz := clock_timestamp();
+  told pg_catalog.timestamptz := began;
+  free_since pg_catalog.timestamptz;
+  patience_ms bigint := 1;
+  r fence_internal.record;
+  missed_ms bigint := 0;
+  left_ms bigint;
+  ahead bigint := 1;  -- campaigns; once none is left, the line is not read again
+  has_turn boolean;
+  ticket integer;
+  attempt pg_catalog.record;
+  taken pg_catalog.record;
+BEGIN
+  IF (lease_ms BETWEEN 100 AND 86400000 AND wait_ms BETWEEN 0 AND 86400000) IS NOT TRUE THEN
+    PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000', 'pass the lease duration in milliseconds, or 0 to let the next caller take over immediately'], me.ns, me.key),
+      fence_internal.require(wait_ms BETWEEN 0 AND 86400000, ARRAY['ZF010', 'out_of_range: wait_ms must be an integer from 0 to 86400000', 'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns, me.key);
+  END IF;
+  PERFORM fence_internal.admit(me, 'own'), CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+  LOOP
+    r := fence_internal.read_record(me);
+    IF r.site = fence_internal.site() THEN
+      missed_ms := 0;
+    ELSE
+      PERFORM fence_internal.check_home(me.ns);
+      missed_ms := fence_internal.missed_ms(r);
+    END IF;
+    left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
+    free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
+    IF ahead > 0 THEN
+      ahead := fence_internal.places_ahead(me, began, NULL);
+      IF ahead > 0 AND left_ms = 0 THEN
+        ahead := fence_internal.places_ahead(me, began, fence_internal.free_ms(r));
+      END IF;
+    END IF;
+    has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
+      OR (SELECT a.claimed OR a.released FROM fence_internal.own_assertion(me) AS a) IS TRUE);
+    IF has_turn AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key)) OR fence_internal.is_first(me, ticket)) THEN
+      attempt := fence_internal.lock_if_free(me, free_since, fence_internal.ms_since(free_since) + greatest(patience_ms, 20));
+      EXIT WHEN attempt.locked;
+      CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
+    END IF;
+    patience_ms := fence_internal.patience_ms(began, wait_ms, CASE WHEN has_turn AND NOT fence_internal.is_honoured(me) THEN 0 ELSE 1 END);
+    IF patience_ms <= 0 THEN
+      PERFORM fence_internal.refuse_owner(CASE left_ms WHEN 0 THEN ARRAY['ZF016', 'contended: another session is claiming %1$s or is first in line for it', 'pass a longer wait_ms, or retry later'] WHEN missed_ms THEN ARRAY['ZF016', 'contended: a failover or restore may have lost a lease on %1$s that runs for another %6$s ms', 'pass a longer wait_ms, or retry later; an administrator can lower failover_wait']
+        ELSE ARRAY['ZF016', 'contended: %1$s is leased to writer %5$s for another %6$s ms', 'pass a longer wait_ms, or retry later'] END, ROW(me.ns, me.key, NULL, NULL), r, jsonb_build_object('n', left_ms, 'remaining_ms', left_ms,
+          'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END));
+    ELSIF ticket IS NULL THEN
+      PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
+      ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l
+        WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+      PERFORM pg_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+    ELSIF fence_internal.ms_since(told) >= 1000 THEN
+      -- Only a failed send tells a function that its client has gone. Such a waiter would keep the key idle for a whole lease.
+      RAISE NOTICE 'fence_acquire is waiting for the key';
+      told := clock_timestamp();
+    END IF;
+    -- Nothing can wake a function, so it polls, less often the longer it has waited.
+    PERFORM CASE WHEN coalesce(ahead, 0) = 0 THEN pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key)) END,
+      pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END, patience_ms, 2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
+  END LOOP;
+  IF ticket IS NOT NULL THEN
+    RAISE NOTICE 'fence_acquire has finished waiting for the key';
+  END IF;
+
+  r := attempt.r;
+  me.epoch := r.epoch;
+  IF fence_internal.has_holders(r.holder) THEN
+    PERFORM fence_internal.evict_holders(me, least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
+  END IF;
+  IF ahead IS NOT NULL THEN
+    PERFORM fence_internal.leave_line(me, fence_internal.free_ms(r));
+  END IF;
+  taken := fence_internal.take_next(me, r, minted, lease_ms, current_setting('application_name'));
+  IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
+    RAISE NOTICE 'fence_acquire has claimed the key';
+  END IF;
+  RETURN jsonb_build_object('epoch', taken.minted::text, 'writer', minted, 'last', taken.last::text, 'remaining_ms', lease_ms);
+END $$;
+CREATE OR REPLACE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
+LANGUAGE plpgsql AS $$
+DECLARE
+  detail pg_catalog.text;
+BEGIN
+  RETURN fence.fence_acquire(namespace, key, lease_ms, wait_ms) || jsonb_build_object('owned', true);
+EXCEPTION WHEN SQLSTATE 'ZF016' THEN
+  GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+  RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_campaign(namespace text, key text, writer text, lease_ms bigint DEFAULT 30000, label text DEFAULT NULL)
+RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
+  r fence_internal.record;
+  asserted fence_internal.assertion;
+  left_ms bigint;
+  free_ms bigint;
+  owns boolean;
+  place pg_catalog.record;
+  ahead bigint;
+  attempt pg_catalog.record;
+  taken pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require(lease_ms BETWEEN 100 AND 86400000, ARRAY['ZF010', 'out_of_range: lease_ms must be an integer from 100 to 86400000', 'pass the lease duration in milliseconds'], me.ns, me.key),
+    CASE WHEN label <> '' THEN fence_internal.checked(label, 255, ARRAY['ZF010', 'out_of_range: label %7$s', 'pass at most 255 bytes of text, such as host:pid, or NULL'], me.ns, me.key) END,
+    fence_internal.admit(me, 'own'), CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+  r := fence_internal.read_record(me);
+  asserted := fence_internal.own_assertion(me);
+  left_ms := fence_internal.lease_left_ms(r);
+  IF r.site IS DISTINCT FROM fence_internal.site() THEN
+    PERFORM fence_internal.check_home(me.ns);
+    left_ms := greatest(left_ms, fence_internal.missed_ms(r));
+  END IF;
+  owns := (r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()) IS TRUE AND asserted.released IS NOT TRUE;
+  -- With another session's open claim, the commit of the renewal would have to wait.
+  IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
+    RETURN jsonb_build_object('owned', true, 'epoch', r.epoch::text, 'last', nullif(fence_internal.last_idx(me), -1)::text,
+      'remaining_ms', greatest(lease_ms, left_ms));
+  END IF;
+
+  SELECT c.ctid, c.since, c.seen INTO place FROM fence_internal.campaign AS c
+  WHERE (c.namespace, c.key, c.writer) = (me.ns, me.key, me.writer) AND fence_internal.place_counts(c.seen, NULL) ORDER BY c.since LIMIT 1;
+  free_ms := CASE left_ms WHEN 0 THEN fence_internal.free_ms(r) END;
+  ahead := fence_internal.places_ahead(me, coalesce(place.since, 'infinity'), free_ms);
+  -- A caller of fence_acquire keeps the turn lock until it commits, and may have to be evicted before that.
+  IF left_ms = 0 AND NOT owns AND (asserted.claimed OR asserted.released OR true
+    AND coalesce(ahead, 0) = 0  -- layer: keeps_line
+    AND (fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key)) OR fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)))  -- layer: acquirer_turn
+  ) THEN
+    -- As if it had waited already, so that it evicts a claimant that is due.
+    attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
+    IF attempt.locked THEN
+      r := attempt.r;
+      me.epoch := r.epoch;
+      IF ahead IS NOT NULL OR fence_internal.has_holders(r.holder) THEN
+        PERFORM fence_internal.leave_line(me, free_ms),
+          CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after')) END;
+      END IF;
+      taken := fence_internal.take_next(me, r, writer, lease_ms, label);
+      RETURN jsonb_build_object('owned', true, 'epoch', taken.minted::text, 'last', taken.last::text, 'remaining_ms', lease_ms);
+    END IF;
+  END IF;
+
+  IF place.since IS NULL THEN
+    PERFORM fence_internal.leave_line(me, NULL) WHERE ahead IS NOT NULL;  -- a key that is held for months is never taken
+    INSERT INTO fence_internal.campaign VALUES (me.ns, me.key, clock_timestamp(), me.writer, clock_timestamp(), nullif(label, ''));
+  -- An open claim may last a whole lease, so the waiters treat the key as held.
+  ELSIF abs(fence_internal.ms_since(place.seen)) >= (CASE WHEN left_ms = 0 AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
+    THEN 500 ELSE 10000 END) THEN
+    UPDATE fence_internal.campaign SET seen = clock_timestamp()
+    WHERE ctid = (SELECT c.ctid FROM fence_internal.campaign AS c WHERE c.ctid = place.ctid FOR UPDATE SKIP LOCKED);
+  END IF;
+  RETURN jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1, 'remaining_ms', left_ms,
+    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL) RETURNS boolean
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+  began pg_catalog.timestamptz := clock_timestamp();
+  locked boolean := false;
+  r fence_internal.record;
+  owned boolean;
+BEGIN
+  PERFORM fence_internal.require(coalesce(epoch, 0) >= 0, ARRAY['ZF010', 'out_of_range: epoch must be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, as a number or as decimal text'], me.ns, me.key);
+  me := ROW(me.ns, me.key, 0, '');
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.check_isolation(me, 'depose the owner of %1$s'), fence_internal.check_home(me.ns);
+  BEGIN
+    LOOP  -- the epoch is checked before the lock too, so that a stale caller neither waits nor evicts
+      r := fence_internal.read_record(me);
+      IF epoch <> coalesce(r.epoch, -1) THEN RAISE no_data_found; END IF;  -- layer: depose_epoch
+      EXIT WHEN locked;
+      locked := fence_internal.lock_key(me, 'take', began);
+    END LOOP;
+  EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
+    RETURN false;
+  END;
+  me.epoch := coalesce(r.epoch, 0);
+  owned := r.writer IS NOT NULL AND r.deleted_at IS NULL;
+  -- The assertion opens the key's protected rows. A write to the log checks the record, too.
+  PERFORM fence_internal.replace_assertion(me),
+    CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after')) END,
+    fence_internal.end_ownership(me.ns, me.key), pg_advisory_xact_lock_shared(fence_internal.deadline_lock(30000));
+  RAISE LOG '%', fence_internal.escaped(format('role %s called fence_depose for key %s in namespace %s, which %s', to_json(fence_internal.caller()),
+    to_json(me.key), to_json(me.ns), CASE WHEN owned THEN 'was owned at epoch ' || r.epoch ELSE 'had no owner' END));
+  RETURN owned;
+END $$;
+CREATE FUNCTION fence_internal.listed_owner(element jsonb) RETURNS fence_internal.claimant LANGUAGE sql
+RETURN ROW(element->>'namespace', fence_internal.json_key(element->'key'), fence_internal.json_epoch(element->'epoch'),
+  fence_internal.writer_hash(element->>'writer'))::fence_internal.claimant;
+CREATE OR REPLACE FUNCTION fence_internal.renew_plain(owners jsonb, lease_ms bigint) RETURNS SETOF bigint SET enable_memoize = off LANGUAGE plpgsql AS $$
+DECLARE
+  caller pg_catalog.oid := quote_ident(fence_internal.caller())::regrole;
+  term_began_us bigint := pg_sequence_last_value('fence_internal.term_began');
+BEGIN
+  RETURN QUERY UPDATE fence_internal.lease AS l
+  SET renewed_at = clock_timestamp(),
+    length_ms = greatest(lease_ms, CASE WHEN l.length_ms > lease_ms THEN fence_internal.ms_left(l, term_began_us) END)
+  FROM jsonb_array_elements(owners) WITH ORDINALITY AS e(element, place), LATERAL (
+    SELECT r.namespace, r.key, r.epoch, fence_internal.key_lock(r.namespace, r.key) FROM fence_internal.record AS r
+    WHERE r.namespace = e.element->>'namespace' COLLATE "C" AND r.key = e.element->>'key' COLLATE "C"
+      AND jsonb_typeof(e.element->'namespace') = 'string' AND (jsonb_typeof(e.element->'key') = 'string' OR r.key ~ '^[0-9]{1,18}$')
+      AND r.epoch::text = e.element->>'epoch' AND r.spelled = sha256(textsend(e.element->>'writer'))
+      AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND r.site = fence_internal.site() AND pg_has_role(caller, r.grantee, 'USAGE')
+    OFFSET 0) AS o, LATERAL (
+    SELECT one.ctid FROM fence_internal.lease AS one
+    WHERE (one.namespace, one.key, one.epoch) = (o.namespace, o.key, o.epoch) AND fence_internal.may_renew(o.key_lock)
+    FOR NO KEY UPDATE SKIP LOCKED) AS locked
+  WHERE l.ctid = locked.ctid RETURNING e.place;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.renew_one(me fence_internal.claimant, lease_ms bigint, away text[]) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  unlocked boolean := fence_internal.may_renew(fence_internal.key_lock(me.ns, me.key));
+  code pg_catalog.text := CASE WHEN fence_internal.grantee(me.ns, true) IS NULL THEN '42501'
+    ELSE coalesce(away[1], (fence_internal.judge_owner(fence_internal.read_record(me), me))[1], CASE WHEN NOT unlocked THEN 'ZF016' END) END;
+BEGIN
+  IF code IS NOT NULL OR lease_ms = 0 THEN
+    RETURN code;
+  END IF;
+  PERFORM FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key) AND l.epoch <= me.epoch FOR NO KEY UPDATE SKIP LOCKED;
+  IF FOUND THEN
+    PERFORM fence_internal.extend_lease(me, lease_ms);
+    RETURN NULL;
+  END IF;
+  RETURN CASE WHEN EXISTS (SELECT FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key)) THEN 'ZF016' ELSE '' END;
+END $$;
+CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  -- Only for a small batch does testing each key's locks cost less than reading all sessions.
+  suspects boolean := jsonb_array_length(owners) > 8;
+  element pg_catalog.jsonb;
+  paused fence_internal.lock[];
+  me fence_internal.claimant;
+BEGIN
+  FOR place IN 0..jsonb_array_length(owners) - 1 LOOP
+    EXIT WHEN suspects;
+    element := owners->place;
+    SELECT fence_internal.has_earlier_holders(r.holder) INTO suspects FROM fence_internal.record AS r
+    WHERE r.namespace = element->>'namespace' COLLATE "C" AND r.key = fence_internal.json_key(element->'key') COLLATE "C";
+  END LOOP;
+  paused := CASE WHEN suspects THEN fence_internal.paused_locks() END;
+  IF cardinality(paused) > 0 THEN
+    FOR element IN SELECT e FROM jsonb_array_elements(owners) AS e
+      WHERE fence_internal.holder_lock(e->>'namespace', fence_internal.json_key(e->'key'), 0) IN (SELECT l.held FROM unnest(paused) AS l)
+    LOOP
+      me := fence_internal.listed_owner(element);
+      -- The record is read after the locks, so no successor is among these. One that has not committed has the key's lock.
+      PERFORM fence_internal.evict(me, ARRAY(SELECT l.pid FROM unnest(paused) AS l WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
+        EXCEPT SELECT l.pid FROM unnest(paused) AS l WHERE l.id = fence_internal.key_lock(me.ns, me.key)))
+      FROM fence_internal.read_record(me) AS r
+      WHERE fence_internal.judge_owner(r, me) IS NULL AND fence_internal.grantee(me.ns, true) IS NOT NULL;
+    END LOOP;
+  END IF;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000) RETURNS jsonb
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  renewed bigint[] := '{}';
+  away pg_catalog.text[];
+  one pg_catalog.record;
+  fault pg_catalog.text;
+  me fence_internal.claimant;
+  places bigint[];
+  others fence_internal.claimant[];
+  codes pg_catalog.text[];
+BEGIN
+  PERFORM fence_internal.check_list(owners, 'owners', 100000, NULL, ARRAY['ZF010', 'out_of_range: %7$s', 'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL),
+    fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000', 'pass the lease duration in milliseconds, or 0 to let the next caller take over immediately']);
+  IF current_setting('transaction_read_only')::boolean THEN
+    PERFORM fence_internal.admit(NULL, 'own');
+  END IF;
+  PERFORM fence_internal.check_isolation(NULL, 'renew many leases'), pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
+    fence_internal.flush_at_commit();
+  IF lease_ms > 0 THEN
+    renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
+  END IF;
+  IF cardinality(renewed) = jsonb_array_length(owners) THEN
+    PERFORM fence_internal.evict_earlier_owners(owners);  -- layer: renewal_evicts
+    RETURN '[]';
+  END IF;
+
+  away := fence_internal.judge_home();
+  FOR one IN SELECT owners->(e.place::integer - 1) AS element, e.place
+    FROM (SELECT generate_series(1, jsonb_array_length(owners)) EXCEPT SELECT unnest(renewed)) AS e(place) ORDER BY e.place
+  LOOP
+    fault := fence_internal.owner_fault(one.element);
+    IF fault IS NOT NULL THEN
+      PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: %7$s', 'pass a JSON array of objects with the members namespace, key, epoch and writer'], facts => jsonb_build_object('f', format('element %s of owners %s', one.place, fault)));
+    END IF;
+    me := fence_internal.listed_owner(one.element);
+    places := array_append(places, one.place);
+    others := array_append(others, me);
+    codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
+  END LOOP;
+  PERFORM fence_internal.evict_earlier_owners(owners) WHERE lease_ms > 0;  -- layer: renewal_evicts
+  RETURN (WITH other AS (SELECT * FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(place, code, ns, key, epoch, writer)),
+    unstarted AS (SELECT ns, key FROM other WHERE code = '' EXCEPT SELECT * FROM fence_internal.start_leases(
+      ARRAY(SELECT ROW(ns, key, epoch, writer)::fence_internal.claimant FROM other WHERE code = ''), lease_ms))
+    SELECT coalesce(jsonb_agg(jsonb_build_object('index', place - 1, 'code', coalesce(nullif(code, ''), 'ZF016')) ORDER BY place), '[]')
+    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted));
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.append(me fence_internal.claimant, idxs bigint[], payloads bytea[], expected_last bigint) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+  r fence_internal.record := fence_internal.own(me, idxs, payloads);
+  log pg_catalog.record;
+  stored bigint;
+  conflict pg_catalog.record;
+BEGIN
+  IF expected_last IS NOT NULL THEN
+    PERFORM fence_internal.check_isolation(me, 'check expected_last of %1$s'), fence_internal.lock_owner(me);
+  END IF;
+  SELECT l.trimmed, l.last INTO log FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
+  -- The index finds only this epoch's entries. Those of earlier owners end at the record's tail.
+  INSERT INTO fence_internal.entry SELECT b.idx, me.epoch, me.ns, me.key, b.payload FROM unnest(idxs, payloads) AS b(idx, payload)
+  WHERE b.idx > log.trimmed AND (b.idx > r.tail OR (SELECT e.idx FROM fence_internal.entry AS e
+    WHERE (e.namespace, e.key, e.idx) = (me.ns, me.key, b.idx) AND e.epoch > r.buried LIMIT 1) IS NULL)
+  ORDER BY b.idx ON CONFLICT DO NOTHING;
+  GET DIAGNOSTICS stored = ROW_COUNT;
+  IF stored < cardinality(idxs) THEN
+    SELECT b.idx, CASE WHEN e.epoch IS NULL THEN ARRAY['ZF013', 'index_conflict: idx %6$s of %1$s has been trimmed', 'append after the log''s last idx, unless this is a retry of an entry that was stored before the trim'] WHEN e.payload <> b.payload THEN ARRAY['ZF013', 'index_conflict: idx %6$s of %1$s already exists with a different payload', 'read that entry to check whether it is the one you meant to store, or append after the log''s last idx'] ELSE ARRAY['ZF013', 'index_conflict: idx %6$s of %1$s already exists with the same payload but a different epoch', 'read that entry to check whether it is the one you meant to store, or append after the log''s last idx'] END AS reason
+    INTO conflict FROM unnest(idxs, payloads) AS b(idx, payload) LEFT JOIN LATERAL (SELECT * FROM fence_internal.entry AS e
+      WHERE (e.namespace, e.key, e.idx) = (me.ns, me.key, b.idx) AND e.epoch > r.buried AND e.idx > log.trimmed LIMIT 1) AS e ON true
+    WHERE (e.epoch, e.payload) IS DISTINCT FROM (me.epoch, b.payload) ORDER BY b.idx LIMIT 1;
+    IF FOUND THEN  -- check the owner again, because the conflict may be with a successor
+      PERFORM fence_internal.refuse_owner(conflict.reason, me, fence_internal.own(me, idxs, payloads),
+        jsonb_build_object('n', conflict.idx));
+    END IF;
+  END IF;
+  IF stored > 0 AND expected_last <> log.last THEN
+    PERFORM fence_internal.refuse_owner(ARRAY['ZF013', 'index_conflict: log of %1$s ends at idx %6$s, which does not match expected_last', 'read the entries after expected_last before you append again'], me, fence_internal.own(me), jsonb_build_object('n', log.last));
+  END IF;
+  RETURN stored;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fenced_append_many(namespace text, key text, epoch bigint, writer text, idxs bigint[], payloads bytea[],
+  expected_last bigint DEFAULT NULL)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  batch pg_catalog.record;
+  repeated bigint;
+BEGIN
+  PERFORM fence_internal.require(idxs IS NOT NULL AND payloads IS NOT NULL
+    AND coalesce(greatest(array_ndims(idxs), array_ndims(payloads)), 1) = 1, ARRAY['ZF010', 'out_of_range: idxs or payloads is not a one-dimensional array', 'pass two one-dimensional arrays of the same length'], me.ns, me.key),
+    fence_internal.require(greatest(cardinality(idxs), cardinality(payloads)) <= 10000000, ARRAY['ZF010', 'out_of_range: batch has more than %6$s entries', 'append smaller batches, in one transaction if they belong together'], me.ns, me.key, 10000000);
+  SELECT min(b.place) FILTER (WHERE coalesce(b.idx, -1) < 0 AND b.place <= cardinality(idxs)) AS bad_idx,
+    min(b.place) FILTER (WHERE b.payload IS NULL AND b.place <= cardinality(payloads)) AS bad_payload,
+    coalesce(max(octet_length(b.payload)), 0) AS longest, coalesce(sum(octet_length(b.payload) + 4), 0) AS bytes
+  INTO batch FROM unnest(idxs, payloads) WITH ORDINALITY AS b(idx, payload, place);
+  repeated := (SELECT i FROM unnest(idxs) AS i GROUP BY i HAVING count(*) > 1 ORDER BY i LIMIT 1);
+  PERFORM fence_internal.require(batch.bad_idx IS NULL, ARRAY['ZF010', 'out_of_range: element %6$s of idxs is not a valid idx', 'pass an array of integers from 0 to 9223372036854775807'], me.ns, me.key, batch.bad_idx),
+    fence_internal.require(batch.bad_payload IS NULL, ARRAY['ZF010', 'out_of_range: element %6$s of payloads is NULL', 'pass binary data, which may be empty but not NULL'], me.ns, me.key, batch.bad_payload),
+    fence_internal.require(cardinality(idxs) = cardinality(payloads), ARRAY['ZF010', 'out_of_range: idxs and payloads have different lengths', 'pass one payload for each idx'], me.ns, me.key),
+    fence_internal.require(batch.longest <= 536000000, ARRAY['ZF010', 'out_of_range: payload or value is longer than %6$s bytes', 'split it, or store it elsewhere and keep a reference to it'], me.ns, me.key, 536000000),
+    fence_internal.require(batch.bytes <= 999000000, ARRAY['ZF010', 'out_of_range: payloads of the batch are longer than %6$s bytes in total', 'append smaller batches, in one transaction if they belong together'], me.ns, me.key, 999000000),
+    fence_internal.require(repeated IS NULL, ARRAY['ZF010', 'out_of_range: duplicate idx %6$s in batch', 'list each idx only once'], me.ns, me.key, repeated),
+    fence_internal.require(coalesce(expected_last, -1) >= -1, ARRAY['ZF010', 'out_of_range: expected_last must be an integer from -1 to 9223372036854775807', 'pass the expected last idx, -1 for an empty log, or NULL to skip the check'], me.ns, me.key), fence_internal.admit(me, 'write');
+  RETURN CASE cardinality(idxs) WHEN 0 THEN 0 ELSE fence_internal.append(me, idxs, payloads, expected_last) END;
+END $$;
+CREATE OR REPLACE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0, to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+  log pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require(least(from_idx, to_idx, max, 0) = 0, ARRAY['ZF010', 'out_of_range: from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, or NULL for the default'], me.ns, me.key), fence_internal.admit(me, 'read');
+  SELECT l.buried, l.trimmed INTO log FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
+  RETURN QUERY SELECT e.idx, e.epoch, e.payload FROM fence_internal.entry AS e
+  WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried AND e.idx > greatest(log.trimmed, from_idx - 1)
+    AND e.idx <= coalesce(to_idx, 9223372036854775807) ORDER BY e.idx LIMIT coalesce(max, 1000);
+END $$;
+CREATE OR REPLACE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT 1000)
+RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  ns pg_catalog.text COLLATE pg_catalog."C" := fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  first pg_catalog.text COLLATE pg_catalog."C" := CASE WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, ARRAY['ZF010', 'out_of_range: prefix %7$s', 'pass UTF-8 text of at most 1024 bytes without NUL'], ns) ELSE '' END;
+  passed pg_catalog.text COLLATE pg_catalog."C" := CASE WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, ARRAY['ZF010', 'out_of_range: argument "after" %7$s', 'pass the last key of the previous result, or NULL to start at the first key'], ns) ELSE '' END;
+BEGIN
+  PERFORM fence_internal.require(least(max, 0) = 0, ARRAY['ZF010', 'out_of_range: from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns), fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
+  -- The upper bound is above every key with this prefix, so that the index scan ends there.
+  RETURN QUERY SELECT r.key FROM fence_internal.record AS r
+  WHERE r.namespace = ns AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256) AND r.key <> passed
+    AND r.deleted_at IS NULL ORDER BY r.key LIMIT coalesce(max, 1000);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.set_value(me fence_internal.claimant, value_name text, bytes bytea) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  wanted pg_catalog.text COLLATE pg_catalog."C" := value_name;
+  r fence_internal.record;
+  old fence_internal.value;
+BEGIN
+  PERFORM fence_internal.admit(me, 'write');
+  r := fence_internal.own(me);
+  PERFORM fence_internal.lock_owner(me);
+  SELECT * INTO old FROM fence_internal.value AS v
+  WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch > r.buried ORDER BY v.epoch DESC LIMIT 1;
+  IF old.value IS NOT DISTINCT FROM bytes AND (bytes IS NULL OR old.epoch = me.epoch) THEN
+    RETURN false;
+  END IF;
+  INSERT INTO fence_internal.value VALUES (me.ns, me.key, wanted, me.epoch, bytes)
+    ON CONFLICT (namespace, key, name, epoch) DO UPDATE SET value = bytes;
+  DELETE FROM fence_internal.value WHERE ctid = ANY (ARRAY(SELECT v.ctid FROM fence_internal.value AS v
+    WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch < me.epoch FOR UPDATE SKIP LOCKED));
+  IF bytes IS NULL AND NOT EXISTS (SELECT FROM fence_internal.value AS v
+    WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch < me.epoch) THEN
+    DELETE FROM fence_internal.value AS v WHERE (v.namespace, v.key, v.name, v.epoch) = (me.ns, me.key, wanted, me.epoch);
+  END IF;
+  RETURN true;
+END $$;
+CREATE FUNCTION fence_internal.caller_owns(target regclass) RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c WHERE c.oid = target);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[], inserts boolean DEFAULT false)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  row_key pg_catalog.text COLLATE pg_catalog."C" := CASE WHEN cardinality(columns) = 1 THEN columns[1]
+    WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
+BEGIN
+  FOR attempt IN 1..2 LOOP
+    PERFORM FROM fence_internal.assertion AS a WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), ns COLLATE "C", row_key);
+    IF FOUND OR inserts IS NULL THEN
+      RETURN NOT FOUND;
+    END IF;
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+  END LOOP;
+  IF fence_internal.may_replicate(relation) THEN
+    RETURN false;
+  END IF;
+  -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
+  IF inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
+    AND fence_internal.caller_owns(relation)
+  THEN
+    RETURN false;
+  ELSIF NOT fence_internal.passes(relation, CASE WHEN octet_length(row_key) BETWEEN 1 AND 1024 THEN row_key END, inserts, false) THEN
+    PERFORM fence_internal.refuse(CASE WHEN fence_internal.is_replication_worker() THEN ARRAY['ZF005', 'not_asserted: cannot apply a logically replicated row to table "%7$s" because %1$s is not asserted', 'call fence_protect for the table with subscriber => ''apply'' if the publisher already checks its writers'] ELSE ARRAY['ZF005', 'not_asserted: cannot write to table "%7$s" because this transaction has not asserted %1$s', 'call fence_assert(namespace, key, epoch, writer) earlier in the same transaction%8$s'] END,
+      ns, fence_internal.checked(row_key, 1024, ARRAY['ZF010', 'out_of_range: key of the row %7$s', 'give every row of a protected table a key of 1 to 1024 bytes'], ns),
+      jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
+  END IF;
+  RETURN false;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+  root pg_catalog.regclass := coalesce(pg_partition_root(TG_RELID), TG_RELID);
+BEGIN
+  IF NOT (fence_internal.may_replicate(root) OR fence_internal.passes(root, NULL, false, true)) THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF005', 'not_asserted: cannot truncate protected table "%7$s"', 'assert the keys of the rows and use DELETE instead'], TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
+  END IF;
+  RETURN NULL;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_internal.protected) SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  declared fence_internal.protected;
+BEGIN
+  IF NOT fence_internal.caller_owns(target) THEN
+    RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
+  END IF;
+  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
+  SELECT * INTO p FROM fence_internal.protected AS listed WHERE listed.relation = target;
+  IF NOT FOUND THEN
+    p := declared;
+  END IF;
+  p.key_columns := coalesce(declared.key_columns, p.key_columns);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.register(target regclass) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  kept pg_catalog.text := (fence_internal.own_protection(target)).mode;
+  listed boolean;
+BEGIN
+  -- A dropped table has no owner, and its row is how fence_doctor reports it.
+  IF fence_internal.caller_owns(target) IS NULL AND NOT has_function_privilege(fence_internal.caller(), 'fence.fence_unprotect(regclass)', 'EXECUTE') THEN
+    RAISE insufficient_privilege USING MESSAGE = 'permission denied for function fence_unprotect';
+  END IF;
+  PERFORM fence_internal.flush_at_commit();
+  DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
+  listed := FOUND;
+  INSERT INTO fence_internal.protected SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts, kept
+  FROM fence_internal.declared AS d WHERE d.relation = target;
+  IF NOT FOUND THEN
+    DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
+  END IF;
+  RETURN listed;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.column_names(relation regclass, list jsonb, argument text, most integer, longest integer, reason text[], ns text)
+RETURNS text[] LANGUAGE plpgsql AS $$
+DECLARE
+  -- A join, because a search of the columns for each name takes seconds on the widest table.
+  names pg_catalog.text[] := ARRAY(SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
+    FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name, place)
+    CROSS JOIN LATERAL (VALUES (1, k.name), (2, lower(k.name)),
+      (3, replace(substring(k.name FROM '^"((?:[^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
+    LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attnum > 0 AND a.attname = s.spelled::name AND a.attname::text = s.spelled
+    ORDER BY k.place, a.attname IS NULL, s.rank);
+BEGIN
+  PERFORM fence_internal.check_list(list, argument, most, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, longest),
+    CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END) FROM fence_internal.elements(list) AS k), reason, ns);
+  RETURN names;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  statement pg_catalog.text;
+BEGIN
+  FOR statement IN SELECT format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass)
+    FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
+    WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
+  LOOP
+    EXECUTE statement;
+  END LOOP;
+  RETURN FOUND;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_protect(relation regclass, namespace text, key_columns jsonb DEFAULT '[]', key text DEFAULT NULL,
+  by text DEFAULT 'epoch', subscriber text DEFAULT 'refuse')
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  fault pg_catalog.text;
+  names pg_catalog.text[];
+  old_key pg_catalog.text;
+  new_key pg_catalog.text;
+  earlier pg_catalog.record;
+  one pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require(relation IS NOT NULL, ARRAY['ZF010', 'out_of_range: table name is NULL', 'pass the name of a table']), fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  names := fence_internal.column_names(relation, key_columns, 'key_columns', 32, 63, ARRAY['ZF010', 'out_of_range: %7$s', 'pass an array of distinct names such as ["id"], or [] together with a constant key'], namespace);
+  PERFORM CASE WHEN key IS NOT NULL THEN fence_internal.checked(key, 1024, ARRAY['ZF010', 'out_of_range: constant key %7$s', 'pass UTF-8 text of 1 to 1024 bytes without NUL'], namespace) END,
+    fence_internal.require((key IS NULL) <> (names = '{}'), CASE WHEN key IS NULL THEN ARRAY['ZF010', 'out_of_range: either key_columns or a constant key is required', 'pass the columns that hold each row''s key, or one key for the whole table'] ELSE ARRAY['ZF010', 'out_of_range: cannot use both key_columns and a constant key', 'pass key_columns for a key per row, or key for one key for the whole table'] END, namespace),
+    fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), ARRAY['ZF010', 'out_of_range: unrecognized value for argument "by"', 'pass ''epoch'', ''shard'', ''delegation'' or ''any'''], namespace),
+    fence_internal.require(subscriber IN ('refuse', 'apply'), ARRAY['ZF010', 'out_of_range: unrecognized value for subscriber', 'pass ''refuse'' or ''apply'''], namespace);
+  IF $5 <> 'epoch' THEN
+    PERFORM fence_internal.lacks(format('fence_protect with by => %L', $5));
+  END IF;
+
+  -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come first,
+  -- because upgrading a weaker one could deadlock.
+  IF fence_internal.table_fault(relation) IS NULL THEN
+    earlier := fence_internal.own_protection(relation);
+    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', relation, CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END);
+    earlier := fence_internal.own_protection(relation);
+  END IF;
+  fault := coalesce(fence_internal.table_fault(relation), (SELECT f.words FROM unnest(names) WITH ORDINALITY AS k(name, place)
+    LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attname = k.name AND a.attnum > 0, LATERAL (SELECT CASE
+      WHEN a.attnum IS NULL THEN format('column %I does not exist', k.name)
+      WHEN (SELECT t.typoutput <> ALL ('{int2out, int4out, int8out, textout, varcharout, uuid_out, boolout}'::regproc[])
+        FROM pg_type AS t WHERE t.oid = a.atttypid)
+        THEN format('key column %I is not of type smallint, integer, bigint, text, varchar, uuid or boolean', k.name)
+      WHEN EXISTS (SELECT FROM pg_collation AS c WHERE c.oid = a.attcollation AND NOT c.collisdeterministic)
+        THEN format('key column %I has a nondeterministic collation', k.name)
+      WHEN a.attgenerated NOT IN ('', 's') THEN format('key column %I is a virtual generated column', k.name)
+      WHEN NOT a.attnotnull THEN format('key column %I allows NULL', k.name) END) AS f(words)
+    WHERE f.words IS NOT NULL ORDER BY k.place LIMIT 1));
+  IF fault IS NOT NULL THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot protect this table: %7$s', 'change the table or the arguments to meet the requirements in docs/reference/protect.md'], facts => jsonb_build_object('f', fault));
+  END IF;
+
+  SELECT format('ARRAY[%s]', coalesce(string_agg(format('OLD.%I::text COLLATE "C"', name), ', '), quote_literal(key))),
+    format('ARRAY[%s]', coalesce(string_agg(format('NEW.%I::text COLLATE "C"', name), ', '), quote_literal(key)))
+  INTO old_key, new_key FROM unnest(names) AS name;
+  PERFORM fence_internal.drop_triggers(relation);
+  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind. The server
+  -- clones row triggers to partitions, but not those on TRUNCATE.
+  FOR one IN
+    SELECT relation AS target, 'fence_' || t.event AS name,
+      format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
+      format(t.condition, format('%L, %L', relation, namespace), old_key, new_key)) AS definition
+    FROM (VALUES ('insert', 'fence_internal.check_row(%1$s, %3$s, true)'), ('delete', 'fence_internal.check_row(%1$s, %2$s)'),
+      ('update', 'CASE WHEN %2$s IS DISTINCT FROM %3$s OR fence_internal.check_row(%1$s, %2$s, NULL)'
+        ' THEN fence_internal.check_update(%1$s, %2$s, %3$s, OLD.*, NEW.*) END')) AS t(event, condition)
+    UNION ALL SELECT c.oid, 'fence_truncate', format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
+      FROM fence_internal.tree(relation) AS c
+  LOOP
+    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s); ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
+      one.definition, namespace, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END, one.target, one.name);
+  END LOOP;
+  IF earlier.columns IS NOT NULL OR earlier.inserts = 'anyone' THEN
+    PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
+  END IF;
+  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
+  FOR one IN SELECT c.oid::regclass AS target, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
+    FROM fence_internal.tree(relation) AS c, aclexplode(c.relacl) AS a WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
+  LOOP
+    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', one.target, one.role);
+  END LOOP;
+  PERFORM fence_internal.register(relation);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.passes(target regclass, key text, inserts boolean, truncates boolean)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  p fence_internal.protected := fence_internal.latest_protection(target);
+  reported pg_catalog.text := coalesce(current_setting('fence_internal.warned', true), '');
+BEGIN
+  IF inserts AND key IS NOT NULL AND p.inserts = 'anyone' THEN
+    RETURN true;
+  ELSIF EXISTS (SELECT FROM fence_internal.override AS o WHERE o.relation = target
+    AND (o.xact, o.began) = (pg_current_xact_id(), now())  -- layer: override_ends
+    AND fence_internal.caller_owns(o.relation)  -- layer: override_owner
+  ) THEN
+    RETURN true;
+  ELSIF p.mode IS DISTINCT FROM 'warn' THEN
+    RETURN false;
+  ELSIF strpos(reported, format('(%s)', target::oid)) = 0 THEN
+    PERFORM set_config('fence_internal.warned', format('%s(%s)', reported, target::oid), true), fence_internal.advance_warned_at(target),
+      fence_internal.refuse(CASE WHEN truncates THEN ARRAY['ZF005', 'not_asserted: protected table "%7$s" was truncated', 'call fence_override first, as mode refuse would require'] WHEN key IS NULL THEN ARRAY['ZF005', 'not_asserted: table "%7$s" was written in a row that has an invalid key', 'give every row a key of 1 to 1024 bytes before using mode refuse'] ELSE ARRAY['ZF005', 'not_asserted: table "%7$s" was written by a transaction that has not asserted %1$s', 'call fence_assert before the write, which mode refuse would not allow%8$s'] END,
+        p.namespace, key, jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = target), 'warning',
+          format(' (role %s, application %s)', to_json(fence_internal.caller()), to_json(current_setting('application_name')))));
+  END IF;
+  RETURN true;
+END $$;
+CREATE FUNCTION fence_internal.owned_columns(target regclass) RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  names pg_catalog.text[] := (fence_internal.latest_protection(target)).columns;
+BEGIN
+  RETURN substr(format(repeat(', %I', cardinality(names)), VARIADIC names), 3);
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[], new_key text[], old_row record, new_row record)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  owned pg_catalog.text;
+  versions pg_catalog.refcursor;
+  old_values pg_catalog.record;
+  new_values pg_catalog.record;
+  unchanged boolean := false;
+BEGIN
+  IF old_key IS DISTINCT FROM new_key THEN
+    RETURN fence_internal.check_row(relation, ns, old_key) OR fence_internal.check_row(relation, ns, new_key);
+  END IF;
+  owned := fence_internal.owned_columns(relation);
+  IF owned IS NOT NULL THEN
+    BEGIN
+      -- The names are bare, because the server takes r.name for a function call if the column is missing. It takes
+      -- a bare name for the whole row if that is the alias, so the alias is a name that no column can have.
+      OPEN versions FOR EXECUTE format('SELECT %s FROM unnest(ARRAY[$1, $2]) AS ctid', owned) USING old_row, new_row;
+      FETCH versions INTO old_values;
+      FETCH versions INTO new_values;
+      CLOSE versions;
+      unchanged := record_image_eq(old_values, new_values);
+    EXCEPTION WHEN undefined_column THEN
+      NULL;
+    END;
+  END IF;
+  RETURN CASE WHEN unchanged THEN false ELSE fence_internal.check_row(relation, ns, old_key) END;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.require_protection(target regclass) RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  p fence_internal.protected;
+  c pg_catalog.pg_class;
+BEGIN
+  PERFORM fence_internal.require(target IS NOT NULL, ARRAY['ZF010', 'out_of_range: table name is NULL', 'pass the name of a table']);
+  p := fence_internal.own_protection(target);
+  SELECT * INTO c FROM pg_class AS one WHERE one.oid = target;
+  IF NOT FOUND THEN
+    RAISE undefined_table USING MESSAGE = format('relation with OID %s does not exist', target::oid);
+  ELSIF NOT EXISTS (SELECT FROM fence_internal.protected JOIN fence_internal.declared USING (relation) WHERE relation = target) THEN
+    PERFORM fence_internal.refuse(CASE WHEN c.relispartition THEN ARRAY['ZF012', 'configuration: table "%7$s" is a partition, which has no settings of its own', 'pass the partitioned table'] ELSE ARRAY['ZF012', 'configuration: table "%7$s" is not protected', 'query fence_protected for the protected tables'] END, facts => jsonb_build_object('f', c.relname));
+  END IF;
+  RETURN p;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require_protection(target), fence_internal.flush_at_commit();
+  UPDATE fence_internal.protected AS p SET mode = store_mode.mode WHERE p.relation = target;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_protect_columns(relation regclass, columns jsonb, inserts text DEFAULT 'owner') RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  names pg_catalog.text[];
+  p pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require(relation IS NOT NULL, ARRAY['ZF010', 'out_of_range: table name is NULL', 'pass the name of a table']);
+  IF columns IS NOT NULL THEN
+    names := fence_internal.column_names(relation, columns, 'columns', 1600, 255, ARRAY['ZF010', 'out_of_range: %7$s', 'pass an array of distinct names such as ["state"], or NULL for all columns'], NULL);
+  END IF;
+  PERFORM fence_internal.require(inserts COLLATE "C" IN ('owner', 'anyone'), ARRAY['ZF010', 'out_of_range: unrecognized value for inserts', 'pass ''owner'' or ''anyone''']);
+  p := fence_internal.require_protection(relation);
+  -- The trigger of 0.2.0 does not pass the rows.
+  IF names IS NOT NULL AND NOT EXISTS (SELECT FROM pg_trigger AS g
+    WHERE (g.tgrelid, g.tgname) = (relation, 'fence_update') AND g.tgqual LIKE '%varattno 0 %')
+  THEN
+    PERFORM fence.fence_protect(relation, p.namespace, to_jsonb(p.key_columns), p.key, subscriber => p.subscriber);
+  END IF;
+  EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);
+  PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot protect these columns: %7$s', 'list only columns that the table has and that are not generated'],
+    facts => jsonb_build_object('f', format('column "%s" %s', k.name, CASE WHEN a.attnum IS NULL THEN 'does not exist'
+      ELSE 'is a generated column' END)))
+  FROM unnest(names) AS k(name), LATERAL (SELECT min(attnum) AS attnum, min(attgenerated::text) AS generated FROM pg_attribute
+    WHERE attrelid = relation AND attname = k.name::name AND attname::text = k.name AND attnum > 0 AND NOT attisdropped) AS a
+  WHERE a.generated IS DISTINCT FROM '';
+  p := fence_internal.require_protection(relation);
+  PERFORM fence_internal.declare_settings(relation, p.namespace, names, inserts), fence_internal.register(relation);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql AS $$SELECT '0.4.0'$$;
+CREATE OR REPLACE FUNCTION fence.fence_capabilities() RETURNS jsonb STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  away pg_catalog.text[] := fence_internal.judge_home();
+BEGIN
+  RETURN jsonb_build_object('engine', 'postgresql', 'engine_version', current_setting('server_version'), 'edition', 'sql',
+    'fence_version', fence.fence_version(), 'format', '2', 'policy', 'local',
+    'fencing', away IS NULL, 'reason', substring(away[2] FROM ': (.*)'),
+    'journal_mode', NULL, 'grant_flushes', NULL, 'authorizer', NULL, 'defensive', NULL,
+    'lacks', '{shards, delegations, modes, publish, reset, quorum, verify, refusal_log, ddl_guard, citus, rollback_only}'::text[]
+      || CASE WHEN fence_internal.system_identifier() = 0 THEN '{cluster_detection}'::text[] END
+      || CASE WHEN pg_sequence_last_value('fence_internal.timeline') = 0 THEN '{failover_detection}'::text[] END);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_test_reset() RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  -- The rule of is_named_for_tests in core/protect/settings.cc.
+  IF current_database() COLLATE "C" !~* E'(^|[^a-z\\u0080-\\U0010ffff])test' THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot reset database "%7$s" because it is not named for tests', 'use a database with a word in its name that begins with test, such as test_app'], facts => jsonb_build_object('f', current_database()));
+  END IF;
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'reset a database'), fence_internal.require(
+    NOT EXISTS (SELECT FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id()), ARRAY['ZF012', 'configuration: cannot reset the database in a transaction that has used a key', 'call fence_test_reset first, or in a transaction of its own']);
+  -- Waits for the open transactions that have written state. TRUNCATE would create and flush dozens of files for
+  -- each test, and block readers.
+  LOCK fence_internal.lineage, fence_internal.record, fence_internal.entry, fence_internal.value, fence_internal.lease,
+    fence_internal.handover, fence_internal.campaign IN EXCLUSIVE MODE;
+  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s WHERE true', name), ';')  -- the module safeupdate wants a WHERE
+    FROM unnest('{lineage, record, entry, value, lease, handover, campaign, namespace}'::text[]) AS name);
+  PERFORM fence.fence_install(), fence_internal.check_home(NULL), setval('fence_internal.term_began', 0), setval('fence_internal.wait_began', 0),
+    CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE') THEN fence_internal.set_privileges() END;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_purge(namespace text, older_than_ms bigint) RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  ns pg_catalog.text COLLATE pg_catalog."C" := fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  latest pg_catalog.timestamptz := clock_timestamp() - least(greatest(older_than_ms, 0), 1e14) * interval '1 ms';
+  me fence_internal.claimant;
+  highest bigint;
+  purged bigint := 0;
+BEGIN
+  PERFORM fence_internal.require(older_than_ms >= 0, ARRAY['ZF010', 'out_of_range: older_than_ms must be an integer from 0 to 9223372036854775807', 'pass the minimum time since deletion in milliseconds, or 0 to purge all deleted keys'], ns), fence_internal.check_home(ns);
+  DELETE FROM fence_internal.campaign WHERE ctid = ANY (ARRAY(SELECT c.ctid FROM fence_internal.campaign AS c
+    WHERE c.namespace = ns AND NOT fence_internal.place_counts(c.seen, NULL) FOR UPDATE SKIP LOCKED));
+  -- Nothing changes a deleted or released key but a claim, which raises its epoch.
+  FOR me IN SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r WHERE r.namespace = ns AND r.deleted_at <= latest
+    UNION ALL SELECT l.namespace, l.key, l.epoch, l.writer FROM fence_internal.handover AS h JOIN fence_internal.log AS l USING (namespace, key, epoch)
+    WHERE h.namespace = ns AND h.released AND h.at <= latest
+      AND l.last = -1  -- layer: purge_keeps_logs
+      AND NOT EXISTS (SELECT FROM fence_internal.value AS v WHERE (v.namespace, v.key) = (l.namespace, l.key) AND v.epoch > l.buried)
+    LIMIT 1000
+  LOOP
+    CONTINUE WHEN NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key));
+    DELETE FROM fence_internal.record AS r WHERE (r.namespace, r.key, r.epoch) = (me.ns, me.key, me.epoch);
+    CONTINUE WHEN NOT FOUND;
+    PERFORM fence_internal.erase(me);
+    DELETE FROM fence_internal.handover AS h WHERE (h.namespace, h.key) = (me.ns, me.key);
+    highest := greatest(highest, me.epoch);
+    purged := purged + 1;
+  END LOOP;
+  INSERT INTO fence_internal.namespace AS n SELECT ns, highest WHERE purged > 0
+  ON CONFLICT ON CONSTRAINT namespace_pkey DO UPDATE SET floor = greatest(n.floor, excluded.floor);
+  RETURN purged;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.begin_access(role name, namespace text) RETURNS regrole LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require(role IS NOT NULL, ARRAY['ZF010', 'out_of_range: role is NULL', 'pass the name of a role']), CASE WHEN namespace IS NOT NULL
+    THEN fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']) END;
+  LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
+  PERFORM fence_internal.flush_at_commit();
+  RETURN quote_ident(role)::regrole;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  grantee pg_catalog.regrole := fence_internal.begin_access(role, namespace);
+BEGIN
+  INSERT INTO fence_internal.access(role, namespace, may_write)
+  SELECT grantee, grant_access.namespace, grant_access.may_write
+  WHERE NOT EXISTS (
+    SELECT FROM fence_internal.access AS a
+    WHERE a.role = grantee AND a.may_write = grant_access.may_write
+      AND (a.namespace = grant_access.namespace OR a.namespace IS NULL AND grant_access.namespace IS NULL));
+  -- Only what is missing: each GRANT leaves a dead catalog row, which the next one has to pass.
+  EXECUTE coalesce((SELECT string_agg(format('GRANT %s ON %s TO %I', o.privilege, o.object, role), ';')
+    FROM fence_internal.privileges(may_write) AS o
+    WHERE (o.acl @> makeaclitem(grantee, o.owner, o.privilege, false)) IS NOT TRUE), '');
+END
+$$;
+CREATE OR REPLACE FUNCTION fence_internal.revoke_access(role name, namespace text, may_write boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  grantee pg_catalog.regrole := fence_internal.begin_access(role, namespace);
+BEGIN
+  DELETE FROM fence_internal.access AS a WHERE NOT EXISTS (SELECT FROM pg_roles AS r WHERE r.oid = a.role);
+  DELETE FROM fence_internal.access AS a
+  WHERE a.role = grantee AND a.may_write = revoke_access.may_write
+    AND (revoke_access.namespace IS NULL OR a.namespace = revoke_access.namespace);
+  IF NOT FOUND THEN
+    RAISE NOTICE 'role % does not have this grant', fence_internal.escaped(role);
+  END IF;
+  IF EXISTS (SELECT FROM fence_internal.access AS a
+      WHERE a.role = grantee AND a.may_write = revoke_access.may_write AND a.namespace IS NULL) THEN
+    RAISE NOTICE 'role % still has a grant for all namespaces', fence_internal.escaped(role);
+  END IF;
+  -- The owner's rights come from no grant.
+  PERFORM FROM fence_internal.access AS a WHERE a.role = grantee
+  UNION ALL SELECT FROM pg_class AS c WHERE c.oid = 'fence_internal.access'::regclass AND c.relowner = grantee;
+  IF NOT FOUND THEN
+    EXECUTE format('REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM %I', role);
+    EXECUTE format('REVOKE ALL ON ALL TABLES IN SCHEMA fence FROM %I', role);
+    EXECUTE format('REVOKE ALL ON SCHEMA fence FROM %I', role);
+  END IF;
+END
+$$;
+COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
+'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most 100000 to at least lease_ms (0, or 100 to 86400000), without waiting or asserting, and evicts the paused transactions of earlier owners of those keys. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element. For how the SQL edition differs, see docs/operations/managed.md.';
+COMMENT ON FUNCTION fence.fence_evict(text, text, bigint, text) IS
+'Terminates the other sessions that have asserted the key and stay idle in their transaction for evict_after, including the owner''s own, and returns their number. It spares a committing session and an uncommitted acquire, campaign or depose that is still safe from eviction, and only a superuser can evict a superuser. The caller must own the key. For how the SQL edition differs, see docs/operations/managed.md.';
+CREATE OR REPLACE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
+  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  -- Views, triggers and fence_protect call these as their user. With the installer's privileges, check_row and
+  -- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
+  -- answers only a replication worker, and the others require the table's owner.
+  GRANT USAGE ON SCHEMA fence_internal TO PUBLIC;
+  GRANT EXECUTE ON FUNCTION fence_internal.check_row, fence_internal.register, fence_internal.refuse_write, fence_internal.drop_triggers,
+    fence_internal.tree, fence_internal.table_fault, fence_internal.joined, fence_internal.refuse, fence_internal.require,
+    fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
+    fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
+    fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
+    fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
+    fence_internal.place_counts, fence_internal.check_update, fence_internal.owned_columns, fence_internal.passes, fence_internal.own_protection,
+    fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
+  GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
+  SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
+    FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
+$$;
+-- Each view is a security barrier, or a cheap function in the caller's WHERE would see the rows of other namespaces.
+-- An upgrade runs this again. It replaces only the views that differ, because it must wait for their readers.
+
+DO $$
+DECLARE
+  one pg_catalog.record;
+  query pg_catalog.text;
+BEGIN
+  FOR one IN SELECT * FROM (VALUES
+    ('oplog_metadata', $v$SELECT namespace, key, epoch, fence_internal.fingerprint(writer) AS writer
+      FROM fence_internal.record WHERE writer IS NOT NULL AND deleted_at IS NULL$v$),
+    ('oplog_entries', $v$SELECT * FROM fence_internal.log_entry$v$),
+    ('oplog_status', $v$SELECT l.namespace, l.key, l.epoch, fence_internal.fingerprint(l.writer) AS writer,
+        (SELECT min(e.idx) FROM fence_internal.entry AS e
+          WHERE (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed) AS first_idx,
+        nullif(l.last, -1) AS last_idx,
+        (SELECT count(*) FROM fence_internal.entry AS e
+          WHERE (e.namespace, e.key) = (l.namespace, l.key) AND e.epoch > l.buried AND e.idx > l.trimmed) AS length,
+        l.deleted_at IS NOT NULL AS deleted
+      FROM fence_internal.log AS l$v$),
+    ('fenced_values', $v$SELECT v.* FROM fence_internal.value AS v JOIN fence_internal.record AS r USING (namespace, key)
+      WHERE v.epoch > r.buried AND v.value IS NOT NULL AND NOT EXISTS (SELECT FROM fence_internal.value AS later
+        WHERE (later.namespace, later.key, later.name) = (v.namespace, v.key, v.name) AND later.epoch > v.epoch)$v$),
+    ('fence_leases', $v$WITH ticket AS MATERIALIZED (SELECT queue FROM fence_internal.lock WHERE is_ticket AND pid <> pg_backend_pid()),
+        line AS MATERIALIZED (SELECT namespace, key, count(*) FROM fence_internal.places() GROUP BY 1, 2)
+      SELECT r.namespace, r.key, r.epoch, fence_internal.fingerprint(r.writer) AS writer, t.remaining_ms,
+        (SELECT count(*) FROM ticket WHERE queue = fence_internal.queue(r.namespace, r.key)) + coalesce(line.count, 0) AS waiters
+      FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch) LEFT JOIN line USING (namespace, key),
+        fence_internal.ms_left(l, (SELECT last_value FROM fence_internal.term_began)) AS t(remaining_ms)
+      WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND t.remaining_ms > 0$v$),
+    ('fence_candidates', $v$SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch
+      FROM fence_internal.record AS r JOIN fence_internal.lease AS l USING (namespace, key, epoch)
+      LEFT JOIN fence_internal.handover AS h USING (namespace, key, epoch)
+      WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND fence_internal.ms_left(l, (SELECT last_value FROM fence_internal.term_began)) > 0
+      UNION ALL SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since), label, since, NULL
+      FROM fence_internal.places()$v$),
+    ('fence_holders', $v$SELECT l.pid, a.role, a.application_name, r.namespace, r.key,
+        CASE WHEN l.id = r.holder AND r.writer IS NOT NULL AND r.deleted_at IS NULL
+          THEN 'current' ELSE 'superseded' END AS state,
+        a.since, a.idle_since, NULL::text AS space, NULL::integer AS shard
+      FROM fence_internal.lock AS l JOIN fence_internal.record AS r ON l.held = r.holder & ~65535
+      LEFT JOIN fence_internal.sessions() AS a ON a.pid = l.pid$v$),
+    ('fence_protected', $v$SELECT relation, namespace, key_columns, key, 'epoch' AS by, subscriber FROM fence_internal.protection$v$),
+    ('fence_protected_settings', $v$SELECT p.*, (SELECT max(w.at) FROM fence_internal.warned AS w WHERE w.relation = p.relation) AS warned_at
+      FROM fence_internal.protected AS p$v$),
+    ('fence_namespaces', $v$SELECT namespace, 'required' AS mode, false AS identical_repeat, NULL::text AS shard_space, floor
+      FROM fence_internal.namespace$v$)) AS v(name, query)
+  LOOP
+    query := format('SELECT %s FROM (%s) AS shown WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '''')
+      OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace)',
+      CASE one.name WHEN 'fence_protected_settings' THEN 'relation, columns, inserts, mode, warned_at' ELSE '*' END, one.query);
+    EXECUTE 'CREATE VIEW fence_internal.draft AS ' || query;
+    IF pg_get_viewdef(to_regclass('fence_internal.draft')) IS DISTINCT FROM pg_get_viewdef(to_regclass('fence.' || one.name)) THEN
+      EXECUTE format('CREATE OR REPLACE VIEW fence.%I WITH (security_barrier) AS %s', one.name, query);
+    END IF;
+    DROP VIEW fence_internal.draft;
+  END LOOP;
+END $$;
+-- What follows from the definitions. An upgrade runs it again.
+
+-- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
+-- function that traits.sql marks gets an overload for every other type of its key and writer. The planner
+-- inlines it. An untyped argument still resolves to text, which is the preferred string type.
+-- An upgrade runs this again, and creates only the missing overloads.
+DO $$
+DECLARE
+  one pg_catalog.record;
+  quoting pg_catalog.text := current_setting('quote_all_identifiers');
+BEGIN
+  PERFORM set_config('quote_all_identifiers', 'off', true);  -- or the patterns below would not match
+  FOR one IN
+    SELECT p.proname, p.proretset, p.provolatile, p.oid::regprocedure AS base, pg_get_function_result(p.oid) AS result,
+      a.arguments, (SELECT string_agg(format('$%s::%s', t.place, t.type::regtype), ', ' ORDER BY t.place)
+        FROM unnest(p.proargtypes::oid[]) WITH ORDINALITY AS t(type, place)) AS call
+    FROM fence_internal.traits() AS f JOIN pg_proc AS p ON p.proname = f.name,
+      LATERAL (
+        SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(pg_get_function_arguments(p.oid),
+          E'\\m(key|keys) text\\M', E'\\1 ' || k.type), E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
+          -- No array type is preferred, so an untyped array would be ambiguous. The namespace decides.
+          '^namespace text(, keys (bigint|uuid))', E'namespace character varying\\1')
+        FROM unnest('{text,bigint,uuid}'::text[]) AS k(type), unnest('{text,uuid}'::text[]) AS w(type)
+      ) AS a(arguments)
+    WHERE f.overloaded AND p.pronamespace = 'fence'::regnamespace AND a.arguments NOT IN (
+      SELECT pg_get_function_arguments(made.oid) FROM pg_proc AS made WHERE (made.proname, made.pronamespace) = (p.proname, p.pronamespace))
+  LOOP
+    EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s fence.%1$I(%6$s); END',
+      one.proname, one.arguments, one.result, CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE PARALLEL SAFE' WHEN 's' THEN 'STABLE' END,
+      CASE WHEN one.proretset THEN '* FROM' END, one.call);
+    EXECUTE format('COMMENT ON FUNCTION fence.%I(%s) IS %L', one.proname,
+      regexp_replace(one.arguments, ' DEFAULT [^,]*', '', 'g'), format('As %s', one.base));
+  END LOOP;
+  PERFORM set_config('quote_all_identifiers', quoting, true);
+END
+$$;
+
+-- A function whose body is parsed at run time must not resolve names by its caller's search_path.
+-- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
+-- Penalizing that scan would turn on JIT compilation where there is no other plan. An append has
+-- no such query, and would notice the cost of each setting.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s', p.oid::regprocedure,
+    CASE WHEN p.proname IN ('fenced_append', 'check_entry') THEN 'SET enable_seqscan = off'
+      WHEN p.prosecdef THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END), ';')
+  FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
+    AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb->>format('%s/%s', p.tableoid, p.oid));
+
+-- Only functions that have set the search_path call these, and setting it again would cost more than their work.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';') FROM unnest('{require, checked,
+  identify, writer_hash, grantee, admit, read_record, check_write, admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit,
+  next_holder_lock, last_idx, replace_assertion, take, lease_left_ms, extend_lease, check_home, judge_home,
+  mirrored_subscription, missed_ms, lock_if_free, take_next, places_ahead, own_assertion, owners_label, free_ms, end_ownership,
+  renew_one, latest_protection, caller_owns, evict_earlier_owners}'::text[]) AS name);
+
+-- Takes from each object that is newer than note-objects.sql what PUBLIC and ALTER DEFAULT PRIVILEGES
+-- gave it, and grants it to the readers and writers that traits.sql names.
+DO $$
+DECLARE
+  earlier pg_catalog.jsonb := current_setting('fence_script.earlier');
+  one pg_catalog.record;
+  initial pg_catalog.aclitem[];
+BEGIN
+  FOR one IN
+    SELECT * FROM (
+      SELECT tableoid, oid, pronamespace, format('FUNCTION %s', oid::regprocedure), proacl, proowner FROM pg_proc
+      UNION ALL SELECT tableoid, oid, relnamespace, format('TABLE %s', oid::regclass), relacl, relowner FROM pg_class
+      WHERE relkind IN ('r', 'p', 'v', 'f', 'S')
+      UNION ALL SELECT tableoid, oid, oid, format('SCHEMA %I', nspname), nspacl, nspowner FROM pg_namespace
+    ) AS o(class, id, schema, object, acl, owner)
+    WHERE o.schema IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND earlier->format('%s/%s', o.class, o.id) IS NULL
+  LOOP
+    EXECUTE concat_ws(', ', format('REVOKE ALL ON %s FROM PUBLIC', one.object),
+      (SELECT string_agg(a.grantee::regrole::text, ', ') FROM aclexplode(one.acl) AS a WHERE a.grantee NOT IN (0, one.owner)));
+    initial := (SELECT initprivs FROM pg_init_privs WHERE (classoid, objoid, objsubid) = (one.class, one.id, 0));
+    EXECUTE coalesce((SELECT string_agg(DISTINCT format('GRANT %s ON %s TO %s', p.privilege, p.object, a.role), ';')
+      FROM (SELECT may_write, array_agg(role) AS roles FROM fence_internal.access WHERE role IN (SELECT oid FROM pg_roles) GROUP BY 1) AS g,
+        fence_internal.privileges(g.may_write) AS p, unnest(g.roles) AS a(role) WHERE p.object = one.object), '');
+    -- A GRANT in an extension's script counts as the extension's own, and pg_dump would leave it out.
+    IF initial IS NOT NULL THEN
+      UPDATE pg_init_privs SET initprivs = initial WHERE (classoid, objoid, objsubid) = (one.class, one.id, 0);
+    END IF;
+  END LOOP;
+END $$;
+GRANT EXECUTE ON FUNCTION fence_internal.owned_columns TO PUBLIC;
+  installed := '0.4.0';
+END IF;
+IF installed <> '0.4.0' THEN
+  RAISE 'configuration: this script of Fence 0.4.0 does not know version % of the SQL edition', installed
     USING ERRCODE = 'ZF012', HINT = 'use the script of that version or of a later one';
 END IF;
     PERFORM set_config('role', callers_role, true);
@@ -2084,15 +3572,16 @@ END IF;
       USING ERRCODE = '42501', HINT = 'connect as the owner of the database, or as a role with CREATE on it';
   ELSE
 -- Notes Fence's objects and their row versions, so that the rest of a script can tell which it has created
--- or replaced, and leaves the others with the privileges and settings that users gave them.
+-- or replaced, and leaves the others with the privileges and settings that users gave them. A row's xmin would not
+-- tell, because several steps of an upgrade run in one transaction.
 DO $$
 BEGIN
   IF to_regclass('fence_internal.access') IS NOT NULL THEN
     LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;  -- as fence_grant_writer does; writers do not wait
   END IF;
-  PERFORM set_config('fence_script.earlier', coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.xmin), '{}')::text, true)
-  FROM (SELECT tableoid, oid, xmin, pronamespace FROM pg_proc UNION ALL SELECT tableoid, oid, xmin, relnamespace FROM pg_class
-    UNION ALL SELECT tableoid, oid, xmin, oid FROM pg_namespace) AS o(tableoid, oid, xmin, schema)
+  PERFORM set_config('fence_script.earlier', coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.ctid), '{}')::text, true)
+  FROM (SELECT tableoid, oid, ctid, pronamespace FROM pg_proc UNION ALL SELECT tableoid, oid, ctid, relnamespace FROM pg_class
+    UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
   WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
 END $$;
 -- The epoch is part of the key of all that an owner writes before its commit, so a successor
@@ -2248,7 +3737,7 @@ COMMENT ON FUNCTION fence_internal.escaped(text) IS
 -- A user's text in a message, without what could forge a line of the log. The detail has all of it.
 CREATE FUNCTION fence_internal.plain(name text, most_bytes integer) RETURNS text STABLE LANGUAGE plpgsql AS $$
 DECLARE
-  shown text COLLATE "C" := left(name, most_bytes);
+  shown pg_catalog.text COLLATE pg_catalog."C" := left(name, most_bytes);
 BEGIN
   WHILE octet_length(shown) > most_bytes LOOP
     shown := left(shown, -1);
@@ -2262,12 +3751,12 @@ END $$;
 CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL, facts jsonb DEFAULT '{}')
 RETURNS void STABLE LANGUAGE plpgsql AS $$
 DECLARE
-  words text[] := ARRAY[
+  words pg_catalog.text[] := ARRAY[
     coalesce('key "' || fence_internal.plain(ns, 64) || '/' || fence_internal.plain(key, 64) || '"', 'the key'),
     coalesce('namespace "' || fence_internal.plain(ns, 64) || '"', 'the namespace'),
     facts->>'asserted_epoch', facts->>'stored_epoch', facts->>'stored_writer', facts->>'n', fence_internal.plain(facts->>'f', 512),
     '; a writer that owns no key needs fence_protect_columns, fence_depose or fence_override'];
-  detail text COLLATE "C" := json_build_object('code', reason[1], 'namespace', ns, 'key', key,
+  detail pg_catalog.text COLLATE pg_catalog."C" := json_build_object('code', reason[1], 'namespace', ns, 'key', key,
     'asserted_epoch', facts->>'asserted_epoch', 'stored_epoch', facts->>'stored_epoch',
     'asserted_writer', facts->'asserted_writer', 'stored_writer', facts->'stored_writer',
     'already_stored', facts->'already_stored', 'deleted', facts->'deleted');
@@ -2309,7 +3798,7 @@ END $$;
 CREATE FUNCTION fence_internal.check_list(list jsonb, name text, most integer, faults text[], reason text[], ns text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  fault text := CASE WHEN jsonb_typeof(list) IS DISTINCT FROM 'array' THEN name || ' is not a JSON array'
+  fault pg_catalog.text := CASE WHEN jsonb_typeof(list) IS DISTINCT FROM 'array' THEN name || ' is not a JSON array'
     WHEN jsonb_array_length(list) > most THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
     ELSE (SELECT format('element %s of %s %s', f.place, name, f.words)
       FROM unnest(faults) WITH ORDINALITY AS f(words, place) WHERE f.words IS NOT NULL ORDER BY f.place LIMIT 1) END;
@@ -2351,7 +3840,7 @@ END $$;
 CREATE FUNCTION fence_internal.identify(ns text, key text, epoch bigint, writer text) RETURNS fence_internal.claimant
 LANGUAGE plpgsql AS $$
 DECLARE
-  hash bytea := fence_internal.writer_hash(writer);
+  hash pg_catalog.bytea := fence_internal.writer_hash(writer);
 BEGIN
   IF epoch < 0 OR epoch >= 0 AND hash IS NULL THEN
     PERFORM fence_internal.refuse(CASE WHEN epoch < 0 THEN ARRAY['ZF010', 'out_of_range: epoch must be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, as a number or as decimal text'] ELSE ARRAY['ZF010', 'out_of_range: writer is not a valid UUID', 'pass the writer that fence_acquire returned, or a random UUID generated once per process start, as text'] END, ns, key);
@@ -2468,7 +3957,7 @@ END $$;
 -- Precedes a change of ownership. A key that was claimed at this site has passed it.
 CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  reason text[] := fence_internal.judge_home();
+  reason pg_catalog.text[] := fence_internal.judge_home();
 BEGIN
   IF reason IS NOT NULL THEN
     PERFORM fence_internal.refuse(reason, ns);
@@ -2488,7 +3977,7 @@ BEGIN
   PERFORM fence_internal.check_subscription_complete();  -- first, because a worker that copies a table has a lock on lineage
   LOCK fence_internal.lineage IN EXCLUSIVE MODE;
   IF declared OR fence_internal.judge_home() IS NOT NULL THEN
-    PERFORM fence_internal.begin_term(), fence_internal.end_mirroring();
+    PERFORM fence_internal.begin_term(), fence_internal.end_mirroring(), fence_internal.flush_at_commit();
     INSERT INTO fence_internal.lineage SELECT coalesce(max(l.generation), 1) + 1, fence_internal.current_home() FROM fence_internal.lineage AS l;
     -- A declared restore keeps its site, so each claim must lose it, including those that fence_lineage_accept would
     -- revive. The lock waits for open claims, whose records the UPDATE would not see.
@@ -2672,6 +4161,11 @@ CREATE FUNCTION fence_internal.has_holders(id bigint) RETURNS boolean LANGUAGE s
 RETURN id IS NOT NULL AND NOT (fence_internal.is_free(id & ~65535) AND fence_internal.is_free(id & ~65535 | 1)
   AND fence_internal.is_free(id & ~65535 | 2) AND fence_internal.is_free(id & ~65535 | 3) AND (id & 65535 < 4 OR fence_internal.is_free(id)));
 
+-- The same for the transactions of earlier owners. It does not touch the owner's own lock, which its appends try.
+CREATE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS boolean LANGUAGE sql
+RETURN NOT ((id & 65535 = 0 OR fence_internal.is_free(id & ~65535)) AND (id & 65535 = 1 OR fence_internal.is_free(id & ~65535 | 1))
+  AND (id & 65535 = 2 OR fence_internal.is_free(id & ~65535 | 2)) AND (id & 65535 = 3 OR fence_internal.is_free(id & ~65535 | 3)));
+
 CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
 RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
 
@@ -2693,10 +4187,26 @@ BEGIN
   WHERE l.id BETWEEN fence_internal.deadline_lock(0) AND fence_internal.deadline_lock(86400000);  -- layer: honours_open
 END $$;
 
+-- Those of them that have claimed this key.
+CREATE FUNCTION fence_internal.honoured_claimants(me fence_internal.claimant) RETURNS SETOF integer LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    RETURN QUERY SELECT l.pid FROM fence_internal.lock AS l
+    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured());
+  END IF;
+END $$;
+
 CREATE FUNCTION fence_internal.is_honoured(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) AND EXISTS (SELECT FROM fence_internal.lock AS l
-    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured()));
+  RETURN EXISTS (SELECT FROM fence_internal.honoured_claimants(me));
+END $$;
+
+-- Whether one of these sessions waits for this one, directly or behind others. The second waiter for a row
+-- waits for the first, and not for the row's holder.
+CREATE FUNCTION fence_internal.waits_for_us(pids integer[]) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN pg_backend_pid() IN (
+    WITH RECURSIVE blocker(pid) AS (SELECT unnest(pids) UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
 -- Not a view, because Azure does not upgrade a server on which an object depends on pg_stat_activity.
@@ -2709,6 +4219,23 @@ EXCEPTION WHEN insufficient_privilege THEN
   RETURN;
 END $$;
 
+-- The locks of the transactions that have waited for their client for evict_after. Usually there is no such
+-- transaction, and pg_locks is not read.
+CREATE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE plpgsql AS $$
+DECLARE
+  due pg_catalog.timestamptz := clock_timestamp() - fence_internal.setting_ms('evict_after') * interval '1 ms';
+  pids integer[];
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  pids := ARRAY(SELECT s.pid FROM fence_internal.sessions() AS s WHERE s.since IS NOT NULL AND s.idle_since <= due);
+  IF pids = '{}' THEN
+    RETURN NULL;
+  END IF;
+  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l WHERE l.pid = ANY (pids) AND NOT l.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  RETURN NULL;
+END $$;
+
 -- Terminates those sessions that have waited for their client for evict_after, as far as the installer
 -- may see and signal them. due_ms is the time until the next one is due, or NULL. spared are those that
 -- it could evict later. A COPY never counts as idle, because nothing tells when its last row came.
@@ -2718,14 +4245,17 @@ CREATE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
   OUT evicted integer[], OUT spared integer[], OUT due_ms bigint) SET client_min_messages = error LANGUAGE plpgsql AS $$
 DECLARE
   after_ms bigint := fence_internal.setting_ms('evict_after');
-  one record;
+  one pg_catalog.record;
 BEGIN
+  IF pids = '{}' THEN
+    RETURN;
+  END IF;
   PERFORM pg_stat_clear_snapshot();
   FOR one IN
     SELECT a.pid, CASE WHEN a.wait_event = 'ClientRead' AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
       THEN fence_internal.ms_since(a.state_change) END AS idle_ms
     FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
-    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL
+    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
       AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
       AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
   LOOP
@@ -2744,27 +4274,31 @@ EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
 END $$;
 
 -- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
--- released their locks. Returns their number.
+-- released their locks. Returns their number. me has the epoch of the key's record.
 --
 -- For busy_ms it also waits for busy holders that may have locked the application's rows. They can still
 -- pause, and no function runs while the successor's UPDATE waits for such a row.
 CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
-  began timestamptz := clock_timestamp();
-  last_busy timestamptz := began;
+  began pg_catalog.timestamptz := clock_timestamp();
+  last_busy pg_catalog.timestamptz := began;
   pids integer[];
   ended integer[] := '{}';
-  round record;
+  round pg_catalog.record;
 BEGIN
   LOOP
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
-      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid());
-    EXIT WHEN pids = '{}';
+      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
+      EXCEPT SELECT fence_internal.honoured_claimants(me)  -- layer: evict_spares
+    );
+    -- fence_evict does not lock the key. So the record is read after the list, which then has no successor.
+    EXIT WHEN pids = '{}' OR (fence_internal.read_record(me)).epoch > me.epoch;
+    PERFORM fence_internal.check_snapshot(me);
     round := fence_internal.evict(me, ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
     ended := ended || round.evicted;
     IF fence_internal.ms_since(began) < busy_ms AND EXISTS (SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
       WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
-        AND c.relnamespace <> 'fence_internal'::regnamespace AND pg_backend_pid() <> ALL (pg_blocking_pids(l.pid))) THEN
+        AND c.relnamespace <> 'fence_internal'::regnamespace AND NOT fence_internal.waits_for_us(ARRAY[l.pid])) THEN
       last_busy := clock_timestamp();
     ELSIF round.due_ms IS NULL AND NOT pids && ended
       OR fence_internal.ms_since(last_busy) > fence_internal.setting_ms('evict_after') + 300 THEN
@@ -2784,7 +4318,7 @@ RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   wanted bigint := fence_internal.key_lock(me.ns, me.key);
   takes boolean := purpose IN ('claim', 'take');
-  callers_timeout text;
+  callers_timeout pg_catalog.text;
   waited_ms bigint;
   slice_ms bigint;
   pids integer[];
@@ -2804,7 +4338,7 @@ BEGIN
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
     -- The server would let the new owner lose, whose wait for our row began first.
-    IF NOT takes AND EXISTS (SELECT FROM unnest(pids) AS p(pid) WHERE pg_backend_pid() = ANY (pg_blocking_pids(p.pid))) THEN
+    IF NOT takes AND fence_internal.waits_for_us(pids) THEN
       RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key',
         HINT = 'retry the transaction';
     END IF;
@@ -2832,6 +4366,10 @@ END $$;
 -- Then each statement of a function sees all that was committed before it got a lock.
 CREATE FUNCTION fence_internal.reads_latest() RETURNS boolean STABLE LANGUAGE sql
 RETURN current_setting('transaction_isolation') IN ('read committed', 'read uncommitted');
+
+-- Makes this transaction survive a crash, whatever synchronous_commit says.
+CREATE FUNCTION fence_internal.flush_at_commit() RETURNS boolean LANGUAGE sql
+RETURN current_setting('synchronous_commit') <> 'off' OR set_config('synchronous_commit', 'local', true) IS NOT NULL;
 
 -- Why the caller does not own the key, or NULL. These are the rules of judge_owner in core/state/ownership.cc.
 CREATE FUNCTION fence_internal.judge_owner(r fence_internal.record, me fence_internal.claimant) RETURNS text[] LANGUAGE sql
@@ -2896,7 +4434,7 @@ CREATE FUNCTION fence_internal.check_owner(me fence_internal.claimant, stored bo
 LANGUAGE plpgsql AS $$
 DECLARE
   r fence_internal.record := fence_internal.read_record(me);
-  reason text[] := fence_internal.judge_owner(r, me);
+  reason pg_catalog.text[] := fence_internal.judge_owner(r, me);
 BEGIN
   IF reason IS NOT NULL THEN
     PERFORM fence_internal.check_home(me.ns);
@@ -2981,7 +4519,7 @@ END $$;
 -- statement or a nested one, or by PREPARE TRANSACTION. A wrong true only locks the key early.
 CREATE FUNCTION fence_internal.is_commit() RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
-  stack text COLLATE "C";
+  stack pg_catalog.text COLLATE pg_catalog."C";
 BEGIN
   GET DIAGNOSTICS stack = PG_CONTEXT;
   RETURN stack NOT LIKE E'%\n%\n%' AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
@@ -2991,7 +4529,7 @@ END $$;
 -- the caller is the owner.
 CREATE FUNCTION fence_internal.confirm(me fence_internal.claimant, releases boolean) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
   locked boolean := false;
 BEGIN
   WHILE NOT locked LOOP
@@ -3076,9 +4614,7 @@ BEGIN
   ELSIF NOT NEW.claimed THEN
     RETURN NULL;
   END IF;
-  IF current_setting('synchronous_commit') = 'off' THEN
-    PERFORM set_config('synchronous_commit', 'local', true);
-  END IF;
+  confirmed := fence_internal.flush_at_commit();  -- an assignment costs less than PERFORM
   RETURN NULL;
 END $$;
 CREATE CONSTRAINT TRIGGER check_at_commit AFTER INSERT OR UPDATE ON fence_internal.assertion
@@ -3098,7 +4634,7 @@ CREATE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']), NULL, NULL, NULL);
-  names text[];
+  names pg_catalog.text[];
 BEGIN
   PERFORM fence_internal.check_list(keys, 'keys', 10000000,
     ARRAY(SELECT fence_internal.string_fault(k.element, 1024) FROM fence_internal.elements(keys) AS k), ARRAY['ZF010', 'out_of_range: %7$s', 'pass an array of integers or strings of 1 to 1024 bytes'], me.ns);
@@ -3135,7 +4671,7 @@ CREATE FUNCTION fence.fence_drain(namespace text, key text, epoch bigint, writer
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
   r fence_internal.record;
 BEGIN
   PERFORM fence_internal.require(timeout_ms >= 0, ARRAY['ZF010', 'out_of_range: timeout_ms must be an integer from 0 to 9223372036854775807', 'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns, me.key), fence_internal.admit(me, 'own');
@@ -3184,9 +4720,9 @@ END $$;
 CREATE FUNCTION fence_internal.take(me fence_internal.claimant, given_writer text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := fence_internal.last_idx(me);
-  spelling bytea := sha256(textsend(given_writer));
+  spelling pg_catalog.bytea := sha256(textsend(given_writer));
   -- With this lock, a revocation is either visible already or waits for the commit; see forget_grantee.
-  role oid := CASE WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0)) THEN fence_internal.grantee(me.ns, true) END;
+  role pg_catalog.oid := CASE WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0)) THEN fence_internal.grantee(me.ns, true) END;
 BEGIN
   PERFORM fence_internal.replace_assertion(me);
   UPDATE fence_internal.record AS r SET (epoch, writer, deleted_at, tail, site, spelled, grantee, holder)
@@ -3218,7 +4754,7 @@ ALTER TABLE fence_internal.access ENABLE ALWAYS TRIGGER forget_grantee;
 CREATE FUNCTION fence_internal.judge_claim(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   r fence_internal.record := fence_internal.read_record(me);
-  reason text[];
+  reason pg_catalog.text[];
 BEGIN
   IF r.epoch IS NULL THEN
     r.epoch := (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns);
@@ -3243,7 +4779,7 @@ END $$;
 -- The check comes before the lock too, so that a stale claim never queues, and a re-open only asserts.
 CREATE FUNCTION fence_internal.claim(me fence_internal.claimant, writer text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
   locked boolean := false;
 BEGIN
   WHILE fence_internal.judge_claim(me) LOOP
@@ -3269,7 +4805,7 @@ END $$;
 CREATE FUNCTION fence.try_oplog_metadata_upsert(namespace text, key text, epoch bigint, writer text) RETURNS jsonb
 LANGUAGE plpgsql AS $$
 DECLARE
-  detail text;
+  detail pg_catalog.text;
 BEGIN
   RETURN jsonb_build_object('owned', true, 'last', fence.oplog_metadata_upsert(namespace, key, epoch, writer)::text);
 EXCEPTION WHEN SQLSTATE 'ZF001' OR SQLSTATE 'ZF002' THEN
@@ -3280,7 +4816,7 @@ END $$;
 -- The epoch in a JSON number or decimal string, or NULL.
 CREATE FUNCTION fence_internal.json_epoch(given jsonb) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
-  number numeric := CASE WHEN jsonb_typeof(given) = 'number' OR given #>> '{}' ~ '^(0|[1-9][0-9]{0,18})$' THEN given #>> '{}' END;
+  number pg_catalog.numeric := CASE WHEN jsonb_typeof(given) = 'number' OR given #>> '{}' ~ '^(0|[1-9][0-9]{0,18})$' THEN given #>> '{}' END;
 BEGIN
   RETURN CASE WHEN number BETWEEN 0 AND 9223372036854775807 AND number = trunc(number) THEN number END;
 END $$;
@@ -3300,7 +4836,7 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']), NULL, NULL, NULL);
   claimants fence_internal.claimant[];
-  keys text[];
+  keys pg_catalog.text[];
   repeated bigint;
 BEGIN
   me := fence_internal.identify(me.ns, NULL, 0, writer);
@@ -3323,7 +4859,7 @@ CREATE FUNCTION fence.fenced_delete(namespace text, key text, epoch bigint, writ
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
   locked boolean := false;
   r fence_internal.record;
   entries bigint;
@@ -3458,7 +4994,7 @@ END $$;
 -- Before the lease is written under the key's exclusive lock or its lease lock. Raises 55P03 after commit_wait.
 CREATE FUNCTION fence_internal.await_renewer(me fence_internal.claimant) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
 BEGIN
   WHILE NOT (fence_internal.is_free(fence_internal.renewing_lock()) OR fence_internal.lock_lease(me)) LOOP
     IF fence_internal.ms_since(began) > fence_internal.setting_ms('commit_wait') THEN
@@ -3500,7 +5036,7 @@ CREATE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writ
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
   locked boolean := false;
   r fence_internal.record := fence_internal.read_record(me);
 BEGIN
@@ -3614,11 +5150,11 @@ RETURN greatest(wait_ms, CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evi
 CREATE FUNCTION fence.fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  minted text := gen_random_uuid();
+  minted pg_catalog.text := gen_random_uuid();
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, minted);
-  began timestamptz := clock_timestamp();
-  told timestamptz := began;
-  free_since timestamptz;
+  began pg_catalog.timestamptz := clock_timestamp();
+  told pg_catalog.timestamptz := began;
+  free_since pg_catalog.timestamptz;
   patience_ms bigint := 1;
   r fence_internal.record;
   missed_ms bigint := 0;
@@ -3626,8 +5162,8 @@ DECLARE
   ahead bigint := 1;  -- campaigns; once none is left, the line is not read again
   has_turn boolean;
   ticket integer;
-  attempt record;
-  taken record;
+  attempt pg_catalog.record;
+  taken pg_catalog.record;
 BEGIN
   IF (lease_ms BETWEEN 100 AND 86400000 AND wait_ms BETWEEN 0 AND 86400000) IS NOT TRUE THEN
     PERFORM fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000', 'pass the lease duration in milliseconds, or 0 to let the next caller take over immediately'], me.ns, me.key),
@@ -3681,6 +5217,7 @@ BEGIN
   END IF;
 
   r := attempt.r;
+  me.epoch := r.epoch;
   IF fence_internal.has_holders(r.holder) THEN
     PERFORM fence_internal.evict_holders(me, least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
   END IF;
@@ -3697,7 +5234,7 @@ END $$;
 CREATE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0) RETURNS jsonb
 LANGUAGE plpgsql AS $$
 DECLARE
-  detail text;
+  detail pg_catalog.text;
 BEGIN
   RETURN fence.fence_acquire(namespace, key, lease_ms, wait_ms) || jsonb_build_object('owned', true);
 EXCEPTION WHEN SQLSTATE 'ZF016' THEN
@@ -3714,10 +5251,10 @@ DECLARE
   left_ms bigint;
   free_ms bigint;
   owns boolean;
-  place record;
+  place pg_catalog.record;
   ahead bigint;
-  attempt record;
-  taken record;
+  attempt pg_catalog.record;
+  taken pg_catalog.record;
 BEGIN
   PERFORM fence_internal.require(lease_ms BETWEEN 100 AND 86400000, ARRAY['ZF010', 'out_of_range: lease_ms must be an integer from 100 to 86400000', 'pass the lease duration in milliseconds'], me.ns, me.key),
     CASE WHEN label <> '' THEN fence_internal.checked(label, 255, ARRAY['ZF010', 'out_of_range: label %7$s', 'pass at most 255 bytes of text, such as host:pid, or NULL'], me.ns, me.key) END,
@@ -3750,6 +5287,7 @@ BEGIN
     attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
     IF attempt.locked THEN
       r := attempt.r;
+      me.epoch := r.epoch;
       IF ahead IS NOT NULL OR fence_internal.has_holders(r.holder) THEN
         PERFORM fence_internal.leave_line(me, free_ms),
           CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after')) END;
@@ -3776,7 +5314,7 @@ CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAUL
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key);
-  began timestamptz := clock_timestamp();
+  began pg_catalog.timestamptz := clock_timestamp();
   locked boolean := false;
   r fence_internal.record;
   owned boolean;
@@ -3820,12 +5358,17 @@ RETURN coalesce(fence_internal.claim_fault(element), CASE
   WHEN jsonb_typeof(element->'writer') IS DISTINCT FROM 'string' OR fence_internal.writer_hash(element->>'writer') IS NULL
     THEN 'has no writer that is a UUID' END);
 
+-- An element of owners that has no fault.
+CREATE FUNCTION fence_internal.listed_owner(element jsonb) RETURNS fence_internal.claimant LANGUAGE sql
+RETURN ROW(element->>'namespace', fence_internal.json_key(element->'key'), fence_internal.json_epoch(element->'epoch'),
+  fence_internal.writer_hash(element->>'writer'))::fence_internal.claimant;
+
 -- Renews the leases of owners that repeat the arguments of their claims, as in admit_owner, and returns their places
 -- in the array. The lock on the row makes the server check its epoch again after a takeover. The LATERALs fix the order
 -- of the joins, because the plan may be cached while the tables are small.
 CREATE FUNCTION fence_internal.renew_plain(owners jsonb, lease_ms bigint) RETURNS SETOF bigint SET enable_memoize = off LANGUAGE plpgsql AS $$
 DECLARE
-  caller oid := quote_ident(fence_internal.caller())::regrole;
+  caller pg_catalog.oid := quote_ident(fence_internal.caller())::regrole;
   term_began_us bigint := pg_sequence_last_value('fence_internal.term_began');
 BEGIN
   RETURN QUERY UPDATE fence_internal.lease AS l
@@ -3848,7 +5391,7 @@ END $$;
 CREATE FUNCTION fence_internal.renew_one(me fence_internal.claimant, lease_ms bigint, away text[]) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   unlocked boolean := fence_internal.may_renew(fence_internal.key_lock(me.ns, me.key));
-  code text := CASE WHEN fence_internal.grantee(me.ns, true) IS NULL THEN '42501'
+  code pg_catalog.text := CASE WHEN fence_internal.grantee(me.ns, true) IS NULL THEN '42501'
     ELSE coalesce(away[1], (fence_internal.judge_owner(fence_internal.read_record(me), me))[1], CASE WHEN NOT unlocked THEN 'ZF016' END) END;
 BEGIN
   IF code IS NOT NULL OR lease_ms = 0 THEN
@@ -3874,17 +5417,48 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN;
 END $$;
 
+-- Evicts the transactions that asserted these keys under an earlier owner and have paused since, without waiting.
+-- The takeover has left alone those that were busy, and nothing else runs while the owner's UPDATE waits for their rows.
+CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  -- Only for a small batch does testing each key's locks cost less than reading all sessions.
+  suspects boolean := jsonb_array_length(owners) > 8;
+  element pg_catalog.jsonb;
+  paused fence_internal.lock[];
+  me fence_internal.claimant;
+BEGIN
+  FOR place IN 0..jsonb_array_length(owners) - 1 LOOP
+    EXIT WHEN suspects;
+    element := owners->place;
+    SELECT fence_internal.has_earlier_holders(r.holder) INTO suspects FROM fence_internal.record AS r
+    WHERE r.namespace = element->>'namespace' COLLATE "C" AND r.key = fence_internal.json_key(element->'key') COLLATE "C";
+  END LOOP;
+  paused := CASE WHEN suspects THEN fence_internal.paused_locks() END;
+  IF cardinality(paused) > 0 THEN
+    FOR element IN SELECT e FROM jsonb_array_elements(owners) AS e
+      WHERE fence_internal.holder_lock(e->>'namespace', fence_internal.json_key(e->'key'), 0) IN (SELECT l.held FROM unnest(paused) AS l)
+    LOOP
+      me := fence_internal.listed_owner(element);
+      -- The record is read after the locks, so no successor is among these. One that has not committed has the key's lock.
+      PERFORM fence_internal.evict(me, ARRAY(SELECT l.pid FROM unnest(paused) AS l WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
+        EXCEPT SELECT l.pid FROM unnest(paused) AS l WHERE l.id = fence_internal.key_lock(me.ns, me.key)))
+      FROM fence_internal.read_record(me) AS r
+      WHERE fence_internal.judge_owner(r, me) IS NULL AND fence_internal.grantee(me.ns, true) IS NOT NULL;
+    END LOOP;
+  END IF;
+END $$;
+
 CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   renewed bigint[] := '{}';
-  away text[];
-  one record;
-  fault text;
+  away pg_catalog.text[];
+  one pg_catalog.record;
+  fault pg_catalog.text;
   me fence_internal.claimant;
   places bigint[];
   others fence_internal.claimant[];
-  codes text[];
+  codes pg_catalog.text[];
 BEGIN
   PERFORM fence_internal.check_list(owners, 'owners', 100000, NULL, ARRAY['ZF010', 'out_of_range: %7$s', 'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL),
     fence_internal.require(lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000, ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000', 'pass the lease duration in milliseconds, or 0 to let the next caller take over immediately']);
@@ -3892,11 +5466,12 @@ BEGIN
     PERFORM fence_internal.admit(NULL, 'own');
   END IF;
   PERFORM fence_internal.check_isolation(NULL, 'renew many leases'), pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
-    CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'local', true) END;
+    fence_internal.flush_at_commit();
   IF lease_ms > 0 THEN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
   END IF;
   IF cardinality(renewed) = jsonb_array_length(owners) THEN
+    PERFORM fence_internal.evict_earlier_owners(owners);  -- layer: renewal_evicts
     RETURN '[]';
   END IF;
 
@@ -3908,12 +5483,12 @@ BEGIN
     IF fault IS NOT NULL THEN
       PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: %7$s', 'pass a JSON array of objects with the members namespace, key, epoch and writer'], facts => jsonb_build_object('f', format('element %s of owners %s', one.place, fault)));
     END IF;
-    me := ROW(one.element->>'namespace', fence_internal.json_key(one.element->'key'), fence_internal.json_epoch(one.element->'epoch'),
-      fence_internal.writer_hash(one.element->>'writer'));
+    me := fence_internal.listed_owner(one.element);
     places := array_append(places, one.place);
     others := array_append(others, me);
     codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
   END LOOP;
+  PERFORM fence_internal.evict_earlier_owners(owners) WHERE lease_ms > 0;  -- layer: renewal_evicts
   RETURN (WITH other AS (SELECT * FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(place, code, ns, key, epoch, writer)),
     unstarted AS (SELECT ns, key FROM other WHERE code = '' EXCEPT SELECT * FROM fence_internal.start_leases(
       ARRAY(SELECT ROW(ns, key, epoch, writer)::fence_internal.claimant FROM other WHERE code = ''), lease_ms))
@@ -3927,9 +5502,9 @@ CREATE FUNCTION fence_internal.append(me fence_internal.claimant, idxs bigint[],
 LANGUAGE plpgsql AS $$
 DECLARE
   r fence_internal.record := fence_internal.own(me, idxs, payloads);
-  log record;
+  log pg_catalog.record;
   stored bigint;
-  conflict record;
+  conflict pg_catalog.record;
 BEGIN
   IF expected_last IS NOT NULL THEN
     PERFORM fence_internal.check_isolation(me, 'check expected_last of %1$s'), fence_internal.lock_owner(me);
@@ -4011,7 +5586,7 @@ CREATE FUNCTION fence.fenced_append_many(namespace text, key text, epoch bigint,
 RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
-  batch record;
+  batch pg_catalog.record;
   repeated bigint;
 BEGIN
   PERFORM fence_internal.require(idxs IS NOT NULL AND payloads IS NOT NULL
@@ -4046,7 +5621,7 @@ CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAU
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key);
-  log record;
+  log pg_catalog.record;
 BEGIN
   PERFORM fence_internal.require(least(from_idx, to_idx, max, 0) = 0, ARRAY['ZF010', 'out_of_range: from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, or NULL for the default'], me.ns, me.key), fence_internal.admit(me, 'read');
   SELECT l.buried, l.trimmed INTO log FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
@@ -4058,9 +5633,9 @@ END $$;
 CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT 1000)
 RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  ns text COLLATE "C" := fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
-  first text COLLATE "C" := CASE WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, ARRAY['ZF010', 'out_of_range: prefix %7$s', 'pass UTF-8 text of at most 1024 bytes without NUL'], ns) ELSE '' END;
-  passed text COLLATE "C" := CASE WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, ARRAY['ZF010', 'out_of_range: argument "after" %7$s', 'pass the last key of the previous result, or NULL to start at the first key'], ns) ELSE '' END;
+  ns pg_catalog.text COLLATE pg_catalog."C" := fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  first pg_catalog.text COLLATE pg_catalog."C" := CASE WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, ARRAY['ZF010', 'out_of_range: prefix %7$s', 'pass UTF-8 text of at most 1024 bytes without NUL'], ns) ELSE '' END;
+  passed pg_catalog.text COLLATE pg_catalog."C" := CASE WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, ARRAY['ZF010', 'out_of_range: argument "after" %7$s', 'pass the last key of the previous result, or NULL to start at the first key'], ns) ELSE '' END;
 BEGIN
   PERFORM fence_internal.require(least(max, 0) = 0, ARRAY['ZF010', 'out_of_range: from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807', 'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns), fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   -- The upper bound is above every key with this prefix, so that the index scan ends there.
@@ -4107,7 +5682,7 @@ END $$;
 -- Stores a value, or removes it if bytes is NULL. Returns whether that changed anything.
 CREATE FUNCTION fence_internal.set_value(me fence_internal.claimant, value_name text, bytes bytea) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
-  wanted text COLLATE "C" := value_name;
+  wanted pg_catalog.text COLLATE pg_catalog."C" := value_name;
   r fence_internal.record;
   old fence_internal.value;
 BEGIN
@@ -4175,7 +5750,7 @@ COMMENT ON FUNCTION fence.fence_key(text[]) IS
 -- Only a C function can take arguments of any type.
 DO $$
 DECLARE
-  types text[];
+  types pg_catalog.text[];
 BEGIN
   FOR types IN
     WITH type(name) AS (VALUES ('text'), ('bigint'), ('uuid'), ('boolean'), (NULL))
@@ -4187,12 +5762,18 @@ BEGIN
   END LOOP;
 END $$;
 
+-- NULL if there is no such table.
+CREATE FUNCTION fence_internal.caller_owns(target regclass) RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c WHERE c.oid = target);
+END $$;
+
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
 -- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
 CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[], inserts boolean DEFAULT false)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  row_key text COLLATE "C" := CASE WHEN cardinality(columns) = 1 THEN columns[1]
+  row_key pg_catalog.text COLLATE pg_catalog."C" := CASE WHEN cardinality(columns) = 1 THEN columns[1]
     WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
 BEGIN
   FOR attempt IN 1..2 LOOP
@@ -4207,7 +5788,7 @@ BEGIN
   END IF;
   -- A parallel restore may load a partition after it has created the triggers, and before the lineage.
   IF inserts AND (EXISTS (TABLE fence_internal.not_adopted) OR NOT EXISTS (TABLE fence_internal.lineage))
-    AND pg_has_role(fence_internal.caller(), (SELECT c.relowner FROM pg_class AS c WHERE c.oid = relation), 'USAGE')
+    AND fence_internal.caller_owns(relation)
   THEN
     RETURN false;
   ELSIF NOT fence_internal.passes(relation, CASE WHEN octet_length(row_key) BETWEEN 1 AND 1024 THEN row_key END, inserts, false) THEN
@@ -4221,7 +5802,7 @@ END $$;
 -- The function of all these triggers. Only TRUNCATE gets this far.
 CREATE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
-  root regclass := coalesce(pg_partition_root(TG_RELID), TG_RELID);
+  root pg_catalog.regclass := coalesce(pg_partition_root(TG_RELID), TG_RELID);
 BEGIN
   IF NOT (fence_internal.may_replicate(root) OR fence_internal.passes(root, NULL, false, true)) THEN
     PERFORM fence_internal.refuse(ARRAY['ZF005', 'not_asserted: cannot truncate protected table "%7$s"', 'assert the keys of the rows and use DELETE instead'], TG_ARGV[0], NULL, jsonb_build_object('f', TG_TABLE_NAME));
@@ -4251,7 +5832,7 @@ CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_inter
 DECLARE
   declared fence_internal.protected;
 BEGIN
-  IF EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target AND NOT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE')) THEN
+  IF NOT fence_internal.caller_owns(target) THEN
     RAISE insufficient_privilege USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
   SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
@@ -4265,9 +5846,14 @@ END $$;
 -- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether the table was on it.
 CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  kept text := (fence_internal.own_protection(target)).mode;
+  kept pg_catalog.text := (fence_internal.own_protection(target)).mode;
   listed boolean;
 BEGIN
+  -- A dropped table has no owner, and its row is how fence_doctor reports it.
+  IF fence_internal.caller_owns(target) IS NULL AND NOT has_function_privilege(fence_internal.caller(), 'fence.fence_unprotect(regclass)', 'EXECUTE') THEN
+    RAISE insufficient_privilege USING MESSAGE = 'permission denied for function fence_unprotect';
+  END IF;
+  PERFORM fence_internal.flush_at_commit();
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
   INSERT INTO fence_internal.protected SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts, kept
@@ -4290,10 +5876,13 @@ END $$;
 CREATE FUNCTION fence_internal.column_names(relation regclass, list jsonb, argument text, most integer, longest integer, reason text[], ns text)
 RETURNS text[] LANGUAGE plpgsql AS $$
 DECLARE
-  names text[] := ARRAY(SELECT coalesce((SELECT a.attname::text FROM pg_attribute AS a WHERE a.attrelid = relation AND a.attnum > 0
-      AND (a.attname::text IN (k.name, lower(k.name COLLATE "C")) OR '"' || replace(a.attname, '"', '""') || '"' = k.name)
-        ORDER BY a.attname <> k.name LIMIT 1), k.name)
-    FROM (SELECT e.element #>> '{}' FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name));
+  -- A join, because a search of the columns for each name takes seconds on the widest table.
+  names pg_catalog.text[] := ARRAY(SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
+    FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name, place)
+    CROSS JOIN LATERAL (VALUES (1, k.name), (2, lower(k.name)),
+      (3, replace(substring(k.name FROM '^"((?:[^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
+    LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attnum > 0 AND a.attname = s.spelled::name AND a.attname::text = s.spelled
+    ORDER BY k.place, a.attname IS NULL, s.rank);
 BEGIN
   PERFORM fence_internal.check_list(list, argument, most, ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, longest),
     CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END) FROM fence_internal.elements(list) AS k), reason, ns);
@@ -4307,7 +5896,7 @@ $$;
 
 CREATE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
-  statement text;
+  statement pg_catalog.text;
 BEGIN
   FOR statement IN SELECT format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass)
     FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
@@ -4339,12 +5928,12 @@ CREATE FUNCTION fence.fence_protect(relation regclass, namespace text, key_colum
   by text DEFAULT 'epoch', subscriber text DEFAULT 'refuse')
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  fault text;
-  names text[];
-  old_key text;
-  new_key text;
-  earlier record;
-  one record;
+  fault pg_catalog.text;
+  names pg_catalog.text[];
+  old_key pg_catalog.text;
+  new_key pg_catalog.text;
+  earlier pg_catalog.record;
+  one pg_catalog.record;
 BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, ARRAY['ZF010', 'out_of_range: table name is NULL', 'pass the name of a table']), fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
   names := fence_internal.column_names(relation, key_columns, 'key_columns', 32, 63, ARRAY['ZF010', 'out_of_range: %7$s', 'pass an array of distinct names such as ["id"], or [] together with a constant key'], namespace);
@@ -4458,12 +6047,13 @@ CREATE FUNCTION fence_internal.passes(target regclass, key text, inserts boolean
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   p fence_internal.protected := fence_internal.latest_protection(target);
-  reported text := coalesce(current_setting('fence_internal.warned', true), '');
+  reported pg_catalog.text := coalesce(current_setting('fence_internal.warned', true), '');
 BEGIN
   IF inserts AND key IS NOT NULL AND p.inserts = 'anyone' THEN
     RETURN true;
   ELSIF EXISTS (SELECT FROM fence_internal.override AS o WHERE o.relation = target
     AND (o.xact, o.began) = (pg_current_xact_id(), now())  -- layer: override_ends
+    AND fence_internal.caller_owns(o.relation)  -- layer: override_owner
   ) THEN
     RETURN true;
   ELSIF p.mode IS DISTINCT FROM 'warn' THEN
@@ -4477,30 +6067,40 @@ BEGIN
   RETURN true;
 END $$;
 
+-- The columns that only a key's owner may update, as a select list. NULL means all. The table's triggers show them to anyone.
+CREATE FUNCTION fence_internal.owned_columns(target regclass) RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  names pg_catalog.text[] := (fence_internal.latest_protection(target)).columns;
+BEGIN
+  RETURN substr(format(repeat(', %I', cardinality(names)), VARIADIC names), 3);
+END $$;
+
 -- For an UPDATE that moves a row, or whose key is not asserted. Returns false or raises. The trigger passes whole
 -- rows, because a column that it named could not change its type, and would take the trigger along when dropped.
+-- It runs as its caller, because the installer must not evaluate anything on a user's types.
 CREATE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[], new_key text[], old_row record, new_row record)
-RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
-  owned text[];
-  name text;
-  old_values text;
-  new_values text;
+  owned pg_catalog.text;
+  versions pg_catalog.refcursor;
+  old_values pg_catalog.record;
+  new_values pg_catalog.record;
   unchanged boolean := false;
 BEGIN
   IF old_key IS DISTINCT FROM new_key THEN
     RETURN fence_internal.check_row(relation, ns, old_key) OR fence_internal.check_row(relation, ns, new_key);
   END IF;
-  owned := (fence_internal.latest_protection(relation)).columns;
+  owned := fence_internal.owned_columns(relation);
   IF owned IS NOT NULL THEN
-    FOREACH name IN ARRAY owned LOOP
-      old_values := concat_ws(', ', old_values, '($1).' || quote_ident(name));
-      new_values := concat_ws(', ', new_values, '($2).' || quote_ident(name));
-    END LOOP;
     BEGIN
-      -- In WHERE, because the server takes a missing column such as count for a call of that aggregate.
-      EXECUTE format('SELECT true WHERE record_image_eq(ROW(%s), ROW(%s))', old_values, new_values) INTO unchanged USING old_row, new_row;
-    EXCEPTION WHEN syntax_error_or_access_rule_violation THEN  -- a column is missing
+      -- The names are bare, because the server takes r.name for a function call if the column is missing. It takes
+      -- a bare name for the whole row if that is the alias, so the alias is a name that no column can have.
+      OPEN versions FOR EXECUTE format('SELECT %s FROM unnest(ARRAY[$1, $2]) AS ctid', owned) USING old_row, new_row;
+      FETCH versions INTO old_values;
+      FETCH versions INTO new_values;
+      CLOSE versions;
+      unchanged := record_image_eq(old_values, new_values);
+    EXCEPTION WHEN undefined_column THEN
       NULL;
     END;
   END IF;
@@ -4511,7 +6111,7 @@ END $$;
 CREATE FUNCTION fence_internal.require_protection(target regclass) RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   p fence_internal.protected;
-  c pg_class;
+  c pg_catalog.pg_class;
 BEGIN
   PERFORM fence_internal.require(target IS NOT NULL, ARRAY['ZF010', 'out_of_range: table name is NULL', 'pass the name of a table']);
   p := fence_internal.own_protection(target);
@@ -4526,7 +6126,7 @@ END $$;
 
 CREATE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require_protection(target);
+  PERFORM fence_internal.require_protection(target), fence_internal.flush_at_commit();
   UPDATE fence_internal.protected AS p SET mode = store_mode.mode WHERE p.relation = target;
 END $$;
 
@@ -4541,8 +6141,8 @@ END $$;
 
 CREATE FUNCTION fence.fence_protect_columns(relation regclass, columns jsonb, inserts text DEFAULT 'owner') RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  names text[];
-  p record;
+  names pg_catalog.text[];
+  p pg_catalog.record;
 BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, ARRAY['ZF010', 'out_of_range: table name is NULL', 'pass the name of a table']);
   IF columns IS NOT NULL THEN
@@ -4561,7 +6161,7 @@ BEGIN
     facts => jsonb_build_object('f', format('column "%s" %s', k.name, CASE WHEN a.attnum IS NULL THEN 'does not exist'
       ELSE 'is a generated column' END)))
   FROM unnest(names) AS k(name), LATERAL (SELECT min(attnum) AS attnum, min(attgenerated::text) AS generated FROM pg_attribute
-    WHERE attrelid = relation AND attname::text = k.name AND attnum > 0 AND NOT attisdropped) AS a
+    WHERE attrelid = relation AND attname = k.name::name AND attname::text = k.name AND attnum > 0 AND NOT attisdropped) AS a
   WHERE a.generated IS DISTINCT FROM '';
   p := fence_internal.require_protection(relation);
   PERFORM fence_internal.declare_settings(relation, p.namespace, names, inserts), fence_internal.register(relation);
@@ -4585,8 +6185,8 @@ END $$;
 
 DO $$
 DECLARE
-  one record;
-  query text;
+  one pg_catalog.record;
+  query pg_catalog.text;
 BEGIN
   FOR one IN SELECT * FROM (VALUES
     ('oplog_metadata', $v$SELECT namespace, key, epoch, fence_internal.fingerprint(writer) AS writer
@@ -4640,12 +6240,12 @@ BEGIN
 END $$;
 -- For the installer, and for the roles to which it grants EXECUTE.
 
-CREATE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql AS $$SELECT '0.3.0'$$;
+CREATE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql AS $$SELECT '0.4.0'$$;
 COMMENT ON FUNCTION fence.fence_version() IS 'Returns the version of the installed script.';
 
 CREATE FUNCTION fence.fence_capabilities() RETURNS jsonb STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  away text[] := fence_internal.judge_home();
+  away pg_catalog.text[] := fence_internal.judge_home();
 BEGIN
   RETURN jsonb_build_object('engine', 'postgresql', 'engine_version', current_setting('server_version'), 'edition', 'sql',
     'fence_version', fence.fence_version(), 'format', '2', 'policy', 'local',
@@ -4681,7 +6281,7 @@ BEGIN
   -- each test, and block readers.
   LOCK fence_internal.lineage, fence_internal.record, fence_internal.entry, fence_internal.value, fence_internal.lease,
     fence_internal.handover, fence_internal.campaign IN EXCLUSIVE MODE;
-  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s', name), ';')
+  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s WHERE true', name), ';')  -- the module safeupdate wants a WHERE
     FROM unnest('{lineage, record, entry, value, lease, handover, campaign, namespace}'::text[]) AS name);
   PERFORM fence.fence_install(), fence_internal.check_home(NULL), setval('fence_internal.term_began', 0), setval('fence_internal.wait_began', 0),
     CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE') THEN fence_internal.set_privileges() END;
@@ -4706,8 +6306,8 @@ COMMENT ON FUNCTION fence.fence_config(text, bigint) IS
 
 CREATE FUNCTION fence.fence_purge(namespace text, older_than_ms bigint) RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  ns text COLLATE "C" := fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
-  latest timestamptz := clock_timestamp() - least(greatest(older_than_ms, 0), 1e14) * interval '1 ms';
+  ns pg_catalog.text COLLATE pg_catalog."C" := fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  latest pg_catalog.timestamptz := clock_timestamp() - least(greatest(older_than_ms, 0), 1e14) * interval '1 ms';
   me fence_internal.claimant;
   highest bigint;
   purged bigint := 0;
@@ -4742,6 +6342,7 @@ BEGIN
   PERFORM fence_internal.require(role IS NOT NULL, ARRAY['ZF010', 'out_of_range: role is NULL', 'pass the name of a role']), CASE WHEN namespace IS NOT NULL
     THEN fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s', 'pass UTF-8 text of 1 to 255 bytes without NUL']) END;
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
+  PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;
 END $$;
 -- What weakens the protection or keeps Fence from working, each with a repair.
@@ -4880,7 +6481,7 @@ END $$;
 
 DO $$
 DECLARE
-  one record;
+  one pg_catalog.record;
 BEGIN
   FOR one IN SELECT * FROM (VALUES
     ('shard_assignments', 'space text, shard integer, epoch bigint, executor text, writer text, address text, remaining_ms bigint, ownerless_ms bigint, revoke_ms bigint, next text'),
@@ -5008,7 +6609,7 @@ COMMENT ON FUNCTION fence_internal.privileges(boolean) IS 'Returns the privilege
 CREATE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  grantee regrole := fence_internal.begin_access(role, namespace);
+  grantee pg_catalog.regrole := fence_internal.begin_access(role, namespace);
 BEGIN
   INSERT INTO fence_internal.access(role, namespace, may_write)
   SELECT grantee, grant_access.namespace, grant_access.may_write
@@ -5029,7 +6630,7 @@ COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS 'Impleme
 CREATE FUNCTION fence_internal.revoke_access(role name, namespace text, may_write boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  grantee regrole := fence_internal.begin_access(role, namespace);
+  grantee pg_catalog.regrole := fence_internal.begin_access(role, namespace);
 BEGIN
   DELETE FROM fence_internal.access AS a WHERE NOT EXISTS (SELECT FROM pg_roles AS r WHERE r.oid = a.role);
   DELETE FROM fence_internal.access AS a
@@ -5196,7 +6797,7 @@ COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the key. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
-'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most @most_renewed to at least lease_ms (0, or 100 to 86400000), without waiting or asserting. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element. For how the SQL edition differs, see docs/operations/managed.md.';
+'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most 100000 to at least lease_ms (0, or 100 to 86400000), without waiting or asserting, and evicts the paused transactions of earlier owners of those keys. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
 'Releases the key when the transaction commits, and wakes the first waiter. Entries and values remain, and later writes under this epoch are refused. Returns false if the caller is not the owner. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_depose(text, text, bigint) IS
@@ -5246,7 +6847,7 @@ COMMENT ON VIEW fence.fence_holders IS
 COMMENT ON FUNCTION fence.fence_drain(text, text, bigint, text, bigint) IS
 'Waits up to timeout_ms for the open transactions that had asserted the key under a superseded epoch when the call began, and returns false on timeout. The caller must own the key. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_evict(text, text, bigint, text) IS
-'Terminates the other sessions that have asserted the key and stay idle in their transaction for evict_after, including the owner''s own, and returns their number. It never terminates a committing session, and only a superuser can evict a superuser. The caller must own the key. For how the SQL edition differs, see docs/operations/managed.md.';
+'Terminates the other sessions that have asserted the key and stay idle in their transaction for evict_after, including the owner''s own, and returns their number. It spares a committing session and an uncommitted acquire, campaign or depose that is still safe from eviction, and only a superuser can evict a superuser. The caller must own the key. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_guard_ddl(boolean) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.fence_protect(regclass, text, jsonb, text, text, text) IS
 'Protects a table and all of its partitions, so that TRUNCATE, and any write to a row whose key the transaction has not asserted, raises ZF005. A row''s key comes from key_columns (a JSON array of NOT NULL columns of the types that fence_key accepts) or is the constant key; by is epoch, shard, delegation or any, and subscriber is refuse or apply for logically replicated changes. The call is for the table''s owner, blocks its writers until commit, and raises ZF012 if the table cannot be protected. A repeated call also blocks readers, repairs the triggers and keeps the table''s settings. For how the SQL edition differs, see docs/operations/managed.md.';
@@ -5292,7 +6893,7 @@ CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
     fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
     fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
     fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
-    fence_internal.place_counts, fence_internal.check_update, fence_internal.passes, fence_internal.own_protection,
+    fence_internal.place_counts, fence_internal.check_update, fence_internal.owned_columns, fence_internal.passes, fence_internal.own_protection,
     fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
   GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
   SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
@@ -5306,8 +6907,8 @@ $$;
 -- An upgrade runs this again, and creates only the missing overloads.
 DO $$
 DECLARE
-  one record;
-  quoting text := current_setting('quote_all_identifiers');
+  one pg_catalog.record;
+  quoting pg_catalog.text := current_setting('quote_all_identifiers');
 BEGIN
   PERFORM set_config('quote_all_identifiers', 'off', true);  -- or the patterns below would not match
   FOR one IN
@@ -5343,22 +6944,22 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalo
     CASE WHEN p.proname IN ('fenced_append', 'check_entry') THEN 'SET enable_seqscan = off'
       WHEN p.prosecdef THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END), ';')
   FROM pg_proc AS p WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND p.prosqlbody IS NULL
-    AND p.xmin::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb->>format('%s/%s', p.tableoid, p.oid));
+    AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb->>format('%s/%s', p.tableoid, p.oid));
 
 -- Only functions that have set the search_path call these, and setting it again would cost more than their work.
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';') FROM unnest('{require, checked,
   identify, writer_hash, grantee, admit, read_record, check_write, admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit,
   next_holder_lock, last_idx, replace_assertion, take, lease_left_ms, extend_lease, check_home, judge_home,
   mirrored_subscription, missed_ms, lock_if_free, take_next, places_ahead, own_assertion, owners_label, free_ms, end_ownership,
-  renew_one, latest_protection}'::text[]) AS name);
+  renew_one, latest_protection, caller_owns, evict_earlier_owners}'::text[]) AS name);
 
 -- Takes from each object that is newer than note-objects.sql what PUBLIC and ALTER DEFAULT PRIVILEGES
 -- gave it, and grants it to the readers and writers that traits.sql names.
 DO $$
 DECLARE
-  earlier jsonb := current_setting('fence_script.earlier');
-  one record;
-  initial aclitem[];
+  earlier pg_catalog.jsonb := current_setting('fence_script.earlier');
+  one pg_catalog.record;
+  initial pg_catalog.aclitem[];
 BEGIN
   FOR one IN
     SELECT * FROM (
@@ -5383,7 +6984,7 @@ BEGIN
 END $$;
     PERFORM fence_internal.set_privileges(), fence.fence_install();
   END IF;
-  IF installed = '0.3.0' AND pg_has_role(installer, 'MEMBER') THEN
+  IF installed = '0.4.0' AND pg_has_role(installer, 'MEMBER') THEN
     PERFORM set_config('role', installer, true);
     IF NOT EXISTS (TABLE fence_internal.lineage) THEN
       PERFORM fence.fence_install(), CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE') THEN fence_internal.set_privileges() END;

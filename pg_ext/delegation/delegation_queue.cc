@@ -297,7 +297,7 @@ void end_writers(const RecordName& name, const Claimant& tenure, const Holding* 
         !lost && end_next(name, all, by == nullptr ? AtWork::leave : AtWork::wait_for, &watch);
     const bool gives_up = left && monotonic_ms() >= deadline;
     if (gives_up && by != nullptr) {
-      watch_earlier_owners(name, all);
+      watch_earlier_owners(name, all, TakeoverState::committed);
     }
     pfree(own.ids);
     pfree(all.ids);

@@ -29,10 +29,13 @@ class Depose {
     const bool owned = record_.ownership().state == RecordState::live;
     if (owned) {
       end_ownership(name_, record_);
+    } else if (!record_.exists && !is_claimed_here(name_)) {
+      leave_removed_record(name_);  // an older snapshot must not take the key for a new one
     }
     // The assertion opens the key's protected rows. A write to the log checks the record, too.
     scope_.own(name_, {Max(record_.epoch, int64_t{0}), nobody.writer}, mode);
-    watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock));
+    watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock),
+                         TakeoverState::uncommitted);
     if (layer(Layer::durable_claim)) {
       flush_with_this_transaction();
     }

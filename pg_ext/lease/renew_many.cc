@@ -1,5 +1,6 @@
 // fence_renew_many. Unlike fence_renew it asserts nothing, so no key can fail or delay its commit.
 // It writes each lease at once, and holds the key's locks only for that; see find_renewer().
+// It also evicts the paused transactions of earlier owners, whose first watcher may have gone.
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/json.h"
@@ -12,6 +13,7 @@
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/lease_changes.h"
+#include "pg_ext/txn/owned_write.h"
 #include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/transaction.h"
 
@@ -20,6 +22,8 @@ namespace fence {
 namespace {
 
 constexpr const char* no_privilege = "42501";
+// A larger batch first asks once whether any transaction could be due for eviction.
+constexpr int most_probed_keys = 8;
 
 const char* sqlstate_of(Code code) { return rule_of(code).sqlstate; }
 
@@ -54,7 +58,10 @@ void unlock_lease(const RecordName& name) {
 
 class BatchRenewal {
  public:
-  explicit BatchRenewal(int64_t lease_ms) : lease_ms_(lease_ms) {}
+  BatchRenewal(int64_t lease_ms, int keys)
+      : lease_ms_(lease_ms),
+        evicts_(lease_ms > 0 && layer(Layer::renewal_evicts) &&
+                (keys <= most_probed_keys || may_any_be_due())) {}
 
   // Returns the SQLSTATE that says why the lease was not renewed, or nullptr.
   const char* renew(const ListedOwner& owner) {
@@ -71,6 +78,9 @@ class BatchRenewal {
     }
     if (locked) {
       unlock_lease(name);
+    }
+    if (code == nullptr && evicts_) {
+      watch_other_owners({name, {owner.epoch, owner.writer}});
     }
     return code;
   }
@@ -117,6 +127,7 @@ class BatchRenewal {
   }
 
   int64_t lease_ms_;
+  bool evicts_;
   RecordReader records_;
   LeaseClock clock_;
   bool must_flush_ = false;
@@ -131,7 +142,7 @@ FENCE_FUNCTION(fence_pg_renew_many) {
   int count = 0;
   const ListedOwner* owners =
       JsonList(arguments, 0, lists::owners).read<ListedOwner>(take_owner, &count);
-  BatchRenewal batch(arguments.judged(1, judge_lease_ms));
+  BatchRenewal batch(arguments.judged(1, judge_lease_ms), count);
   check_can_write();
   const bool bare = is_bare_call(fcinfo);
   note_ownership_change();

@@ -109,19 +109,6 @@ bool Takeover::blocks_the_line() const {
   return is_claimed_here(name_) || find_release(name_) != nullptr || pending_renewal_ms(name_) > 0;
 }
 
-// Under the key's lock, so that no owner whose lease runs is ended; false if one has renewed.
-// Before the domain's lock, which would stall commits of other keys meanwhile.
-bool Takeover::end_frozen_writers() {
-  if (find_holders(key_tag(name_.hash), AccessExclusiveLock).count == 0 ||
-      !layer(Layer::acquire_evicts)) {
-    return true;
-  }
-  if (is_free()) {
-    end_earlier_writers(name_, nobody, eviction_deadline());
-  }
-  return remaining_ms_ == 0;
-}
-
 bool Takeover::is_free_under_lock(Maybe<RecordName>* renewer) {
   if (!is_free() || !record_.exists || lease_.settled) {
     return remaining_ms_ == 0;
@@ -130,16 +117,41 @@ bool Takeover::is_free_under_lock(Maybe<RecordName>* renewer) {
   return !renewer->known && is_free();  // a renewer may just have committed
 }
 
+// Under the key's lock. Evicts only once no renewal can prevent the takeover: one by
+// fence_renew_many shows in the lease's row, and a commit of very many keys, which locks no key,
+// has to lock the lease. The domain's lock comes last, because it stalls such commits of other
+// keys.
+bool Takeover::lock_domain_if_free(Maybe<RecordName>* renewer) {
+  const LOCKTAG lease = lease_tag(name_.hash);
+  const bool evicts = find_holders(key_tag(name_.hash), AccessExclusiveLock).count > 0 &&
+                      layer(Layer::acquire_evicts);
+  if (evicts) {
+    hold_lock_for(lease, ShareLock, settings.commit_wait);
+    hand_to_savepoint(lease, ShareLock);
+    if (layer(Layer::evicts_last) && !is_free_under_lock(renewer)) {
+      let_go_in_savepoint(lease, ShareLock);
+      return false;
+    }
+    check_snapshot();
+    end_earlier_writers(name_, nobody, eviction_deadline());
+  }
+  scope_.lock_domain();
+  if (evicts) {
+    let_go_in_savepoint(lease, ShareLock);
+  }
+  if (is_free_under_lock(renewer)) {
+    return true;
+  }
+  scope_.unlock_domain();
+  return false;
+}
+
 bool Takeover::lock_if_free(Waiting waiting, int64_t deadline, const Recheck& proceed) {
   const auto still_free = [&] { return is_free() && proceed(); };
   while (scope_.lock_key(name_, waiting, deadline, still_free)) {
     Maybe<RecordName> renewer;
-    if (end_frozen_writers()) {
-      scope_.lock_domain();
-      if (is_free_under_lock(&renewer)) {
-        return true;
-      }
-      scope_.unlock_domain();
+    if (lock_domain_if_free(&renewer)) {
+      return true;
     }
     scope_.unlock_key(name_);  // before the wait, because the renewer's commit may need the lock
     if (!renewer.known || !wait_for_open_claims(renewer.value, deadline, still_free, waiting)) {
@@ -166,7 +178,8 @@ LastIdx Takeover::take(const WriterHash& writer, std::string_view label) {
   write_handover(name_, owner.epoch, false, label);
   scope_.own(name_, owner, rule.mode);
   // Under the key's Exclusive lock, whoever else holds it has asserted an earlier epoch.
-  watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock));
+  watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock),
+                       TakeoverState::uncommitted);
   FENCE_FAILPOINT("claim.stored");
   note_ownership_change();
   if (layer(Layer::durable_claim)) {

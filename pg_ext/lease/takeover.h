@@ -46,8 +46,8 @@ class Takeover {
   LastIdx take(const WriterHash& writer, std::string_view label);
 
  private:
-  bool end_frozen_writers();
   bool is_free_under_lock(Maybe<RecordName>* renewer);
+  bool lock_domain_if_free(Maybe<RecordName>* renewer);
 
   const RecordName& name_;
   ClaimScope scope_;

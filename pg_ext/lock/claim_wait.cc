@@ -59,6 +59,22 @@ bool evict_if_due(const RecordName& name, const VirtualTransactionId& id) {
          watch.end_holder(name);
 }
 
+// honoured_until() for callers that poll. It only decides how long they wait, so it may be a
+// little old. Whoever terminates a session reads the deadline again.
+int64_t recently_honoured_until(const VirtualTransactionId& id) {
+  constexpr int64_t reused_for_ms = 250;
+  static struct {
+    VirtualTransactionId id;
+    int64_t until;
+    int64_t read_at;
+  } last = {};
+  const int64_t now = monotonic_ms();
+  if (!VirtualTransactionIdEquals(id, last.id) || now - last.read_at >= reused_for_ms) {
+    last = {id, honoured_until(id), now};
+  }
+  return last.until;
+}
+
 // Takes a lock that claimants of the key hold. Only one that has no opener tag is polled for: it is
 // alone in its transaction, so it cannot be part of a deadlock.
 bool hold_behind_claims(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name, Waiting waiting,
@@ -121,7 +137,8 @@ bool has_honoured_claim(uint64_t hash) {
     return false;
   }
   const Holders holders = find_holders(claim_queue_tag(hash), ExclusiveLock);
-  const bool honoured = holders.count > 0 && monotonic_ms() < honoured_until(holders.ids[0]);
+  const bool honoured =
+      holders.count > 0 && monotonic_ms() < recently_honoured_until(holders.ids[0]);
   pfree(holders.ids);
   return honoured;
 }

@@ -163,12 +163,17 @@ inline void remove_holders(Holders* holders, const Holders& others) {
 // may have loaded an earlier release.
 bool has_older_session();
 
+// False if every other transaction in this database has changed its state within
+// fence.evict_after. It takes no lock.
+bool may_any_be_due();
+
 bool is_gone(const VirtualTransactionId& id);
 // The process of another session's transaction, or nullptr if that has ended.
 PGPROC* find_process(const VirtualTransactionId& id);
 // The latest deadline_tag() of that transaction, or 0. It reads the whole lock table.
 int64_t honoured_until(const VirtualTransactionId& id);
-// Only a superuser terminates a superuser's session.
+// As in pg_terminate_backend(), only a superuser terminates a superuser or a process without a
+// role.
 bool may_terminate(const VirtualTransactionId& id);
 
 struct Eviction {

@@ -67,6 +67,20 @@ bool has_older_session() {
   return false;
 }
 
+bool may_any_be_due() {
+  const TimestampTz due = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), -settings.evict_after);
+  for (int i = 0; i < MaxBackends; ++i) {
+    const volatile PgBackendStatus& one = compat::all_statuses()[i];
+    // Any state counts, because a session that is paused inside a pipeline stays "active".
+    const bool unchanged = one.st_xact_start_timestamp != 0 && one.st_state_start_timestamp <= due;
+    if (one.st_procpid > 0 && one.st_procpid != MyProcPid && one.st_databaseid == MyDatabaseId &&
+        (unchanged || one.st_state == STATE_DISABLED)) {
+      return true;
+    }
+  }
+  return false;
+}
+
 bool is_gone(const VirtualTransactionId& id) { return VirtualXactLock(id, false); }
 
 int64_t honoured_until(const VirtualTransactionId& id) {
@@ -90,7 +104,8 @@ int64_t honoured_until(const VirtualTransactionId& id) {
 
 bool may_terminate(const VirtualTransactionId& id) {
   const PGPROC* process = find_process(id);
-  return process == nullptr || !superuser_arg(process->roleId) || superuser();
+  return process == nullptr || superuser() ||
+         (OidIsValid(process->roleId) && !superuser_arg(process->roleId));
 }
 
 char* describe_for_log(const RecordName& name, MemoryContext memory) {

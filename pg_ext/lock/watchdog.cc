@@ -2,8 +2,6 @@
 
 #include <signal.h>
 
-#include <iterator>
-
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
@@ -35,7 +33,7 @@ struct Watched {
   int pid = 0;
   IdleWatch idle;
   Eviction eviction;                                    // not logged yet, if it has a pid
-  SubTransactionId added_in = InvalidSubTransactionId;  // invalid once that has committed
+  SubTransactionId added_in = InvalidSubTransactionId;  // invalid once the takeover has committed
 };
 
 struct {
@@ -47,8 +45,10 @@ struct {
   int64_t next_check_ms = 0;  // after blocked_seen_ms
 } claimant;
 
-// With more than these, the rest are found by the new owner's next assertion.
-Watched owners[16];
+// With more than these, the rest are found by the new owner's next assertion or batch renewal. The
+// last place is for one check of each of the rest.
+constexpr int most_owners = 16;
+Watched owners[most_owners + 1];
 int owner_count = 0;
 
 TimeoutId timer = MAX_TIMEOUTS;
@@ -105,6 +105,15 @@ void check_claimant() {
   }
 }
 
+bool check_owner(Watched* one) {
+  if (is_open(one) && one->idle.is_due(one->id, one->process)) {
+    evict(one, one->idle.idle_ms(), false);
+  }
+  return one->process != nullptr;
+}
+
+// Each tick asks for the next, because a handler cannot stop a periodic timer, and an idle session
+// runs nothing else.
 void on_tick() {
   if (proc_exit_inprogress) {
     return;
@@ -112,10 +121,42 @@ void on_tick() {
   if (is_open(&claimant.watched)) {
     check_claimant();
   }
-  for (Watched* one = owners; one < owners + owner_count; ++one) {
-    if (is_open(one) && one->idle.is_due(one->id, one->process)) {
-      evict(one, one->idle.idle_ms(), false);
-    }
+  bool any_owner = false;
+  for (int i = 0; i < owner_count; ++i) {
+    any_owner = check_owner(&owners[i]) || any_owner;
+  }
+  if (claimant.watched.process != nullptr) {
+    enable_timeout_after(timer, claimant_tick_ms);
+  } else if (any_owner) {
+    enable_timeout_after(timer, owner_tick_ms);
+  }
+}
+
+// An error that reaches the session's main loop stops all timers. If the transaction block has
+// failed before, no transaction callback follows. But the recovery always resets ErrorContext, and
+// then the loop resets MessageContext. A callback cannot register again with the context that is
+// being reset, so this one alternates between the two.
+MemoryContextCallback restart = {};
+
+void restart_after_errors();
+
+void on_next_message(void*) {
+  restart.func = nullptr;
+  disable_timeout(timer, false);
+  on_tick();
+  restart_after_errors();
+}
+
+void on_error_flushed(void*) {
+  restart.func = on_next_message;
+  MemoryContextRegisterResetCallback(MessageContext, &restart);
+}
+
+void restart_after_errors() {
+  if (restart.func == nullptr && owner_count > 0 && MessageContext != nullptr &&
+      layer(Layer::watch_restarts)) {
+    restart.func = on_error_flushed;
+    MemoryContextRegisterResetCallback(ErrorContext, &restart);
   }
 }
 
@@ -124,7 +165,7 @@ void on_tick() {
 void drop_repeated_wait_line(ErrorData* line) {
   static TimestampTz logged_wait = 0;
   constexpr std::string_view still_waiting = "process %d still waiting for ";
-  if (line->message_id != nullptr && get_timeout_active(timer) &&
+  if (line->message_id != nullptr && (claimant.watched.key != nullptr || owner_count > 0) &&
       strncmp(line->message_id, still_waiting.data(), still_waiting.size()) == 0) {
     const TimestampTz wait = lock_wait_start(MyProc);  // 0: it was granted just now
     if (wait == 0 || wait == logged_wait ||
@@ -160,7 +201,6 @@ void forget_ended_owners() {
   }
 }
 
-// An error stops all of the session's timers, so this also starts it again after a rollback.
 template <typename Change>
 void with_timer_off(Change change) {
   if (timer == MAX_TIMEOUTS) {
@@ -171,34 +211,42 @@ void with_timer_off(Change change) {
   }
   disable_timeout(timer, false);
   change();
-  on_tick();  // a session that comes here often would never get a tick
-  forget_ended_owners();
-  const bool waits = claimant.watched.process != nullptr;
-  if (waits || owner_count > 0) {
-    const int tick_ms = waits ? claimant_tick_ms : owner_tick_ms;
-    enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), tick_ms),
-                         tick_ms);
+  for (int i = 0; i < owner_count; ++i) {
+    check_owner(&owners[i]);
   }
+  forget_ended_owners();
+  on_tick();  // a session that comes here often would never get a tick
+  restart_after_errors();
 }
 
 Watched begin_watching(const RecordName& name, const VirtualTransactionId& id) {
   Watched one;
   one.id = id;
   one.key = describe_for_log(name, TopMemoryContext);
-  one.added_in = GetCurrentSubTransactionId();
   one.process = find_process(id);
   one.pid = one.process == nullptr ? 0 : one.process->pid;
   one.process = one.pid == 0 ? nullptr : one.process;  // kill(0) would signal this session
   return one;
 }
 
-bool is_watched(const VirtualTransactionId& id) {
+void add_owner(const RecordName& name, const VirtualTransactionId& id, SubTransactionId added_in) {
   for (int i = 0; i < owner_count; ++i) {
     if (VirtualTransactionIdEquals(owners[i].id, id)) {
-      return true;
+      owners[i].added_in = Min(owners[i].added_in, added_in);
+      return;
     }
   }
-  return false;
+  if (!may_terminate(id)) {
+    return;
+  }
+  Watched* one = &owners[owner_count];
+  *one = begin_watching(name, id);
+  one->added_in = added_in;
+  if (check_owner(one) && owner_count < most_owners) {
+    ++owner_count;
+  } else {
+    forget(one);
+  }
 }
 
 }  // namespace
@@ -214,16 +262,16 @@ void unwatch_claimant() {
   with_timer_off([] { forget(&claimant.watched); });
 }
 
-void watch_earlier_owners(const RecordName& name, const Holders& earlier) {
+void watch_earlier_owners(const RecordName& name, const Holders& earlier, TakeoverState takeover) {
   if (earlier.count == 0 || !layer(Layer::watches_earlier)) {
     return;
   }
+  const SubTransactionId added_in = takeover == TakeoverState::uncommitted
+                                        ? GetCurrentSubTransactionId()
+                                        : InvalidSubTransactionId;
   with_timer_off([&] {
-    for (int i = 0; i < earlier.count && owner_count < static_cast<int>(std::size(owners)); ++i) {
-      if (!is_watched(earlier.ids[i]) && may_terminate(earlier.ids[i])) {
-        owners[owner_count] = begin_watching(name, earlier.ids[i]);
-        ++owner_count;
-      }
+    for (int i = 0; i < earlier.count; ++i) {
+      add_owner(name, earlier.ids[i], added_in);
     }
   });
 }

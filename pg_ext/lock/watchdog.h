@@ -14,9 +14,13 @@ namespace fence {
 void watch_claimant(const RecordName& name, const VirtualTransactionId& id, Waiting waiting);
 void unwatch_claimant();
 
-// Watches transactions that have asserted the key for an earlier owner, until they end. They were
-// running a statement at the takeover, and may yet freeze with row locks that the new owner needs.
-void watch_earlier_owners(const RecordName& name, const Holders& earlier);
+// Whether the takeover has committed, or is this transaction's own.
+enum class TakeoverState : unsigned char { committed, uncommitted };
+
+// Evicts those transactions of earlier owners that are due, without waiting. The others may yet
+// freeze with row locks that the new owner needs, and are watched until they end. A signal handler
+// cannot read locks, so that includes one that rolls back to a savepoint before its assertion.
+void watch_earlier_owners(const RecordName& name, const Holders& earlier, TakeoverState takeover);
 
 // At the end of each transaction, and at the rollback of a savepoint. A takeover that is rolled
 // back leaves the earlier owner in place, so its transactions are no longer watched.

@@ -1,5 +1,6 @@
 // Who stands in the way of an owner: fence_holders, fence_drain, fence_evict.
 #include "core/base/argument.h"
+#include "core/base/layer.h"
 #include "core/hash/ring_hash.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/settings.h"
@@ -110,24 +111,45 @@ FENCE_FUNCTION(fence_pg_drain) {
   PG_RETURN_BOOL(superseded.count == 0);
 }
 
+namespace {
+
+// Whether the transaction is an uncommitted acquire, campaign or depose of the key that is still
+// safe from eviction.
+bool is_honoured_claimant(const RecordName& name, const VirtualTransactionId& id) {
+  return layer(Layer::evict_spares) &&
+         contains(find_holders(claim_queue_tag(name.hash), ExclusiveLock), id) &&
+         monotonic_ms() < honoured_until(id);
+}
+
+// The caller may have been superseded during its wait, and the transaction may have claimed the
+// key.
+bool may_evict(const OwnerCall& call, const VirtualTransactionId& id) {
+  const StoredRecord record = read_record(call.name, Reading::glance);
+  return judge_owner(record.ownership(), call.claimant) == nullptr &&
+         !is_honoured_claimant(call.name, id);
+}
+
+}  // namespace
+
 // One look at each: ends those whose time is up and forgets them and those that are gone.
 // True while one is left whose time could run out before the deadline does.
-bool evict_due(const RecordName& name, Holders* holders, IdleWatch* watches, int64_t deadline,
-               int64_t* ended) {
+bool evict_due(const OwnerCall& call, Holders* holders, IdleWatch* watches, int64_t deadline,
+               Holders* ended) {
   bool pending = false;
   int kept = 0;
   for (int i = 0; i < holders->count; ++i) {
-    const bool due = watches[i].is_due(holders->ids[i]);
-    if (is_gone(holders->ids[i])) {
+    const VirtualTransactionId id = holders->ids[i];
+    const bool due = watches[i].is_due(id);
+    if (is_gone(id) || (due && may_terminate(id) && !may_evict(call, id))) {
       continue;
     }
-    if (due && watches[i].end_holder(name)) {
-      ++*ended;
+    if (due && watches[i].end_holder(call.name)) {
+      ended->ids[ended->count++] = id;
       continue;
     }
     const int64_t since = watches[i].since();
     pending = pending || (!due && since != 0 && since <= deadline);
-    holders->ids[kept] = holders->ids[i];
+    holders->ids[kept] = id;
     watches[kept++] = watches[i];
   }
   holders->count = kept;
@@ -150,21 +172,21 @@ FENCE_FUNCTION(fence_pg_evict) {
   const Asserted asserted = check_owner(call);
   const int64_t deadline = monotonic_ms() + settings.evict_after;
   Holders holders = find_asserting(asserted);
-  Holders signalled = holders;
-  const Size size = sizeof *holders.ids * static_cast<size_t>(holders.count);
-  signalled.ids = static_cast<VirtualTransactionId*>(palloc(size));
-  std::memcpy(signalled.ids, holders.ids, size);
-  auto* watches =
-      static_cast<IdleWatch*>(palloc0(sizeof(IdleWatch) * static_cast<size_t>(holders.count + 1)));
-  int64_t ended = 0;
-  while (evict_due(call.name, &holders, watches, deadline, &ended) ||
+  keep_holders(&holders, [&](const VirtualTransactionId& id) {
+    return !is_honoured_claimant(call.name, id);
+  });
+  const auto places = static_cast<size_t>(holders.count) + 1;
+  Holders signalled = {static_cast<VirtualTransactionId*>(palloc(sizeof *holders.ids * places)), 0};
+  auto* watches = static_cast<IdleWatch*>(palloc0(sizeof(IdleWatch) * places));
+  while (evict_due(call, &holders, watches, deadline, &signalled) ||
          (holders.count > 0 && monotonic_ms() < deadline)) {
     nap();
   }
+  const int ended = signalled.count;
   // They are gone when it returns, if the server is not too busy to end them.
   const int64_t begin = monotonic_ms();
   drop_gone(&signalled);
-  while (signalled.count > holders.count && !has_passed(begin, settings.evict_after)) {
+  while (signalled.count > 0 && !has_passed(begin, settings.evict_after)) {
     nap();
     drop_gone(&signalled);
   }

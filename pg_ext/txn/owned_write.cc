@@ -8,6 +8,7 @@
 #include "pg_ext/state/namespace_store.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/bare_call.h"
+#include "pg_ext/txn/claim_scope.h"
 
 namespace fence {
 
@@ -22,19 +23,25 @@ NamespaceRule judge_rule(const OwnerCall& call, const NamespaceRule& rule, ModeR
   return rule;
 }
 
+// Keeps those that hold a lock that conflicts with the mode, or those that do not.
+void keep_by_lock(Holders* holders, const LOCKTAG& tag, LOCKMODE mode, bool conflicting) {
+  if (holders->count > 0) {
+    const Holders found = find_holders(tag, mode);
+    keep_holders(holders, [&](const VirtualTransactionId& id) {
+      return contains(found, id) == conflicting;
+    });
+    pfree(found.ids);
+  }
+}
+
 // Transactions that have asserted the key for another owner.
 Holders find_other_owners(const OwnerCall& call) {
   const uint64_t hash = call.name.hash;
   Holders others = find_holders(key_tag(hash), AccessExclusiveLock);
-  if (others.count > 0) {
-    remove_holders(&others, find_holders(claimant_tag(hash, call.claimant), AccessExclusiveLock));
-  }
-  if (others.count > 0) {
-    // Not commits or claims, nor one that has unlocked the key since the first list.
-    remove_holders(&others, find_holders(key_tag(hash), RowExclusiveLock));
-    const Holders still = find_holders(key_tag(hash), AccessExclusiveLock);
-    keep_holders(&others, [&](const VirtualTransactionId& id) { return contains(still, id); });
-  }
+  keep_by_lock(&others, claimant_tag(hash, call.claimant), AccessExclusiveLock, false);
+  // Not commits or claims, nor one that has unlocked the key since the first list.
+  keep_by_lock(&others, key_tag(hash), RowExclusiveLock, false);
+  keep_by_lock(&others, key_tag(hash), AccessExclusiveLock, true);
   return others;
 }
 
@@ -47,7 +54,9 @@ bool has_lease(const OwnerCall& call) {
 void watch_unless_superseded(const OwnerCall& call, const Holders& others) {
   const StoredRecord record = read_record(call.name, Reading::glance);
   if (!record.changing && judge_owner(record.ownership(), call.claimant) == nullptr) {
-    watch_earlier_owners(call.name, others);
+    watch_earlier_owners(
+        call.name, others,
+        is_claimed_here(call.name) ? TakeoverState::uncommitted : TakeoverState::committed);
   }
 }
 
@@ -88,7 +97,11 @@ StoredRecord assert_and_check(const OwnerCall& call, Mode mode) {
 }
 
 void watch_other_owners(const OwnerCall& call) {
-  watch_unless_superseded(call, find_other_owners(call));
+  const Holders others = find_other_owners(call);
+  if (others.count > 0) {
+    watch_unless_superseded(call, others);
+  }
+  pfree(others.ids);
 }
 
 OwnedWrite::OwnedWrite(FunctionCallInfo call, const OwnerCall& owner) : owner_(owner) {

@@ -61,6 +61,14 @@ def test_every_example_is_run(page):
             and text.count("\n", 0, block.start()) + 1 not in run] == []
 
 
+@each(transcript.PAGES)
+def test_a_page_that_promises_a_doomed_transaction_excepts_the_sql_edition(page):
+    paragraphs = re.split(r"\n\n|\n- ", page.read_text(encoding="utf-8"))
+    promises = [" ".join(one.split()) for one in paragraphs if not one.startswith(("#", "|"))
+                and re.search(r"is doomed|rollback-only|COMMIT fails with ZF009[.,]", one)]
+    assert [one for one in promises if "SQL edition" not in one] == []
+
+
 @each(MARKDOWN)
 def test_the_wording_is_standard(page):
     prose = re.sub(r"```.*?```|`[^`]*`", "", page.read_text(encoding="utf-8"), flags=re.S)

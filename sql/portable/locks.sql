@@ -62,6 +62,11 @@ CREATE FUNCTION fence_internal.has_holders(id bigint) RETURNS boolean LANGUAGE s
 RETURN id IS NOT NULL AND NOT (fence_internal.is_free(id & ~65535) AND fence_internal.is_free(id & ~65535 | 1)
   AND fence_internal.is_free(id & ~65535 | 2) AND fence_internal.is_free(id & ~65535 | 3) AND (id & 65535 < 4 OR fence_internal.is_free(id)));
 
+-- The same for the transactions of earlier owners. It does not touch the owner's own lock, which its appends try.
+CREATE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS boolean LANGUAGE sql
+RETURN NOT ((id & 65535 = 0 OR fence_internal.is_free(id & ~65535)) AND (id & 65535 = 1 OR fence_internal.is_free(id & ~65535 | 1))
+  AND (id & 65535 = 2 OR fence_internal.is_free(id & ~65535 | 2)) AND (id & 65535 = 3 OR fence_internal.is_free(id & ~65535 | 3)));
+
 CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
 RETURN pg_advisory_xact_lock(hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
 
@@ -83,10 +88,26 @@ BEGIN
   WHERE l.id BETWEEN fence_internal.deadline_lock(0) AND fence_internal.deadline_lock(@most_key_lease_ms);  -- layer: honours_open
 END $$;
 
+-- Those of them that have claimed this key.
+CREATE FUNCTION fence_internal.honoured_claimants(me fence_internal.claimant) RETURNS SETOF integer LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    RETURN QUERY SELECT l.pid FROM fence_internal.lock AS l
+    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured());
+  END IF;
+END $$;
+
 CREATE FUNCTION fence_internal.is_honoured(me fence_internal.claimant) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) AND EXISTS (SELECT FROM fence_internal.lock AS l
-    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid IN (SELECT fence_internal.honoured()));
+  RETURN EXISTS (SELECT FROM fence_internal.honoured_claimants(me));
+END $$;
+
+-- Whether one of these sessions waits for this one, directly or behind others. The second waiter for a row
+-- waits for the first, and not for the row's holder.
+CREATE FUNCTION fence_internal.waits_for_us(pids integer[]) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN pg_backend_pid() IN (
+    WITH RECURSIVE blocker(pid) AS (SELECT unnest(pids) UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
 -- Not a view, because Azure does not upgrade a server on which an object depends on pg_stat_activity.
@@ -97,6 +118,23 @@ BEGIN
   FROM pg_stat_activity AS a;
 EXCEPTION WHEN insufficient_privilege THEN
   RETURN;
+END $$;
+
+-- The locks of the transactions that have waited for their client for evict_after. Usually there is no such
+-- transaction, and pg_locks is not read.
+CREATE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE plpgsql AS $$
+DECLARE
+  due timestamptz := clock_timestamp() - fence_internal.setting_ms('evict_after') * interval '1 ms';
+  pids integer[];
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  pids := ARRAY(SELECT s.pid FROM fence_internal.sessions() AS s WHERE s.since IS NOT NULL AND s.idle_since <= due);
+  IF pids = '{}' THEN
+    RETURN NULL;
+  END IF;
+  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l WHERE l.pid = ANY (pids) AND NOT l.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  RETURN NULL;
 END $$;
 
 -- Terminates those sessions that have waited for their client for evict_after, as far as the installer
@@ -110,12 +148,15 @@ DECLARE
   after_ms bigint := fence_internal.setting_ms('evict_after');
   one record;
 BEGIN
+  IF pids = '{}' THEN
+    RETURN;
+  END IF;
   PERFORM pg_stat_clear_snapshot();
   FOR one IN
     SELECT a.pid, CASE WHEN a.wait_event = 'ClientRead' AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
       THEN fence_internal.ms_since(a.state_change) END AS idle_ms
     FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
-    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL
+    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
       AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
       AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
   LOOP
@@ -134,7 +175,7 @@ EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
 END $$;
 
 -- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
--- released their locks. Returns their number.
+-- released their locks. Returns their number. me has the epoch of the key's record.
 --
 -- For busy_ms it also waits for busy holders that may have locked the application's rows. They can still
 -- pause, and no function runs while the successor's UPDATE waits for such a row.
@@ -148,13 +189,17 @@ DECLARE
 BEGIN
   LOOP
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
-      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid());
-    EXIT WHEN pids = '{}';
+      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
+      EXCEPT SELECT fence_internal.honoured_claimants(me)  -- layer: evict_spares
+    );
+    -- fence_evict does not lock the key. So the record is read after the list, which then has no successor.
+    EXIT WHEN pids = '{}' OR (fence_internal.read_record(me)).epoch > me.epoch;
+    PERFORM fence_internal.check_snapshot(me);
     round := fence_internal.evict(me, ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
     ended := ended || round.evicted;
     IF fence_internal.ms_since(began) < busy_ms AND EXISTS (SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
       WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
-        AND c.relnamespace <> 'fence_internal'::regnamespace AND pg_backend_pid() <> ALL (pg_blocking_pids(l.pid))) THEN
+        AND c.relnamespace <> 'fence_internal'::regnamespace AND NOT fence_internal.waits_for_us(ARRAY[l.pid])) THEN
       last_busy := clock_timestamp();
     ELSIF round.due_ms IS NULL AND NOT pids && ended
       OR fence_internal.ms_since(last_busy) > fence_internal.setting_ms('evict_after') + 300 THEN
@@ -194,7 +239,7 @@ BEGIN
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
     pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
     -- The server would let the new owner lose, whose wait for our row began first.
-    IF NOT takes AND EXISTS (SELECT FROM unnest(pids) AS p(pid) WHERE pg_backend_pid() = ANY (pg_blocking_pids(p.pid))) THEN
+    IF NOT takes AND fence_internal.waits_for_us(pids) THEN
       RAISE deadlock_detected USING MESSAGE = 'deadlock detected between this commit and a claim of its key',
         HINT = 'retry the transaction';
     END IF;

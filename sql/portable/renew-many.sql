@@ -14,6 +14,11 @@ RETURN coalesce(fence_internal.claim_fault(element), CASE
   WHEN jsonb_typeof(element->'writer') IS DISTINCT FROM 'string' OR fence_internal.writer_hash(element->>'writer') IS NULL
     THEN 'has no writer that is a UUID' END);
 
+-- An element of owners that has no fault.
+CREATE FUNCTION fence_internal.listed_owner(element jsonb) RETURNS fence_internal.claimant LANGUAGE sql
+RETURN ROW(element->>'namespace', fence_internal.json_key(element->'key'), fence_internal.json_epoch(element->'epoch'),
+  fence_internal.writer_hash(element->>'writer'))::fence_internal.claimant;
+
 -- Renews the leases of owners that repeat the arguments of their claims, as in admit_owner, and returns their places
 -- in the array. The lock on the row makes the server check its epoch again after a takeover. The LATERALs fix the order
 -- of the joins, because the plan may be cached while the tables are small.
@@ -68,6 +73,37 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN;
 END $$;
 
+-- Evicts the transactions that asserted these keys under an earlier owner and have paused since, without waiting.
+-- The takeover has left alone those that were busy, and nothing else runs while the owner's UPDATE waits for their rows.
+CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  -- Only for a small batch does testing each key's locks cost less than reading all sessions.
+  suspects boolean := jsonb_array_length(owners) > @most_probed_keys;
+  element jsonb;
+  paused fence_internal.lock[];
+  me fence_internal.claimant;
+BEGIN
+  FOR place IN 0..jsonb_array_length(owners) - 1 LOOP
+    EXIT WHEN suspects;
+    element := owners->place;
+    SELECT fence_internal.has_earlier_holders(r.holder) INTO suspects FROM fence_internal.record AS r
+    WHERE r.namespace = element->>'namespace' COLLATE "C" AND r.key = fence_internal.json_key(element->'key') COLLATE "C";
+  END LOOP;
+  paused := CASE WHEN suspects THEN fence_internal.paused_locks() END;
+  IF cardinality(paused) > 0 THEN
+    FOR element IN SELECT e FROM jsonb_array_elements(owners) AS e
+      WHERE fence_internal.holder_lock(e->>'namespace', fence_internal.json_key(e->'key'), 0) IN (SELECT l.held FROM unnest(paused) AS l)
+    LOOP
+      me := fence_internal.listed_owner(element);
+      -- The record is read after the locks, so no successor is among these. One that has not committed has the key's lock.
+      PERFORM fence_internal.evict(me, ARRAY(SELECT l.pid FROM unnest(paused) AS l WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
+        EXCEPT SELECT l.pid FROM unnest(paused) AS l WHERE l.id = fence_internal.key_lock(me.ns, me.key)))
+      FROM fence_internal.read_record(me) AS r
+      WHERE fence_internal.judge_owner(r, me) IS NULL AND fence_internal.grantee(me.ns, true) IS NOT NULL;
+    END LOOP;
+  END IF;
+END $$;
+
 CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT @default_key_lease_ms) RETURNS jsonb
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -86,11 +122,12 @@ BEGIN
     PERFORM fence_internal.admit(NULL, 'own');
   END IF;
   PERFORM fence_internal.check_isolation(NULL, 'renew many leases'), pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
-    CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'local', true) END;
+    fence_internal.flush_at_commit();
   IF lease_ms > 0 THEN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
   END IF;
   IF cardinality(renewed) = jsonb_array_length(owners) THEN
+    PERFORM fence_internal.evict_earlier_owners(owners);  -- layer: renewal_evicts
     RETURN '[]';
   END IF;
 
@@ -102,12 +139,12 @@ BEGIN
     IF fault IS NOT NULL THEN
       PERFORM fence_internal.refuse(@owners, facts => jsonb_build_object('f', format('element %s of owners %s', one.place, fault)));
     END IF;
-    me := ROW(one.element->>'namespace', fence_internal.json_key(one.element->'key'), fence_internal.json_epoch(one.element->'epoch'),
-      fence_internal.writer_hash(one.element->>'writer'));
+    me := fence_internal.listed_owner(one.element);
     places := array_append(places, one.place);
     others := array_append(others, me);
     codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
   END LOOP;
+  PERFORM fence_internal.evict_earlier_owners(owners) WHERE lease_ms > 0;  -- layer: renewal_evicts
   RETURN (WITH other AS (SELECT * FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(place, code, ns, key, epoch, writer)),
     unstarted AS (SELECT ns, key FROM other WHERE code = '' EXCEPT SELECT * FROM fence_internal.start_leases(
       ARRAY(SELECT ROW(ns, key, epoch, writer)::fence_internal.claimant FROM other WHERE code = ''), lease_ms))

@@ -143,6 +143,7 @@ BEGIN
   END IF;
 
   r := attempt.r;
+  me.epoch := r.epoch;
   IF fence_internal.has_holders(r.holder) THEN
     PERFORM fence_internal.evict_holders(me, least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
   END IF;
@@ -212,6 +213,7 @@ BEGIN
     attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
     IF attempt.locked THEN
       r := attempt.r;
+      me.epoch := r.epoch;
       IF ahead IS NOT NULL OR fence_internal.has_holders(r.holder) THEN
         PERFORM fence_internal.leave_line(me, free_ms),
           CASE WHEN fence_internal.has_holders(r.holder) THEN fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after')) END;

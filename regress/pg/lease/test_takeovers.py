@@ -1,6 +1,8 @@
 """What a takeover does about the previous owner: its last commit, and its open transactions."""
+import json
 import re
 import time
+from pathlib import Path
 
 import pytest
 from copies import outcome
@@ -85,6 +87,107 @@ def test_the_acquirer_evicts_it_for_other_sessions_too(scene):
     acquire(scene, scene.connect(options=SETTINGS))
     old.freeze()
     assert Background(scene.ask, "SELECT 1 FROM pg_advisory_xact_lock(2)").get(10) == 1
+
+
+@pytest.mark.parametrize("statements", [
+    ["BEGIN", "SELECT 1/0", "SELECT"], ["BEGIN", "SAVEPOINT s", "SELECT 1/0", "SELECT", "SELECT"],
+    ["BEGIN", "SELECT 1/0", "no statement"],
+    ["DO $$ BEGIN PERFORM 1/0; EXCEPTION WHEN OTHERS THEN END $$", "BEGIN", "SELECT 1/0", "SELECT"]],
+    ids=["block", "savepoint", "syntax", "caught"])
+def test_the_watch_survives_any_errors(scene, statements):
+    old = BusyOwner(scene)
+    new = scene.connect(options=f"{SETTINGS} -c log_min_messages=panic")
+    acquire(scene, new)
+    assert [Background(new.execute, one).get() for one in statements][-1] in ("25P02", "42601")
+    old.freeze()
+    scene.wait_for_exit(old.pid)
+
+
+def test_also_in_the_transaction_that_began_it_after_the_takeover(scene):
+    old, new = BusyOwner(scene), scene.connect(options=SETTINGS)
+    scene.claim(2)
+    new.execute("BEGIN")
+    assert evict(scene, 2, by=new) == 0
+    assert outcome(new, "SELECT 1/0") == "22012"
+    old.freeze()
+    scene.wait_for_exit(old.pid)
+
+
+@pytest.mark.parametrize("end", ["evicted", "rolled_back"])
+def test_the_timer_stops_when_nothing_is_watched(scene, end):
+    def wakeups():
+        status = Path(f"/proc/{new.info.backend_pid}/status").read_text()
+        return int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status, re.M)[1])
+
+    def sleeps_through_five_ticks():
+        before = wakeups()
+        scene.observer.execute("SELECT pg_sleep(0.5)")
+        return wakeups() == before
+
+    old, new = BusyOwner(scene), scene.connect(options=SETTINGS)
+    acquire(scene, new)
+    assert not sleeps_through_five_ticks()
+    old.freeze()
+    if end == "rolled_back":
+        old.session.close()
+    scene.wait_for_exit(old.pid)
+    wait_until(sleeps_through_five_ticks, 5)
+
+
+def test_a_renewal_evicts_more_owners_than_it_can_watch(scene):
+    scene.claim(0)
+    olds = [scene.connect() for _ in range(20)]
+    pids = [old.info.backend_pid for old in olds]
+    for old in olds:
+        old.execute("BEGIN;" + scene.append_sql(0, old.info.backend_pid))
+    scene.claim(1)
+    wait_until(lambda: scene.ask("SELECT max(state_change) < clock_timestamp() - interval '310 ms'"
+                                 " FROM pg_stat_activity WHERE pid = ANY (%s)", pids))
+    owners = json.dumps([{"namespace": "n", "key": scene.key, "epoch": 1, "writer": owner(1)}])
+    assert scene.ask("SELECT fence.fence_renew_many(%s)", owners,
+                     by=scene.connect(options=SETTINGS)) == []
+    for pid in pids:
+        scene.wait_for_exit(pid)
+
+
+def test_nobody_is_evicted_while_a_commit_of_very_many_keys_renews_the_lease(scene):
+    """It locks no key. It waits here, before it stores the renewal, for the table of leases."""
+    keys = [scene.key, *(f"{scene.key} {number}" for number in range(70))]
+    for key in keys:
+        scene.claim(1, key)
+    idle, renewer, gate = scene.connect(), scene.connect(), scene.connect()
+    idle.execute("BEGIN;" + scene.append_sql(1, 1))
+    renewer.execute("BEGIN")
+    renewer.execute("SELECT fence.fence_assert_keys('n', %s::text[], 1, %s)", [keys[1:], owner(1)])
+    renewer.execute("SELECT fence.fence_renew('n', %s, 1, %s, 60000)", [scene.key, owner(1)])
+    gate.execute("BEGIN; LOCK fence_internal.lease IN SHARE MODE")
+    renewed = Background(renewer.execute, "COMMIT")
+    wait_until(scene.waiting)
+    rival = scene.connect(options="-c fence.evict_after=100")
+    taken = Background(lambda: scene.ask("SELECT fence.fence_acquire('n', %s)", scene.key, by=rival))
+    wait_until(lambda: len(scene.waiting()) == 2)
+    gate.execute("COMMIT")
+    renewed.get()
+    assert taken.get() == "ZF016"
+    assert idle.execute("COMMIT").statusmessage == "COMMIT"
+
+
+def test_a_worker_that_waits_for_a_cancel_does_not_miss_it(scene):
+    web, worker = scene.connect(), scene.connect()
+    web.execute(f"BEGIN; SELECT fence.fence_depose('n', '{scene.key}')")
+    worker.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    taken = Background(acquire, scene, worker)
+    wait_until(scene.waiting)
+    web.execute("COMMIT")
+    assert taken.get() == "ZF012"
+
+
+def test_but_one_that_was_rolled_back_leaves_the_key_new(scene):
+    web, worker = scene.connect(), scene.connect()
+    worker.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")
+    web.execute(f"BEGIN; SAVEPOINT s; SELECT fence.fence_depose('n', '{scene.key}');"
+                " ROLLBACK TO s; COMMIT")
+    assert acquire(scene, worker)["epoch"] == "1"
 
 
 def test_after_a_claim_fence_evict_does(scene):

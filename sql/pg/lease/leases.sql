@@ -18,7 +18,7 @@ COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_many';
 COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
-'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most @most_renewed to at least lease_ms (0, or 100 to 86400000), without waiting or asserting. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element.';
+'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most @most_renewed to at least lease_ms (0, or 100 to 86400000), without waiting or asserting, and evicts the paused transactions of earlier owners of those keys. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element.';
 
 CREATE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_release_key';

@@ -94,4 +94,4 @@ COMMENT ON FUNCTION fence.fence_drain(text, text, bigint, text, bigint) IS
 CREATE FUNCTION fence.fence_evict(namespace text, key text, epoch bigint, writer text)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_evict';
 COMMENT ON FUNCTION fence.fence_evict(text, text, bigint, text) IS
-'Terminates the other sessions that have asserted the key and stay idle in their transaction for fence.evict_after, including the owner''s own, and returns their number. It never terminates a committing session, and only a superuser can evict a superuser. The caller must own the key.';
+'Terminates the other sessions that have asserted the key and stay idle in their transaction for fence.evict_after, including the owner''s own, and returns their number. It spares a committing session and an uncommitted acquire, campaign or depose that is still safe from eviction, and only a superuser can evict a superuser. The caller must own the key.';
