@@ -10,7 +10,7 @@ CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text,
     drop_triggers, tree, table_fault, joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,
     check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left, sessions, may_replicate,
     places, place_counts, check_update, passes, own_protection, require_protection, store_mode, column_names,
-    declare_settings}')
+    declare_settings, owned_columns}')
 $$;
 
 -- Also the repair after a restore without privileges.
