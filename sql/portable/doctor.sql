@@ -79,7 +79,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   FROM protected AS p WHERE p.is_gone
   UNION ALL
   SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
-  FROM protected AS p WHERE NOT p.is_gone AND p.namesake IS NULL AND parse_ident(p.name) <> parse_ident(p.relation::text)
+  FROM protected AS p
+  WHERE p.namesake IS NULL AND CASE WHEN NOT p.is_gone THEN parse_ident(p.name) <> parse_ident(p.relation::text) END
   UNION ALL
   SELECT 'impostor', 'table ' || p.name, NULL, fence_internal.protect_call(p.relation, name => p.name)
     || CASE WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
@@ -94,7 +95,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
       THEN format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', t.name, w.name)
       ELSE fence_internal.protect_call(t.protected) END
   FROM protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.relkind <> 'f'
-  CROSS JOIN (VALUES ('fence_insert', 5), ('fence_update', 17), ('fence_delete', 9), ('fence_truncate', 34)) AS w(name, type)
+  CROSS JOIN (VALUES ('fence_insert', 5), ('fence_update', 17), ('fence_delete', 9), ('fence_truncate', 34))
+    AS w(name, type)
   LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.part, w.name),
     -- A row is checked in the WHEN clause.
     coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)

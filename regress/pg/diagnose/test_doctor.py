@@ -100,12 +100,12 @@ EXTENSION = [
          [("error", "event trigger fence_partitions", "is not set to ENABLE ALWAYS")], name="P34"),
     Case("event_trigger_weak", "ALTER EVENT TRIGGER fence_partitions ENABLE;",
          [("error", "event trigger fence_partitions", "is not set to ENABLE ALWAYS")], name="O"),
-    Case("other_owner", 'ALTER TABLE fence_internal.record OWNER TO "doc App"; ALTER VIEW fence.fence_grants OWNER TO "doc App";'
-         'ALTER FUNCTION fence.fence_verify(text, text) OWNER TO "doc App"; ALTER SCHEMA fence OWNER TO "doc App";'
-         'ALTER FOREIGN TABLE fence_internal.records OWNER TO "doc App";',
-         [("error", thing, 'is owned by "doc App" instead of') for thing in (
+    Case("other_owner", 'ALTER TABLE fence_internal.record OWNER TO "doc other"; ALTER VIEW fence.fence_grants OWNER TO "doc other";'
+         'ALTER FUNCTION fence.fence_verify(text, text) OWNER TO "doc other"; ALTER SCHEMA fence OWNER TO "doc other";'
+         'ALTER FOREIGN TABLE fence_internal.records OWNER TO "doc other";',
+         [("error", thing, 'is owned by "doc other" instead of') for thing in (
              "table fence_internal.record", "view fence.fence_grants", "function fence.fence_verify(pg_catalog.text,pg_catalog.text)",
-             "schema fence", "foreign table fence_internal.records")]),
+             "schema fence", "foreign table fence_internal.records")], setup='CREATE ROLE "doc other";'),
 ]
 
 

@@ -35,7 +35,8 @@ BEGIN ATOMIC
   FROM fence_internal.fence_owner() AS e(owner) JOIN fence_internal.own_objects() AS o ON o.owner <> e.owner,
     pg_identify_object(o.class, o.id, 0) AS i;
 END;
-COMMENT ON FUNCTION fence_internal.owner_faults() IS 'Returns fence_doctor findings about the owners of Fence''s objects';
+COMMENT ON FUNCTION fence_internal.owner_faults() IS
+'Returns fence_doctor findings about the owners of Fence''s objects';
 
 -- One finding for each grantee that has more than Fence gives to PUBLIC or to a writer. The calls of readers and
 -- writers check fence_grants themselves, so a privilege on them opens nothing. A missing USAGE on the schema
@@ -82,7 +83,8 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   )
   SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
     concat_ws(' and ', array_to_string(g.names[:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
-    (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C") FROM revocation AS r WHERE r.grantee = g.grantee)
+    (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C")
+      FROM revocation AS r WHERE r.grantee = g.grantee)
   FROM grantee AS g
   UNION ALL
   -- After a restore without privileges. Only the SQL edition gives PUBLIC a schema.
