@@ -95,7 +95,7 @@ def test_plain_sql_is_refused(scene, old):
 
 
 def test_the_doctor_reports_the_trigger_privilege_granted_again(scene):
-    doctor = "SELECT problem, repair FROM fence.fence_doctor() WHERE problem ~ 'TRIGGER.*public.job'"
+    doctor = "SELECT problem, repair FROM fence.fence_doctor() WHERE problem ~ 'TRIGGER.*job'"
     scene.installer.execute("GRANT ALL ON job TO PUBLIC")
     assert scene.run(scene.connect(), replace("fence_update AFTER UPDATE ON job")) == "42710"
     (problem, repair), = scene.installer.execute(doctor).fetchall()

@@ -139,13 +139,11 @@ END;
 COMMENT ON FUNCTION fence_internal.shard_faults() IS
 'Returns fence_doctor findings about shard spaces and the namespaces bound to them';
 
--- The server has recorded what the extension's script granted.
+-- As admin/public.sql grants them. pg_init_privs would know, but pg_upgrade loses its rows.
 CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT a.privilege_type, format('FUNCTION %s', p.oid::regprocedure)
-  FROM pg_catalog.pg_proc AS p JOIN pg_catalog.pg_init_privs AS i ON i.classoid = p.tableoid AND i.objoid = p.oid,
-    aclexplode(i.initprivs) AS a
-  WHERE p.pronamespace = 'fence_internal'::regnamespace AND a.grantee = 0;
+  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_catalog.pg_proc AS p
+  WHERE p.pronamespace = 'fence_internal'::regnamespace AND p.proname IN ('check_row', 'lock_names');
 END;
 COMMENT ON FUNCTION fence_internal.public_privileges() IS 'Returns the internal privileges that Fence grants to PUBLIC';
 
