@@ -32,8 +32,6 @@ int rows_begin = 0;  // in `held`: only the result of an unfinished statement fo
 bool after_notice = false;
 bool transaction_ended = false;
 bool silenced = false;
-// A background worker, such as pg_cron's, sends its messages to a queue in shared memory.
-bool reports_to_worker_queue = false;
 
 void send_held() {
   while (held.cursor < held.len) {
@@ -82,7 +80,7 @@ int put_message(char type, const char* body, size_t size) {
   }
   if (type == 'E') {
     // The server reports an error with interrupts held off and before it releases any lock, so
-    // nobody could end a long send. The rows of a failed statement are of no use.
+    // nobody could end a long send. The result of a failed statement is of no use.
     held.len = rows_begin;
   }
   if (type == 'E' || transaction_ended) {
@@ -90,7 +88,9 @@ int put_message(char type, const char* body, size_t size) {
     return PqCommMethods->putmessage(type, body, size);
   }
   most_held_bytes = type == 'C' || type == 's' ? most_later_bytes : most_held_bytes;
-  if (static_cast<size_t>(held.len) + size > most_held_bytes) {
+  // An error drops only a result, so anything else must stay small enough to be sent before one.
+  const size_t most_bytes = is_result(type) ? most_held_bytes : most_later_bytes;
+  if (static_cast<size_t>(held.len) + size > most_bytes) {
     send_held();
     return direct->putmessage(type, body, size);
   }
@@ -114,19 +114,18 @@ void send_fatal(const char* message, const char* hint) {
   const int length = snprintf(fields, sizeof fields, "SFATAL%cVFATAL%cC08007%cM%s%cH%s%c", 0, 0, 0,
                               message, 0, hint, 0);
   const size_t size = static_cast<size_t>(length) + 1;
-  if (direct != nullptr) {
+  const PQcommMethods* ours = PqCommMethods;
+  PqCommMethods = direct;  // putmessage_noblock() calls through it
+  if (MyProcPort != nullptr) {
     // Without blocking, since the commit has its locks and cannot be interrupted.
-    const PQcommMethods* ours = PqCommMethods;
-    PqCommMethods = direct;  // putmessage_noblock() calls through it
     pq_putmessage_noblock('E', fields, size);
     pq_flush_if_writable();
-    PqCommMethods = ours;
-    silenced = true;
-  } else if (reports_to_worker_queue) {
-    // A queue's putmessage_noblock() always raises an error. The server has just sent its own
-    // warning about the wait this way.
+  } else {
+    // A background worker sends to a queue in shared memory, whose putmessage_noblock() always
+    // raises an error. Its reader is a process of the server, not a client that may have paused.
     pq_putmessage('E', fields, size);
   }
+  PqCommMethods = ours;
 }
 
 }  // namespace
@@ -134,10 +133,6 @@ void send_fatal(const char* message, const char* hint) {
 void hold_reply() {
   transaction_ended = false;
   if (direct != nullptr || whereToSendOutput != DestRemote) {
-    return;
-  }
-  if (MyProcPort == nullptr) {
-    reports_to_worker_queue = true;
     return;
   }
   if (held.data == nullptr) {
@@ -158,7 +153,10 @@ void release_reply() { transaction_ended = true; }
 void end_session_in_doubt(const char* message, const char* hint) {
   ereport(LOG_SERVER_ONLY, (errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN), errmsg("%s", message),
                             errhidestmt(true), errhidecontext(true)));  // they show the writer
-  send_fatal(message, hint);
+  if (direct != nullptr) {
+    send_fatal(message, hint);
+    silenced = true;
+  }
   ProcDiePending = true;
   InterruptPending = true;
   SetLatch(MyLatch);

@@ -6,8 +6,9 @@
 namespace fence {
 
 // Holds every message but notices. They are released early if the server must answer before the
-// commit: with an error, in a transaction block, or for a client that sends Flush. Only a client's
-// socket is held, because the reader of a background worker's queue waits for the worker's end.
+// commit: with an error, in a transaction block, or for a client that sends Flush. A background
+// worker's are held too: pg_cron records a job as succeeded when it reads a statement's completion,
+// which the worker sends before it commits.
 void hold_reply();
 // At the end of the transaction. They go out with the next message, when its locks are released and
 // the session can be interrupted again.

@@ -1,11 +1,16 @@
 """A primary with one synchronous streaming standby, whose link a test cuts and restores."""
 import contextlib
+import os
+import signal
+from pathlib import Path
 
 import psycopg
 import psycopg.sql
-from pgserver import Server
+from pgserver import Server, is_running
 from replica import Replica
 from scene import wait_until
+
+CANCELLED_WAIT = "canceling (the )?wait for synchronous replication"
 
 
 class Pair(contextlib.ExitStack):
@@ -22,7 +27,8 @@ class Pair(contextlib.ExitStack):
             self.standby.start()
             self.link = self.standby.ask("SHOW primary_conninfo")
             self.set_on_standby("wal_retrieve_retry_interval", "20ms")
-            self.admin = self.enter_context(self.primary.connect())
+            self.admin = self.primary.connect(dbname="postgres")
+            self.callback(lambda: self.admin.close())
             self.restore()
             undo.pop_all()
         return self
@@ -45,19 +51,46 @@ class Pair(contextlib.ExitStack):
             self.primary.conf(synchronous_standby_names="*")
             self.admin.execute("CHECKPOINT")  # it is the checkpointer that makes commits wait
         self.set_on_standby("primary_conninfo", self.link)
+        self.wait_for_standby()
+
+    def wait_for_standby(self):
         wait_until(lambda: self.ask("SELECT count(*) = 1 FROM pg_stat_replication"
                                     " WHERE sync_state = 'sync' AND state = 'streaming'"))
+        self.receiver = self.standby.ask("SELECT pid FROM pg_stat_wal_receiver")
+
+    @contextlib.contextmanager
+    def stalled(self):
+        """Meanwhile the standby confirms nothing. Much quicker than cut and restore."""
+        os.kill(self.receiver, signal.SIGSTOP)
+        try:
+            wait_until(lambda: ") T " in Path(f"/proc/{self.receiver}/stat").read_text())
+            yield
+        finally:
+            os.kill(self.receiver, signal.SIGCONT)
+
+    def restart(self):
+        """Also completes the shutdown that end_wait began."""
+        self.primary.process.send_signal(signal.SIGINT)
+        assert self.primary.process.wait(60) == 0
+        self.primary.start()
+        self.admin.close()
+        self.admin = self.primary.connect(dbname="postgres")
 
     def set_policy(self, policy):
-        self.ask(f"SELECT fence.fence_policy_set('{policy}')")
+        with self.primary.connect() as db:
+            db.execute("SELECT fence.fence_policy_set(%s)", [policy])
 
     def waiters(self):
         return self.ask("SELECT ARRAY(SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-                        " AND backend_type = 'client backend')")
+                        " AND backend_type <> 'autovacuum worker')")
 
     def end_wait(self, how="cancel"):
         """Waits until a commit waits for the standby, and then until it no longer does."""
         pid = wait_until(self.waiters)[0]
+        if how == "shutdown":
+            self.primary.process.send_signal(signal.SIGINT)
+            wait_until(lambda: not is_running(pid))
+            return
         if how == "unset":
             self.primary.conf(synchronous_standby_names=None)
         elif how != "timeout":

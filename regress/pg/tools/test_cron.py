@@ -1,7 +1,9 @@
 """pg_cron's background workers run all statements of a job in one implicit transaction."""
 import pytest
+import release
 from pgserver import Server
 from scene import Scene, wait_until
+from synchronous import CANCELLED_WAIT, Pair
 
 pytestmark = pytest.mark.slow
 
@@ -21,3 +23,22 @@ def test_a_job_that_appends_and_goes_on_does_not_block_a_successor():
                                       " WHERE wait_event = 'PgSleep'"))
         assert scene.claim(2, by=successor) is None
         scene.close()
+
+
+@pytest.mark.expects_in_log(CANCELLED_WAIT)
+@pytest.mark.parametrize("version", release.VERSIONS[1:])  # 0.1.0 has no policy quorum
+def test_a_cancelled_wait_for_the_standby_ends_only_the_job(version):
+    """On the catalog of a release. matrix/test_backends.py has the current one, and every call."""
+    with Pair(conf={**CONF, "synchronous_commit": "local"}) as pair:
+        server = pair.primary
+        server.sql(f"""DROP EXTENSION fence; CREATE EXTENSION fence VERSION '{version}';
+                       CREATE EXTENSION pg_cron;
+                       SELECT cron.schedule('@reboot', $$SELECT fence.fence_acquire('n', 'k')$$)""")
+        pair.set_policy("quorum")
+        pair.cut()
+        pair.restart()
+        pair.end_wait()
+        outcome = "SELECT return_message FROM cron.job_run_details WHERE status = 'failed'"
+        assert "no synchronous standby has confirmed" in wait_until(lambda: server.sql(outcome))
+        assert "COMMAND completed" not in server.log()  # its status was never 'succeeded'
+        assert pair.ask("SELECT true")  # a crash ends every session

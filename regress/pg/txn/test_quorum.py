@@ -4,13 +4,13 @@ import select
 
 import pytest
 from locks import Lock, outcome
+from pg_contexts import FORCE_PARALLEL
 from pgserver import Server
 from scene import Background, Scene, owner, wait_until
-from synchronous import Pair
-from wire import FLUSH, SYNC, Wire, call, extended, query
+from synchronous import CANCELLED_WAIT, Pair
+from wire import FLUSH, SYNC, Wire, bind, call, extended, message, parse, query
 
-pytestmark = [pytest.mark.slow,
-              pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")]
+pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log(CANCELLED_WAIT)]
 
 A, B = owner(1), owner(2)
 TOKEN = "0000000000000002-0000000000000001-0000000000000008"
@@ -58,7 +58,7 @@ CHANGES = [
 
 @pytest.fixture(name="shared", scope="module")
 def shared_pair():
-    with Pair(conf={"autovacuum": "off"}) as pair:
+    with Pair(conf={"autovacuum": "off", **QUICK_SUBSCRIBER}) as pair:
         yield pair
 
 
@@ -164,6 +164,71 @@ def test_no_row_precedes_the_standby(pair, scene):
     assert answers == ["row 1", "done SELECT 1", *IN_DOUBT]
 
 
+def test_nor_does_the_result_of_a_function_call_or_a_notification(pair, scene):
+    scene.observer.execute(f"""CREATE FUNCTION {scene.key}() RETURNS int LANGUAGE sql
+                               AS $$ {scene.claim_sql(1)}; NOTIFY changed; SELECT 1 $$""")
+    function = scene.ask("SELECT %s::regproc::oid", scene.key)
+    pair.cut()
+    for how in "cancel", "terminate":
+        assert cut_short(pair, call(function), how=how, before="LISTEN changed") == IN_DOUBT
+
+
+@pytest.mark.parametrize("how", ["cancel", "terminate", "shutdown"])
+def test_nor_does_that_of_a_replication_connection(pair, scene, how):
+    """A shutdown ends such a session last, by another signal."""
+    with pair.stalled():
+        wire = Wire(pair.primary, replication="database")
+        wire.send(query(scene.claim_sql(1)))
+        pair.end_wait(how)
+    if how == "shutdown":
+        pair.restart()
+    assert wire.answers() == ["columns", *IN_DOUBT]
+    wire.close()
+
+
+def test_a_parallel_plan_changes_no_ownership(pair, scene):
+    """A parallel worker has no commit of its own that could wait."""
+    scene.claim(1)
+    mine = f"'n', '{scene.key}', 1, '{A}'"
+    scene.ask(f"SELECT fence.fence_renew({mine})")
+    scene.observer.execute(f"""CREATE FUNCTION {scene.key}(sql text) RETURNS void PARALLEL SAFE
+                               LANGUAGE plpgsql AS 'BEGIN EXECUTE sql; END'""")
+    wire = Wire(pair.primary)
+    wire.ask(FORCE_PARALLEL.format(local="false").replace("SELECT", "SELECT 1"))
+    done = [f"oplog_metadata_upsert({mine})", f"fence_renew({mine}, 1000)"]  # they need not write
+    for change in done + [one for one in CHANGES if not one.startswith("fence_reset")]:
+        answers = wire.ask(f"SELECT {scene.key}($$SELECT fence.{change}$$)")
+        assert answers == ["columns", "error 25000", "ready I"], change
+    wire.close()
+
+
+def test_an_apply_worker_whose_wait_is_cancelled_starts_again(pair, scene):
+    table = f"CREATE TABLE {scene.key}(epoch int)"
+    with Server(conf={"wal_level": "logical"}, extension=False) as publisher:
+        publisher.sql(f"{table}; CREATE PUBLICATION claims FOR ALL TABLES")
+        scene.observer.execute(f"""{table};
+            CREATE FUNCTION {scene.key}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+              PERFORM fence.oplog_metadata_upsert('n', '{scene.key}', NEW.epoch, '{A}');
+              RETURN NEW;
+            END $$;
+            CREATE TRIGGER claims AFTER INSERT ON {scene.key} FOR EACH ROW
+              EXECUTE FUNCTION {scene.key}();
+            ALTER TABLE {scene.key} ENABLE ALWAYS TRIGGER claims""")
+        scene.observer.execute(f"CREATE SUBSCRIPTION claims CONNECTION '{publisher.dsn()}'"
+                               " PUBLICATION claims WITH (copy_data = false)")
+        try:
+            with pair.stalled():
+                publisher.sql(f"INSERT INTO {scene.key} VALUES (1)")
+                [worker] = wait_until(pair.waiters)
+                pair.end_wait()
+                wait_until(lambda: not scene.is_alive(worker))
+            assert f"[{worker}] 08007 " in pair.primary.log()
+            publisher.sql(f"INSERT INTO {scene.key} VALUES (2)")
+            wait_until(lambda: scene.ask(f"SELECT array_agg(epoch) FROM {scene.key}") == [1, 2])
+        finally:
+            scene.observer.execute("DROP SUBSCRIPTION claims")
+
+
 def test_in_a_block_or_pipeline_the_commit_is_the_acknowledgement(pair, scene):
     scene.claim(1)
     mine = f"'n', '{scene.key}', 1, '{A}'"
@@ -234,9 +299,23 @@ def test_nor_does_one_whose_commit_fails_after_a_held_result(pair, scene, result
     wire.send(query(f"COPY (SELECT {scene.key}()) TO STDOUT") if result == "copy"
               else call(scene.ask("SELECT %s::regproc::oid", scene.key)))
     wait_until(lambda: select.select([wire.socket], [], [], 0)[0])
-    wait_until(lambda: scene.key_locks(wire.pid) == [], 5)
+    wait_until(lambda: scene.key_locks(wire.pid) == [])
     assert wire.answers()[-2:] == ["error 23505", "ready I"]
     assert scene.ask("SELECT pg_terminate_backend(%s, 5000)", wire.pid)
+    wire.close()
+
+
+def test_nor_does_one_that_leaves_descriptions_unread_before_an_error(pair, scene):
+    """The planner makes this call, so no statement completes before the error."""
+    scene.observer.execute(f"""
+        CREATE FUNCTION {scene.key}() RETURNS bigint IMMUTABLE LANGUAGE plpgsql
+        AS $$ BEGIN RETURN ({scene.claim_sql(1)}); END $$""")
+    wire = Wire(pair.primary)
+    wire.send(parse(f"SELECT {scene.key}(){', 1' * 1000}"), bind(),
+              *[message("D", b"P\0")] * 200, parse("no SQL"), SYNC)
+    wait_until(lambda: scene.ask("SELECT wait_event = 'ClientWrite' FROM pg_stat_activity"
+                                 " WHERE pid = %s", wire.pid))
+    assert scene.ask("SELECT pg_terminate_backend(%s, 10000)", wire.pid)
     wire.close()
 
 
