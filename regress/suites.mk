@@ -140,7 +140,8 @@ check-asserts:
 	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); status=0; \
 	$(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g1' pg sql-edition || exit; \
 	$(call asserts_pytest,asserts) $(ASSERT_TESTS:%=regress/%) || status=1; \
-	$(call asserts_pytest,matrix) -m '' --dist load regress/matrix/test_extension.py || status=1; exit $$status
+	$(call asserts_pytest,matrix) -m '' --dist load regress/matrix/test_extension.py || status=1; \
+	$(call pytest,standby) -k cut_short regress/matrix/test_backends.py || status=1; exit $$status
 
 # Without spin, the searches are skipped and the other tests still run.
 check-model:

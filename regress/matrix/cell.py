@@ -44,6 +44,9 @@ class Cell:
             match = pattern.fullmatch(result)
             assert match and int(match.groupdict().get("number", number)) == number, \
                 f"repetition {number} returned {result!r}"
-        if call.stored:
-            count = self.ask(f"SELECT {call.stored}")
-            assert count == [str(numbers[-1])], f"{count} of {numbers[-1]} repetitions are stored"
+        self.check_stored(numbers[-1])
+
+    def check_stored(self, repetitions):
+        if self.call.stored:
+            count = self.ask(f"SELECT {self.call.stored}")
+            assert count == [str(repetitions)], f"{count} of {repetitions} repetitions are stored"

@@ -1,5 +1,6 @@
 """A cell on PostgreSQL, which also checks the session's locks."""
 import contextlib
+import re
 import struct
 from typing import NamedTuple
 
@@ -9,6 +10,7 @@ from calls import ALONE, REPETITIONS, WARM_UP
 from cell import Cell
 from pgserver import USER
 from program import wait_until
+from synchronous import CANCELLED_WAIT
 from wire import Wire, query
 
 # What a call takes and must unlock before it returns: Fence's locks by objsubid (see
@@ -33,9 +35,55 @@ class Answers(NamedTuple):
     errors: list  # (SQLSTATE, message)
     probes: list
 
+    def add(self, severity, code, message):
+        """An error or a notice."""
+        assert severity != "WARNING" or re.match(CANCELLED_WAIT, message), f"WARNING: {message}"
+        what, _, rest = message.partition(" ")
+        if severity in ("ERROR", "FATAL"):
+            self.errors.append((code, message))
+        elif what == "error":
+            self.errors.append((rest, message))
+        elif what == "row":
+            self.results.append(rest)
+        elif what == "probe":
+            used, *locks = rest.split()
+            self.probes.append(Probe(int(used), set(locks)))
+
+
+class Ended(AssertionError):
+    def __init__(self, answers):
+        super().__init__(f"the session ended: {answers.errors}")
+        self.answers = answers
+
 
 class Session(Wire):
-    """Fails at a warning, and reads notices as answers."""
+    """Fails at a warning, and reads notices as answers. It connects again after close()."""
+
+    def __init__(self, host, user=USER):
+        self.host, self.user, self.socket = host, user, None
+
+    def open(self):
+        def attempt():  # the server may be recovering from a crash in the previous cell
+            with contextlib.suppress(AssertionError, OSError):
+                Wire.__init__(self, self.host, user=self.user)
+                return True
+        wait_until(attempt)
+
+    def send(self, *messages):
+        if not self.socket:
+            self.open()
+        super().send(*messages)
+
+    def close(self):
+        if self.socket:
+            super().close()
+        self.socket = None
+
+    def leaves_no_lock(self):
+        """Between transactions. Returns the bytes that the session uses."""
+        [probe] = self.succeed("CALL probe()").probes
+        assert not probe.locks, f"locks after the transaction: {probe.locks}"
+        return probe.bytes
 
     def run(self, messages):
         self.send(*messages)
@@ -49,7 +97,9 @@ class Session(Wire):
     def read_into(self, answers):
         while True:
             kind, body = self.receive()
-            assert kind != "end", f"the session ended: {answers.errors}"
+            if kind == "end":
+                self.close()
+                raise Ended(answers)
             if kind == "Z":
                 return body
             if kind == "D" and len(body) > 2:
@@ -59,15 +109,7 @@ class Session(Wire):
                 answers.results.append(body[:-1].decode())
             elif kind in "EN":
                 fields = {field[:1]: field[1:] for field in body.decode().split("\0")}
-                assert fields["V"] != "WARNING", f"WARNING: {fields['M']}"
-                what, _, rest = fields["M"].partition(" ")
-                if kind == "E" or what == "error":
-                    answers.errors.append((fields["C"] if kind == "E" else rest, fields["M"]))
-                elif what == "row":
-                    answers.results.append(rest)
-                elif what == "probe":
-                    used, *locks = rest.split()
-                    answers.probes.append(Probe(int(used), set(locks)))
+                answers.add(fields["V"], fields["C"], fields["M"])
 
     def succeed(self, *statements):
         answers = self.run([query(one) for one in statements])
@@ -82,18 +124,15 @@ class PgCell(Cell):
         return self.helper.succeed(*statements).results
 
     def used_bytes(self):
-        """Between transactions, where no lock may be left."""
-        [probe] = self.session.succeed("CALL probe()").probes
-        assert not probe.locks, f"locks after the transaction: {probe.locks}"
-        return probe.bytes
+        return self.session.leaves_no_lock()
 
-    def check(self, connect):
+    def check(self):
         call = self.call
         self.ask(*call.setup.split(";"), self.context.defines(call),
                  pg_contexts.sql_function(call) if call.is_write else "")
         if not call.beside:
             return self.repeat()
-        other = connect()
+        other = Session(self.helper.host, self.helper.user)
         try:
             other.send(query(call.beside))
             wait_until(lambda: self.ask(pg_contexts.statement(call, 1)) == ["1"])
@@ -132,23 +171,29 @@ class PgCell(Cell):
         return 0
 
 
-def failures(host, context, table, user=USER, helper=USER):
-    """Runs calls in a context, and returns a line for each cell that fails."""
-    def connect(role=helper):
-        def attempt():  # the server may be recovering from a crash in the previous cell
-            with contextlib.suppress(AssertionError, OSError):
-                return Session(host, user=role)
-        return wait_until(attempt)
+class BriefCell(PgCell):
+    """Only warms up, so it does not see memory grow."""
 
-    failed, sessions = [], [connect(user), connect()]
+    def repeat(self):
+        if self.error:
+            self.refuse([1])
+        else:
+            self.succeed(range(1, self.warm_up + 1))
+        self.session.leaves_no_lock()
+
+
+def failures(host, context, table, user=USER, helper=USER, cell=PgCell, caller=None):
+    """Runs calls in a context, and returns a line for each cell that fails.
+
+    caller: what makes the calls, if no client of that user does."""
+    failed, sessions = [], [caller or Session(host, user), Session(host, helper)]
     for name, call in table.items():
         try:
-            PgCell(call, context, *sessions).check(connect)
+            cell(call, context, *sessions).check()
         except (AssertionError, OSError) as error:
             failed.append(f"{name}: {error}")
             for session in sessions:
                 session.close()
-            sessions = [connect(user), connect()]
     for session in sessions:
         session.close()
     return "\n".join(failed)

@@ -2,6 +2,7 @@
 import calls
 import pg_cell
 import pg_contexts
+import pg_jobs
 import pytest
 from calls import ANYWHERE, BLOCK, ROW
 from pg_cell import SCHEMA, SETTINGS
@@ -46,18 +47,24 @@ CALLS = {name: call for name, call in calls.table_of(calls.SQL_EDITION, adapted)
 
 @pytest.fixture(name="host", scope="module")
 def own_server():
-    with SqlServer(conf={"wal_level": "logical", **SETTINGS}) as host:
+    with SqlServer(conf={"wal_level": "logical", **SETTINGS, **pg_jobs.SETTINGS}) as host:
         yield host
 
 
 @pytest.fixture(name="failures")
 def run_in_new_database(host):
-    def run(context, table):
+    def run_as(role, rows, context, from_workers):
+        if not from_workers:
+            return pg_cell.failures(host, context, rows, role, INSTALLER)
+        with pg_jobs.Jobs(host, len(rows), host.restart, role) as jobs:
+            return pg_cell.failures(host, context, rows, role, INSTALLER, pg_cell.BriefCell, jobs)
+
+    def run(context, table, from_workers=False):
         administrative = set(host.sql(ADMINISTRATIVE).split())
         tables = {APP: {}, INSTALLER: {}}  # a declared restore changes the later epochs
         for name, call in table.items():
             tables[INSTALLER if calls.words(call.sql) & administrative else APP][name] = call
-        return "\n".join(filter(None, (pg_cell.failures(host, context, rows, role, INSTALLER)
+        return "\n".join(filter(None, (run_as(role, rows, context, from_workers)
                                        for role, rows in tables.items())))
 
     host.sql_as(INSTALLER, SCHEMA)
@@ -72,6 +79,14 @@ def run_in_new_database(host):
     for name in CONTEXTS])
 def test_every_call(failures, name):
     if failed := failures(CONTEXTS[name], CALLS):
+        pytest.fail(failed, pytrace=False)
+
+
+@pytest.mark.parametrize("name", [
+    pytest.param(name, marks=pytest.mark.slow if name == "loop" else pytest.mark.long)
+    for name in pg_jobs.CONTEXTS])
+def test_from_a_worker(failures, name):
+    if failed := failures(CONTEXTS[name], CALLS, from_workers=True):
         pytest.fail(failed, pytrace=False)
 
 

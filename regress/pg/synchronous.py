@@ -56,17 +56,18 @@ class Pair(contextlib.ExitStack):
     def wait_for_standby(self):
         wait_until(lambda: self.ask("SELECT count(*) = 1 FROM pg_stat_replication"
                                     " WHERE sync_state = 'sync' AND state = 'streaming'"))
-        self.receiver = self.standby.ask("SELECT pid FROM pg_stat_wal_receiver")
 
     @contextlib.contextmanager
     def stalled(self):
         """Meanwhile the standby confirms nothing. Much quicker than cut and restore."""
-        os.kill(self.receiver, signal.SIGSTOP)
+        self.wait_for_standby()
+        receiver = self.standby.ask("SELECT pid FROM pg_stat_wal_receiver")
+        os.kill(receiver, signal.SIGSTOP)
         try:
-            wait_until(lambda: ") T " in Path(f"/proc/{self.receiver}/stat").read_text())
+            wait_until(lambda: ") T " in Path(f"/proc/{receiver}/stat").read_text())
             yield
         finally:
-            os.kill(self.receiver, signal.SIGCONT)
+            os.kill(receiver, signal.SIGCONT)
 
     def restart(self):
         """Also completes the shutdown that end_wait began."""

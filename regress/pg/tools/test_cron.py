@@ -40,5 +40,5 @@ def test_a_cancelled_wait_for_the_standby_ends_only_the_job(version):
         pair.end_wait()
         outcome = "SELECT return_message FROM cron.job_run_details WHERE status = 'failed'"
         assert "no synchronous standby has confirmed" in wait_until(lambda: server.sql(outcome))
-        assert "COMMAND completed" not in server.log()  # its status was never 'succeeded'
+        assert "COMMAND completed" not in server.log()  # pg_cron would have recorded a success
         assert pair.ask("SELECT true")  # a crash ends every session

@@ -294,7 +294,8 @@ def test_nor_does_one_whose_commit_fails_after_a_held_result(pair, scene, result
     scene.observer.execute(f"""
         CREATE TABLE {scene.key}(id int UNIQUE INITIALLY DEFERRED);
         CREATE FUNCTION {scene.key}() RETURNS text LANGUAGE sql AS $$
-          INSERT INTO {scene.key} VALUES (1), (1); {scene.claim_sql(1)}; SELECT repeat('x', 4 << 20) $$""")
+          INSERT INTO {scene.key} VALUES (1), (1); {scene.claim_sql(1)};
+          SELECT repeat('x', 4 << 20) $$""")
     wire = Wire(pair.primary)
     wire.send(query(f"COPY (SELECT {scene.key}()) TO STDOUT") if result == "copy"
               else call(scene.ask("SELECT %s::regproc::oid", scene.key)))
