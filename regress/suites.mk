@@ -115,6 +115,8 @@ MAJOR_TESTS := conformance/test_conformance.py portable/test_interface.py \
   admin/test_upgrade.py::test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption) \
   portable/test_other_server.py portable/test_scale.py portable/test_bypass.py portable/test_paused.py \
   pg/protect/test_owned_columns.py pg/protect/test_warn_mode.py portable/test_settings_too.py \
+  pg/admin/test_definers.py pg/lease/test_takeovers.py::test_the_watch_survives_any_errors \
+  pg/lease/test_handovers.py::test_an_old_snapshot_does_not_take_a_key_without_a_record_for_new \
   portable/test_tables.py portable/test_move.py::test_everything_is_kept_and_the_owners_go_on \
   drivers/test_pg_start.py::test_a_running_server_keeps_the_pg_config_that_started_it
 check-majors:
@@ -130,7 +132,7 @@ check-majors:
 
 # Built like a major, with ASSERTS_EXCEPT for MAJORS_EXCEPT.
 ASSERT_TESTS := conformance/test_conformance.py $(addprefix pg/,test_installcheck.py \
-  lease/test_takeovers.py txn/test_open_claims.py shard/test_shard_claims.py tools/test_observers.py \
+  lease/test_takeovers.py lease/test_evictions.py admin/test_definers.py txn/test_open_claims.py shard/test_shard_claims.py tools/test_observers.py \
   protect/test_owned_columns.py protect/test_warn_mode.py admin/test_test_reset.py)
 asserts_pytest = $(call pytest,$(1)) -m 'quick or slow' \
   -k 'not ([sqlite- $(patsubst %,or %,not_upgraded any_superuser $(ASSERTS_EXCEPT)))'

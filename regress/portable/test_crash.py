@@ -1,4 +1,4 @@
-"""A change of ownership or protection is on the disk when it returns, whatever synchronous_commit is."""
+"""A change of ownership or protection is on the disk, whatever synchronous_commit is."""
 import pytest
 from app_scene import AppScene, Restricted
 from pgserver import Server

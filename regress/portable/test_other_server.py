@@ -4,7 +4,6 @@ from contextlib import contextmanager
 
 import psycopg
 import pytest
-import release
 from copies import REPLICATION, allow_for_an_earlier_minor, by_pg_upgrade, catch_up, subscribe
 from release import A, B
 from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,

@@ -78,12 +78,11 @@ def command_flags(fence: Path) -> dict[str, list[str]]:
             for name in re.findall(r"^  ([a-z]+) ", help_of(), re.M)}
 
 
-def state_files(folder: Path, version: str | None) -> list[str | Path]:
+def state_files(folder: Path, version: str | None) -> list[str]:
     """The arguments with which psql stores the state of a release, or what all releases share."""
-    later = [PG / f"make-state-{one}.sql" for one in VERSIONS[:VERSIONS.index(version) + 1]
-             ] if version else []
-    return [word for path in (folder / "make-state.sql", *later) if path.exists()
-            for word in ("-f", path)]
+    versions = VERSIONS[:VERSIONS.index(version) + 1] if version else []
+    paths = [folder / "make-state.sql", *(PG / f"make-state-{one}.sql" for one in versions)]
+    return [f"--file={path}" for path in paths if path.exists()]
 
 
 def store_pg_state(server: Server, database: str, version: str | None) -> None:

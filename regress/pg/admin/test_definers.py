@@ -231,7 +231,8 @@ def test_nor_for_a_role_without_any_grant(fence, version):
     fence.as_tenant(
         "SELECT fence_internal.declare_settings('own', 'n', '{to_json}', 'owner')",
         "SELECT fence_internal.register('own')",
-        ("SELECT fence_internal.check_update('own', 'n', '{k}', '{k}', own, own) FROM own", "ZF005"),
+        ("SELECT fence_internal.check_update('own', 'n', '{k}', '{k}', own, own) FROM own",
+         "ZF005"),
         (f"SELECT fence_internal.register({gone})", "42501"), first=TEMPORARY_TRAPS)
     assert "tenant" in fence.roles
 

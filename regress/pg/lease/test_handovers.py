@@ -1,53 +1,13 @@
 """Campaigns, batch renewal and deposing beside other sessions' open transactions. The SQL edition
 runs these tests too."""
-import json
 import time
 
 import psycopg
 import pytest
+from handovers import HOUR, TAKE, call, candidates, evicts, expire_lease, renew_many, session
 from pooler import Pooler
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, owner, wait_until
-
-HOUR = 3_600_000
-# The calls that take the key for so many ms, without waiting.
-TAKE = {"acquire": "try_fence_acquire('n', {key}, {ms})",
-        "campaign": "fence_campaign('n', {key}, {writer}, {ms})"}
-evicts = pytest.mark.expects_in_log("fence terminated process")
-
-
-def session(scene, **settings):
-    settings = {"evict_after": 200, **settings}
-    if hasattr(scene, "configure"):  # the SQL edition's settings are the same for all sessions
-        scene.configure(**settings)
-    return scene.connect(options=" ".join(f"-c fence.{a}={b}" for a, b in settings.items()))
-
-
-def call(scene, by, text, ms=HOUR, number=None):
-    writer = owner(number or by.info.backend_pid)
-    return scene.ask("SELECT fence." + text.format(key=f"'{scene.key}'", ms=ms,
-                                                   writer=f"'{writer}'"), by=by)
-
-
-def renew_many(scene, by, *keys, ms=HOUR):
-    """As the owner of epoch 1. Returns the codes by key."""
-    owners = [{"namespace": "n", "key": key, "epoch": 1, "writer": owner(1)} for key in keys]
-    refused = scene.ask("SELECT fence.fence_renew_many(%s, %s)", json.dumps(owners), ms, by=by)
-    return {keys[one["index"]]: one["code"] for one in refused}
-
-
-def candidates(scene, by=None):
-    return (by or scene.observer).execute(
-        "SELECT position, label FROM fence.fence_candidates WHERE key = %s ORDER BY 1",
-        [scene.key]).fetchall()
-
-
-def expire_lease(scene, leased=True):
-    """The owner of epoch 1 has a lease that has ended, or has never had one."""
-    scene.claim(1)
-    if leased:
-        assert renew_many(scene, scene.observer, scene.key, ms=100) == {}
-        wait_until(lambda: candidates(scene) == [])
 
 
 def for_seconds(seconds):
@@ -178,135 +138,6 @@ def test_an_idle_renewer_is_evicted_by_whoever_needs_its_row(scene, needs):
     wait_until(lambda: "'owned': False" not in str(call(scene, other, needs, number=number)))
     scene.wait_for_exit(pid)
     bystander.execute("COMMIT")
-
-
-def wait_until_idle_for(scene, connection, ms):
-    pid = connection.info.backend_pid
-    wait_until(lambda: scene.ask(
-        "SELECT coalesce(max(state_change) < clock_timestamp() - %s * interval '1 ms', true)"
-        " FROM pg_stat_activity WHERE pid = %s", ms, pid))
-
-
-@pytest.mark.parametrize("first", [
-    *TAKE.values(), "fence_depose('n', {key})",
-    "fenced_append('n', {key}, (won->>'epoch')::bigint, {writer}, 1, 'p')"
-    f" FROM fence.{TAKE['campaign']} AS won"], ids=[*TAKE, "depose", "append"])
-def test_fence_evict_spares_an_uncommitted_takeover(scene, first):
-    expire_lease(scene)
-    successor, old = scene.connect(), session(scene, evict_after=100)
-    successor.execute("BEGIN")
-    call(scene, successor, first)
-    wait_until_idle_for(scene, successor, 110)
-    # Its COMMIT would have to wait for the successor.
-    with old.transaction(force_rollback=True):
-        assert call(scene, old, "fence_evict('n', {key}, 1, {writer})", number=1) == 0
-    assert successor.execute("COMMIT").statusmessage == "COMMIT"
-
-
-@pytest.mark.slow
-def test_fence_evict_stops_when_its_caller_is_superseded(scene):
-    scene.claim(1)
-    holder, old = scene.connect(), session(scene, evict_after=1500)
-    holder.execute(f"BEGIN; SAVEPOINT s; {assert_sql(scene, 1)}")
-    pid = old.info.backend_pid
-    evicting = Background(call, scene, old, "fence_evict('n', {key}, 1, {writer})", 0, 1)
-    wait_until(lambda: evicting.done() or scene.ask(
-        "SELECT wait_event IN ('PgSleep', 'Extension') FROM pg_stat_activity WHERE pid = %s", pid))
-    scene.claim(2)
-    holder.execute(f"ROLLBACK TO s; {assert_sql(scene, 2)}")
-    assert evicting.get() == 0
-    assert holder.execute("COMMIT").statusmessage == "COMMIT"
-
-
-@pytest.mark.parametrize("take", TAKE)
-def test_nobody_is_evicted_for_a_takeover_that_a_late_renewal_prevents(scene, take):
-    expire_lease(scene)
-    idle, renewer, rival = scene.connect(), scene.connect(), session(scene, evict_after=300)
-    idle.execute(f"BEGIN; {assert_sql(scene, 1)}")
-    wait_until_idle_for(scene, idle, 310)
-    renewer.execute("BEGIN; SELECT")
-    assert renew_many(scene, renewer, scene.key) == {}
-    # The renewer is busy until the rival has met its row, and so is not evicted either.
-    scene.observer.execute("SELECT pg_advisory_lock(40)")
-    renewed = Background(renewer.execute, "SELECT pg_advisory_xact_lock(40); COMMIT")
-    wait_until(scene.waiting)
-    taken = Background(call, scene, rival, TAKE[take])
-    wait_until(lambda: taken.done() or len(scene.waiting()) == 2)
-    scene.observer.execute("SELECT pg_advisory_unlock(40)")
-    renewed.get()
-    assert taken.get()["owned"] is False
-    assert idle.execute("COMMIT").statusmessage == "COMMIT"
-
-
-@evicts
-@pytest.mark.parametrize("others", [0, 40], ids=["small", "large"])
-@pytest.mark.parametrize("beside", ["renewed", "refused"])
-def test_a_batch_renewal_evicts_an_owner_that_froze_after_the_takeover(scene, others, beside):
-    make_table(scene.server)
-    scene.claim(0)
-    write(scene, 0, "before")
-    keys = [f"{scene.key} {number}" for number in range(others + 1)]
-    for key in keys if beside == "renewed" else keys[1:]:
-        scene.claim(1, key)
-    refused = {} if beside == "renewed" else {keys[0]: "ZF003"}
-    old, own, new = scene.connect(), scene.connect(), session(scene, evict_after=100)
-    scene.observer.execute("SELECT pg_advisory_lock(41)")
-    busy = Background(old.execute, f"BEGIN; {assert_sql(scene, 0)}; {update_sql(scene, 'late')};"
-                                   " SELECT pg_advisory_xact_lock(41)")
-    wait_until(scene.waiting)
-    with session(scene, evict_after=100) as taker:  # its watch ends with it
-        assert call(scene, taker, TAKE["campaign"], number=1)["epoch"] == "1"
-        taker_pid = taker.info.backend_pid
-    scene.wait_for_exit(taker_pid)
-    own.execute("BEGIN;" + scene.append_sql(1, 1))
-    scene.observer.execute("SELECT pg_advisory_unlock(41)")
-    busy.get()
-    wait_until_idle_for(scene, old, 110)
-    pid = old.info.backend_pid
-    assert renew_many(scene, new, scene.key, ms=0) == {} and scene.is_alive(pid)
-
-    assert renew_many(scene, new, *keys, scene.key) == refused
-    scene.wait_for_exit(pid)
-    assert own.execute("COMMIT").statusmessage == "COMMIT"
-
-
-@pytest.mark.parametrize("others", [0, 40], ids=["small", "large"])
-@pytest.mark.parametrize("successor", ["committed", "uncommitted"])
-def test_a_batch_renewal_evicts_no_successor(scene, others, successor):
-    expire_lease(scene)
-    new, old = scene.connect(), session(scene, evict_after=100)
-    new.execute("BEGIN" if successor == "uncommitted" else "SELECT")
-    call(scene, new, TAKE["campaign"], number=2)
-    new.execute(("" if successor == "uncommitted" else "BEGIN;") + scene.append_sql(2, 1))
-    wait_until_idle_for(scene, new, 110)
-    codes = renew_many(scene, old, scene.key, *(f"{scene.key} {n}" for n in range(others)))
-    assert codes[scene.key] == ("ZF016" if successor == "uncommitted" else "ZF001")
-    assert new.execute("COMMIT").statusmessage == "COMMIT"
-
-
-@pytest.mark.slow
-def test_the_old_owner_loses_a_deadlock_that_runs_through_a_third_session(scene):
-    make_table(scene.server)
-    scene.claim(1)
-    write(scene, 1, "before")
-    old, web, deposer = (session(scene, evict_after=HOUR) for _ in range(3))
-    # It is busy until the depose has the key, and so is not evicted.
-    scene.observer.execute("SELECT pg_advisory_lock(42)")
-    late = Background(old.execute, f"BEGIN; {assert_sql(scene, 1)}; {update_sql(scene, 'late')};"
-                                   " SELECT pg_advisory_xact_lock(42); COMMIT")
-    wait_until(scene.waiting)
-    first = Background(web.execute, "SELECT FROM job WHERE id = %s FOR UPDATE", [scene.key])
-    wait_until(lambda: scene.ask("SELECT count(*) FROM pg_locks WHERE locktype = 'transactionid'"
-                                 " AND waitstart < clock_timestamp() - interval '1.2 s'"))
-    cancel = Background(deposer.execute, f"BEGIN; SELECT fence.fence_depose('n', '{scene.key}');"
-                                         f" {update_sql(scene, 'cancelled')}; COMMIT")
-    pid = deposer.info.backend_pid
-    wait_until(lambda: scene.ask("SELECT wait_event IN ('PgSleep', 'tuple')"
-                                 " FROM pg_stat_activity WHERE pid = %s", pid))
-    scene.observer.execute("SELECT pg_advisory_unlock(42)")
-    assert late.get() == "40P01"
-    first.get(), cancel.get()
-    assert (first.error, cancel.error, rows(scene)) == (None, None, [(1, "cancelled")])
 
 
 @pytest.mark.parametrize("take", [*TAKE.values(), "oplog_metadata_upsert('n', {key}, 9, {writer})"],

@@ -92,8 +92,8 @@ def test_the_acquirer_evicts_it_for_other_sessions_too(scene):
 @pytest.mark.parametrize("statements", [
     ["BEGIN", "SELECT 1/0", "SELECT"], ["BEGIN", "SAVEPOINT s", "SELECT 1/0", "SELECT", "SELECT"],
     ["BEGIN", "SELECT 1/0", "no statement"],
-    ["DO $$ BEGIN PERFORM 1/0; EXCEPTION WHEN OTHERS THEN END $$", "BEGIN", "SELECT 1/0", "SELECT"]],
-    ids=["block", "savepoint", "syntax", "caught"])
+    ["DO $$ BEGIN PERFORM 1/0; EXCEPTION WHEN OTHERS THEN END $$", "BEGIN", "SELECT 1/0",
+     "SELECT"]], ids=["block", "savepoint", "syntax", "caught"])
 def test_the_watch_survives_any_errors(scene, statements):
     old = BusyOwner(scene)
     new = scene.connect(options=f"{SETTINGS} -c log_min_messages=panic")
@@ -164,7 +164,7 @@ def test_nobody_is_evicted_while_a_commit_of_very_many_keys_renews_the_lease(sce
     renewed = Background(renewer.execute, "COMMIT")
     wait_until(scene.waiting)
     rival = scene.connect(options="-c fence.evict_after=100")
-    taken = Background(lambda: scene.ask("SELECT fence.fence_acquire('n', %s)", scene.key, by=rival))
+    taken = Background(rival.execute, "SELECT fence.fence_acquire('n', %s)", [scene.key])
     wait_until(lambda: len(scene.waiting()) == 2)
     gate.execute("COMMIT")
     renewed.get()

@@ -1,0 +1,45 @@
+"""The calls by which a Scene's key changes hands, on either edition."""
+import json
+
+import pytest
+from scene import owner, wait_until
+
+HOUR = 3_600_000
+# The calls that take the key for so many ms, without waiting.
+TAKE = {"acquire": "try_fence_acquire('n', {key}, {ms})",
+        "campaign": "fence_campaign('n', {key}, {writer}, {ms})"}
+evicts = pytest.mark.expects_in_log("fence terminated process")
+
+
+def session(scene, **settings):
+    settings = {"evict_after": 200, **settings}
+    if hasattr(scene, "configure"):  # the SQL edition's settings are the same for all sessions
+        scene.configure(**settings)
+    return scene.connect(options=" ".join(f"-c fence.{a}={b}" for a, b in settings.items()))
+
+
+def call(scene, by, text, ms=HOUR, number=None):
+    writer = owner(number or by.info.backend_pid)
+    return scene.ask("SELECT fence." + text.format(key=f"'{scene.key}'", ms=ms,
+                                                   writer=f"'{writer}'"), by=by)
+
+
+def renew_many(scene, by, *keys, ms=HOUR):
+    """As the owner of epoch 1. Returns the codes by key."""
+    owners = [{"namespace": "n", "key": key, "epoch": 1, "writer": owner(1)} for key in keys]
+    refused = scene.ask("SELECT fence.fence_renew_many(%s, %s)", json.dumps(owners), ms, by=by)
+    return {keys[one["index"]]: one["code"] for one in refused}
+
+
+def candidates(scene, by=None):
+    return (by or scene.observer).execute(
+        "SELECT position, label FROM fence.fence_candidates WHERE key = %s ORDER BY 1",
+        [scene.key]).fetchall()
+
+
+def expire_lease(scene, leased=True):
+    """The owner of epoch 1 has a lease that has ended, or has never had one."""
+    scene.claim(1)
+    if leased:
+        assert renew_many(scene, scene.observer, scene.key, ms=100) == {}
+        wait_until(lambda: candidates(scene) == [])
