@@ -25,11 +25,12 @@ bool find_named_protection(Connection* connection, std::string_view relation, Ar
 bool protect_again(Connection* connection, const StoredProtection& wanted, bool has_reader,
                    Arena* arena, WriteProgress* progress, Failure* failure) noexcept;
 
-// Runs write(WriteProgress*, Failure*), which changes how a table is protected.
+// Runs write(WriteProgress*, Failure*), which changes how a table is protected. It is flushed like
+// a claim, because a power cut must not bring back an exception that was withdrawn.
 template <typename Write>
 bool change_protection(Connection* connection, Write write, Failure* failure) noexcept {
   const auto judge = [](Failure*) { return true; };
-  const bool done = run_write(connection, judge, write, failure);
+  const bool done = run_durably(connection, judge, write, failure, OnRefusal::doom);
   connection->protected_tables.forget();
   return done;
 }

@@ -154,6 +154,22 @@ TEST_P(Durability, a_power_cut_undoes_no_lease_and_no_committed_claim_of_a_trans
   }
 }
 
+TEST_P(Durability, a_change_of_protection_is_flushed_as_a_claim_is) {
+  for (const std::string call :
+       {"SELECT fence_protect('note', 'n', '[]', 'k')", "SELECT fence_protect_mode('note', 'warn')",
+        "SELECT fence_protect_columns('note', '[]', 'anyone')", "SELECT fence_unprotect('note')"}) {
+    for (const std::string& statement : {"BEGIN;" + call + "; COMMIT", call}) {
+      SCOPED_TRACE(statement);
+      vfs.reset();
+      ASSERT_OK(db, statement);
+      EXPECT_GE(vfs.syncs(), 1);
+      EXPECT_EQ(vfs.unflushed(), "");
+      EXPECT_EQ(db.value("PRAGMA synchronous"), level);
+      ASSERT_OK(db, "SELECT fence_protect('note', 'n', '[]', 'k')");
+    }
+  }
+}
+
 TEST_P(Durability, a_repeated_claim_flushes_what_a_killed_process_did_not) {
   vfs.skips_syncs = true;
   ASSERT_OK(db, claim("mine", 2, w2));
