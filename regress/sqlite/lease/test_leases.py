@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, claim, connect
+from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, claim, connect, steps
 from fenced_process import BOUND, Process
 from program import wait_until
 
@@ -203,3 +203,26 @@ def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded, code):
             rival.load_extension(EXTENSION)
             with pytest.raises(sqlite3.Error, match=f"^{code}"):
                 rival.executescript("BEGIN IMMEDIATE; SELECT fence_acquire('n', 'k')")
+
+
+@pytest.mark.parametrize("takeover", [
+    "fence_acquire('n', 'new')", "try_fence_acquire('n', 'new', 1000, 1000)",
+    f"fence_campaign('n', 'new', '{OTHER}')", f"oplog_metadata_upsert('n', 'new', 9, '{OTHER}')"])
+@pytest.mark.parametrize("missed", [
+    "BEGIN; SELECT fence_depose('n', 'new'); INSERT INTO work VALUES (1); COMMIT",
+    f"""BEGIN; SELECT oplog_metadata_upsert('n', 'new', 1, '{OWNER}'); INSERT INTO work VALUES (1);
+        SELECT fence_release('n', 'new', 1, '{OWNER}'); COMMIT; SELECT fence_purge('n', 0)"""],
+    ids=["depose", "purge"])
+def test_a_snapshot_that_misses_a_key_without_a_record_cannot_take_it(open_file, missed, takeover):
+    worker, web = (open_file(isolation_level=None) for _ in range(2))
+    web.execute("PRAGMA journal_mode = WAL").fetchone()
+    worker.execute("BEGIN")
+    assert steps(worker) == []
+    web.executescript(missed)
+    assert web.execute("SELECT * FROM oplog_status WHERE key = 'new'").fetchall() == []
+    with pytest.raises(sqlite3.OperationalError) as refusal:
+        worker.execute(f"SELECT {takeover}")
+    assert refusal.value.sqlite_errorname == "SQLITE_BUSY_SNAPSHOT"
+    worker.rollback()
+    worker.executescript(f"BEGIN; SELECT {takeover}")
+    assert steps(worker) == [1]
