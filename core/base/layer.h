@@ -73,6 +73,7 @@ enum class Layer {
   override_ends,       // an override ends with its transaction or savepoint
   test_name,           // only a database that is named for tests is reset
   victim_check,        // SQLite: a row that REPLACE would delete needs its key
+  late_conflict,       // SQLite: and no trigger brings a row into conflict after that check
   protection_check,    // SQLite: a protected table that lost its triggers is noticed
   file_check,          // SQLite: the triggers of an attached file open nothing
   settings_lock,       // PostgreSQL: a change of a table's settings waits for its open writers

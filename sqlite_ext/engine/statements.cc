@@ -255,6 +255,7 @@ constexpr const char* texts[] = {
     "PRAGMA main.data_version",
     "PRAGMA main.wal_autocheckpoint",
     "PRAGMA main.schema_version",
+    "PRAGMA temp.schema_version",
     "PRAGMA read_uncommitted",
     "PRAGMA database_list",
 };

@@ -129,6 +129,7 @@ enum class Sql : unsigned char {
   data_version,
   wal_autocheckpoint,
   schema_version,
+  temp_schema_version,
   read_uncommitted,
   database_list,
   count_,

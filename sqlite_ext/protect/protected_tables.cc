@@ -28,6 +28,12 @@ const Reason not_registered = {Code::configuration,
                                "table has Fence triggers but is not registered as protected",
                                "call fence_protect for the table, or drop its fence_p_* triggers"};
 
+const Reason unchecked_replace = {
+    Code::configuration,
+    "REPLACE cannot be checked on this protected table, because a BEFORE UPDATE trigger changes a "
+    "column of a multi-column unique index",
+    "make it an AFTER trigger, or use ON CONFLICT DO UPDATE instead of REPLACE"};
+
 constexpr const char* row_broken =
     "protection settings of table \"%.*s\" were modified outside Fence";
 constexpr const char* table_changed = "table \"%.*s\" has changed since it was protected (%s)";
@@ -38,6 +44,20 @@ bool refuse(const Reason& reason, const char* fault, Failure* failure) noexcept 
   refusal.fault = fault;
   failure->refuse(refusal);
   return false;
+}
+
+bool read_version(Connection* connection, Sql sql, int64_t* version, Failure* failure) noexcept {
+  // PRAGMA temp_store closes temp, and SQLite would still run a pragma that was prepared for it.
+  if (sql == Sql::temp_schema_version && sqlite3_db_readonly(connection->db, "temp") < 0) {
+    return true;
+  }
+  Use use(connection, sql);
+  if (!use.step()) {
+    failure->pass_on(connection->db, use.rc());
+    return false;
+  }
+  *version = sqlite3_column_int64(use.get(), 0);
+  return true;
 }
 
 }  // namespace
@@ -106,15 +126,14 @@ bool TableState::compares_columns() const noexcept {
 
 bool ProtectedTables::refresh(Connection* connection, Failure* failure) noexcept {
   int64_t version = 0;
-  {
-    Use use(connection, Sql::schema_version);
-    if (!use.step()) {
-      failure->pass_on(connection->db, use.rc());
-      return false;
-    }
-    version = sqlite3_column_int64(use.get(), 0);
+  int64_t temp_version = 0;
+  if (!read_version(connection, Sql::schema_version, &version, failure) ||
+      (temp_version_.known &&
+       !read_version(connection, Sql::temp_schema_version, &temp_version, failure))) {
+    return false;
   }
-  if (version_.known && (version_.value == version || !layer(Layer::schema_moved))) {
+  const bool same = version_.value == version && temp_version_.value == temp_version;
+  if (version_.known && (same || !layer(Layer::schema_moved))) {
     return true;
   }
   forget();
@@ -142,6 +161,7 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
   file_ = identity_of(control.seal_key);
   seal_key_ = control.seal_key;
   SchemaRows schema;
+  SideEffects effects;
   if (rows != nullptr && !schema.read(connection, failure)) {
     return false;
   }
@@ -161,6 +181,9 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
             ? nullptr
             : arena_.adopt(sqlite3_mprintf(row->sound() ? table_changed : row_broken,
                                            static_cast<int>(name.size()), name.data(), found));
+    if (found == nullptr && !effects.find(connection, state.sql(), &entry->late, failure)) {
+      return false;
+    }
     entry->next = entries_;
     entry->relation = row->stored.relation;
     entry->ns = row->stored.ns;
@@ -174,7 +197,10 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
   if (arena_.failed()) {
     failure->out_of_memory();
   }
-  return !arena_.failed();
+  temp_version_.known = effects.was_read();
+  return !arena_.failed() &&
+         (!temp_version_.known ||
+          read_version(connection, Sql::temp_schema_version, &temp_version_.value, failure));
 }
 
 ProtectedTables::Entry* ProtectedTables::find(std::string_view relation) const noexcept {
@@ -290,8 +316,8 @@ bool ProtectedTables::find_rule(Connection* connection, std::string_view relatio
   if (last_ == nullptr) {
     return true;
   }
-  *rule = {last_->authority,       {}, 0, last_->relation, last_->inserts, last_->mode,
-           last_->compares_columns};
+  *rule = {last_->authority,        {},         0, last_->relation, last_->inserts, last_->mode,
+           last_->compares_columns, last_->late};
   if (last_->authority == Authority::epoch || last_->authority == Authority::delegation) {
     return true;
   }
@@ -334,6 +360,11 @@ bool ProtectedTables::check_table(Connection* connection, std::string_view relat
     return refuse(not_registered, "", failure);
   }
   *authority = last_->authority;
+  if (last_->late.by_own_row && last_->mode == ProtectMode::refuse &&
+      connection->transaction.overrides.find({}, last_->relation) == nullptr &&
+      last_->late.may_replace(connection->db)) {
+    return refuse(unchecked_replace, "", failure);
+  }
   return last_->fault == nullptr || refuse(reasons::table_unsound, last_->fault, failure);
 }
 
@@ -351,7 +382,7 @@ void ProtectedTables::end_transaction(bool rolled_back) noexcept {
 void ProtectedTables::forget() noexcept {
   entries_ = nullptr;
   last_ = nullptr;
-  version_ = Maybe<int64_t>();
+  version_ = temp_version_ = Maybe<int64_t>();
   in_transaction_ = false;
   arena_.clear();
 }

@@ -6,6 +6,7 @@
 #include "sqlite_ext/base/seal.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/protect/protection_sql.h"
+#include "sqlite_ext/protect/side_effects.h"
 #include "sqlite_ext/state/namespace_store.h"
 #include "sqlite_ext/state/schema_rows.h"
 
@@ -85,6 +86,7 @@ struct TableRule {
   Inserts inserts = Inserts::owner;
   ProtectMode mode = ProtectMode::refuse;
   bool compares_columns = false;
+  LateConflicts late;
 };
 
 // What a connection remembers of them, for as long as the schema does not change.
@@ -106,8 +108,8 @@ class ProtectedTables {
   // Is it the table that was asked for last, sound and opened by epochs, of this file?
   bool is_last_and_plain(const char* relation, const char* file) const noexcept {
     return version_.known && last_ != nullptr && last_->fault == nullptr &&
-           last_->authority == Authority::epoch && last_->relation == relation &&
-           std::strcmp(file, file_.text) == 0;
+           !last_->late.by_own_row && last_->authority == Authority::epoch &&
+           last_->relation == relation && std::strcmp(file, file_.text) == 0;
   }
 
   // What a row's key belongs to. Without a rule where nothing is known of the table: check_table
@@ -133,6 +135,7 @@ class ProtectedTables {
     Inserts inserts;
     ProtectMode mode;
     bool compares_columns;
+    LateConflicts late;
     // Read anew in each transaction: a namespace can be bound without any change of the schema.
     bool space_known;
     int shards;
@@ -153,6 +156,7 @@ class ProtectedTables {
   SealKey seal_key_;
   AttachedCopies copies_;        // that the transaction writes to
   Maybe<int64_t> version_;       // of the schema; unknown: nothing is remembered
+  Maybe<int64_t> temp_version_;  // the same of temp, if its triggers matter to a table
   bool in_transaction_ = false;  // it was read in one that is still open
 };
 

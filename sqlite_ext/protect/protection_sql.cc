@@ -198,6 +198,34 @@ bool ProtectionSql::has_victims() const noexcept {
   return has;
 }
 
+bool ProtectionSql::is_unique_and_unlisted(std::string_view column) const noexcept {
+  const int named = shape_->find_assigned(column);
+  const auto fits = [&](int number) {
+    return (column.empty() || number == named) &&
+           std::count(owned_, owned_ + owned_count_, number) == 0;
+  };
+  bool found = shape_->has_rowid() && fits(shape_->rowid_column());
+  for (const UniqueIndex* one = shape_->uniques(); one != nullptr; one = one->next) {
+    for (const UniqueColumn* at = one->columns; at != nullptr; at = at->next) {
+      found |= fits(at->column);
+    }
+  }
+  return found && protection_->settings.columns.known;
+}
+
+bool ProtectionSql::is_unique_with_others(std::string_view column) const noexcept {
+  const int named = shape_->find_assigned(column);
+  for (const UniqueIndex* one = shape_->uniques(); one != nullptr; one = one->next) {
+    const bool counts = looks_for(*one) && one->columns->next != nullptr;
+    for (const UniqueColumn* at = counts ? one->columns : nullptr; at != nullptr; at = at->next) {
+      if (column.empty() || at->column == named) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
 bool ProtectionSql::needs(ProtectionPart part) const noexcept {
   switch (part) {
     case ProtectionPart::replace:

@@ -74,6 +74,14 @@ class ProtectionSql {
   // The columns as the schema spells them, as a JSON array.
   const char* key_columns() const noexcept { return key_columns_; }
 
+  // For side_effects.h. An empty name asks whether any column is so.
+  const char* table_name() const noexcept { return shape_->name(); }
+  bool has_open_inserts() const noexcept {
+    return protection_->settings.inserts == Inserts::anyone;
+  }
+  bool is_unique_and_unlisted(std::string_view column) const noexcept;
+  bool is_unique_with_others(std::string_view column) const noexcept;
+
  private:
   static constexpr size_t index(ProtectionPart part) noexcept { return static_cast<size_t>(part); }
 

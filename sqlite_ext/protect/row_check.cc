@@ -113,7 +113,7 @@ bool check_invalid_key(Connection* connection, CheckedRow* row, const RowKey& ke
   if (!connection->protected_tables.find_rule(connection, row->table, &rule, failure)) {
     return false;
   }
-  if (admit_unasserted(connection, row, rule, failure) || failure->failed()) {
+  if (admit_unasserted(connection, row, &rule, failure) || failure->failed()) {
     return !failure->failed();
   }
   Refusal refusal;
@@ -184,7 +184,7 @@ bool check_asserted(Connection* connection, CheckedRow* row, Failure* failure) n
   if (row->key_asserted && opens_by_epoch(rule.authority)) {
     return rule.shards == 0 || check_has_shard(connection, *row, failure);
   }
-  return admit_unasserted(connection, row, rule, failure) ||
+  return admit_unasserted(connection, row, &rule, failure) ||
          (!failure->failed() && refuse_unasserted(row, rule, shard, failure));
 }
 

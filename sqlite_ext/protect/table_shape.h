@@ -56,6 +56,11 @@ class TableShape {
   const TableColumn& column(int number) const noexcept { return columns_[number]; }
   // Its number, or -1.
   int find_column(std::string_view name) const noexcept;
+  // The same after SET, where a name that no column has can only mean the rowid.
+  int find_assigned(std::string_view name) const noexcept {
+    const int column = find_column(name);
+    return column < 0 ? rowid_column_ : column;
+  }
 
   bool has_rowid() const noexcept { return has_rowid_; }
   // The column that is another name of the rowid, or -1.

@@ -66,20 +66,28 @@ bool check_shared_table(Connection* connection, std::string_view table, std::str
   transaction.statement_compared =
       tables.check_table(connection, table, file, &authority, failure) &&
       tables.find_rule(connection, table, rule, failure);
+  // A row that REPLACE deletes after Fence's lookup then needs its key when it comes into conflict.
+  if (rule->late.any() && rule->late.may_replace(connection->db)) {
+    rule->compares_columns &= !rule->late.by_update;
+    rule->inserts = rule->late.by_insert ? Inserts::owner : rule->inserts;
+  }
   return transaction.statement_compared;
 }
 
-bool admit_unasserted(Connection* connection, CheckedRow* row, const TableRule& rule,
+bool admit_unasserted(Connection* connection, CheckedRow* row, TableRule* rule,
                       Failure* failure) noexcept {
   UnassertedWrite write;
-  write.overridden = connection->transaction.overrides.find({}, rule.relation) != nullptr;
+  write.overridden = connection->transaction.overrides.find({}, rule->relation) != nullptr;
   write.is_insert = row->is_insert;
   write.has_valid_key = row->has_valid_key;
-  const Outcome outcome = judge_unasserted(write, rule.inserts, rule.mode);
-  TableRule current;
-  return outcome != Outcome::refused && writes_main(*connection) &&
-         check_shared_table(connection, row->table, row->file, &current, failure) &&
-         (outcome == Outcome::allowed || report_write(connection, row, current.relation, failure));
+  if (judge_unasserted(write, rule->inserts, rule->mode) == Outcome::refused ||
+      !writes_main(*connection) ||
+      !check_shared_table(connection, row->table, row->file, rule, failure)) {
+    return false;
+  }
+  const Outcome outcome = judge_unasserted(write, rule->inserts, rule->mode);
+  return outcome == Outcome::allowed ||
+         (outcome != Outcome::refused && report_write(connection, row, rule->relation, failure));
 }
 
 }  // namespace fence

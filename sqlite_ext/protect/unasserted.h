@@ -22,13 +22,13 @@ struct CheckedRow {
 bool writes_main(const Connection& connection) noexcept;
 
 // As ProtectedTables::check_table, but the schema is compared once in each statement, since no
-// assertion does that here. Then finds the table's rule.
+// assertion does that here. Then finds the table's rule for this statement.
 bool check_shared_table(Connection* connection, std::string_view table, std::string_view file,
                         TableRule* rule, Failure* failure) noexcept;
 
 // Lets the row pass if it may, and reports that in mode warn. False without a failure: the caller
-// refuses it, and `rule` is still valid.
-bool admit_unasserted(Connection* connection, CheckedRow* row, const TableRule& rule,
+// refuses it. `rule` may be read again.
+bool admit_unasserted(Connection* connection, CheckedRow* row, TableRule* rule,
                       Failure* failure) noexcept;
 
 }  // namespace fence

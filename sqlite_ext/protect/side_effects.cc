@@ -1,0 +1,238 @@
+#include "sqlite_ext/protect/side_effects.h"
+
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/protect/sql_words.h"
+
+namespace fence {
+
+namespace {
+
+constexpr const char* tables_and_triggers =
+    "SELECT type, tbl_name, sql FROM \"%.*w\".sqlite_schema WHERE type IN ('table', 'trigger')"
+    " AND name NOT GLOB 'fence_p_*' AND tbl_name NOT GLOB 'fence_*_v1'";
+
+// The keyword, and not the function.
+bool is_replace(const SqlWords& words) noexcept {
+  return words.is("REPLACE") && !words.precedes("(");
+}
+
+bool statement_replaces(sqlite3_stmt* statement) noexcept {
+  const char* sql = sqlite3_sql(statement);
+  if (sql == nullptr) {
+    return true;
+  }
+  for (SqlWords words(sql); words.next() && !words.is("INTO") && !words.is("SET");) {
+    if (is_replace(words)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+bool LateConflicts::may_replace(sqlite3* db) const noexcept {
+  bool found = schema_replaces;
+  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr && !found;
+       one = sqlite3_next_stmt(db, one)) {
+    found =
+        sqlite3_stmt_busy(one) != 0 && sqlite3_stmt_readonly(one) == 0 && statement_replaces(one);
+  }
+  return found;
+}
+
+void SideEffects::add(const Effect& effect) noexcept {
+  if (auto* added = arena_.make<Effect>()) {
+    *added = effect;
+    added->next = effects_;
+    effects_ = added;
+  }
+}
+
+// ON CONFLICT REPLACE, and REFERENCES parent ON event action.
+void SideEffects::read_table(std::string_view table, SqlWords* words) noexcept {
+  Effect effect = {};
+  effect.cause = Cause::foreign_key;
+  effect.target = table;
+  while (words->next()) {
+    if (words->is("CONFLICT") && words->precedes("REPLACE")) {
+      add({nullptr, Cause::constraint, {}, {}, Event::remove, table, {}, false, true, false, {}});
+    } else if (words->is("REFERENCES") && words->next()) {
+      effect.source = words->name(&arena_);
+    } else if (words->is("DELETE") || words->is("UPDATE")) {
+      effect.on = words->is("DELETE") ? Event::remove : Event::update;
+      const bool cascades = words->precedes("CASCADE");
+      if (cascades || (words->precedes("SET") && words->next())) {
+        effect.does = cascades ? effect.on : Event::update;
+        effect.any_column = effect.does == Event::update && !words->precedes("NULL");
+        add(effect);
+      }
+    }
+  }
+}
+
+// From SET to the end of the statement. An upsert can have several.
+void SideEffects::read_assignments(Effect effect, SqlWords* words) noexcept {
+  effect.does = Event::update;
+  bool names = true;
+  bool listing = true;  // after FROM, a comma precedes a table
+  for (int depth = 0; words->next() && !words->is(";");) {
+    if (words->is("(") || words->is(")")) {
+      depth += words->is("(") ? 1 : -1;
+    } else if (words->is(",") || words->is("SET")) {
+      listing |= words->is("SET");
+      names |= listing && depth == 0;
+      continue;
+    } else if (words->is("DISTINCT") && words->precedes("FROM")) {
+      words->next();
+    } else if (words->is("FROM")) {
+      listing &= depth > 0;
+    } else if (names) {
+      effect.column = words->name(&arena_);
+      add(effect);
+    }
+    names &= depth > 0;
+  }
+}
+
+// At the last word before a statement's table.
+void SideEffects::read_write(Effect* effect, SqlWords* words) noexcept {
+  words->next();
+  if (words->precedes(".") && words->next()) {
+    words->next();
+  }
+  effect->target = words->name(&arena_);
+  add(*effect);
+}
+
+// SQLite stores CREATE TRIGGER name [time] event, whatever else the statement began with.
+void SideEffects::read_trigger(std::string_view table, SqlWords* words) noexcept {
+  Effect effect = {};
+  effect.source = table;
+  for (int i = 0; i < 4; ++i) {
+    words->next();
+  }
+  effect.cause = words->is("AFTER") ? Cause::after_trigger : Cause::before_trigger;
+  while (!words->is("INSERT") && !words->is("UPDATE") && !words->is("DELETE") && words->next()) {
+  }
+  effect.on = words->is("UPDATE") ? Event::update : Event::remove;
+  effect.on = words->is("INSERT") ? Event::insert : effect.on;
+  while (words->next()) {
+    if (words->is("INTO") || words->is("DELETE")) {
+      effect.does = words->is("INTO") ? Event::insert : Event::remove;
+      if (words->is("DELETE")) {
+        words->next();
+      }
+      read_write(&effect, words);
+    } else if (words->is("UPDATE") && !words->precedes("SET")) {  // else an upsert
+      effect.replaces =
+          words->precedes("OR") && words->next() && words->next() && is_replace(*words);
+      effect.does = Event::update;
+      read_write(&effect, words);
+    } else if (words->is("SET")) {
+      read_assignments(effect, words);
+    }
+    effect.replaces = words->is("REPLACE") && words->precedes("INTO");
+  }
+}
+
+bool SideEffects::read(Connection* connection, Failure* failure) noexcept {
+  for (const char* schema : {"main", "temp"}) {
+    OwnRows rows(connection);
+    if (!rows.start(tables_and_triggers, schema, failure)) {
+      return false;
+    }
+    while (rows.step(failure)) {
+      const char* table = arena_.copy(rows.text(1));
+      const char* sql = arena_.copy(rows.text(2));
+      if (arena_.failed()) {
+        break;
+      }
+      SqlWords words(sql);
+      if (rows.text(0) == "table") {
+        read_table(table, &words);
+      } else {
+        read_trigger(table, &words);
+      }
+    }
+    if (arena_.failed()) {
+      failure->out_of_memory();
+    }
+    if (failure->failed()) {
+      return false;
+    }
+  }
+  read_ = true;
+  return true;
+}
+
+template <typename Starts, typename Matters>
+bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matters) noexcept {
+  Effect* pending = nullptr;
+  const auto reach = [&](Effect* effect) {
+    effect->reached = true;
+    effect->next_reached = pending;
+    pending = effect;
+  };
+  for (Effect* one = effects_; one != nullptr; one = one->next) {
+    one->reached = false;
+    if (starts(*one)) {
+      reach(one);
+    }
+  }
+  while (pending != nullptr) {
+    const Effect& cause = *pending;
+    pending = cause.next_reached;
+    if (same_name(cause.target, table) && matters(cause)) {
+      return true;
+    }
+    // An outer REPLACE also applies to the statements of triggers, so any of them may delete.
+    for (Effect* one = effects_; one != nullptr; one = one->next) {
+      if (!one->reached && (one->on == cause.does || one->on == Event::remove) &&
+          same_name(one->source, cause.target)) {
+        reach(one);
+      }
+    }
+  }
+  return false;
+}
+
+bool SideEffects::find(Connection* connection, const ProtectionSql& table, LateConflicts* found,
+                       Failure* failure) noexcept {
+  const bool is_exposed = table.has_open_inserts() || table.is_unique_and_unlisted({}) ||
+                          table.is_unique_with_others({});
+  if (!is_exposed || !layer(Layer::late_conflict)) {
+    return true;
+  }
+  if (!read_ && !read(connection, failure)) {
+    return false;
+  }
+  const std::string_view name = table.table_name();
+  // The foreign keys of a first victim act before SQLite looks for the next.
+  const auto in_gap = [&](const Effect& one) {
+    return same_name(one.source, name) &&
+           one.cause == (one.on == Event::remove ? Cause::foreign_key : Cause::before_trigger);
+  };
+  const auto sets = [](const Effect& one) { return one.any_column || !one.column.empty(); };
+  found->by_update = leads_to(name, in_gap, [&](const Effect& one) {
+    return sets(one) && table.is_unique_and_unlisted(one.column);
+  });
+  found->by_insert = table.has_open_inserts() && leads_to(name, in_gap, [](const Effect& one) {
+                       return one.does == Event::insert;
+                     });
+  found->by_own_row = leads_to(
+      name, [&](const Effect& one) { return one.on == Event::update && in_gap(one); },
+      [&](const Effect& one) { return sets(one) && table.is_unique_with_others(one.column); });
+  found->schema_replaces =
+      found->any() && leads_to(
+                          name,
+                          [&](const Effect& one) {
+                            return one.replaces &&
+                                   (one.cause != Cause::constraint || same_name(one.target, name));
+                          },
+                          [](const Effect&) { return true; });
+  return true;
+}
+
+}  // namespace fence

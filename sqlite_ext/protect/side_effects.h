@@ -1,0 +1,74 @@
+// What the application's triggers and foreign keys can do to a protected table after Fence has
+// looked up the rows that REPLACE would delete, and before SQLite deletes them.
+//
+// No trigger of Fence can run in that gap, and none can tell that a write is nested in another. So
+// this is read from the schema. It ignores conditions, and errs towards finding an effect.
+#ifndef FENCE_SQLITE_EXT_SIDE_EFFECTS_H
+#define FENCE_SQLITE_EXT_SIDE_EFFECTS_H
+
+#include "sqlite_ext/protect/protection_sql.h"
+
+namespace fence {
+
+class SqlWords;
+
+// How REPLACE could come to delete a row that the lookup did not find.
+struct LateConflicts {
+  bool by_update = false;  // an UPDATE without an assertion gives it the unique value
+  bool by_insert = false;  // an open insert creates it
+  // The row that is being updated gets another value in a unique index of several columns. SQLite
+  // combines it with the statement's values, and no trigger sees the result.
+  bool by_own_row = false;
+  bool schema_replaces = false;  // the table or a trigger has the REPLACE, so no statement needs it
+
+  bool any() const noexcept { return by_update || by_insert || by_own_row; }
+  // Can REPLACE apply to the table in a statement that is running?
+  bool may_replace(sqlite3* db) const noexcept;
+};
+
+class SideEffects {
+ public:
+  // Reads the schemas main and temp when a table first needs them. False: failed.
+  bool find(Connection* connection, const ProtectionSql& table, LateConflicts* found,
+            Failure* failure) noexcept;
+  bool was_read() const noexcept { return read_; }
+
+ private:
+  enum class Event : unsigned char { insert, update, remove };
+  enum class Cause : unsigned char { before_trigger, after_trigger, foreign_key, constraint };
+
+  // The event `on` in table `source` leads to the event `does` in table `target`.
+  struct Effect {
+    Effect* next;
+    Cause cause;
+    Event on;
+    std::string_view source;
+    Event does;
+    std::string_view target;
+    std::string_view column;  // that an update sets to something other than NULL
+    bool any_column;          // foreign keys are not read that closely
+    bool replaces;
+    bool reached;
+    Effect* next_reached;
+  };
+
+  bool read(Connection* connection, Failure* failure) noexcept;
+  void read_table(std::string_view table, SqlWords* words) noexcept;
+  void read_trigger(std::string_view table, SqlWords* words) noexcept;
+  void read_write(Effect* effect, SqlWords* words) noexcept;
+  void read_assignments(Effect effect, SqlWords* words) noexcept;
+  void add(const Effect& effect) noexcept;
+
+  // Does an effect that `starts`, or one that follows from it, write the table in a way that
+  // `matters`?
+  template <typename Starts, typename Matters>
+  bool leads_to(std::string_view table, Starts starts, Matters matters) noexcept;
+
+  Arena arena_;
+  Effect* effects_ = nullptr;
+  bool read_ = false;
+};
+
+}  // namespace fence
+
+#endif

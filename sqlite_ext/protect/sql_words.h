@@ -1,0 +1,93 @@
+// The words and punctuation of a statement that SQLite has accepted, without its comments.
+#ifndef FENCE_SQLITE_EXT_SQL_WORDS_H
+#define FENCE_SQLITE_EXT_SQL_WORDS_H
+
+#include <cstring>
+
+#include "sqlite_ext/base/arena.h"
+#include "sqlite_ext/state/schema_rows.h"
+
+namespace fence {
+
+class SqlWords {
+ public:
+  explicit SqlWords(const char* sql) noexcept : rest_(sql) {}
+
+  // False at the end.
+  bool next() noexcept {
+    skip_blanks();
+    const char* begin = rest_;
+    if (const char quote = closing_quote(*begin)) {
+      do {
+        rest_ = behind(std::strchr(rest_ + 1, quote), 1);
+      } while (*rest_ == quote && quote != ']');
+    } else if (is_letter(*begin)) {
+      while (is_letter(*rest_)) {
+        ++rest_;
+      }
+    } else if (*begin != '\0') {
+      ++rest_;
+    }
+    word_ = {begin, static_cast<size_t>(rest_ - begin)};
+    return !word_.empty();
+  }
+
+  // A word in quotes is no keyword.
+  bool is(std::string_view keyword) const noexcept { return same_name(word_, keyword); }
+  bool precedes(std::string_view keyword) const noexcept {
+    SqlWords ahead = *this;
+    return ahead.next() && ahead.is(keyword);
+  }
+
+  // The word without its quotes; empty if memory has run out.
+  std::string_view name(Arena* arena) const noexcept {
+    const char quote = word_.empty() ? '\0' : closing_quote(word_[0]);
+    const size_t margin = quote == '\0' ? 0 : 1;
+    char* name = arena->make<char>(word_.size() + 1);
+    size_t size = 0;
+    for (size_t i = margin; name != nullptr && i + margin < word_.size(); ++i) {
+      name[size++] = word_[i];
+      i += word_[i] == quote ? 1 : 0;
+    }
+    return {name, size};
+  }
+
+ private:
+  static char closing_quote(char c) noexcept {
+    if (c == '[') {
+      return ']';
+    }
+    return c == '"' || c == '\'' || c == '`' ? c : '\0';
+  }
+  static bool is_letter(char c) noexcept {
+    return (c & 0x80) != 0 || (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
+           (c >= 'a' && c <= 'z') || c == '_' || c == '$';
+  }
+
+  const char* behind(const char* found, size_t size) const noexcept {
+    return found == nullptr ? rest_ + std::strlen(rest_) : found + size;
+  }
+
+  void skip_blanks() noexcept {
+    constexpr char byte_order_mark[] = "\xef\xbb\xbf";
+    for (;;) {
+      rest_ += std::strspn(rest_, " \t\n\v\f\r");
+      if (std::strncmp(rest_, "--", 2) == 0) {
+        rest_ = behind(std::strchr(rest_, '\n'), 1);
+      } else if (std::strncmp(rest_, "/*", 2) == 0) {
+        rest_ = behind(std::strstr(rest_ + 2, "*/"), 2);
+      } else if (std::strncmp(rest_, byte_order_mark, 3) == 0) {
+        rest_ += 3;
+      } else {
+        return;
+      }
+    }
+  }
+
+  const char* rest_;
+  std::string_view word_;
+};
+
+}  // namespace fence
+
+#endif
