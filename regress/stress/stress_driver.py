@@ -3,13 +3,14 @@
 A worker repeats its `step` and notes what happened in a file of its own, which outlasts a kill.
 stress_oracle.py compares those notes with the database.
 
-A new workload is a subclass of Worker in stress_workloads.py. A new fault is a function here."""
+A new workload is a subclass of Worker (stress_workloads.py). A new fault is a function here."""
 import contextlib
 import itertools
 import json
 import multiprocessing
 import os
 import random
+import re
 import signal
 import time
 from collections import Counter
@@ -18,6 +19,7 @@ import stress_oracle
 from stress_databases import ERRORS, WRITTEN, code_of
 
 LOST_CONNECTION = {"57P01", "57P02", "none"}
+EVICTED = re.compile(r"fence terminated process (\d+)")
 OVERTIME = 120  # seconds that a run may wait for its `until`
 
 
@@ -52,11 +54,15 @@ class Worker:
                 except ERRORS as error:
                     self.recover(error)
 
-    def recover(self, error):
+    def note_failure(self, error):
         code = code_of(error)
         self.note("failed", code)
         if code not in self.expected:
             self.note("unexpected", code, f"{type(self).__name__}: {error}")
+        return code
+
+    def recover(self, error):
+        code = self.note_failure(error)
         if self.db is None:
             time.sleep(0.01)  # leaves the CPU to the server's recovery
         else:
@@ -155,6 +161,8 @@ class Stress:
         # Notes are read before rows, so that no write seems lost. A last line may be incomplete.
         notes = [json.loads(line) for path in self.folder.glob("notes*")
                  for line in path.read_bytes().split(b"\n")[:-1]]
+        if self.database.server:
+            notes += [["logged", int(pid)] for pid in EVICTED.findall(self.database.server.log())]
         with contextlib.closing(self.database.connect()) as db:
             rows = db.execute(WRITTEN).fetchall()
             report = stress_oracle.check(notes, rows, db.damage() if stopped else [])

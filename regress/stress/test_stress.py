@@ -7,6 +7,8 @@ import pytest
 import variant
 from stress_databases import postgresql, sqlite
 from stress_driver import Stress, crash, end_session, freeze, kill
+from stress_evictions import HANDOVERS, WithoutEpoch
+from stress_oracle import EVICT_AFTER
 from stress_workloads import APPENDS, EDITS, LEVELS, RIVALS, Rewriter
 
 pytestmark = pytest.mark.slow
@@ -98,6 +100,19 @@ def test_claims_inside_transactions(tmp_path, edition):
         codes = dict.fromkeys(["ZF012", "none", *database.conflicts], 1)
         assert_sound(Stress(database, tmp_path, RIVALS, RIVAL_FAULTS), refusals=0, claims=100,
                      **codes)
+
+
+@evicts
+@pytest.mark.parametrize("edition", ["extension", "sql"])
+def test_no_innocent_session_is_terminated(tmp_path, edition):
+    workload, least = HANDOVERS, dict.fromkeys([
+        "logged", "an earlier owner", "an idle renewer", "an open claim past its protection",
+        "an open claim beside one at a chosen epoch", "the owner's session under fence_evict"], 1)
+    with postgresql(edition, {**RIVAL_CONF, "fence.evict_after": int(1000 * EVICT_AFTER)}) as db:
+        if edition == "extension":
+            db.server.sql("SELECT fence.fence_namespace_set('legacy', 'optional')")
+            workload, least = [*workload, WithoutEpoch], {**least, "a write without an epoch": 1}
+        assert_sound(Stress(db, tmp_path, workload), claims=0, Handover=50, **least)
 
 
 @pytest.mark.long
