@@ -198,7 +198,7 @@ bool ProtectionSql::has_victims() const noexcept {
   return has;
 }
 
-bool ProtectionSql::is_unique_and_unlisted(std::string_view column) const noexcept {
+bool ProtectionSql::is_unique_and_unlisted(std::string_view column, bool locates) const noexcept {
   const int named = shape_->find_assigned(column);
   const auto fits = [&](int number) {
     return (column.empty() || number == named) &&
@@ -206,7 +206,8 @@ bool ProtectionSql::is_unique_and_unlisted(std::string_view column) const noexce
   };
   bool found = shape_->has_rowid() && fits(shape_->rowid_column());
   for (const UniqueIndex* one = shape_->uniques(); one != nullptr; one = one->next) {
-    for (const UniqueColumn* at = one->columns; at != nullptr; at = at->next) {
+    const bool counts = !locates || (one->primary && !shape_->has_rowid());
+    for (const UniqueColumn* at = counts ? one->columns : nullptr; at != nullptr; at = at->next) {
       found |= fits(at->column);
     }
   }

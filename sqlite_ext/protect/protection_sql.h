@@ -79,7 +79,8 @@ class ProtectionSql {
   bool has_open_inserts() const noexcept {
     return protection_->settings.inserts == Inserts::anyone;
   }
-  bool is_unique_and_unlisted(std::string_view column) const noexcept;
+  // locates: only the rowid counts, or without one the primary key.
+  bool is_unique_and_unlisted(std::string_view column, bool locates = false) const noexcept;
   bool is_unique_with_others(std::string_view column) const noexcept;
 
  private:

@@ -57,9 +57,17 @@ void SideEffects::read_table(std::string_view table, SqlWords* words) noexcept {
   effect.target = table;
   while (words->next()) {
     if (words->is("CONFLICT") && words->precedes("REPLACE")) {
-      add({nullptr, Cause::constraint, {}, {}, Event::remove, table, {}, false, true, false, {}});
+      Effect constraint = {};
+      constraint.cause = Cause::constraint;
+      constraint.does = Event::remove;
+      constraint.target = table;
+      constraint.replaces = true;
+      add(constraint);
     } else if (words->is("REFERENCES") && words->next()) {
       effect.source = words->name(&arena_);
+      const bool names_one =
+          words->precedes("(") && words->next() && words->next() && words->precedes(")");
+      effect.referenced = names_one ? words->name(&arena_) : std::string_view();
     } else if (words->is("DELETE") || words->is("UPDATE")) {
       effect.on = words->is("DELETE") ? Event::remove : Event::update;
       const bool cascades = words->precedes("CASCADE");
@@ -167,6 +175,22 @@ bool SideEffects::read(Connection* connection, Failure* failure) noexcept {
   return true;
 }
 
+bool SideEffects::follows(const Effect& effect, const Effect& cause) noexcept {
+  if (!same_name(effect.source, cause.target)) {
+    return false;
+  }
+  // An outer REPLACE also applies to the statements of triggers, so any of them may delete.
+  if (effect.on == Event::remove) {
+    return true;
+  }
+  bool concerns =
+      effect.referenced.empty() || cause.any_column || same_name(effect.referenced, cause.column);
+  for (const char* rowid : rowid_names) {
+    concerns |= same_name(rowid, cause.column);
+  }
+  return concerns && effect.on == cause.does;
+}
+
 template <typename Starts, typename Matters>
 bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matters) noexcept {
   Effect* pending = nullptr;
@@ -187,10 +211,8 @@ bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matter
     if (same_name(cause.target, table) && matters(cause)) {
       return true;
     }
-    // An outer REPLACE also applies to the statements of triggers, so any of them may delete.
     for (Effect* one = effects_; one != nullptr; one = one->next) {
-      if (!one->reached && (one->on == cause.does || one->on == Event::remove) &&
-          same_name(one->source, cause.target)) {
+      if (!one->reached && follows(*one, cause)) {
         reach(one);
       }
     }
@@ -224,6 +246,15 @@ bool SideEffects::find(Connection* connection, const ProtectionSql& table, LateC
   found->by_own_row = leads_to(
       name, [&](const Effect& one) { return one.on == Event::update && in_gap(one); },
       [&](const Effect& one) { return sets(one) && table.is_unique_with_others(one.column); });
+  found->swaps_rows = leads_to(
+      name,
+      [&](const Effect& one) {
+        return one.cause == Cause::before_trigger && one.on != Event::insert &&
+               same_name(one.source, name);
+      },
+      [&](const Effect& one) {
+        return !one.column.empty() && table.is_unique_and_unlisted(one.column, true);
+      });
   found->schema_replaces =
       found->any() && leads_to(
                           name,

@@ -20,6 +20,9 @@ struct LateConflicts {
   // combines it with the statement's values, and no trigger sees the result.
   bool by_own_row = false;
   bool schema_replaces = false;  // the table or a trigger has the REPLACE, so no statement needs it
+  // Without any REPLACE: an UPDATE without an assertion can put another row in the place of the one
+  // that SQLite is about to update or delete.
+  bool swaps_rows = false;
 
   bool any() const noexcept { return by_update || by_insert || by_own_row; }
   // Can REPLACE apply to the table in a statement that is running?
@@ -45,14 +48,16 @@ class SideEffects {
     std::string_view source;
     Event does;
     std::string_view target;
-    std::string_view column;  // that an update sets to something other than NULL
-    bool any_column;          // foreign keys are not read that closely
+    std::string_view column;      // that an update sets to something other than NULL
+    bool any_column;              // foreign keys are not read that closely
+    std::string_view referenced;  // the one column of `source` that a foreign key names
     bool replaces;
     bool reached;
     Effect* next_reached;
   };
 
   bool read(Connection* connection, Failure* failure) noexcept;
+  static bool follows(const Effect& effect, const Effect& cause) noexcept;
   void read_table(std::string_view table, SqlWords* words) noexcept;
   void read_trigger(std::string_view table, SqlWords* words) noexcept;
   void read_write(Effect* effect, SqlWords* words) noexcept;

@@ -66,6 +66,7 @@ bool check_shared_table(Connection* connection, std::string_view table, std::str
   transaction.statement_compared =
       tables.check_table(connection, table, file, &authority, failure) &&
       tables.find_rule(connection, table, rule, failure);
+  rule->compares_columns &= !rule->late.swaps_rows;
   // A row that REPLACE deletes after Fence's lookup then needs its key when it comes into conflict.
   if (rule->late.any() && rule->late.may_replace(connection->db)) {
     rule->compares_columns &= !rule->late.by_update;

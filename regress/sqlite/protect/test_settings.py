@@ -8,24 +8,11 @@ import sqlite3
 import pytest
 import release
 from commands import succeed
-from fenced_file import EPOCH, EXTENSION, OWNER, connect
+from fenced_file import EXTENSION, OWNER, connect
+from job_table import COLUMNS, JOB, PROTECT, SET_UP, WARN, findings, refused, rows
 
-PROTECT = """SELECT fence_protect('job', 'n', '["id"]')"""
-COLUMNS = """SELECT fence_protect_columns('job', '["state", "v", "parent"]', 'anyone')"""
-WARN = "SELECT fence_protect_mode('job', 'warn')"
-ASSERT = f"SELECT fence_assert('n', 'k', {EPOCH}, '{OWNER}')"
 SETTINGS = "SELECT columns, inserts, mode FROM fence_protected_settings"
 SHARED = ('["state", "v", "parent"]', "anyone", "refuse")
-JOB = """(id TEXT NOT NULL UNIQUE, state TEXT COLLATE NOCASE NOT NULL DEFAULT 'new', v,
-          parent REFERENCES parent ON UPDATE CASCADE ON DELETE SET NULL, email UNIQUE, note)"""
-SET_UP = f"""
-PRAGMA synchronous = OFF; PRAGMA foreign_keys = ON;
-CREATE TABLE parent(id INTEGER PRIMARY KEY);
-CREATE TABLE job{JOB};
-INSERT INTO parent VALUES (1);
-INSERT INTO job VALUES ('k', 'running', 1, 1, 'k@', NULL);
-{PROTECT}; {COLUMNS};
-"""
 
 
 @pytest.fixture(name="db")
@@ -33,20 +20,6 @@ def shared_table(open_file):
     db = open_file(isolation_level=None)
     db.executescript(SET_UP)
     return db
-
-
-def refused(db, sql, code="ZF005"):
-    with pytest.raises(sqlite3.Error, match=f"^{code}"):
-        db.execute(sql)
-
-
-def rows(db, sql="SELECT rowid, * FROM job"):
-    return db.execute(sql).fetchall()
-
-
-def findings(db):
-    return rows(db, "SELECT problem, repair FROM fence_doctor WHERE object LIKE '%job'"
-                    " AND severity <> 'info'")
 
 
 CHANGES = [
@@ -136,123 +109,6 @@ def test_a_row_of_the_same_key_is_not_replaced(open_file, shape, key, replaces):
                          UPDATE job SET id = id, v = v, w = w + 0""")
     refused(db, replaces)
     assert rows(db, "SELECT count(*) FROM job") == [(3,)]
-
-
-MOVES = "UPDATE job SET email = NEW.email WHERE id = 'k'"
-TAKES = "REPLACE INTO job(id, email) VALUES ('new', 'new@')"
-
-
-def before_insert(body, create="CREATE TRIGGER"):
-    return f"{create} mine BEFORE INSERT ON job WHEN NEW.id = 'new' BEGIN {body}; END"
-
-
-# SQLite fires the newest trigger first, so protecting again puts Fence's lookup before these.
-@pytest.mark.parametrize("triggers, replaces", [
-    (before_insert(MOVES), TAKES),
-    (before_insert(MOVES), "WITH x AS (SELECT 1) INSERT /* INTO */ OR -- SET\n replace INTO"
-                           " job(id, email) VALUES ('new', 'new@')"),
-    (before_insert(MOVES).replace("BEFORE", ""), TAKES),
-    (before_insert("UPDATE OR IGNORE [JOB] SET note = 1 IS DISTINCT FROM max(1, 2), -- ;\n"
-                   " (v, `Email`) = (v, NEW.email) WHERE id = 'k'"), TAKES),
-    (before_insert("UPDATE job SET oid = 7 WHERE id = 'k'"),
-     "REPLACE INTO job(rowid, id) VALUES (7, 'new')"),
-    (before_insert("INSERT INTO job(id, email) VALUES ('victim', NEW.email)"), TAKES),
-    (f"CREATE TRIGGER mine BEFORE UPDATE ON job WHEN NEW.id = 'free' BEGIN {MOVES}; END",
-     "UPDATE OR REPLACE job SET email = 'new@' WHERE id = 'free'"),
-    (f"""CREATE VIEW "a""b" AS SELECT email FROM job;
-         CREATE TRIGGER via INSTEAD OF INSERT ON "a""b" BEGIN {MOVES}; END;
-         {before_insert('INSERT INTO [a"b] VALUES (NEW.email)')}""", TAKES),
-    (f"""CREATE TRIGGER outer AFTER INSERT ON parent BEGIN {TAKES}; END; {before_insert(MOVES)}""",
-     "INSERT INTO parent VALUES (2)"),
-])
-def test_no_trigger_brings_a_row_into_conflict_after_the_lookup(db, triggers, replaces):
-    db.executescript(f"INSERT INTO job(id) VALUES ('free'); {triggers}; {COLUMNS}")
-    before = rows(db)
-    for recursive in (0, 1):
-        db.execute(f"PRAGMA recursive_triggers = {recursive}")
-        refused(db, replaces)
-        assert rows(db) == before
-    assert findings(db) == []
-
-
-def test_a_temp_trigger_is_noticed_as_soon_as_it_exists(db):
-    db.executescript(f"""{before_insert('INSERT INTO parent VALUES (2)')}; {COLUMNS};
-        UPDATE job SET note = 1; PRAGMA temp_store = MEMORY; BEGIN; UPDATE job SET note = 2;
-        CREATE TEMP TRIGGER via AFTER INSERT ON parent BEGIN UPDATE job SET email = 'new@'; END""")
-    refused(db, TAKES, 'ZF005.*"n/k"')
-
-
-@pytest.mark.parametrize("rowid", ["", "WITHOUT ROWID"])
-@pytest.mark.parametrize("email, triggers", [
-    ("UNIQUE ON CONFLICT REPLACE", before_insert(MOVES)),
-    ("UNIQUE ON CONFLICT REPLACE REFERENCES address ON UPDATE CASCADE",
-     before_insert("UPDATE address SET email = NEW.email WHERE email = 'k@'")),
-])
-def test_a_constraint_replaces_without_the_statement(open_file, rowid, email, triggers):
-    db = open_file(isolation_level=None)
-    db.executescript(f"""PRAGMA foreign_keys = ON; CREATE TABLE address(email PRIMARY KEY);
-        CREATE TABLE job(id PRIMARY KEY, email {email}) {rowid}; {triggers};
-        INSERT INTO address VALUES ('k@'); INSERT INTO job VALUES ('k', 'k@'); {PROTECT};
-        SELECT fence_protect_columns('job', '[]', 'anyone')""")
-    refused(db, "INSERT INTO job VALUES ('new', 'new@')", 'ZF005.*"n/k"')
-
-
-def test_the_foreign_key_of_one_replaced_row_makes_no_second_one(open_file):
-    db = open_file(isolation_level=None)
-    db.executescript(f"""PRAGMA foreign_keys = ON;
-        CREATE TABLE job(number INTEGER PRIMARY KEY, id, email UNIQUE);
-        CREATE TABLE child(job REFERENCES job ON DELETE CASCADE);
-        INSERT INTO job VALUES (1, 'k', 'k@'), (2, 'other', 'other@'); INSERT INTO child VALUES (1);
-        {PROTECT}; SELECT fence_protect_columns('job', '[]');
-        CREATE TRIGGER mine AFTER DELETE ON child
-          BEGIN UPDATE job SET email = 'new@' WHERE id = 'other'; END; BEGIN; {ASSERT}""")
-    refused(db, "REPLACE INTO job VALUES (1, 'k', 'new@')", 'ZF005.*"n/other"')
-
-
-@pytest.mark.parametrize("create", ["CREATE TRIGGER", "CREATE TEMP TRIGGER"])
-@pytest.mark.parametrize("shape", ["UNIQUE (a, b))",
-                                   "PRIMARY KEY (id), UNIQUE (a, b)) WITHOUT ROWID"])
-def test_a_trigger_does_not_complete_the_conflict_of_the_updated_row(open_file, shape, create):
-    db = open_file(isolation_level=None)
-    db.executescript(f"""CREATE TABLE job(id, a, b, {shape};
-        INSERT INTO job VALUES ('k', 1, 1), ('other', 2, 2); {PROTECT}; BEGIN; {ASSERT}; COMMIT;
-        {create} mine BEFORE UPDATE OF a ON job BEGIN UPDATE job SET b = 2 WHERE id = OLD.id; END;
-        BEGIN; {ASSERT}; UPDATE job SET b = b WHERE id = 'k'""")
-    replaces = "UPDATE OR REPLACE job SET a = 2 WHERE id = 'k'"
-    refused(db, replaces, "ZF012.*BEFORE UPDATE trigger")
-    db.execute("UPDATE job SET a = 3 WHERE id = 'k'")
-    db.execute("SELECT fence_override('job')")
-    db.execute(replaces)
-
-
-@pytest.mark.parametrize("triggers, sql", [
-    (before_insert(MOVES), f"BEGIN; {ASSERT}; {TAKES}"),
-    (before_insert(MOVES), f"{WARN}; {TAKES}"),
-    (before_insert(MOVES), "UPDATE job SET email = replace(email, '@', '!')"),
-    (before_insert("UPDATE job SET email = NULL"), TAKES.replace("REPLACE", "INSERT")),
-    (before_insert("UPDATE job SET note = 'SET email' FROM parent, work WHERE email = 'k@';"
-                   " UPDATE job SET note = 1"), TAKES),
-    (before_insert("INSERT INTO work VALUES (1)"), TAKES),
-    (before_insert("UPDATE job SET email = 'later@' WHERE id = 'new'").replace("BEFORE", "AFTER"),
-     TAKES),
-])
-def test_other_triggers_and_statements_need_no_more_keys(db, triggers, sql):
-    db.executescript(f"{triggers}; {COLUMNS}; {sql}")
-
-
-def test_a_table_that_a_release_protected_gets_the_same_check(tmp_path):
-    path = shutil.copy(release.SQLITE / "0.3.0.db", tmp_path)
-    # As if the trigger had been there before the table was protected.
-    succeed("sqlite3", path, """
-        CREATE TRIGGER mine BEFORE INSERT ON run WHEN NEW.id = 'new'
-          BEGIN UPDATE run SET rowid = 70 WHERE id = 'led'; END;
-        PRAGMA writable_schema = ON;
-        UPDATE sqlite_schema SET rowid = -rowid WHERE name = 'mine';
-        UPDATE sqlite_schema SET rowid = -9999 WHERE name = 'run'""")
-    with contextlib.closing(connect(path, isolation_level=None)) as db:
-        refused(db, "REPLACE INTO run(rowid, id) VALUES (70, 'new')", 'ZF005.*"orders/led"')
-        db.executescript("INSERT INTO run(id) VALUES ('new'); UPDATE run SET note = 1")
-        assert rows(db, "SELECT severity FROM fence_doctor WHERE object LIKE '%run'") == [("info",)]
 
 
 @pytest.mark.parametrize("index", ["(id, note) WHERE note", "(id, lower(note))"])
