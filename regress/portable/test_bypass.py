@@ -127,7 +127,7 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
         SELECT proname FROM pg_proc WHERE pronamespace = 'fence_internal'::regnamespace
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
         ORDER BY 1""").fetchall() == [(name,) for name in (
-            "check_row check_update may_replicate own_protection passes pending_trim register"
+            "check_row may_replicate own_protection owned_columns passes pending_trim register"
             " require_protection store_mode").split()]
     for call in "register('job')", "store_mode('job', 'warn')", "own_protection('job')", \
             "declare_settings('job', 'n', '{}', 'anyone')":
