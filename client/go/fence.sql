@@ -3387,28 +3387,777 @@ BEGIN
   END IF;
 END
 $$;
+CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
+  VALUES ('USAGE', 'SCHEMA fence_internal'), ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  UNION ALL SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
+  WHERE p.pronamespace = 'fence_internal'::regnamespace AND p.proname = ANY ('{check_row, register, refuse_write,
+    drop_triggers, tree, table_fault, joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,
+    check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left, sessions, may_replicate,
+    places, place_counts, check_update, passes, own_protection, require_protection, store_mode, column_names,
+    declare_settings, owned_columns}')
+$$;
+CREATE OR REPLACE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
+    FROM fence_internal.public_privileges() AS p);
+  PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
+  FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role;
+END $$;
+CREATE VIEW fence_internal.shared_weakness(kind, severity, problem) AS
+VALUES
+  ('own_trigger_missing', 'error', 'is missing, so some writes are not checked%s'),
+  ('own_trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
+  ('own_trigger_hollow', 'error', 'has been modified, so some writes are not checked%s'),
+  ('own_trigger_foreign', 'error', 'was not created by Fence'),
+  ('own_trigger_observer', 'info', 'was not created by Fence and fires on Fence''s writes (keep it while pg_repack'
+    ' or another tool needs it)'),
+  ('own_index', 'error', 'is invalid and must be rebuilt with REINDEX'),
+  ('own_rule', 'error', 'was not created by Fence'),
+  ('own_unlogged', 'error', 'is unlogged, so a crash empties it'),
+  ('gone', 'error', 'is registered as protected but no longer exists (if it was restored, protect the new table too)'),
+  ('renamed', 'warning', 'was named %s when it was protected, so a new table with that name would be unprotected'),
+  ('key_dropped', 'error', 'no longer has its key column %s, so writes are refused or use another column of that'
+    ' name (choose a key and protect the table again)'),
+  ('column_missing', 'error', 'has lost the owner''s column %s, so every UPDATE needs an assertion (the repair lists'
+    ' all columns; better, correct the list)'),
+  ('trigger_missing', 'error', 'is missing, so writes are not checked (review the rows written since)'),
+  ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
+  ('trigger_hollow', 'error', 'has been modified, so some writes are not checked (review the rows written since)'),
+  ('triggers_unseen', 'error', 'has pg_class.relhastriggers set to false, so its triggers do not fire'),
+  ('unlogged', 'error', 'is unlogged, so a crash empties it'),
+  ('child', 'error', 'inherits from protected table %s, so its unprotected rows appear in that table'),
+  ('parent', 'warning', 'inherits from %s, through which its rows can be read and its columns changed'),
+  ('attached', 'warning', 'is a partition of %s, which is not protected (protect the partitioned table after the'
+    ' repair)'),
+  ('foreign_partition', 'error', 'is a partition of protected table %s, but writes on the foreign server are not'
+    ' checked'),
+  ('rule', 'error', 'can redirect or discard writes to a protected table'),
+  ('foreign_trigger', 'info', 'is a user trigger on a protected table and can change or skip writes (changed rows'
+    ' are still checked)'),
+  ('detach_pending', 'warning', 'has an unfinished DETACH PARTITION CONCURRENTLY from %s'),
+  ('detached', 'warning', 'is no longer a partition of a protected table but still has the trigger that refuses'
+    ' TRUNCATE'),
+  ('unregistered', 'warning', 'has Fence triggers but is not registered as protected, so %s'),
+  ('index_left_over', 'warning', 'was left invalid by a concurrent rebuild, and writes may still maintain it'),
+  ('other_owner', 'error', 'is owned by %s instead of Fence''s owner'),
+  ('fsync', 'error', 'is off, so an operating system crash or power failure can lose or corrupt claims and entries'),
+  ('full_page_writes', 'error', 'is off, so an operating system crash or power failure can corrupt claims and entries'),
+  ('synchronous_commit', 'info', 'is off, so a crash can lose acknowledged entries (but not claims)'),
+  ('hot_standby_feedback', 'info', 'is on, so long queries on a standby keep dead versions of frequently claimed'
+    ' ownership records on the primary'),
+  ('vacuum_defer_cleanup_age', 'info', 'is set, so dead versions of frequently claimed ownership records are kept'
+    ' longer'),
+  ('old_snapshot_threshold', 'info', 'is set, which makes long reads fail and does not prevent bloat of ownership'
+    ' records (restart the server after the repair)'),
+  ('no_synchronous_standby', 'warning', 'is empty although a standby is connected, so a failover can lose'
+    ' acknowledged claims and entries (after the repair, commits wait for a standby)'),
+  ('mode_warn', 'warning', 'is in mode warn, so writes without an assertion are accepted (repair once warned_at in'
+    ' fence_protected_settings stops moving)'),
+  ('constant_key', 'info', 'has one constant key for all rows, which equals the name of its column %s (the repair'
+    ' takes each row''s key from that column)'),
+  ('subscription', 'warning', 'refuses replicated changes, so subscription %s stops at the first one (the repair'
+    ' accepts them unchecked)'),
+  ('long_acquire', 'warning', 'has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted'
+    ' after that'),
+  ('writer_superuser', 'warning', 'has write access to Fence and is a superuser, so it can bypass all privileges and'
+    ' triggers'),
+  ('writer_becomes_superuser', 'warning', 'has write access to Fence and is a member of superuser %s, so it can'
+    ' bypass all privileges and triggers'),
+  ('writer_leaves_database', 'warning', 'has write access to Fence and is a member of %s, so it can change the'
+    ' server''s files'),
+  ('writer_creates_roles', 'warning', 'has write access to Fence and CREATEROLE, so it can make itself a member of'
+    ' any non-superuser role'),
+  ('writer_owns_fence', 'warning', 'has write access to Fence and is Fence''s owner or a member of it, so it can'
+    ' disable Fence'),
+  ('writer_owns_table', 'warning', 'has write access to Fence and can disable the triggers of protected table %s, as'
+    ' its owner or a member of the owner (after the repair, grant it the privileges that it needs)'),
+  ('writer_owns_schema', 'warning', 'has write access to Fence and can drop the protected tables in schema %s, as'
+    ' its owner or a member of the owner (after the repair, grant it the privileges that it needs)'),
+  ('writer_privilege', 'warning', 'has write access to Fence and holds %s, which it does not need for fenced writes'),
+  ('trigger_privilege', 'warning', 'can create triggers on protected table %s, and they would run with the'
+    ' privileges of each role that writes to it'),
+  ('write_all_data', 'warning', 'is a member of pg_write_all_data, so it can %s'),
+  ('parameter', 'warning', 'can set %s, which disables triggers that are not set to ENABLE ALWAYS'),
+  ('idle_timeout', 'warning', 'has no idle_in_transaction_session_timeout, so a stalled transaction can block others'
+    ' with its row locks (choose a value above your longest pause between statements)'),
+  ('statement_timeout', 'warning', 'has no statement_timeout, so a stuck statement can block others with its locks'
+    ' (choose a value above your longest statement)'),
+  ('timeout_order', 'info', 'has a lock_timeout of %s ms, so it stops waiting before'
+    ' idle_in_transaction_session_timeout terminates a stalled lock holder'),
+  ('writer_asynchronous', 'info', 'has synchronous_commit off, so a crash can lose its acknowledged entries (but not'
+    ' its claims)'),
+  ('read_all_data', 'info', 'is a member of pg_read_all_data, so it can read the logs and values of every namespace'),
+  ('administrator', 'info', 'is a member of %s, which owns Fence, so it can call every administrative function and'
+    ' change Fence''s tables'),
+  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes them'
+    ' all; afterwards, grant again what it needs)'),
+  ('grant_usual', 'info', 'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
+  ('privileges_lost', 'error', 'privileges were not restored'),
+  ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
+  ('subscriber', 'error', 'database is a subscriber and has not been adopted');
+COMMENT ON VIEW fence_internal.shared_weakness IS 'The kinds of fence_doctor finding that both editions have';
+CREATE FUNCTION fence_internal.is_extension() RETURNS boolean STABLE LANGUAGE sql
+RETURN EXISTS (SELECT FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence');
+COMMENT ON FUNCTION fence_internal.is_extension() IS 'Returns false in the SQL edition';
+CREATE FUNCTION fence_internal.fence_owner() RETURNS oid STABLE LANGUAGE sql
+RETURN coalesce((SELECT e.extowner FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence'),
+  (SELECT p.proowner FROM pg_catalog.pg_proc AS p WHERE p.oid = 'fence.fence_version()'::regprocedure));
+COMMENT ON FUNCTION fence_internal.fence_owner() IS 'Returns the extension''s owner, or the SQL edition''s installer';
+CREATE VIEW fence_internal.weakness(kind, severity, problem) AS
+TABLE fence_internal.shared_weakness UNION ALL VALUES
+  ('impostor', 'error', 'table has taken the name of a protected table, but is not protected'),
+  ('copy_incomplete', 'error', 'database is a schema-only copy that has not been completed'),
+  ('role_dropped', 'warning', 'role was dropped, and after a restore its grants could go to another role'),
+  ('no_writer', 'warning', 'only the installer may write, and it can bypass the check: it can change Fence''s tables'
+    ' and functions, and disable the triggers of its own tables'),
+  ('cannot_evict', 'warning', 'Fence cannot evict paused sessions of this writer'),
+  ('catalog_refused', 'warning', '%s'),
+  ('detection_refused', 'warning', '%s'),
+  ('checks_skipped', 'info', 'some checks were skipped: %s');
+CREATE VIEW fence_internal.protected_settings AS SELECT relation, columns, inserts, mode FROM fence_internal.protected;
+CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL,
+  subscriber text DEFAULT NULL, name text DEFAULT NULL) RETURNS text STABLE LANGUAGE sql AS $$
+  SELECT format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)', coalesce($4, p.relation::text),
+    p.namespace, to_jsonb(coalesce($2, nullif(d.key_columns, '{}'), p.key_columns)),
+    CASE WHEN $2 IS NULL THEN p.key END, coalesce($3, p.subscriber))
+  FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation) WHERE p.relation = $1
+$$;
+CREATE VIEW fence_internal.protected_part AS
+WITH RECURSIVE tree(protected, part) AS (
+  SELECT p.relation::oid, p.relation::oid FROM fence_internal.protected AS p
+  UNION ALL
+  SELECT t.protected, i.inhrelid
+  FROM tree AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part AND NOT i.inhdetachpending
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid AND c.relispartition
+)
+SELECT t.protected, t.part, format('%I.%I', n.nspname, c.relname) AS name, c.relkind, c.relpersistence, c.relhastriggers,
+  format('%I.%I', root_n.nspname, root.relname) AS protected_name
+FROM tree AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+JOIN pg_catalog.pg_class AS root ON root.oid = t.protected JOIN pg_catalog.pg_namespace AS root_n ON root_n.oid = root.relnamespace;
+COMMENT ON VIEW fence_internal.protected_part IS
+'Protected tables and their partitions. Each protected table also appears as a part of itself';
+CREATE FUNCTION fence_internal.shape_faults(own_triggers name[])
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT t.protected, t.part, 'unlogged', format('table %s', t.name), NULL, format('ALTER TABLE %s SET LOGGED', t.name)
+  FROM fence_internal.protected_part AS t WHERE t.relpersistence <> 'p'
+  UNION ALL
+  SELECT t.protected, t.part, 'triggers_unseen', format('table %s', t.name), NULL,
+    format('UPDATE pg_catalog.pg_class SET relhastriggers = true WHERE oid = %L::regclass', t.name)
+  FROM fence_internal.protected_part AS t WHERE NOT t.relhastriggers
+    AND EXISTS (SELECT FROM pg_catalog.pg_trigger AS g WHERE g.tgrelid = t.part)
+  UNION ALL
+  SELECT t.protected, i.inhrelid, 'child', format('table %I.%I', n.nspname, c.relname), t.name,
+    format('ALTER TABLE %I.%I NO INHERIT %s', n.nspname, c.relname, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid AND NOT c.relispartition
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'f')
+  UNION ALL
+  SELECT t.protected, i.inhrelid, 'detach_pending', format('table %I.%I', n.nspname, c.relname), t.name,
+    format('ALTER TABLE %s DETACH PARTITION %I.%I FINALIZE; DROP TRIGGER fence_truncate ON %2$I.%3$I', t.name, n.nspname, c.relname)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part AND i.inhdetachpending
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+  UNION ALL
+  SELECT t.protected, t.part, CASE c.relkind WHEN 'p' THEN 'attached' ELSE 'parent' END, format('table %s', t.name), format('%I.%I', n.nspname, c.relname),
+    CASE c.relkind WHEN 'p' THEN format('ALTER TABLE %I.%I DETACH PARTITION %s', n.nspname, c.relname, t.name)
+      ELSE format('ALTER TABLE %s NO INHERIT %I.%I', t.name, n.nspname, c.relname) END
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhrelid = t.part
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhparent
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE t.part = t.protected
+  UNION ALL
+  SELECT t.protected, t.part, 'foreign_partition', format('foreign table %s', t.name), t.protected_name,
+    format('ALTER TABLE %I.%I DETACH PARTITION %s', n.nspname, c.relname, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhrelid = t.part
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhparent
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE t.relkind = 'f' AND t.part <> t.protected
+  UNION ALL
+  -- That of a partition goes with the one that it was made for.
+  SELECT t.protected, t.part, 'foreign_trigger', format('trigger %I on %s', g.tgname, t.name), NULL, format('DROP TRIGGER %I ON %s', g.tgname, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_trigger AS g ON g.tgrelid = t.part
+  WHERE NOT g.tgisinternal AND g.tgparentid = 0 AND g.tgname <> ALL ($1)
+  UNION ALL
+  SELECT t.protected, t.part, 'rule', format('rule %I on %s', r.rulename, t.name), NULL, format('DROP RULE %I ON %s', r.rulename, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = t.part;
+END;
+COMMENT ON FUNCTION fence_internal.shape_faults(name[]) IS
+'Returns findings about the persistence, inheritance, rules and user triggers of protected tables';
+CREATE FUNCTION fence_internal.column_faults()
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  -- Leaving the column out of the list would open it to everyone, if it was only renamed.
+  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name), string_agg(quote_ident(c.name), ', ' ORDER BY c.place),
+    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', t.name, s.inserts)
+  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
+  LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
+  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts;
+END;
+COMMENT ON FUNCTION fence_internal.column_faults() IS 'Returns findings about the columns that fence_protect_columns has listed';
+CREATE FUNCTION fence_internal.protection_choices()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'mode_warn', format('table %s', t.name), NULL, format('SELECT fence.fence_protect_mode(%L, ''refuse'')', t.name)
+  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  WHERE s.mode = 'warn'
+  UNION ALL
+  SELECT 'constant_key', format('table %s', t.name), quote_ident(p.key), fence_internal.protect_call(p.relation, ARRAY[p.key])
+  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.part = p.relation
+  JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = p.key AND a.attnum > 0;
+END;
+COMMENT ON FUNCTION fence_internal.protection_choices() IS 'Returns fence_doctor findings about how tables were chosen to be protected';
+CREATE FUNCTION fence_internal.is_rebuilt_index(index oid) RETURNS boolean STABLE LANGUAGE sql
+RETURN (SELECT c.relname ~ '_cc(new|old)[0-9]*$|^index_[0-9]+$' FROM pg_catalog.pg_class AS c WHERE c.oid = index);
+COMMENT ON FUNCTION fence_internal.is_rebuilt_index(oid) IS
+'Returns whether an index has a temporary name from REINDEX CONCURRENTLY or pg_repack';
+CREATE FUNCTION fence_internal.own_part_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  -- But for those that REINDEX CONCURRENTLY makes or leaves behind.
+  SELECT 'own_index', format('index fence_internal.%I', c.relname), NULL, format('REINDEX INDEX fence_internal.%I', c.relname)
+  FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND NOT fence_internal.is_rebuilt_index(c.oid)
+  UNION ALL
+  SELECT 'own_rule', format('rule %I on fence_internal.%I', r.rulename, c.relname), NULL,
+    format('DROP RULE %I ON fence_internal.%I', r.rulename, c.relname)
+  FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p');
+END;
+COMMENT ON FUNCTION fence_internal.own_part_faults() IS 'Returns findings about indexes and rules on Fence''s tables';
+CREATE FUNCTION fence_internal.tool_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'update_outstanding', 'extension fence', e.extversion, 'ALTER EXTENSION fence UPDATE'
+  FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence' AND e.extversion <> fence.fence_version()
+  UNION ALL
+  SELECT 'index_left_over', format('index %s', i.indexrelid::regclass), NULL, format('DROP INDEX %s', i.indexrelid::regclass)
+  FROM pg_catalog.pg_class AS own JOIN pg_catalog.pg_index AS i ON i.indrelid IN (own.oid, own.reltoastrelid)
+  WHERE own.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND fence_internal.is_rebuilt_index(i.indexrelid)
+    AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_progress_create_index AS p
+      WHERE p.datname = current_database() AND p.relid IN (own.oid, own.reltoastrelid));
+END;
+COMMENT ON FUNCTION fence_internal.tool_faults() IS 'Returns fence_doctor findings about an unfinished upgrade or index rebuild';
+CREATE FUNCTION fence_internal.server_setting(name text) RETURNS text STABLE
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  found pg_catalog.record;
+  written pg_catalog.text;
+BEGIN
+  SELECT s.setting, s.boot_val, s.source INTO found FROM pg_settings AS s WHERE s.name = $1;
+  IF found.source IN ('default', 'environment variable', 'configuration file', 'command line', 'override') THEN
+    RETURN found.setting;
+  END IF;
+  IF has_table_privilege('pg_file_settings', 'SELECT') AND has_function_privilege('pg_show_all_file_settings()', 'EXECUTE') THEN
+    SELECT f.setting INTO written FROM pg_file_settings AS f WHERE lower(f.name) = lower($1) AND f.applied ORDER BY f.seqno DESC LIMIT 1;
+  END IF;
+  RETURN coalesce(written, found.boot_val);
+END
+$$;
+COMMENT ON FUNCTION fence_internal.server_setting(text) IS
+'Returns the server-wide value of a setting, ignoring session, role and database overrides, or NULL if it does not exist';
+CREATE FUNCTION fence_internal.set_call(name text, value text) RETURNS text STABLE LANGUAGE sql
+RETURN format(CASE WHEN fence_internal.is_extension() OR has_parameter_privilege($1, 'ALTER SYSTEM')
+  THEN 'ALTER SYSTEM SET %s = %s; SELECT pg_reload_conf()'
+  ELSE '-- set %s = %s in the server''s or the provider''s configuration' END, $1, $2);
+COMMENT ON FUNCTION fence_internal.set_call(text, text) IS 'Returns the repair that changes a setting of the server';
+CREATE FUNCTION fence_internal.setting_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT s.name, format('setting %s', s.name), NULL::text, fence_internal.set_call(s.name, s.wanted)
+  FROM (VALUES ('fsync', '^off$', 'on'), ('full_page_writes', '^off$', 'on'), ('hot_standby_feedback', '^on$', 'off'),
+    ('vacuum_defer_cleanup_age', '[^0]', '0'), ('old_snapshot_threshold', '^[^-]', '-1'),
+    ('synchronous_commit', '^(off|false|no|0)$', 'on')) AS s(name, is_weak, wanted)
+  WHERE lower(fence_internal.server_setting(s.name)) ~ s.is_weak
+    -- Neon runs without fsync, because its storage keeps the WAL and the pages.
+    AND NOT (s.name IN ('fsync', 'full_page_writes') AND coalesce(current_setting('neon.timeline_id', true), '') <> '')
+  UNION ALL
+  SELECT 'event_triggers_off', 'setting event_triggers', NULL, fence_internal.set_call('event_triggers', 'on')
+  WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
+END;
+COMMENT ON FUNCTION fence_internal.setting_faults() IS 'Returns fence_doctor findings about server settings';
+CREATE FUNCTION fence_internal.standbys(OUT names text, OUT configured text, OUT repair text)
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT s.names, nullif(fence_internal.server_setting('synchronous_standby_names'), ''),
+    fence_internal.set_call('synchronous_standby_names', quote_literal(format('ANY 1 (%s)', s.names)))
+  FROM (SELECT string_agg(DISTINCT quote_ident(r.application_name), ', ') FROM pg_stat_replication AS r
+    WHERE r.state = 'streaming' AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal')
+      AND NOT EXISTS (SELECT FROM pg_replication_slots AS l WHERE l.active_pid = r.pid AND l.slot_type = 'logical')
+  ) AS s(names)
+$$;
+COMMENT ON FUNCTION fence_internal.standbys() IS
+'Returns the connected standbys, the configured synchronous ones, and the repair that makes a commit wait for one';
+CREATE FUNCTION fence_internal.replication_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'no_synchronous_standby', 'setting synchronous_standby_names', NULL, s.repair
+  FROM fence_internal.standbys() AS s WHERE s.names IS NOT NULL AND s.configured IS NULL AND NOT pg_is_in_recovery()
+  UNION ALL
+  SELECT 'subscription', format('table %s', t.name), quote_ident(s.subname), fence_internal.protect_call(p.relation, NULL, 'apply')
+  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation
+  JOIN pg_catalog.pg_subscription_rel AS r ON r.srrelid = t.part JOIN pg_catalog.pg_subscription AS s ON s.oid = r.srsubid
+  WHERE p.subscriber = 'refuse' AND NOT (
+    EXISTS (SELECT FROM pg_catalog.pg_subscription_rel AS own WHERE own.srrelid = 'fence_internal.record'::regclass)
+    AND fence.fence_capabilities()->'fencing' = 'false');
+END;
+COMMENT ON FUNCTION fence_internal.replication_faults() IS
+'Returns fence_doctor findings about standbys and subscriptions';
+CREATE FUNCTION fence_internal.lineage_faults(capabilities jsonb)
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT f.kind, 'database', NULL, f.repair FROM (VALUES
+    ('not_adopted', 'was restored', 'SELECT fence.fence_adopt()'),
+    ('subscriber', 'is a subscriber', '-- ' || (ARRAY['ZF007', 'lineage_changed: Fence refuses writes because this database is a subscriber and has not been adopted', 'stop the publisher''s writers, wait until the subscription has caught up, then run SELECT fence.fence_adopt()'])[3])) AS f(kind, words, repair)
+  WHERE strpos($1->>'reason', f.words) > 0;
+END;
+COMMENT ON FUNCTION fence_internal.lineage_faults(jsonb) IS
+'Returns the fence_doctor finding for the reason in fence_capabilities why writes are refused';
+CREATE VIEW fence_internal.membership(member, role) AS
+WITH RECURSIVE direct(member, role) AS (
+  SELECT a.member, a.roleid FROM pg_catalog.pg_auth_members AS a
+  -- The owner of the database is the one member of pg_database_owner.
+  UNION ALL SELECT d.datdba, r.oid FROM pg_catalog.pg_database AS d, pg_catalog.pg_roles AS r
+  WHERE d.datname = current_database() AND r.rolname = 'pg_database_owner'
+), m(member, role) AS (
+  SELECT r.oid, r.oid FROM pg_catalog.pg_roles AS r
+  UNION
+  SELECT m.member, d.role FROM m JOIN direct AS d ON d.member = m.role
+)
+SELECT m.member, m.role FROM m;
+COMMENT ON VIEW fence_internal.membership IS 'Direct and indirect role memberships. Each role also appears as a member of itself';
+CREATE VIEW fence_internal.writer AS
+SELECT r.oid, r.rolname AS name, r.rolsuper AS is_superuser, reach.creates_roles, NOT reach.is_superuser AS is_bound
+FROM pg_catalog.pg_roles AS r
+JOIN (
+  SELECT m.member, bool_or(s.rolsuper) AS is_superuser, bool_or(s.rolcreaterole) AS creates_roles, bool_or(a.role IS NOT NULL) AS may_write
+  FROM fence_internal.membership AS m JOIN pg_catalog.pg_roles AS s ON s.oid = m.role
+  LEFT JOIN fence_internal.access AS a ON a.role = m.role AND a.may_write
+    -- The installer of the SQL edition may have joined a writer to evict it, and brings its own members.
+    AND (a.role = m.member OR fence_internal.is_extension() OR NOT (
+      pg_has_role(m.member, fence_internal.fence_owner(), 'MEMBER') AND a.role <> fence_internal.fence_owner()
+      AND pg_has_role(fence_internal.fence_owner(), a.role, 'MEMBER')))
+  GROUP BY m.member
+) AS reach ON reach.member = r.oid
+WHERE r.rolcanlogin AND reach.may_write;
+COMMENT ON VIEW fence_internal.writer IS
+'Login roles that may write. is_bound means that the role cannot act as a superuser, and creates_roles includes CREATEROLE obtained through membership';
+CREATE FUNCTION fence_internal.leave_call(member oid, role oid)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT string_agg(format('REVOKE %I FROM %I', pg_get_userbyid(a.roleid), pg_get_userbyid(a.member))
+    || CASE WHEN current_setting('server_version_num')::integer >= 160000 THEN format(' GRANTED BY %I', pg_get_userbyid(a.grantor)) ELSE '' END, '; ')
+  FROM pg_catalog.pg_auth_members AS a
+  WHERE a.member = $1 AND EXISTS (SELECT FROM fence_internal.membership AS m WHERE m.member = a.roleid AND m.role = $2);
+END;
+COMMENT ON FUNCTION fence_internal.leave_call(oid, oid) IS
+'Returns the REVOKE statements that end a role''s direct and indirect membership in another role';
+CREATE FUNCTION fence_internal.stop_writing_call(writer oid)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT string_agg(DISTINCT CASE WHEN a.role = $1 THEN format('SELECT fence.fence_revoke_writer(%L)', pg_get_userbyid($1))
+    ELSE fence_internal.leave_call($1, a.role) END, '; ')
+  FROM fence_internal.access AS a JOIN fence_internal.membership AS m ON m.member = $1 AND m.role = a.role
+  WHERE a.may_write;
+END;
+COMMENT ON FUNCTION fence_internal.stop_writing_call(oid) IS
+'Returns the statements that remove a role''s write access, whether granted directly or through membership';
+CREATE FUNCTION fence_internal.writer_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT f.kind, format('role %I', f.name), f.detail, f.repair
+  FROM (
+    -- 10 made the cluster, and stays a superuser.
+    SELECT 'writer_superuser' AS kind, w.name, NULL AS detail,
+      CASE WHEN w.oid IN (10, e.owner) THEN fence_internal.stop_writing_call(w.oid) ELSE format('ALTER ROLE %I NOSUPERUSER', w.name) END AS repair
+    FROM fence_internal.writer AS w, fence_internal.fence_owner() AS e(owner) WHERE w.is_superuser
+    UNION ALL
+    SELECT 'writer_becomes_superuser', w.name, quote_ident(r.rolname), fence_internal.leave_call(w.oid, r.oid)
+    FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
+    WHERE r.rolsuper AND NOT w.is_superuser
+    UNION ALL
+    SELECT 'writer_leaves_database', w.name, quote_ident(r.rolname), fence_internal.leave_call(w.oid, r.oid)
+    FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
+    WHERE r.rolname IN ('pg_execute_server_program', 'pg_write_server_files') AND w.is_bound
+    UNION ALL
+    SELECT 'writer_creates_roles', w.name, NULL, (
+      SELECT string_agg(CASE r.oid WHEN w.oid THEN format('ALTER ROLE %I NOCREATEROLE', w.name) ELSE fence_internal.leave_call(w.oid, r.oid) END, '; ')
+      FROM fence_internal.membership AS m JOIN pg_catalog.pg_roles AS r ON r.oid = m.role WHERE m.member = w.oid AND r.rolcreaterole)
+    FROM fence_internal.writer AS w
+    WHERE w.is_bound AND w.creates_roles AND current_setting('server_version_num')::integer < 160000
+    UNION ALL
+    SELECT 'writer_owns_fence', w.name, NULL, CASE w.oid WHEN e.owner THEN fence_internal.stop_writing_call(w.oid) ELSE fence_internal.leave_call(w.oid, e.owner) END
+    FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+    JOIN fence_internal.fence_owner() AS e(owner) ON e.owner = m.role
+    WHERE w.is_bound
+    UNION ALL
+    -- These memberships reach Fence's tables without a grant. Fence's owner has that anyway.
+    SELECT k.kind, r.rolname, k.detail, fence_internal.leave_call(r.oid, m.role)
+    FROM fence_internal.fence_owner() AS e(owner), LATERAL (VALUES
+      ('write_all_data', to_regrole('pg_write_all_data')::oid, CASE WHEN fence_internal.is_extension()
+        THEN 'lock any table, write to any unprotected table and reset the token counter'
+        ELSE 'change Fence''s tables directly, and so bypass the check' END),
+      ('read_all_data', to_regrole('pg_read_all_data')::oid, NULL),
+      ('administrator', e.owner, quote_ident(pg_get_userbyid(e.owner)))) AS k(kind, role, detail)
+    JOIN fence_internal.membership AS m ON m.role = k.role JOIN pg_catalog.pg_roles AS r ON r.oid = m.member
+    WHERE r.rolcanlogin AND NOT r.rolsuper AND r.oid <> e.owner
+      AND (k.kind <> 'administrator' OR r.oid NOT IN (SELECT w.oid FROM fence_internal.writer AS w))
+  ) AS f;
+END;
+COMMENT ON FUNCTION fence_internal.writer_faults() IS 'Returns fence_doctor findings about role attributes and memberships';
+CREATE FUNCTION fence_internal.should_leave(writer oid, owner oid)
+RETURNS boolean STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT $1 <> $2 AND $2 <> to_regrole('pg_database_owner')::oid
+    AND NOT EXISTS (SELECT FROM fence_internal.access AS a WHERE a.may_write AND a.role = $2);
+END;
+COMMENT ON FUNCTION fence_internal.should_leave(oid, oid) IS
+'Returns true if the repair should remove a writer from the owning role rather than change the owner of the table or schema';
+CREATE VIEW fence_internal.grantee(role, grantee) AS
+SELECT m.member, m.role FROM fence_internal.membership AS m
+UNION ALL SELECT r.oid, 0 FROM pg_catalog.pg_roles AS r;
+COMMENT ON VIEW fence_internal.grantee IS 'Grantees through which each role receives privileges, including PUBLIC';
+CREATE FUNCTION fence_internal.privilege_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'writer_owns_table', format('role %I', w.name), t.protected_name, string_agg(DISTINCT
+    CASE WHEN fence_internal.should_leave(w.oid, c.relowner) THEN fence_internal.leave_call(w.oid, c.relowner)
+      WHEN c.relowner = e.owner THEN fence_internal.stop_writing_call(w.oid)
+      ELSE format('ALTER TABLE %s OWNER TO %I', t.name, pg_get_userbyid(e.owner)) END, '; ')
+  FROM fence_internal.fence_owner() AS e(owner), fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+  JOIN pg_catalog.pg_class AS c ON c.relowner = m.role JOIN fence_internal.protected_part AS t ON t.part = c.oid
+  WHERE w.is_bound
+  GROUP BY w.name, t.protected_name
+  UNION ALL
+  SELECT 'writer_owns_schema', format('role %I', w.name), quote_ident(n.nspname),
+    CASE WHEN fence_internal.should_leave(w.oid, n.nspowner) THEN fence_internal.leave_call(w.oid, n.nspowner)
+      ELSE format('ALTER SCHEMA %I OWNER TO %I', n.nspname, pg_get_userbyid(e.owner)) END
+  FROM fence_internal.fence_owner() AS e(owner), fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+  JOIN pg_catalog.pg_namespace AS n ON n.nspowner = m.role
+  WHERE w.is_bound AND n.nspowner <> e.owner AND EXISTS (
+    SELECT FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part WHERE c.relnamespace = n.oid)
+  UNION ALL
+  SELECT 'writer_privilege', format('role %I', w.name), format('%s on %s', string_agg(DISTINCT a.privilege_type, ', '), t.protected_name),
+    string_agg(DISTINCT format('REVOKE %s ON %s FROM %s', a.privilege_type, t.name,
+      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ')
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part CROSS JOIN aclexplode(c.relacl) AS a
+  JOIN fence_internal.grantee AS m ON m.grantee = a.grantee JOIN fence_internal.writer AS w ON w.oid = m.role
+  WHERE w.is_bound AND a.privilege_type IN ('TRUNCATE', 'TRIGGER') AND a.grantee <> c.relowner
+  GROUP BY w.name, t.protected_name
+  UNION ALL
+  -- Whoever owns the table can do more, and writers are named above.
+  SELECT 'trigger_privilege', CASE a.grantee WHEN 0 THEN 'role PUBLIC' ELSE format('role %I', pg_get_userbyid(a.grantee)) END, t.protected_name,
+    string_agg(format('REVOKE TRIGGER ON %s FROM %s', t.name, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ' ORDER BY t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part CROSS JOIN aclexplode(c.relacl) AS a
+  WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner AND a.grantee NOT IN (
+    SELECT m.grantee FROM fence_internal.grantee AS m JOIN fence_internal.writer AS w ON w.oid = m.role WHERE w.is_bound)
+  GROUP BY a.grantee, t.protected_name
+  UNION ALL
+  SELECT 'parameter', format('role %I', r.rolname), p.parname, string_agg(DISTINCT format('REVOKE ALL ON PARAMETER %s FROM %s', p.parname,
+    CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ')
+  FROM pg_catalog.pg_parameter_acl AS p CROSS JOIN aclexplode(p.paracl) AS a
+  JOIN fence_internal.grantee AS m ON m.grantee = a.grantee JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
+  WHERE r.rolcanlogin AND NOT r.rolsuper AND r.oid <> fence_internal.fence_owner()
+    AND (p.parname = 'session_replication_role' OR p.parname = 'event_triggers' AND fence_internal.is_extension())
+  GROUP BY r.rolname, p.parname;
+END;
+COMMENT ON FUNCTION fence_internal.privilege_faults() IS 'Returns fence_doctor findings about object ownership and privileges';
+CREATE FUNCTION fence_internal.role_setting(role oid, name text)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT substr(c.setting, length($2) + 2)
+  FROM pg_catalog.pg_db_role_setting AS s, unnest(s.setconfig) AS c(setting)
+  WHERE s.setrole IN ($1, 0) AND s.setdatabase IN (0, (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()))
+    AND starts_with(c.setting, $2 || '=')
+  ORDER BY s.setrole <> 0 DESC, s.setdatabase <> 0 DESC LIMIT 1;
+END;
+COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
+'Returns the value of a setting that applies to a role in this database, or NULL if the server''s value applies';
+CREATE FUNCTION fence_internal.milliseconds(written text)
+RETURNS numeric IMMUTABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT round(f.found[1]::numeric * CASE f.found[2]
+    WHEN 'us' THEN 0.001 WHEN 's' THEN 1000 WHEN 'min' THEN 60000 WHEN 'h' THEN 3600000 WHEN 'd' THEN 86400000 ELSE 1 END)
+  FROM (SELECT regexp_match($1, E'^\\s*\\+?((?:[0-9]+\\.?[0-9]*|\\.[0-9]+)(?:[eE][+-]?[0-9]+)?)\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
+END;
+COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
+'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
+CREATE FUNCTION fence_internal.role_setting_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  WITH server AS MATERIALIZED (
+    SELECT s.name, fence_internal.server_setting(s.name) AS value
+    FROM (VALUES ('idle_in_transaction_session_timeout'), ('statement_timeout'), ('lock_timeout'), ('synchronous_commit')) AS s(name)
+  )
+  SELECT f.kind, format('role %I', w.name), w.lock::text, format('ALTER ROLE %I IN DATABASE %I SET %s', w.name, current_database(), f.wanted)
+  FROM (
+    SELECT r.name,
+      fence_internal.milliseconds(max(r.value) FILTER (WHERE r.setting = 'idle_in_transaction_session_timeout')) AS idle,
+      fence_internal.milliseconds(max(r.value) FILTER (WHERE r.setting = 'statement_timeout')) AS statement,
+      fence_internal.milliseconds(max(r.value) FILTER (WHERE r.setting = 'lock_timeout')) AS lock,
+      lower(max(r.value) FILTER (WHERE r.setting = 'synchronous_commit')) AS commit
+    FROM (
+      SELECT w.name, server.name AS setting, coalesce(fence_internal.role_setting(w.oid, server.name), server.value) AS value
+      FROM fence_internal.writer AS w CROSS JOIN server
+    ) AS r GROUP BY r.name
+  ) AS w CROSS JOIN LATERAL (
+    SELECT 'idle_timeout' AS kind, 'idle_in_transaction_session_timeout = ''1min''' AS wanted WHERE w.idle = 0
+    UNION ALL SELECT 'statement_timeout', 'statement_timeout = ''5min''' WHERE w.statement = 0
+    UNION ALL SELECT 'timeout_order', format('lock_timeout = %s', least(2 * w.idle, 2147483647)) WHERE w.lock > 0 AND w.idle >= w.lock
+    UNION ALL SELECT 'writer_asynchronous', 'synchronous_commit = on'
+    WHERE w.commit IN ('off', 'false', 'no', '0')
+      AND (SELECT lower(s.value) FROM server AS s WHERE s.name = 'synchronous_commit') NOT IN ('off', 'false', 'no', '0')
+  ) AS f;
+END;
+COMMENT ON FUNCTION fence_internal.role_setting_faults() IS
+'Returns fence_doctor findings about the settings of writer roles in this database';
+CREATE FUNCTION fence_internal.own_objects()
+RETURNS TABLE(class oid, id oid, kind text, identity text, name text, owner oid, acl aclitem[])
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT o.class, o.id, o.kind, o.identity, o.name, o.owner, o.acl FROM (
+    SELECT p.tableoid, p.oid, p.pronamespace, CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END,
+      p.oid::regprocedure::text, n.nspname || '.' || p.proname, p.proowner,
+      coalesce(p.proacl, acldefault('f', p.proowner))
+    FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = p.pronamespace
+    UNION ALL
+    SELECT c.tableoid, c.oid, c.relnamespace, CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END,
+      c.oid::regclass::text, n.nspname || '.' || c.relname, c.relowner, a.acl
+    FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace,
+      LATERAL (SELECT c.relacl UNION ALL SELECT t.attacl FROM pg_attribute AS t
+        WHERE t.attrelid = c.oid AND t.attacl IS NOT NULL AND NOT t.attisdropped) AS a(acl)
+    WHERE c.relkind IN ('r', 'p', 'v', 'f', 'S')
+    UNION ALL
+    SELECT n.tableoid, n.oid, n.oid, 'SCHEMA', n.nspname::text, 'schema ' || n.nspname, n.nspowner, n.nspacl
+    FROM pg_namespace AS n
+  ) AS o(class, id, schema, kind, identity, name, owner, acl)
+  WHERE o.schema IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND (NOT fence_internal.is_extension()
+    OR EXISTS (SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
+$$;
+COMMENT ON FUNCTION fence_internal.own_objects() IS 'Returns Fence''s schemas, functions and relations';
+CREATE FUNCTION fence_internal.owner_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT DISTINCT 'other_owner', format('%s %s', i.type, i.identity), quote_ident(pg_get_userbyid(o.owner)),
+    format('ALTER %s %s OWNER TO %I', i.type, i.identity, pg_get_userbyid(e.owner))
+  FROM fence_internal.fence_owner() AS e(owner) JOIN fence_internal.own_objects() AS o ON o.owner <> e.owner,
+    pg_identify_object(o.class, o.id, 0) AS i;
+END;
+COMMENT ON FUNCTION fence_internal.owner_faults() IS
+'Returns fence_doctor findings about the owners of Fence''s objects';
+CREATE FUNCTION fence_internal.grant_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text)
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  WITH harmless AS MATERIALIZED (
+    SELECT p.privilege, p.object FROM fence_internal.privileges(true) AS p
+    UNION ALL SELECT p.privilege, p.object FROM fence_internal.public_privileges() AS p
+  ), held AS (
+    SELECT a.grantee, o.kind, o.identity, o.name, a.privilege_type AS privilege,
+      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END AS role,
+      nullif(a.grantor, o.owner)::regrole AS grantor,
+      -- The manual recommends these, or they only report.
+      o.name = ANY ('{fence.fence_protect, fence.fence_unprotect, fence.fence_protect_columns,
+        fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset, fence.fence_doctor,
+        fence.fence_verify}')
+        OR (o.name, a.privilege_type) = ('fence.fence_grants', 'SELECT')
+        OR (o.name, a.privilege_type) = ('fence_internal.entry', 'INSERT') AND fence_internal.is_extension() AS is_usual,
+      -- fence-from-sql-edition.sql leaves all of these to the former installer, as a writer of all namespaces.
+      o.name = ANY ('{fence.fence_purge, fence.fence_install, fence.fence_adopt, fence.fence_declare_restore,
+        fence.fence_lineage_accept}') AS is_installers
+    FROM fence_internal.own_objects() AS o, aclexplode(o.acl) AS a
+    WHERE ('EXECUTE', o.kind || ' ' || o.identity) NOT IN (TABLE harmless)  -- most rows, before they are multiplied
+      AND (a.privilege_type, o.kind || ' ' || o.identity) NOT IN (TABLE harmless)
+      AND (o.kind, a.privilege_type) <> ('SCHEMA', 'USAGE') AND a.grantee NOT IN (o.owner, fence_internal.fence_owner())
+  ), grantee AS (
+    SELECT h.grantee, h.role, h.grantee <> 0 AND (bool_and(h.is_usual)
+        OR bool_and(h.is_usual OR h.is_installers) AND count(DISTINCT h.name) FILTER (WHERE h.is_installers) = 5
+          AND fence_internal.is_extension() AND h.grantee IN (
+            SELECT a.role::oid FROM fence_internal.access AS a WHERE a.may_write AND a.namespace IS NULL)) AS is_usual,
+      ARRAY(SELECT one.name FROM held AS one WHERE one.grantee = h.grantee
+        GROUP BY one.name ORDER BY bool_and(one.is_usual), one.name COLLATE "C") AS names
+    FROM held AS h GROUP BY h.grantee, h.role
+  ), revocation AS (
+    -- The owner cannot revoke what another role has granted, but can take that role's right to grant it.
+    SELECT h.grantee, format('REVOKE %s%s ON %s %s FROM %s CASCADE',
+      CASE WHEN h.grantor IS NOT NULL THEN 'GRANT OPTION FOR ' END, h.privileges, h.kind,
+      string_agg(h.identity, ', ' ORDER BY h.identity COLLATE "C"), coalesce(h.grantor::text, h.role)) AS statement
+    FROM (SELECT grantee, role, grantor, kind, identity, string_agg(DISTINCT privilege, ', ') AS privileges
+      FROM held GROUP BY grantee, role, grantor, kind, identity) AS h
+    GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges
+  )
+  SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
+    concat_ws(' and ', array_to_string(g.names[:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C")
+      FROM revocation AS r WHERE r.grantee = g.grantee)
+  FROM grantee AS g
+  UNION ALL
+  -- After a restore without privileges. Only the SQL edition gives PUBLIC a schema.
+  SELECT 'privileges_lost', 'schema fence', NULL, CASE WHEN fence_internal.is_extension()
+    THEN 'SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)'
+      ' FROM fence_internal.access AS a JOIN pg_catalog.pg_roles AS r ON r.oid = a.role'
+    ELSE 'SELECT fence_internal.set_privileges()' END
+  WHERE NOT (fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE'))
+    OR EXISTS (SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
+      WHERE NOT has_schema_privilege(r.oid, 'fence', 'USAGE'))
+$$;
+COMMENT ON FUNCTION fence_internal.grant_faults() IS
+'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal objects';
+CREATE FUNCTION fence_internal.own_table_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT CASE WHEN g.oid IS NULL THEN 'own_trigger_missing' WHEN as_made THEN 'own_trigger_weak'
+      ELSE 'own_trigger_hollow' END, format('trigger %s on %s', t.name, t.relation), NULL,
+    format(CASE WHEN as_made THEN '' ELSE 'DROP TRIGGER IF EXISTS %2$s ON %1$s; CREATE %3$s %2$s AFTER %4$s ON %1$s'
+        ' %5$s %6$sEXECUTE FUNCTION fence_internal.%2$s(); ' END || 'ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s',
+      t.relation, t.name, CASE WHEN t.deferred THEN 'CONSTRAINT ' ELSE '' END || 'TRIGGER', t.events,
+      CASE WHEN t.deferred THEN 'DEFERRABLE INITIALLY DEFERRED ' ELSE '' END || 'FOR EACH ROW',
+      'WHEN (' || t.condition || ') ')
+  FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 21, 'INSERT OR UPDATE', true, NULL),
+    ('fence_internal.entry', 'check_entry', 5, 'INSERT', true, 'NEW.xact_start = now()'),
+    ('fence_internal.access', 'forget_grantee', 25, 'UPDATE OR DELETE', false, 'OLD.may_write')
+  ) AS t(relation, name, type, events, deferred, condition)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.relation::regclass, t.name),
+    coalesce((g.tgtype, g.tgfoid, g.tginitdeferred, g.tgattr::text, g.tgqual IS NULL)
+      = (t.type, ('fence_internal.' || t.name)::regproc, t.deferred, '', t.condition IS NULL), false) AS as_made
+  WHERE NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  -- Only a trigger before each row can change or skip what Fence writes.
+  SELECT CASE g.tgtype & 3 WHEN 3 THEN 'own_trigger_foreign' ELSE 'own_trigger_observer' END,
+    format('trigger %I on %s', g.tgname, c.oid::regclass), NULL,
+    format('DROP TRIGGER %I ON %s', g.tgname, c.oid::regclass)
+  FROM pg_class AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid JOIN pg_proc AS p ON p.oid = g.tgfoid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND p.pronamespace <> c.relnamespace AND NOT g.tgisinternal
+  UNION ALL
+  SELECT 'own_unlogged', format('table %s', t), NULL, format('ALTER TABLE %s SET LOGGED', t)
+  FROM fence_internal.logged_tables() AS t JOIN pg_class AS c ON c.oid = t WHERE c.relpersistence <> 'p'
+  UNION ALL SELECT * FROM fence_internal.own_part_faults()
+$$;
+CREATE FUNCTION fence_internal.protection_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  WITH protected AS (
+    SELECT p.*, c.oid IS NULL AS is_gone, (SELECT other.oid FROM pg_class AS other
+        WHERE other.relname = (parse_ident(p.name))[2] AND other.relkind IN ('r', 'p')
+          AND other.oid::regclass::text = p.name) AS namesake,
+      -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
+      (SELECT string_agg(quote_ident(k.name), ', ') FROM unnest(now.key_columns) AS k(name) WHERE NOT EXISTS (
+        SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)) AS lost_key
+    FROM fence_internal.protected AS p JOIN fence_internal.protection AS now USING (relation)
+    LEFT JOIN pg_class AS c ON c.oid = p.relation
+  )
+  SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
+    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
+  FROM protected AS p WHERE p.is_gone
+  UNION ALL
+  SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
+  FROM protected AS p
+  WHERE p.namesake IS NULL AND CASE WHEN NOT p.is_gone THEN parse_ident(p.name) <> parse_ident(p.relation::text) END
+  UNION ALL
+  SELECT 'impostor', 'table ' || p.name, NULL, fence_internal.protect_call(p.relation, name => p.name)
+    || CASE WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
+      ELSE format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns), p.inserts) END
+  FROM protected AS p WHERE p.namesake NOT IN (SELECT relation FROM protected)
+  UNION ALL
+  SELECT 'key_dropped', 'table ' || p.relation, p.lost_key, format('SELECT fence.fence_unprotect(%L)', p.relation)
+  FROM protected AS p WHERE NOT p.is_gone AND p.lost_key IS NOT NULL
+  UNION ALL
+  SELECT CASE WHEN g.oid IS NULL THEN 'trigger_missing' WHEN as_made THEN 'trigger_weak' ELSE 'trigger_hollow' END,
+    format('trigger %s on %s', w.name, t.name), NULL, CASE WHEN as_made
+      THEN format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', t.name, w.name)
+      ELSE fence_internal.protect_call(t.protected) END
+  FROM protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.relkind <> 'f'
+  CROSS JOIN (VALUES ('fence_insert', 5), ('fence_update', 17), ('fence_delete', 9), ('fence_truncate', 34))
+    AS w(name, type)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.part, w.name),
+    -- A row is checked in the WHEN clause.
+    coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
+        = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
+      AND CASE w.type WHEN 34 THEN g.tgqual IS NULL
+        ELSE g.tgqual LIKE format('%%:funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
+  WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  -- The finding copy_incomplete covers the tables of a schema-only copy.
+  SELECT 'unregistered', 'table ' || d.relation, 'its settings do not apply and fence_doctor does not check it',
+    'SELECT fence.fence_install()'
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT relation FROM protected) AND EXISTS (TABLE fence_internal.lineage)
+  UNION ALL
+  SELECT 'detached', 'table ' || g.tgrelid::regclass, NULL,
+    format('DROP TRIGGER fence_truncate ON %s', g.tgrelid::regclass)
+  FROM pg_trigger AS g WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc
+    AND g.tgrelid NOT IN (SELECT t.part FROM fence_internal.protected_part AS t)
+    AND g.tgrelid NOT IN (SELECT i.inhrelid FROM pg_inherits AS i WHERE i.inhdetachpending)
+  GROUP BY g.tgrelid HAVING bool_and(g.tgname = 'fence_truncate')
+  UNION ALL SELECT kind, object, detail, repair
+  FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
+  UNION ALL SELECT * FROM fence_internal.protection_choices()
+$$;
+CREATE FUNCTION fence_internal.database_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT * FROM fence_internal.lineage_faults(fence.fence_capabilities())
+  UNION ALL SELECT 'copy_incomplete', 'database', NULL, 'SELECT fence.fence_install()'
+  WHERE NOT EXISTS (TABLE fence_internal.lineage)
+  UNION ALL SELECT DISTINCT 'role_dropped', 'role ' || a.role, NULL,
+    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid)
+  FROM fence_internal.access AS a WHERE a.role NOT IN (SELECT r.oid FROM pg_roles AS r)
+  UNION ALL SELECT 'no_writer', format('role %I', current_user), NULL,
+    '-- give the application a role of its own, with fence_grant_writer'
+  WHERE NOT EXISTS (SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role WHERE a.may_write)
+  UNION ALL SELECT 'detection_refused', 'server', u.problem,
+    '-- after such an event, run SELECT fence.fence_declare_restore()'
+  FROM (VALUES
+    ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
+    ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')
+  ) AS u(name, problem) WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
+$$;
+CREATE FUNCTION fence_internal.session_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'long_acquire', format('process %s', w.pid), w.since::text,
+    '-- poll with fence_campaign, or pass a shorter wait_ms'
+  FROM fence_internal.long_waiters() AS w
+  UNION ALL
+  SELECT 'catalog_refused', format('role %I', current_user), format('%s is refused, so %s', n.name, n.effect),
+    format('GRANT %s %s TO %I', CASE WHEN n.name LIKE '%)' THEN 'EXECUTE ON FUNCTION' ELSE 'SELECT ON' END, n.name,
+      current_user)
+  FROM (
+    SELECT unnest(ARRAY['pg_stat_activity', 'pg_stat_get_activity(integer)', 'pg_stat_progress_copy',
+      'pg_stat_clear_snapshot()', 'pg_terminate_backend(integer, bigint)']), 'Fence cannot evict paused sessions'
+    UNION ALL SELECT unnest(ARRAY['pg_locks', 'pg_blocking_pids(integer)']), 'a call that must wait for a key can fail'
+  ) AS n(name, effect)
+  WHERE NOT CASE WHEN n.name LIKE '%)' THEN has_function_privilege(n.name, 'EXECUTE')
+    ELSE has_table_privilege(n.name, 'SELECT') END
+$$;
+CREATE FUNCTION fence_internal.eviction_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'cannot_evict', format('role %I', w.name), NULL,
+    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
+  FROM fence_internal.writer AS w WHERE NOT pg_has_role(w.oid, 'USAGE')
+    AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
+$$;
+CREATE FUNCTION fence_internal.findings()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  finder pg_catalog.text;
+BEGIN
+  FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting, replication, writer,
+    privilege, role_setting, owner, grant}'::text[]
+  LOOP
+    BEGIN
+      RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);
+    EXCEPTION WHEN insufficient_privilege THEN
+      RETURN QUERY SELECT 'checks_skipped', 'server', SQLERRM,
+        format('-- grant that privilege to role %I, if the provider allows it', current_user);
+    END;
+  END LOOP;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text, repair text)
+STABLE SECURITY DEFINER LANGUAGE sql AS $$
+  SELECT * FROM (
+    SELECT DISTINCT w.severity, f.object, format(w.problem, f.detail) AS problem, f.repair
+    FROM fence_internal.findings() AS f JOIN fence_internal.weakness AS w ON w.kind = f.kind
+  ) AS f ORDER BY array_position('{error,warning,info}', f.severity), f.object COLLATE "C", f.problem COLLATE "C"
+$$;
 COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
 'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most 100000 to at least lease_ms (0, or 100 to 86400000), without waiting or asserting, and evicts the paused transactions of earlier owners of those keys. Returns an array of {"index", "code"} for those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed element. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON FUNCTION fence.fence_evict(text, text, bigint, text) IS
 'Terminates the other sessions that have asserted the key and stay idle in their transaction for evict_after, including the owner''s own, and returns their number. It spares a committing session and an uncommitted acquire, campaign or depose that is still safe from eviction, and only a superuser can evict a superuser. The caller must own the key. For how the SQL edition differs, see docs/operations/managed.md.';
-CREATE OR REPLACE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
-  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
-  -- Views, triggers and fence_protect call these as their user. With the installer's privileges, check_row and
-  -- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
-  -- answers only a replication worker, and the others require the table's owner.
-  GRANT USAGE ON SCHEMA fence_internal TO PUBLIC;
-  GRANT EXECUTE ON FUNCTION fence_internal.check_row, fence_internal.register, fence_internal.refuse_write, fence_internal.drop_triggers,
-    fence_internal.tree, fence_internal.table_fault, fence_internal.joined, fence_internal.refuse, fence_internal.require,
-    fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
-    fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
-    fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
-    fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
-    fence_internal.place_counts, fence_internal.check_update, fence_internal.owned_columns, fence_internal.passes, fence_internal.own_protection,
-    fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
-  GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
-  SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
-    FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
-$$;
 -- Each view is a security barrier, or a cheap function in the caller's WHERE would see the rows of other namespaces.
 -- An upgrade runs this again. It replaces only the views that differ, because it must wait for their readers.
 
@@ -6345,114 +7094,6 @@ BEGIN
   PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;
 END $$;
--- What weakens the protection or keeps Fence from working, each with a repair.
-
--- A waiter that has got its key keeps its ticket, and is then honoured.
-CREATE FUNCTION fence_internal.long_waiters() RETURNS TABLE(pid integer, since timestamptz) LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN QUERY SELECT s.pid, date_trunc('second', s.since) FROM fence_internal.sessions() AS s
-  WHERE s.since < clock_timestamp() - interval '1 minute' AND s.idle_since IS NULL AND s.pid NOT IN (SELECT fence_internal.honoured())
-    AND EXISTS (SELECT FROM fence_internal.lock AS t JOIN fence_internal.lock AS w ON w.pid = t.pid AND (w.id # 1) & 2147483647 = t.queue
-      WHERE t.pid = s.pid AND t.is_ticket AND NOT w.is_ticket);
-EXCEPTION WHEN insufficient_privilege THEN  -- another finding
-  RETURN;
-END $$;
-
-CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text,
-  repair text) STABLE SECURITY DEFINER LANGUAGE sql AS $$
-  WITH protected AS (
-    SELECT p.relation, listed.name, listed.columns, listed.inserts, listed.mode, p.namespace, p.key, p.subscriber, t.arguments,
-      format('SELECT fence.fence_protect(%L, %s)', p.relation, t.arguments) AS repair
-    FROM fence_internal.protection AS p JOIN fence_internal.protected AS listed USING (relation),
-      format('%L, %L, %L, subscriber => %L', p.namespace, to_jsonb(p.key_columns), p.key, p.subscriber) AS t(arguments)
-  ), expected(relation, name, function, repair) AS (
-    SELECT c.oid, t.name, 'fence_internal.refuse_write'::regproc, p.repair FROM protected AS p, fence_internal.tree(p.relation) AS c,
-      unnest('{fence_insert, fence_update, fence_delete, fence_truncate}'::text[]) AS t(name)
-    UNION ALL SELECT t.relation::regclass, t.name, ('fence_internal.' || t.name)::regproc, format('DROP TRIGGER IF EXISTS %2$s ON %1$s;'
-      ' CREATE CONSTRAINT TRIGGER %2$s AFTER %3$s ON %1$s DEFERRABLE INITIALLY DEFERRED FOR EACH ROW %4$s EXECUTE FUNCTION fence_internal.%2$s();'
-      ' ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s', t.relation, t.name, t.events, t.condition)
-    FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 'INSERT OR UPDATE', ''),
-      ('fence_internal.entry', 'check_entry', 'INSERT', 'WHEN (NEW.xact_start = now())')) AS t(relation, name, events, condition)
-  ), writer AS (
-    -- With the login roles that are members. The installer may have joined a writer to evict it, and brings its own members.
-    SELECT DISTINCT r.oid, r.rolname, r.rolcanlogin FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
-      OR r.rolcanlogin AND NOT r.rolsuper AND pg_has_role(r.oid, a.role, 'MEMBER')
-        AND NOT (pg_has_role(r.oid, current_user, 'MEMBER') AND pg_has_role(a.role, 'MEMBER'))
-    WHERE a.may_write
-  )
-  SELECT 'error', 'table ' || e.relation::regclass, format('trigger %s is %s', e.name,
-    CASE WHEN g.oid IS NULL THEN 'missing' WHEN g.tgenabled = 'D' THEN 'disabled' ELSE 'not ENABLE ALWAYS' END), e.repair
-  FROM expected AS e LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname, g.tgfoid) = (e.relation, e.name, e.function)
-  WHERE g.tgenabled IS DISTINCT FROM 'A'
-  UNION ALL SELECT 'error', 'table ' || p.relation, 'protection is incomplete because ' || fence_internal.table_fault(p.relation), '-- undo that change'
-  FROM protected AS p WHERE fence_internal.table_fault(p.relation) IS NOT NULL
-  UNION ALL SELECT 'error', 'table ' || p.relation, format('table has lost the owner''s column %s, so every UPDATE needs an assertion'
-      ' (the repair lists all columns; better, correct the list)', c.missing),
-    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', p.relation, p.inserts)
-  FROM protected AS p JOIN pg_class ON pg_class.oid = p.relation, LATERAL (
-    SELECT string_agg(quote_ident(k.name), ', ' ORDER BY k.place) FROM unnest(p.columns) WITH ORDINALITY AS k(name, place)
-    WHERE NOT EXISTS (SELECT FROM pg_attribute AS a
-      WHERE a.attrelid = p.relation AND a.attname = k.name AND a.attnum > 0 AND a.attgenerated = '')) AS c(missing)
-  WHERE c.missing IS NOT NULL
-  UNION ALL SELECT 'warning', 'table ' || p.relation, 'table is in mode warn, so writes without an assertion are accepted'
-      ' (repair once warned_at in fence_protected_settings stops moving)', format('SELECT fence.fence_protect_mode(%L, ''refuse'')', p.relation)
-  FROM protected AS p JOIN pg_class AS c ON c.oid = p.relation WHERE p.mode = 'warn'
-  UNION ALL SELECT 'info', 'table ' || p.relation, format('table has one constant key for all rows, which equals the name of its column %I'
-      ' (the repair takes each row''s key from that column)', p.key),
-    format('SELECT fence.fence_protect(%L, %L, %L, subscriber => %L)', p.relation, p.namespace, jsonb_build_array(p.key), p.subscriber)
-  FROM protected AS p JOIN pg_attribute AS a ON a.attrelid = p.relation AND a.attname = p.key AND a.attnum > 0
-  UNION ALL SELECT DISTINCT 'warning', 'table ' || p.relation, 'a role with the TRIGGER privilege can replace fence_truncate', p.repair
-  FROM protected AS p, fence_internal.tree(p.relation) AS c, aclexplode(c.relacl) AS a
-    WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
-  UNION ALL SELECT 'error', 'table ' || p.name, 'table has taken the name of a protected table, but is not protected',
-    format('SELECT fence.fence_protect(%L, %s)', p.name, p.arguments) || CASE WHEN p.columns IS NOT NULL OR p.inserts <> 'owner'
-      THEN format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns), p.inserts) ELSE '' END
-  FROM protected AS p JOIN pg_class AS c ON c.oid::regclass::text = p.name
-  WHERE c.relkind IN ('r', 'p') AND c.oid NOT IN (SELECT relation FROM protected)
-  UNION ALL SELECT 'warning', 'table ' || coalesce(p.name, p.relation::text), 'protected table was dropped',
-    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
-  FROM protected AS p WHERE NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
-  UNION ALL SELECT DISTINCT 'warning', 'role ' || a.role, 'role was dropped, and after a restore its grants could go to another role',
-    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid) FROM fence_internal.access AS a
-      WHERE a.role NOT IN (SELECT oid FROM pg_roles)
-  UNION ALL SELECT 'error', 'database', 'database was restored, copied or upgraded and has not been adopted', 'SELECT fence.fence_adopt()'
-  FROM fence_internal.not_adopted WHERE fence_internal.mirrored_subscription() IS NULL
-  UNION ALL SELECT 'error', 'database', 'database is a subscriber and has not been adopted', '-- ' || (ARRAY['ZF007', 'lineage_changed: Fence refuses writes because this database is a subscriber and has not been adopted', 'stop the publisher''s writers, wait until the subscription has caught up, then run SELECT fence.fence_adopt()'])[3]
-  WHERE fence_internal.mirrored_subscription() IS NOT NULL
-  UNION ALL SELECT 'error', 'database', 'database is a schema-only copy that has not been completed', 'SELECT fence.fence_install()'
-  WHERE NOT EXISTS (TABLE fence_internal.lineage)
-  UNION ALL SELECT 'error', 'schema fence', 'privileges were not restored', 'SELECT fence_internal.set_privileges()'
-  WHERE NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
-    OR EXISTS (SELECT FROM fence_internal.access AS a WHERE NOT has_schema_privilege(a.role, 'fence', 'USAGE')
-      AND a.role IN (SELECT oid FROM pg_roles))
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), 'writer can change Fence''s tables directly, and so bypass the check',
-    '-- give the application a role that is not a member of the installer or of pg_write_all_data'
-  FROM writer AS w WHERE has_table_privilege(w.oid, 'fence_internal.assertion', 'INSERT, UPDATE, DELETE')
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), format('writer can disable the triggers of protected table %s, as its owner'
-    ' or a member of the owner', p.relation), format('-- give %s to a role that the application does not use', p.relation)
-  FROM writer AS w, protected AS p JOIN pg_class AS c ON c.oid = p.relation WHERE pg_has_role(w.oid, c.relowner, 'MEMBER')
-  UNION ALL SELECT 'warning', format('role %I', current_user), 'only the installer may write, and it can bypass the check: it can change'
-    ' Fence''s tables and functions, and disable the triggers of its own tables', '-- give the application a role of its own, with fence_grant_writer'
-  WHERE NOT EXISTS (TABLE writer)
-  UNION ALL SELECT 'warning', format('role %I', w.rolname), 'Fence cannot evict paused sessions of this writer',
-    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
-  FROM writer AS w WHERE w.rolcanlogin AND NOT pg_has_role(w.oid, 'USAGE')
-    AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
-  UNION ALL SELECT 'warning', format('role %I', current_user), format('%s is refused, so %s', n.name, n.effect),
-    format('GRANT %s %s TO %I', CASE WHEN n.name LIKE '%)' THEN 'EXECUTE ON FUNCTION' ELSE 'SELECT ON' END, n.name, current_user)
-  FROM (SELECT unnest(ARRAY['pg_stat_activity', 'pg_stat_get_activity(integer)', 'pg_stat_progress_copy', 'pg_stat_clear_snapshot()',
-      'pg_terminate_backend(integer, bigint)']), 'Fence cannot evict paused sessions'
-    UNION ALL SELECT unnest(ARRAY['pg_locks', 'pg_blocking_pids(integer)']), 'a call that must wait for a key can fail') AS n(name, effect)
-  WHERE NOT CASE WHEN n.name LIKE '%)' THEN has_function_privilege(n.name, 'EXECUTE') ELSE has_table_privilege(n.name, 'SELECT') END
-  UNION ALL SELECT 'warning', format('process %s', w.pid),
-    format('process has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted after that', w.since),
-    '-- poll with fence_campaign, or pass a shorter wait_ms'
-  FROM fence_internal.long_waiters() AS w
-  UNION ALL SELECT 'warning', 'server', u.problem, '-- after such an event, run SELECT fence.fence_declare_restore()'
-  FROM (VALUES ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
-    ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')) AS u(name, problem)
-  WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
-$$;
 -- Only functions of earlier releases use these. An upgrade cannot drop them, because a call that is in
 -- progress would fail with XX000. Nor can it replace a view that calls read, because they would wait for it.
 
@@ -6678,6 +7319,872 @@ CREATE VIEW fence.fence_grants AS
 SELECT pg_catalog.pg_get_userbyid(a.role) AS role, a.namespace, a.may_write FROM fence_internal.access AS a;
 COMMENT ON VIEW fence.fence_grants IS
 'Roles that may read or write each namespace (NULL means all). Superusers and the extension''s owner always may, and only they can read this view.';
+-- What Fence grants to PUBLIC. fence_doctor reports anything more.
+--
+-- Views, triggers and fence_protect call these functions as their user. With the installer's privileges, check_row and
+-- pending_trim read only the caller's own assertions, passes at most reports a write, owned_columns tells what
+-- the triggers show, may_replicate answers only a replication worker, and the others require the table's owner.
+CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
+  VALUES ('USAGE', 'SCHEMA fence_internal'), ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  UNION ALL SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
+  WHERE p.pronamespace = 'fence_internal'::regnamespace AND p.proname = ANY ('{check_row, register, refuse_write,
+    drop_triggers, tree, table_fault, joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,
+    check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left, sessions, may_replicate,
+    places, place_counts, check_update, passes, own_protection, require_protection, store_mode, column_names,
+    declare_settings, owned_columns}')
+$$;
+
+-- Also the repair after a restore without privileges.
+CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
+    FROM fence_internal.public_privileges() AS p);
+  PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
+  FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role;
+END $$;
+-- fence_doctor, and the checks that differ from the extension's. A finder returns kind, object, detail and repair.
+
+-- The SQL edition includes the files of this folder too. ../../../doctor-checks.md lists who makes which check.
+
+-- What fence_doctor can say in both editions. A finding whose kind is not in the edition's view `weakness` is not
+-- reported. error: the protection does not hold; warning: a role could undo it, or a likely failure would be costly;
+-- info: it may be intended. %s is the finding's detail.
+CREATE VIEW fence_internal.shared_weakness(kind, severity, problem) AS
+VALUES
+  ('own_trigger_missing', 'error', 'is missing, so some writes are not checked%s'),
+  ('own_trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
+  ('own_trigger_hollow', 'error', 'has been modified, so some writes are not checked%s'),
+  ('own_trigger_foreign', 'error', 'was not created by Fence'),
+  ('own_trigger_observer', 'info', 'was not created by Fence and fires on Fence''s writes (keep it while pg_repack'
+    ' or another tool needs it)'),
+  ('own_index', 'error', 'is invalid and must be rebuilt with REINDEX'),
+  ('own_rule', 'error', 'was not created by Fence'),
+  ('own_unlogged', 'error', 'is unlogged, so a crash empties it'),
+  ('gone', 'error', 'is registered as protected but no longer exists (if it was restored, protect the new table too)'),
+  ('renamed', 'warning', 'was named %s when it was protected, so a new table with that name would be unprotected'),
+  ('key_dropped', 'error', 'no longer has its key column %s, so writes are refused or use another column of that'
+    ' name (choose a key and protect the table again)'),
+  ('column_missing', 'error', 'has lost the owner''s column %s, so every UPDATE needs an assertion (the repair lists'
+    ' all columns; better, correct the list)'),
+  ('trigger_missing', 'error', 'is missing, so writes are not checked (review the rows written since)'),
+  ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
+  ('trigger_hollow', 'error', 'has been modified, so some writes are not checked (review the rows written since)'),
+  ('triggers_unseen', 'error', 'has pg_class.relhastriggers set to false, so its triggers do not fire'),
+  ('unlogged', 'error', 'is unlogged, so a crash empties it'),
+  ('child', 'error', 'inherits from protected table %s, so its unprotected rows appear in that table'),
+  ('parent', 'warning', 'inherits from %s, through which its rows can be read and its columns changed'),
+  ('attached', 'warning', 'is a partition of %s, which is not protected (protect the partitioned table after the'
+    ' repair)'),
+  ('foreign_partition', 'error', 'is a partition of protected table %s, but writes on the foreign server are not'
+    ' checked'),
+  ('rule', 'error', 'can redirect or discard writes to a protected table'),
+  ('foreign_trigger', 'info', 'is a user trigger on a protected table and can change or skip writes (changed rows'
+    ' are still checked)'),
+  ('detach_pending', 'warning', 'has an unfinished DETACH PARTITION CONCURRENTLY from %s'),
+  ('detached', 'warning', 'is no longer a partition of a protected table but still has the trigger that refuses'
+    ' TRUNCATE'),
+  ('unregistered', 'warning', 'has Fence triggers but is not registered as protected, so %s'),
+  ('index_left_over', 'warning', 'was left invalid by a concurrent rebuild, and writes may still maintain it'),
+  ('other_owner', 'error', 'is owned by %s instead of Fence''s owner'),
+  ('fsync', 'error', 'is off, so an operating system crash or power failure can lose or corrupt claims and entries'),
+  ('full_page_writes', 'error', 'is off, so an operating system crash or power failure can corrupt claims and entries'),
+  ('synchronous_commit', 'info', 'is off, so a crash can lose acknowledged entries (but not claims)'),
+  ('hot_standby_feedback', 'info', 'is on, so long queries on a standby keep dead versions of frequently claimed'
+    ' ownership records on the primary'),
+  ('vacuum_defer_cleanup_age', 'info', 'is set, so dead versions of frequently claimed ownership records are kept'
+    ' longer'),
+  ('old_snapshot_threshold', 'info', 'is set, which makes long reads fail and does not prevent bloat of ownership'
+    ' records (restart the server after the repair)'),
+  ('no_synchronous_standby', 'warning', 'is empty although a standby is connected, so a failover can lose'
+    ' acknowledged claims and entries (after the repair, commits wait for a standby)'),
+  ('mode_warn', 'warning', 'is in mode warn, so writes without an assertion are accepted (repair once warned_at in'
+    ' fence_protected_settings stops moving)'),
+  ('constant_key', 'info', 'has one constant key for all rows, which equals the name of its column %s (the repair'
+    ' takes each row''s key from that column)'),
+  ('subscription', 'warning', 'refuses replicated changes, so subscription %s stops at the first one (the repair'
+    ' accepts them unchecked)'),
+  ('long_acquire', 'warning', 'has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted'
+    ' after that'),
+  ('writer_superuser', 'warning', 'has write access to Fence and is a superuser, so it can bypass all privileges and'
+    ' triggers'),
+  ('writer_becomes_superuser', 'warning', 'has write access to Fence and is a member of superuser %s, so it can'
+    ' bypass all privileges and triggers'),
+  ('writer_leaves_database', 'warning', 'has write access to Fence and is a member of %s, so it can change the'
+    ' server''s files'),
+  ('writer_creates_roles', 'warning', 'has write access to Fence and CREATEROLE, so it can make itself a member of'
+    ' any non-superuser role'),
+  ('writer_owns_fence', 'warning', 'has write access to Fence and is Fence''s owner or a member of it, so it can'
+    ' disable Fence'),
+  ('writer_owns_table', 'warning', 'has write access to Fence and can disable the triggers of protected table %s, as'
+    ' its owner or a member of the owner (after the repair, grant it the privileges that it needs)'),
+  ('writer_owns_schema', 'warning', 'has write access to Fence and can drop the protected tables in schema %s, as'
+    ' its owner or a member of the owner (after the repair, grant it the privileges that it needs)'),
+  ('writer_privilege', 'warning', 'has write access to Fence and holds %s, which it does not need for fenced writes'),
+  ('trigger_privilege', 'warning', 'can create triggers on protected table %s, and they would run with the'
+    ' privileges of each role that writes to it'),
+  ('write_all_data', 'warning', 'is a member of pg_write_all_data, so it can %s'),
+  ('parameter', 'warning', 'can set %s, which disables triggers that are not set to ENABLE ALWAYS'),
+  ('idle_timeout', 'warning', 'has no idle_in_transaction_session_timeout, so a stalled transaction can block others'
+    ' with its row locks (choose a value above your longest pause between statements)'),
+  ('statement_timeout', 'warning', 'has no statement_timeout, so a stuck statement can block others with its locks'
+    ' (choose a value above your longest statement)'),
+  ('timeout_order', 'info', 'has a lock_timeout of %s ms, so it stops waiting before'
+    ' idle_in_transaction_session_timeout terminates a stalled lock holder'),
+  ('writer_asynchronous', 'info', 'has synchronous_commit off, so a crash can lose its acknowledged entries (but not'
+    ' its claims)'),
+  ('read_all_data', 'info', 'is a member of pg_read_all_data, so it can read the logs and values of every namespace'),
+  ('administrator', 'info', 'is a member of %s, which owns Fence, so it can call every administrative function and'
+    ' change Fence''s tables'),
+  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes them'
+    ' all; afterwards, grant again what it needs)'),
+  ('grant_usual', 'info', 'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
+  ('privileges_lost', 'error', 'privileges were not restored'),
+  ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
+  ('subscriber', 'error', 'database is a subscriber and has not been adopted');
+COMMENT ON VIEW fence_internal.shared_weakness IS 'The kinds of fence_doctor finding that both editions have';
+
+CREATE FUNCTION fence_internal.is_extension() RETURNS boolean STABLE LANGUAGE sql
+RETURN EXISTS (SELECT FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence');
+COMMENT ON FUNCTION fence_internal.is_extension() IS 'Returns false in the SQL edition';
+
+CREATE FUNCTION fence_internal.fence_owner() RETURNS oid STABLE LANGUAGE sql
+RETURN coalesce((SELECT e.extowner FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence'),
+  (SELECT p.proowner FROM pg_catalog.pg_proc AS p WHERE p.oid = 'fence.fence_version()'::regprocedure));
+COMMENT ON FUNCTION fence_internal.fence_owner() IS 'Returns the extension''s owner, or the SQL edition''s installer';
+
+CREATE VIEW fence_internal.weakness(kind, severity, problem) AS
+TABLE fence_internal.shared_weakness UNION ALL VALUES
+  ('impostor', 'error', 'table has taken the name of a protected table, but is not protected'),
+  ('copy_incomplete', 'error', 'database is a schema-only copy that has not been completed'),
+  ('role_dropped', 'warning', 'role was dropped, and after a restore its grants could go to another role'),
+  ('no_writer', 'warning', 'only the installer may write, and it can bypass the check: it can change Fence''s tables'
+    ' and functions, and disable the triggers of its own tables'),
+  ('cannot_evict', 'warning', 'Fence cannot evict paused sessions of this writer'),
+  ('catalog_refused', 'warning', '%s'),
+  ('detection_refused', 'warning', '%s'),
+  ('checks_skipped', 'info', 'some checks were skipped: %s');
+
+CREATE VIEW fence_internal.protected_settings AS SELECT relation, columns, inserts, mode FROM fence_internal.protected;
+
+-- With the table's settings, or these instead. The triggers know the present names of the key columns, unless modified.
+CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL,
+  subscriber text DEFAULT NULL, name text DEFAULT NULL) RETURNS text STABLE LANGUAGE sql AS $$
+  SELECT format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)', coalesce($4, p.relation::text),
+    p.namespace, to_jsonb(coalesce($2, nullif(d.key_columns, '{}'), p.key_columns)),
+    CASE WHEN $2 IS NULL THEN p.key END, coalesce($3, p.subscriber))
+  FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation) WHERE p.relation = $1
+$$;
+
+-- What fence_doctor finds of protected tables and Fence's own. Each edition has defined protect_call and
+-- protected_settings.
+
+-- The tables that are protected, and their partitions at any depth.
+-- Reads pg_inherits, because pg_partition_tree would lock every partition.
+CREATE VIEW fence_internal.protected_part AS
+WITH RECURSIVE tree(protected, part) AS (
+  SELECT p.relation::oid, p.relation::oid FROM fence_internal.protected AS p
+  UNION ALL
+  SELECT t.protected, i.inhrelid
+  FROM tree AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part AND NOT i.inhdetachpending
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid AND c.relispartition
+)
+SELECT t.protected, t.part, format('%I.%I', n.nspname, c.relname) AS name, c.relkind, c.relpersistence, c.relhastriggers,
+  format('%I.%I', root_n.nspname, root.relname) AS protected_name
+FROM tree AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+JOIN pg_catalog.pg_class AS root ON root.oid = t.protected JOIN pg_catalog.pg_namespace AS root_n ON root_n.oid = root.relnamespace;
+COMMENT ON VIEW fence_internal.protected_part IS
+'Protected tables and their partitions. Each protected table also appears as a part of itself';
+
+CREATE FUNCTION fence_internal.shape_faults(own_triggers name[])
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT t.protected, t.part, 'unlogged', format('table %s', t.name), NULL, format('ALTER TABLE %s SET LOGGED', t.name)
+  FROM fence_internal.protected_part AS t WHERE t.relpersistence <> 'p'
+  UNION ALL
+  SELECT t.protected, t.part, 'triggers_unseen', format('table %s', t.name), NULL,
+    format('UPDATE pg_catalog.pg_class SET relhastriggers = true WHERE oid = %L::regclass', t.name)
+  FROM fence_internal.protected_part AS t WHERE NOT t.relhastriggers
+    AND EXISTS (SELECT FROM pg_catalog.pg_trigger AS g WHERE g.tgrelid = t.part)
+  UNION ALL
+  SELECT t.protected, i.inhrelid, 'child', format('table %I.%I', n.nspname, c.relname), t.name,
+    format('ALTER TABLE %I.%I NO INHERIT %s', n.nspname, c.relname, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid AND NOT c.relispartition
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'f')
+  UNION ALL
+  SELECT t.protected, i.inhrelid, 'detach_pending', format('table %I.%I', n.nspname, c.relname), t.name,
+    format('ALTER TABLE %s DETACH PARTITION %I.%I FINALIZE; DROP TRIGGER fence_truncate ON %2$I.%3$I', t.name, n.nspname, c.relname)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhparent = t.part AND i.inhdetachpending
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhrelid
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+  UNION ALL
+  SELECT t.protected, t.part, CASE c.relkind WHEN 'p' THEN 'attached' ELSE 'parent' END, format('table %s', t.name), format('%I.%I', n.nspname, c.relname),
+    CASE c.relkind WHEN 'p' THEN format('ALTER TABLE %I.%I DETACH PARTITION %s', n.nspname, c.relname, t.name)
+      ELSE format('ALTER TABLE %s NO INHERIT %I.%I', t.name, n.nspname, c.relname) END
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhrelid = t.part
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhparent
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE t.part = t.protected
+  UNION ALL
+  SELECT t.protected, t.part, 'foreign_partition', format('foreign table %s', t.name), t.protected_name,
+    format('ALTER TABLE %I.%I DETACH PARTITION %s', n.nspname, c.relname, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_inherits AS i ON i.inhrelid = t.part
+  JOIN pg_catalog.pg_class AS c ON c.oid = i.inhparent
+  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace WHERE t.relkind = 'f' AND t.part <> t.protected
+  UNION ALL
+  -- That of a partition goes with the one that it was made for.
+  SELECT t.protected, t.part, 'foreign_trigger', format('trigger %I on %s', g.tgname, t.name), NULL, format('DROP TRIGGER %I ON %s', g.tgname, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_trigger AS g ON g.tgrelid = t.part
+  WHERE NOT g.tgisinternal AND g.tgparentid = 0 AND g.tgname <> ALL ($1)
+  UNION ALL
+  SELECT t.protected, t.part, 'rule', format('rule %I on %s', r.rulename, t.name), NULL, format('DROP RULE %I ON %s', r.rulename, t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = t.part;
+END;
+COMMENT ON FUNCTION fence_internal.shape_faults(name[]) IS
+'Returns findings about the persistence, inheritance, rules and user triggers of protected tables';
+
+CREATE FUNCTION fence_internal.column_faults()
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  -- Leaving the column out of the list would open it to everyone, if it was only renamed.
+  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name), string_agg(quote_ident(c.name), ', ' ORDER BY c.place),
+    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', t.name, s.inserts)
+  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
+  LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
+  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts;
+END;
+COMMENT ON FUNCTION fence_internal.column_faults() IS 'Returns findings about the columns that fence_protect_columns has listed';
+
+-- Not among the protection_faults, because the DDL guard refuses every statement on a table that has one of those.
+CREATE FUNCTION fence_internal.protection_choices()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'mode_warn', format('table %s', t.name), NULL, format('SELECT fence.fence_protect_mode(%L, ''refuse'')', t.name)
+  FROM fence_internal.protected_settings AS s JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  WHERE s.mode = 'warn'
+  UNION ALL
+  SELECT 'constant_key', format('table %s', t.name), quote_ident(p.key), fence_internal.protect_call(p.relation, ARRAY[p.key])
+  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.part = p.relation
+  JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = p.key AND a.attnum > 0;
+END;
+COMMENT ON FUNCTION fence_internal.protection_choices() IS 'Returns fence_doctor findings about how tables were chosen to be protected';
+
+CREATE FUNCTION fence_internal.is_rebuilt_index(index oid) RETURNS boolean STABLE LANGUAGE sql
+RETURN (SELECT c.relname ~ '_cc(new|old)[0-9]*$|^index_[0-9]+$' FROM pg_catalog.pg_class AS c WHERE c.oid = index);
+COMMENT ON FUNCTION fence_internal.is_rebuilt_index(oid) IS
+'Returns whether an index has a temporary name from REINDEX CONCURRENTLY or pg_repack';
+
+CREATE FUNCTION fence_internal.own_part_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  -- But for those that REINDEX CONCURRENTLY makes or leaves behind.
+  SELECT 'own_index', format('index fence_internal.%I', c.relname), NULL, format('REINDEX INDEX fence_internal.%I', c.relname)
+  FROM pg_catalog.pg_index AS i JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND NOT fence_internal.is_rebuilt_index(c.oid)
+  UNION ALL
+  SELECT 'own_rule', format('rule %I on fence_internal.%I', r.rulename, c.relname), NULL,
+    format('DROP RULE %I ON fence_internal.%I', r.rulename, c.relname)
+  FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p');
+END;
+COMMENT ON FUNCTION fence_internal.own_part_faults() IS 'Returns findings about indexes and rules on Fence''s tables';
+
+CREATE FUNCTION fence_internal.tool_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'update_outstanding', 'extension fence', e.extversion, 'ALTER EXTENSION fence UPDATE'
+  FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence' AND e.extversion <> fence.fence_version()
+  UNION ALL
+  SELECT 'index_left_over', format('index %s', i.indexrelid::regclass), NULL, format('DROP INDEX %s', i.indexrelid::regclass)
+  FROM pg_catalog.pg_class AS own JOIN pg_catalog.pg_index AS i ON i.indrelid IN (own.oid, own.reltoastrelid)
+  WHERE own.relnamespace = 'fence_internal'::regnamespace AND NOT i.indisvalid AND fence_internal.is_rebuilt_index(i.indexrelid)
+    AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_progress_create_index AS p
+      WHERE p.datname = current_database() AND p.relid IN (own.oid, own.reltoastrelid));
+END;
+COMMENT ON FUNCTION fence_internal.tool_faults() IS 'Returns fence_doctor findings about an unfinished upgrade or index rebuild';
+-- What fence_doctor finds of the server's settings and of replication.
+
+-- A setting as the server has it, without what the caller's session, role or database makes of
+-- it: where that hides it, as the files say, which an owner who is no superuser may not read.
+CREATE FUNCTION fence_internal.server_setting(name text) RETURNS text STABLE
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  found pg_catalog.record;
+  written pg_catalog.text;
+BEGIN
+  SELECT s.setting, s.boot_val, s.source INTO found FROM pg_settings AS s WHERE s.name = $1;
+  IF found.source IN ('default', 'environment variable', 'configuration file', 'command line', 'override') THEN
+    RETURN found.setting;
+  END IF;
+  IF has_table_privilege('pg_file_settings', 'SELECT') AND has_function_privilege('pg_show_all_file_settings()', 'EXECUTE') THEN
+    SELECT f.setting INTO written FROM pg_file_settings AS f WHERE lower(f.name) = lower($1) AND f.applied ORDER BY f.seqno DESC LIMIT 1;
+  END IF;
+  RETURN coalesce(written, found.boot_val);
+END
+$$;
+COMMENT ON FUNCTION fence_internal.server_setting(text) IS
+'Returns the server-wide value of a setting, ignoring session, role and database overrides, or NULL if it does not exist';
+
+-- Providers refuse ALTER SYSTEM, and give the installer no superuser.
+CREATE FUNCTION fence_internal.set_call(name text, value text) RETURNS text STABLE LANGUAGE sql
+RETURN format(CASE WHEN fence_internal.is_extension() OR has_parameter_privilege($1, 'ALTER SYSTEM')
+  THEN 'ALTER SYSTEM SET %s = %s; SELECT pg_reload_conf()'
+  ELSE '-- set %s = %s in the server''s or the provider''s configuration' END, $1, $2);
+COMMENT ON FUNCTION fence_internal.set_call(text, text) IS 'Returns the repair that changes a setting of the server';
+
+CREATE FUNCTION fence_internal.setting_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT s.name, format('setting %s', s.name), NULL::text, fence_internal.set_call(s.name, s.wanted)
+  FROM (VALUES ('fsync', '^off$', 'on'), ('full_page_writes', '^off$', 'on'), ('hot_standby_feedback', '^on$', 'off'),
+    ('vacuum_defer_cleanup_age', '[^0]', '0'), ('old_snapshot_threshold', '^[^-]', '-1'),
+    ('synchronous_commit', '^(off|false|no|0)$', 'on')) AS s(name, is_weak, wanted)
+  WHERE lower(fence_internal.server_setting(s.name)) ~ s.is_weak
+    -- Neon runs without fsync, because its storage keeps the WAL and the pages.
+    AND NOT (s.name IN ('fsync', 'full_page_writes') AND coalesce(current_setting('neon.timeline_id', true), '') <> '')
+  UNION ALL
+  SELECT 'event_triggers_off', 'setting event_triggers', NULL, fence_internal.set_call('event_triggers', 'on')
+  WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
+END;
+COMMENT ON FUNCTION fence_internal.setting_faults() IS 'Returns fence_doctor findings about server settings';
+
+-- Logical subscribers and WAL archivers cannot be promoted. The body is a string, because a stored dependency on a
+-- statistics view can stop an upgrade to another major version.
+CREATE FUNCTION fence_internal.standbys(OUT names text, OUT configured text, OUT repair text)
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT s.names, nullif(fence_internal.server_setting('synchronous_standby_names'), ''),
+    fence_internal.set_call('synchronous_standby_names', quote_literal(format('ANY 1 (%s)', s.names)))
+  FROM (SELECT string_agg(DISTINCT quote_ident(r.application_name), ', ') FROM pg_stat_replication AS r
+    WHERE r.state = 'streaming' AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal')
+      AND NOT EXISTS (SELECT FROM pg_replication_slots AS l WHERE l.active_pid = r.pid AND l.slot_type = 'logical')
+  ) AS s(names)
+$$;
+COMMENT ON FUNCTION fence_internal.standbys() IS
+'Returns the connected standbys, the configured synchronous ones, and the repair that makes a commit wait for one';
+
+CREATE FUNCTION fence_internal.replication_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'no_synchronous_standby', 'setting synchronous_standby_names', NULL, s.repair
+  FROM fence_internal.standbys() AS s WHERE s.names IS NOT NULL AND s.configured IS NULL AND NOT pg_is_in_recovery()
+  UNION ALL
+  SELECT 'subscription', format('table %s', t.name), quote_ident(s.subname), fence_internal.protect_call(p.relation, NULL, 'apply')
+  FROM fence_internal.protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation
+  JOIN pg_catalog.pg_subscription_rel AS r ON r.srrelid = t.part JOIN pg_catalog.pg_subscription AS s ON s.oid = r.srsubid
+  WHERE p.subscriber = 'refuse' AND NOT (
+    EXISTS (SELECT FROM pg_catalog.pg_subscription_rel AS own WHERE own.srrelid = 'fence_internal.record'::regclass)
+    AND fence.fence_capabilities()->'fencing' = 'false');
+END;
+COMMENT ON FUNCTION fence_internal.replication_faults() IS
+'Returns fence_doctor findings about standbys and subscriptions';
+
+CREATE FUNCTION fence_internal.lineage_faults(capabilities jsonb)
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT f.kind, 'database', NULL, f.repair FROM (VALUES
+    ('not_adopted', 'was restored', 'SELECT fence.fence_adopt()'),
+    ('subscriber', 'is a subscriber', '-- ' || (ARRAY['ZF007', 'lineage_changed: Fence refuses writes because this database is a subscriber and has not been adopted', 'stop the publisher''s writers, wait until the subscription has caught up, then run SELECT fence.fence_adopt()'])[3])) AS f(kind, words, repair)
+  WHERE strpos($1->>'reason', f.words) > 0;
+END;
+COMMENT ON FUNCTION fence_internal.lineage_faults(jsonb) IS
+'Returns the fence_doctor finding for the reason in fence_capabilities why writes are refused';
+-- What fence_doctor finds of roles: who could get round the fence, and who could hold it up.
+-- A writer is a role that can log in and was given fence_grant_writer, itself or by what it is
+-- a member of, whether it inherits the right or has to SET ROLE for it.
+
+-- Each role is a member of itself here: a join finds both, where an OR would go through all of
+-- it for each row.
+-- Reads pg_auth_members, because pg_has_role is always true for a superuser.
+CREATE VIEW fence_internal.membership(member, role) AS
+WITH RECURSIVE direct(member, role) AS (
+  SELECT a.member, a.roleid FROM pg_catalog.pg_auth_members AS a
+  -- The owner of the database is the one member of pg_database_owner.
+  UNION ALL SELECT d.datdba, r.oid FROM pg_catalog.pg_database AS d, pg_catalog.pg_roles AS r
+  WHERE d.datname = current_database() AND r.rolname = 'pg_database_owner'
+), m(member, role) AS (
+  SELECT r.oid, r.oid FROM pg_catalog.pg_roles AS r
+  UNION
+  SELECT m.member, d.role FROM m JOIN direct AS d ON d.member = m.role
+)
+SELECT m.member, m.role FROM m;
+COMMENT ON VIEW fence_internal.membership IS 'Direct and indirect role memberships. Each role also appears as a member of itself';
+
+CREATE VIEW fence_internal.writer AS
+SELECT r.oid, r.rolname AS name, r.rolsuper AS is_superuser, reach.creates_roles, NOT reach.is_superuser AS is_bound
+FROM pg_catalog.pg_roles AS r
+JOIN (
+  SELECT m.member, bool_or(s.rolsuper) AS is_superuser, bool_or(s.rolcreaterole) AS creates_roles, bool_or(a.role IS NOT NULL) AS may_write
+  FROM fence_internal.membership AS m JOIN pg_catalog.pg_roles AS s ON s.oid = m.role
+  LEFT JOIN fence_internal.access AS a ON a.role = m.role AND a.may_write
+    -- The installer of the SQL edition may have joined a writer to evict it, and brings its own members.
+    AND (a.role = m.member OR fence_internal.is_extension() OR NOT (
+      pg_has_role(m.member, fence_internal.fence_owner(), 'MEMBER') AND a.role <> fence_internal.fence_owner()
+      AND pg_has_role(fence_internal.fence_owner(), a.role, 'MEMBER')))
+  GROUP BY m.member
+) AS reach ON reach.member = r.oid
+WHERE r.rolcanlogin AND reach.may_write;
+COMMENT ON VIEW fence_internal.writer IS
+'Login roles that may write. is_bound means that the role cannot act as a superuser, and creates_roles includes CREATEROLE obtained through membership';
+
+-- From 16 on a role is a member by the grant of a certain role, which has to be named.
+CREATE FUNCTION fence_internal.leave_call(member oid, role oid)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT string_agg(format('REVOKE %I FROM %I', pg_get_userbyid(a.roleid), pg_get_userbyid(a.member))
+    || CASE WHEN current_setting('server_version_num')::integer >= 160000 THEN format(' GRANTED BY %I', pg_get_userbyid(a.grantor)) ELSE '' END, '; ')
+  FROM pg_catalog.pg_auth_members AS a
+  WHERE a.member = $1 AND EXISTS (SELECT FROM fence_internal.membership AS m WHERE m.member = a.roleid AND m.role = $2);
+END;
+COMMENT ON FUNCTION fence_internal.leave_call(oid, oid) IS
+'Returns the REVOKE statements that end a role''s direct and indirect membership in another role';
+
+CREATE FUNCTION fence_internal.stop_writing_call(writer oid)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT string_agg(DISTINCT CASE WHEN a.role = $1 THEN format('SELECT fence.fence_revoke_writer(%L)', pg_get_userbyid($1))
+    ELSE fence_internal.leave_call($1, a.role) END, '; ')
+  FROM fence_internal.access AS a JOIN fence_internal.membership AS m ON m.member = $1 AND m.role = a.role
+  WHERE a.may_write;
+END;
+COMMENT ON FUNCTION fence_internal.stop_writing_call(oid) IS
+'Returns the statements that remove a role''s write access, whether granted directly or through membership';
+
+CREATE FUNCTION fence_internal.writer_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT f.kind, format('role %I', f.name), f.detail, f.repair
+  FROM (
+    -- 10 made the cluster, and stays a superuser.
+    SELECT 'writer_superuser' AS kind, w.name, NULL AS detail,
+      CASE WHEN w.oid IN (10, e.owner) THEN fence_internal.stop_writing_call(w.oid) ELSE format('ALTER ROLE %I NOSUPERUSER', w.name) END AS repair
+    FROM fence_internal.writer AS w, fence_internal.fence_owner() AS e(owner) WHERE w.is_superuser
+    UNION ALL
+    SELECT 'writer_becomes_superuser', w.name, quote_ident(r.rolname), fence_internal.leave_call(w.oid, r.oid)
+    FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
+    WHERE r.rolsuper AND NOT w.is_superuser
+    UNION ALL
+    SELECT 'writer_leaves_database', w.name, quote_ident(r.rolname), fence_internal.leave_call(w.oid, r.oid)
+    FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
+    WHERE r.rolname IN ('pg_execute_server_program', 'pg_write_server_files') AND w.is_bound
+    UNION ALL
+    SELECT 'writer_creates_roles', w.name, NULL, (
+      SELECT string_agg(CASE r.oid WHEN w.oid THEN format('ALTER ROLE %I NOCREATEROLE', w.name) ELSE fence_internal.leave_call(w.oid, r.oid) END, '; ')
+      FROM fence_internal.membership AS m JOIN pg_catalog.pg_roles AS r ON r.oid = m.role WHERE m.member = w.oid AND r.rolcreaterole)
+    FROM fence_internal.writer AS w
+    WHERE w.is_bound AND w.creates_roles AND current_setting('server_version_num')::integer < 160000
+    UNION ALL
+    SELECT 'writer_owns_fence', w.name, NULL, CASE w.oid WHEN e.owner THEN fence_internal.stop_writing_call(w.oid) ELSE fence_internal.leave_call(w.oid, e.owner) END
+    FROM fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+    JOIN fence_internal.fence_owner() AS e(owner) ON e.owner = m.role
+    WHERE w.is_bound
+    UNION ALL
+    -- These memberships reach Fence's tables without a grant. Fence's owner has that anyway.
+    SELECT k.kind, r.rolname, k.detail, fence_internal.leave_call(r.oid, m.role)
+    FROM fence_internal.fence_owner() AS e(owner), LATERAL (VALUES
+      ('write_all_data', to_regrole('pg_write_all_data')::oid, CASE WHEN fence_internal.is_extension()
+        THEN 'lock any table, write to any unprotected table and reset the token counter'
+        ELSE 'change Fence''s tables directly, and so bypass the check' END),
+      ('read_all_data', to_regrole('pg_read_all_data')::oid, NULL),
+      ('administrator', e.owner, quote_ident(pg_get_userbyid(e.owner)))) AS k(kind, role, detail)
+    JOIN fence_internal.membership AS m ON m.role = k.role JOIN pg_catalog.pg_roles AS r ON r.oid = m.member
+    WHERE r.rolcanlogin AND NOT r.rolsuper AND r.oid <> e.owner
+      AND (k.kind <> 'administrator' OR r.oid NOT IN (SELECT w.oid FROM fence_internal.writer AS w))
+  ) AS f;
+END;
+COMMENT ON FUNCTION fence_internal.writer_faults() IS 'Returns fence_doctor findings about role attributes and memberships';
+
+-- A role from which a writer has its right to write must not own what it writes to; the members
+-- of another one need not be members.
+CREATE FUNCTION fence_internal.should_leave(writer oid, owner oid)
+RETURNS boolean STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT $1 <> $2 AND $2 <> to_regrole('pg_database_owner')::oid
+    AND NOT EXISTS (SELECT FROM fence_internal.access AS a WHERE a.may_write AND a.role = $2);
+END;
+COMMENT ON FUNCTION fence_internal.should_leave(oid, oid) IS
+'Returns true if the repair should remove a writer from the owning role rather than change the owner of the table or schema';
+
+-- Grantee 0 is PUBLIC: everybody.
+CREATE VIEW fence_internal.grantee(role, grantee) AS
+SELECT m.member, m.role FROM fence_internal.membership AS m
+UNION ALL SELECT r.oid, 0 FROM pg_catalog.pg_roles AS r;
+COMMENT ON VIEW fence_internal.grantee IS 'Grantees through which each role receives privileges, including PUBLIC';
+
+CREATE FUNCTION fence_internal.privilege_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT 'writer_owns_table', format('role %I', w.name), t.protected_name, string_agg(DISTINCT
+    CASE WHEN fence_internal.should_leave(w.oid, c.relowner) THEN fence_internal.leave_call(w.oid, c.relowner)
+      WHEN c.relowner = e.owner THEN fence_internal.stop_writing_call(w.oid)
+      ELSE format('ALTER TABLE %s OWNER TO %I', t.name, pg_get_userbyid(e.owner)) END, '; ')
+  FROM fence_internal.fence_owner() AS e(owner), fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+  JOIN pg_catalog.pg_class AS c ON c.relowner = m.role JOIN fence_internal.protected_part AS t ON t.part = c.oid
+  WHERE w.is_bound
+  GROUP BY w.name, t.protected_name
+  UNION ALL
+  SELECT 'writer_owns_schema', format('role %I', w.name), quote_ident(n.nspname),
+    CASE WHEN fence_internal.should_leave(w.oid, n.nspowner) THEN fence_internal.leave_call(w.oid, n.nspowner)
+      ELSE format('ALTER SCHEMA %I OWNER TO %I', n.nspname, pg_get_userbyid(e.owner)) END
+  FROM fence_internal.fence_owner() AS e(owner), fence_internal.writer AS w JOIN fence_internal.membership AS m ON m.member = w.oid
+  JOIN pg_catalog.pg_namespace AS n ON n.nspowner = m.role
+  WHERE w.is_bound AND n.nspowner <> e.owner AND EXISTS (
+    SELECT FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part WHERE c.relnamespace = n.oid)
+  UNION ALL
+  SELECT 'writer_privilege', format('role %I', w.name), format('%s on %s', string_agg(DISTINCT a.privilege_type, ', '), t.protected_name),
+    string_agg(DISTINCT format('REVOKE %s ON %s FROM %s', a.privilege_type, t.name,
+      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ')
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part CROSS JOIN aclexplode(c.relacl) AS a
+  JOIN fence_internal.grantee AS m ON m.grantee = a.grantee JOIN fence_internal.writer AS w ON w.oid = m.role
+  WHERE w.is_bound AND a.privilege_type IN ('TRUNCATE', 'TRIGGER') AND a.grantee <> c.relowner
+  GROUP BY w.name, t.protected_name
+  UNION ALL
+  -- Whoever owns the table can do more, and writers are named above.
+  SELECT 'trigger_privilege', CASE a.grantee WHEN 0 THEN 'role PUBLIC' ELSE format('role %I', pg_get_userbyid(a.grantee)) END, t.protected_name,
+    string_agg(format('REVOKE TRIGGER ON %s FROM %s', t.name, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ' ORDER BY t.name)
+  FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_class AS c ON c.oid = t.part CROSS JOIN aclexplode(c.relacl) AS a
+  WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner AND a.grantee NOT IN (
+    SELECT m.grantee FROM fence_internal.grantee AS m JOIN fence_internal.writer AS w ON w.oid = m.role WHERE w.is_bound)
+  GROUP BY a.grantee, t.protected_name
+  UNION ALL
+  SELECT 'parameter', format('role %I', r.rolname), p.parname, string_agg(DISTINCT format('REVOKE ALL ON PARAMETER %s FROM %s', p.parname,
+    CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END), '; ')
+  FROM pg_catalog.pg_parameter_acl AS p CROSS JOIN aclexplode(p.paracl) AS a
+  JOIN fence_internal.grantee AS m ON m.grantee = a.grantee JOIN pg_catalog.pg_roles AS r ON r.oid = m.role
+  WHERE r.rolcanlogin AND NOT r.rolsuper AND r.oid <> fence_internal.fence_owner()
+    AND (p.parname = 'session_replication_role' OR p.parname = 'event_triggers' AND fence_internal.is_extension())
+  GROUP BY r.rolname, p.parname;
+END;
+COMMENT ON FUNCTION fence_internal.privilege_faults() IS 'Returns fence_doctor findings about object ownership and privileges';
+
+-- As a session of the role begins in this database, unless its client says otherwise.
+CREATE FUNCTION fence_internal.role_setting(role oid, name text)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT substr(c.setting, length($2) + 2)
+  FROM pg_catalog.pg_db_role_setting AS s, unnest(s.setconfig) AS c(setting)
+  WHERE s.setrole IN ($1, 0) AND s.setdatabase IN (0, (SELECT d.oid FROM pg_catalog.pg_database AS d WHERE d.datname = current_database()))
+    AND starts_with(c.setting, $2 || '=')
+  ORDER BY s.setrole <> 0 DESC, s.setdatabase <> 0 DESC LIMIT 1;
+END;
+COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
+'Returns the value of a setting that applies to a role in this database, or NULL if the server''s value applies';
+
+CREATE FUNCTION fence_internal.milliseconds(written text)
+RETURNS numeric IMMUTABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT round(f.found[1]::numeric * CASE f.found[2]
+    WHEN 'us' THEN 0.001 WHEN 's' THEN 1000 WHEN 'min' THEN 60000 WHEN 'h' THEN 3600000 WHEN 'd' THEN 86400000 ELSE 1 END)
+  FROM (SELECT regexp_match($1, E'^\\s*\\+?((?:[0-9]+\\.?[0-9]*|\\.[0-9]+)(?:[eE][+-]?[0-9]+)?)\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
+END;
+COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
+'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
+
+-- The narrowest form of ALTER ROLE: it goes before all others.
+CREATE FUNCTION fence_internal.role_setting_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  WITH server AS MATERIALIZED (
+    SELECT s.name, fence_internal.server_setting(s.name) AS value
+    FROM (VALUES ('idle_in_transaction_session_timeout'), ('statement_timeout'), ('lock_timeout'), ('synchronous_commit')) AS s(name)
+  )
+  SELECT f.kind, format('role %I', w.name), w.lock::text, format('ALTER ROLE %I IN DATABASE %I SET %s', w.name, current_database(), f.wanted)
+  FROM (
+    SELECT r.name,
+      fence_internal.milliseconds(max(r.value) FILTER (WHERE r.setting = 'idle_in_transaction_session_timeout')) AS idle,
+      fence_internal.milliseconds(max(r.value) FILTER (WHERE r.setting = 'statement_timeout')) AS statement,
+      fence_internal.milliseconds(max(r.value) FILTER (WHERE r.setting = 'lock_timeout')) AS lock,
+      lower(max(r.value) FILTER (WHERE r.setting = 'synchronous_commit')) AS commit
+    FROM (
+      SELECT w.name, server.name AS setting, coalesce(fence_internal.role_setting(w.oid, server.name), server.value) AS value
+      FROM fence_internal.writer AS w CROSS JOIN server
+    ) AS r GROUP BY r.name
+  ) AS w CROSS JOIN LATERAL (
+    SELECT 'idle_timeout' AS kind, 'idle_in_transaction_session_timeout = ''1min''' AS wanted WHERE w.idle = 0
+    UNION ALL SELECT 'statement_timeout', 'statement_timeout = ''5min''' WHERE w.statement = 0
+    UNION ALL SELECT 'timeout_order', format('lock_timeout = %s', least(2 * w.idle, 2147483647)) WHERE w.lock > 0 AND w.idle >= w.lock
+    UNION ALL SELECT 'writer_asynchronous', 'synchronous_commit = on'
+    WHERE w.commit IN ('off', 'false', 'no', '0')
+      AND (SELECT lower(s.value) FROM server AS s WHERE s.name = 'synchronous_commit') NOT IN ('off', 'false', 'no', '0')
+  ) AS f;
+END;
+COMMENT ON FUNCTION fence_internal.role_setting_faults() IS
+'Returns fence_doctor findings about the settings of writer roles in this database';
+-- What fence_doctor finds of the owners of Fence's own objects and the privileges on them. Each edition has
+-- defined public_privileges.
+
+-- A column with privileges of its own repeats its table. A user's object in one of Fence's schemas is left out if
+-- the extension's members tell it apart.
+CREATE FUNCTION fence_internal.own_objects()
+RETURNS TABLE(class oid, id oid, kind text, identity text, name text, owner oid, acl aclitem[])
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT o.class, o.id, o.kind, o.identity, o.name, o.owner, o.acl FROM (
+    SELECT p.tableoid, p.oid, p.pronamespace, CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END,
+      p.oid::regprocedure::text, n.nspname || '.' || p.proname, p.proowner,
+      coalesce(p.proacl, acldefault('f', p.proowner))
+    FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = p.pronamespace
+    UNION ALL
+    SELECT c.tableoid, c.oid, c.relnamespace, CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END,
+      c.oid::regclass::text, n.nspname || '.' || c.relname, c.relowner, a.acl
+    FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace,
+      LATERAL (SELECT c.relacl UNION ALL SELECT t.attacl FROM pg_attribute AS t
+        WHERE t.attrelid = c.oid AND t.attacl IS NOT NULL AND NOT t.attisdropped) AS a(acl)
+    WHERE c.relkind IN ('r', 'p', 'v', 'f', 'S')
+    UNION ALL
+    SELECT n.tableoid, n.oid, n.oid, 'SCHEMA', n.nspname::text, 'schema ' || n.nspname, n.nspowner, n.nspacl
+    FROM pg_namespace AS n
+  ) AS o(class, id, schema, kind, identity, name, owner, acl)
+  WHERE o.schema IN ('fence'::regnamespace, 'fence_internal'::regnamespace) AND (NOT fence_internal.is_extension()
+    OR EXISTS (SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
+$$;
+COMMENT ON FUNCTION fence_internal.own_objects() IS 'Returns Fence''s schemas, functions and relations';
+
+CREATE FUNCTION fence_internal.owner_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT DISTINCT 'other_owner', format('%s %s', i.type, i.identity), quote_ident(pg_get_userbyid(o.owner)),
+    format('ALTER %s %s OWNER TO %I', i.type, i.identity, pg_get_userbyid(e.owner))
+  FROM fence_internal.fence_owner() AS e(owner) JOIN fence_internal.own_objects() AS o ON o.owner <> e.owner,
+    pg_identify_object(o.class, o.id, 0) AS i;
+END;
+COMMENT ON FUNCTION fence_internal.owner_faults() IS
+'Returns fence_doctor findings about the owners of Fence''s objects';
+
+-- One finding for each grantee that has more than Fence gives to PUBLIC or to a writer. The calls of readers and
+-- writers check fence_grants themselves, so a privilege on them opens nothing. A missing USAGE on the schema
+-- excuses nothing, because a member may have it through another role.
+CREATE FUNCTION fence_internal.grant_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text)
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  WITH harmless AS MATERIALIZED (
+    SELECT p.privilege, p.object FROM fence_internal.privileges(true) AS p
+    UNION ALL SELECT p.privilege, p.object FROM fence_internal.public_privileges() AS p
+  ), held AS (
+    SELECT a.grantee, o.kind, o.identity, o.name, a.privilege_type AS privilege,
+      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END AS role,
+      nullif(a.grantor, o.owner)::regrole AS grantor,
+      -- The manual recommends these, or they only report.
+      o.name = ANY ('{fence.fence_protect, fence.fence_unprotect, fence.fence_protect_columns,
+        fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset, fence.fence_doctor,
+        fence.fence_verify}')
+        OR (o.name, a.privilege_type) = ('fence.fence_grants', 'SELECT')
+        OR (o.name, a.privilege_type) = ('fence_internal.entry', 'INSERT') AND fence_internal.is_extension() AS is_usual,
+      -- fence-from-sql-edition.sql leaves all of these to the former installer, as a writer of all namespaces.
+      o.name = ANY ('{fence.fence_purge, fence.fence_install, fence.fence_adopt, fence.fence_declare_restore,
+        fence.fence_lineage_accept}') AS is_installers
+    FROM fence_internal.own_objects() AS o, aclexplode(o.acl) AS a
+    WHERE ('EXECUTE', o.kind || ' ' || o.identity) NOT IN (TABLE harmless)  -- most rows, before they are multiplied
+      AND (a.privilege_type, o.kind || ' ' || o.identity) NOT IN (TABLE harmless)
+      AND (o.kind, a.privilege_type) <> ('SCHEMA', 'USAGE') AND a.grantee NOT IN (o.owner, fence_internal.fence_owner())
+  ), grantee AS (
+    SELECT h.grantee, h.role, h.grantee <> 0 AND (bool_and(h.is_usual)
+        OR bool_and(h.is_usual OR h.is_installers) AND count(DISTINCT h.name) FILTER (WHERE h.is_installers) = 5
+          AND fence_internal.is_extension() AND h.grantee IN (
+            SELECT a.role::oid FROM fence_internal.access AS a WHERE a.may_write AND a.namespace IS NULL)) AS is_usual,
+      ARRAY(SELECT one.name FROM held AS one WHERE one.grantee = h.grantee
+        GROUP BY one.name ORDER BY bool_and(one.is_usual), one.name COLLATE "C") AS names
+    FROM held AS h GROUP BY h.grantee, h.role
+  ), revocation AS (
+    -- The owner cannot revoke what another role has granted, but can take that role's right to grant it.
+    SELECT h.grantee, format('REVOKE %s%s ON %s %s FROM %s CASCADE',
+      CASE WHEN h.grantor IS NOT NULL THEN 'GRANT OPTION FOR ' END, h.privileges, h.kind,
+      string_agg(h.identity, ', ' ORDER BY h.identity COLLATE "C"), coalesce(h.grantor::text, h.role)) AS statement
+    FROM (SELECT grantee, role, grantor, kind, identity, string_agg(DISTINCT privilege, ', ') AS privileges
+      FROM held GROUP BY grantee, role, grantor, kind, identity) AS h
+    GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges
+  )
+  SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
+    concat_ws(' and ', array_to_string(g.names[:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C")
+      FROM revocation AS r WHERE r.grantee = g.grantee)
+  FROM grantee AS g
+  UNION ALL
+  -- After a restore without privileges. Only the SQL edition gives PUBLIC a schema.
+  SELECT 'privileges_lost', 'schema fence', NULL, CASE WHEN fence_internal.is_extension()
+    THEN 'SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)'
+      ' FROM fence_internal.access AS a JOIN pg_catalog.pg_roles AS r ON r.oid = a.role'
+    ELSE 'SELECT fence_internal.set_privileges()' END
+  WHERE NOT (fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE'))
+    OR EXISTS (SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
+      WHERE NOT has_schema_privilege(r.oid, 'fence', 'USAGE'))
+$$;
+COMMENT ON FUNCTION fence_internal.grant_faults() IS
+'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal objects';
+
+-- tgtype: 1 is FOR EACH ROW, 2 BEFORE, 4 INSERT, 8 DELETE, 16 UPDATE and 32 TRUNCATE.
+CREATE FUNCTION fence_internal.own_table_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT CASE WHEN g.oid IS NULL THEN 'own_trigger_missing' WHEN as_made THEN 'own_trigger_weak'
+      ELSE 'own_trigger_hollow' END, format('trigger %s on %s', t.name, t.relation), NULL,
+    format(CASE WHEN as_made THEN '' ELSE 'DROP TRIGGER IF EXISTS %2$s ON %1$s; CREATE %3$s %2$s AFTER %4$s ON %1$s'
+        ' %5$s %6$sEXECUTE FUNCTION fence_internal.%2$s(); ' END || 'ALTER TABLE %1$s ENABLE ALWAYS TRIGGER %2$s',
+      t.relation, t.name, CASE WHEN t.deferred THEN 'CONSTRAINT ' ELSE '' END || 'TRIGGER', t.events,
+      CASE WHEN t.deferred THEN 'DEFERRABLE INITIALLY DEFERRED ' ELSE '' END || 'FOR EACH ROW',
+      'WHEN (' || t.condition || ') ')
+  FROM (VALUES ('fence_internal.assertion', 'check_at_commit', 21, 'INSERT OR UPDATE', true, NULL),
+    ('fence_internal.entry', 'check_entry', 5, 'INSERT', true, 'NEW.xact_start = now()'),
+    ('fence_internal.access', 'forget_grantee', 25, 'UPDATE OR DELETE', false, 'OLD.may_write')
+  ) AS t(relation, name, type, events, deferred, condition)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.relation::regclass, t.name),
+    coalesce((g.tgtype, g.tgfoid, g.tginitdeferred, g.tgattr::text, g.tgqual IS NULL)
+      = (t.type, ('fence_internal.' || t.name)::regproc, t.deferred, '', t.condition IS NULL), false) AS as_made
+  WHERE NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  -- Only a trigger before each row can change or skip what Fence writes.
+  SELECT CASE g.tgtype & 3 WHEN 3 THEN 'own_trigger_foreign' ELSE 'own_trigger_observer' END,
+    format('trigger %I on %s', g.tgname, c.oid::regclass), NULL,
+    format('DROP TRIGGER %I ON %s', g.tgname, c.oid::regclass)
+  FROM pg_class AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid JOIN pg_proc AS p ON p.oid = g.tgfoid
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND p.pronamespace <> c.relnamespace AND NOT g.tgisinternal
+  UNION ALL
+  SELECT 'own_unlogged', format('table %s', t), NULL, format('ALTER TABLE %s SET LOGGED', t)
+  FROM fence_internal.logged_tables() AS t JOIN pg_class AS c ON c.oid = t WHERE c.relpersistence <> 'p'
+  UNION ALL SELECT * FROM fence_internal.own_part_faults()
+$$;
+
+-- Tables are found by their names in the catalog, because a cast would need USAGE on their schemas.
+CREATE FUNCTION fence_internal.protection_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  WITH protected AS (
+    SELECT p.*, c.oid IS NULL AS is_gone, (SELECT other.oid FROM pg_class AS other
+        WHERE other.relname = (parse_ident(p.name))[2] AND other.relkind IN ('r', 'p')
+          AND other.oid::regclass::text = p.name) AS namesake,
+      -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
+      (SELECT string_agg(quote_ident(k.name), ', ') FROM unnest(now.key_columns) AS k(name) WHERE NOT EXISTS (
+        SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)) AS lost_key
+    FROM fence_internal.protected AS p JOIN fence_internal.protection AS now USING (relation)
+    LEFT JOIN pg_class AS c ON c.oid = p.relation
+  )
+  SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
+    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
+  FROM protected AS p WHERE p.is_gone
+  UNION ALL
+  SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
+  FROM protected AS p
+  WHERE p.namesake IS NULL AND CASE WHEN NOT p.is_gone THEN parse_ident(p.name) <> parse_ident(p.relation::text) END
+  UNION ALL
+  SELECT 'impostor', 'table ' || p.name, NULL, fence_internal.protect_call(p.relation, name => p.name)
+    || CASE WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
+      ELSE format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns), p.inserts) END
+  FROM protected AS p WHERE p.namesake NOT IN (SELECT relation FROM protected)
+  UNION ALL
+  SELECT 'key_dropped', 'table ' || p.relation, p.lost_key, format('SELECT fence.fence_unprotect(%L)', p.relation)
+  FROM protected AS p WHERE NOT p.is_gone AND p.lost_key IS NOT NULL
+  UNION ALL
+  SELECT CASE WHEN g.oid IS NULL THEN 'trigger_missing' WHEN as_made THEN 'trigger_weak' ELSE 'trigger_hollow' END,
+    format('trigger %s on %s', w.name, t.name), NULL, CASE WHEN as_made
+      THEN format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', t.name, w.name)
+      ELSE fence_internal.protect_call(t.protected) END
+  FROM protected AS p JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.relkind <> 'f'
+  CROSS JOIN (VALUES ('fence_insert', 5), ('fence_update', 17), ('fence_delete', 9), ('fence_truncate', 34))
+    AS w(name, type)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.part, w.name),
+    -- A row is checked in the WHEN clause.
+    coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
+        = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
+      AND CASE w.type WHEN 34 THEN g.tgqual IS NULL
+        ELSE g.tgqual LIKE format('%%:funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
+  WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  -- The finding copy_incomplete covers the tables of a schema-only copy.
+  SELECT 'unregistered', 'table ' || d.relation, 'its settings do not apply and fence_doctor does not check it',
+    'SELECT fence.fence_install()'
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT relation FROM protected) AND EXISTS (TABLE fence_internal.lineage)
+  UNION ALL
+  SELECT 'detached', 'table ' || g.tgrelid::regclass, NULL,
+    format('DROP TRIGGER fence_truncate ON %s', g.tgrelid::regclass)
+  FROM pg_trigger AS g WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc
+    AND g.tgrelid NOT IN (SELECT t.part FROM fence_internal.protected_part AS t)
+    AND g.tgrelid NOT IN (SELECT i.inhrelid FROM pg_inherits AS i WHERE i.inhdetachpending)
+  GROUP BY g.tgrelid HAVING bool_and(g.tgname = 'fence_truncate')
+  UNION ALL SELECT kind, object, detail, repair
+  FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
+  UNION ALL SELECT * FROM fence_internal.protection_choices()
+$$;
+
+CREATE FUNCTION fence_internal.database_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT * FROM fence_internal.lineage_faults(fence.fence_capabilities())
+  UNION ALL SELECT 'copy_incomplete', 'database', NULL, 'SELECT fence.fence_install()'
+  WHERE NOT EXISTS (TABLE fence_internal.lineage)
+  UNION ALL SELECT DISTINCT 'role_dropped', 'role ' || a.role, NULL,
+    format('DELETE FROM fence_internal.access WHERE role = %s::oid', a.role::oid)
+  FROM fence_internal.access AS a WHERE a.role NOT IN (SELECT r.oid FROM pg_roles AS r)
+  UNION ALL SELECT 'no_writer', format('role %I', current_user), NULL,
+    '-- give the application a role of its own, with fence_grant_writer'
+  WHERE NOT EXISTS (SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role WHERE a.may_write)
+  UNION ALL SELECT 'detection_refused', 'server', u.problem,
+    '-- after such an event, run SELECT fence.fence_declare_restore()'
+  FROM (VALUES
+    ('cluster_detection', 'pg_control_system() is refused, so a restore into another cluster may go unnoticed'),
+    ('failover_detection', 'the WAL timeline cannot be read, so a failover or point-in-time recovery goes unnoticed')
+  ) AS u(name, problem) WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
+$$;
+
+-- A waiter that has got its key keeps its ticket, and is then honoured.
+CREATE FUNCTION fence_internal.long_waiters() RETURNS TABLE(pid integer, since timestamptz) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT s.pid, date_trunc('second', s.since) FROM fence_internal.sessions() AS s
+  WHERE s.since < clock_timestamp() - interval '1 minute' AND s.idle_since IS NULL AND s.pid NOT IN (SELECT fence_internal.honoured())
+    AND EXISTS (SELECT FROM fence_internal.lock AS t JOIN fence_internal.lock AS w ON w.pid = t.pid AND (w.id # 1) & 2147483647 = t.queue
+      WHERE t.pid = s.pid AND t.is_ticket AND NOT w.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- another finding
+  RETURN;
+END $$;
+
+CREATE FUNCTION fence_internal.session_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'long_acquire', format('process %s', w.pid), w.since::text,
+    '-- poll with fence_campaign, or pass a shorter wait_ms'
+  FROM fence_internal.long_waiters() AS w
+  UNION ALL
+  SELECT 'catalog_refused', format('role %I', current_user), format('%s is refused, so %s', n.name, n.effect),
+    format('GRANT %s %s TO %I', CASE WHEN n.name LIKE '%)' THEN 'EXECUTE ON FUNCTION' ELSE 'SELECT ON' END, n.name,
+      current_user)
+  FROM (
+    SELECT unnest(ARRAY['pg_stat_activity', 'pg_stat_get_activity(integer)', 'pg_stat_progress_copy',
+      'pg_stat_clear_snapshot()', 'pg_terminate_backend(integer, bigint)']), 'Fence cannot evict paused sessions'
+    UNION ALL SELECT unnest(ARRAY['pg_locks', 'pg_blocking_pids(integer)']), 'a call that must wait for a key can fail'
+  ) AS n(name, effect)
+  WHERE NOT CASE WHEN n.name LIKE '%)' THEN has_function_privilege(n.name, 'EXECUTE')
+    ELSE has_table_privilege(n.name, 'SELECT') END
+$$;
+
+CREATE FUNCTION fence_internal.eviction_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'cannot_evict', format('role %I', w.name), NULL,
+    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
+  FROM fence_internal.writer AS w WHERE NOT pg_has_role(w.oid, 'USAGE')
+    AND NOT (pg_has_role('pg_signal_backend', 'USAGE') AND pg_has_role('pg_read_all_stats', 'USAGE'))
+$$;
+
+-- A provider may refuse any catalog. That costs the findings of one finder, and not the others.
+CREATE FUNCTION fence_internal.findings()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  finder pg_catalog.text;
+BEGIN
+  FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting, replication, writer,
+    privilege, role_setting, owner, grant}'::text[]
+  LOOP
+    BEGIN
+      RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);
+    EXCEPTION WHEN insufficient_privilege THEN
+      RETURN QUERY SELECT 'checks_skipped', 'server', SQLERRM,
+        format('-- grant that privilege to role %I, if the provider allows it', current_user);
+    END;
+  END LOOP;
+END $$;
+
+CREATE FUNCTION fence.fence_doctor() RETURNS TABLE(severity text, object text, problem text, repair text)
+STABLE SECURITY DEFINER LANGUAGE sql AS $$
+  SELECT * FROM (
+    SELECT DISTINCT w.severity, f.object, format(w.problem, f.detail) AS problem, f.repair
+    FROM fence_internal.findings() AS f JOIN fence_internal.weakness AS w ON w.kind = f.kind
+  ) AS f ORDER BY array_position('{error,warning,info}', f.severity), f.object COLLATE "C", f.problem COLLATE "C"
+$$;
 CREATE FUNCTION fence.fence_distribute() RETURNS void LANGUAGE sql AS $$SELECT fence_internal.lacks('fence_distribute')::text::void$$;
 CREATE FUNCTION fence.fence_namespace_set(namespace text, mode text, identical_repeat boolean DEFAULT false, shard_space text DEFAULT NULL)
 RETURNS void LANGUAGE sql AS $$SELECT fence_internal.lacks('fence_namespace_set')::text::void$$;
@@ -6880,25 +8387,6 @@ COMMENT ON VIEW fence.shard_assignments IS
 'Owner and epoch of each shard, with executors and writers as fingerprints; epoch is NULL if the shard never had an owner. remaining_ms is the time left on the owner''s lease (NULL if it was stored under another boot), ownerless_ms and revoke_ms are the times since the shard lost its owner or was recalled, and next is the executor that will receive it. For how the SQL edition differs, see docs/operations/managed.md.';
 COMMENT ON VIEW fence.executors IS
 'Executor leases, with the numbers of owned shards, recalled shards and recent replacements at the address. remaining_ms is 0 for an expired lease that has not been cleaned up, and NULL if the lease was stored under another boot. For how the SQL edition differs, see docs/operations/managed.md.';
--- Also the repair after a restore without privileges.
-CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE sql AS $$
-  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
-  -- Views, triggers and fence_protect call these as their user. With the installer's privileges, check_row and
-  -- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
-  -- answers only a replication worker, and the others require the table's owner.
-  GRANT USAGE ON SCHEMA fence_internal TO PUBLIC;
-  GRANT EXECUTE ON FUNCTION fence_internal.check_row, fence_internal.register, fence_internal.refuse_write, fence_internal.drop_triggers,
-    fence_internal.tree, fence_internal.table_fault, fence_internal.joined, fence_internal.refuse, fence_internal.require,
-    fence_internal.lacks, fence_internal.plain, fence_internal.escaped, fence_internal.checked, fence_internal.name_fault,
-    fence_internal.string_fault, fence_internal.check_list, fence_internal.elements, fence_internal.fingerprint,
-    fence_internal.pending_trim, fence_internal.ms_since, fence_internal.key_lock, fence_internal.queue,
-    fence_internal.ms_left, fence_internal.sessions, fence_internal.may_replicate, fence_internal.places,
-    fence_internal.place_counts, fence_internal.check_update, fence_internal.owned_columns, fence_internal.passes, fence_internal.own_protection,
-    fence_internal.require_protection, fence_internal.store_mode, fence_internal.column_names, fence_internal.declare_settings TO PUBLIC;
-  GRANT SELECT ON fence_internal.readable_place TO PUBLIC;
-  SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
-    FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
-$$;
 -- What follows from the definitions. An upgrade runs it again.
 
 -- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each

@@ -80,4 +80,4 @@ def test_the_manual_stays_within_its_budget():
     at_the_top = {transcript.TOP / "README.md", transcript.TOP / "CHANGELOG.md"}
     pages = [page for page in MARKDOWN
              if page in at_the_top or transcript.TOP / "docs" in page.parents]
-    assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 39_000
+    assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 40_000

@@ -237,6 +237,11 @@ def test_a_claim_that_stops_waiting_leaves_no_lock_and_no_setting(scene, how, co
     rival = session(scene, "BEGIN", "SAVEPOINT s")
     if how == "cancel":
         call = start_waiting(scene, rival, CLAIM, epoch=3)
+        # The server reports a cancel that meets the end of an attempt as that attempt's timeout.
+        # Each attempt lasts as long as all before it, so this one has just begun and has a second.
+        wait_until(lambda: scene.ask("""
+            SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted
+              AND waitstart - query_start > clock_timestamp() - waitstart + interval '1 s'"""))
         rival.cancel()
         assert call.get() == code
     else:

@@ -1,8 +1,8 @@
 -- What Fence grants to PUBLIC. fence_doctor reports anything more.
 --
 -- Views, triggers and fence_protect call these functions as their user. With the installer's privileges, check_row and
--- pending_trim read only the caller's own assertions, check_update and passes at most report a write, may_replicate
--- answers only a replication worker, and the others require the table's owner.
+-- pending_trim read only the caller's own assertions, passes at most reports a write, owned_columns tells what
+-- the triggers show, may_replicate answers only a replication worker, and the others require the table's owner.
 CREATE FUNCTION fence_internal.public_privileges() RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   VALUES ('USAGE', 'SCHEMA fence_internal'), ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
   UNION ALL SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p

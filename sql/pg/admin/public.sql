@@ -1,14 +1,16 @@
--- Functions are PUBLIC's by default, and ALTER DEFAULT PRIVILEGES may have given anything to any role.
+-- Functions by default, the rest where ALTER DEFAULT PRIVILEGES gave it.
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+REVOKE ALL ON ALL TABLES IN SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+REVOKE ALL ON SCHEMA fence, fence_internal FROM PUBLIC; -- layer: nothing_public
+
+-- ALTER DEFAULT PRIVILEGES may also have given them, and the sequences, to any other role.
 DO $$
-DECLARE
-  roles text := concat_ws(', ', 'PUBLIC', (SELECT string_agg(DISTINCT a.grantee::regrole::text, ', ')
-    FROM pg_default_acl AS d, aclexplode(d.defaclacl) AS a
-    WHERE pg_get_userbyid(d.defaclrole) = current_user AND a.grantee NOT IN (0, d.defaclrole)));
-  objects text;
 BEGIN
-  FOREACH objects IN ARRAY '{ALL FUNCTIONS IN, ALL TABLES IN, ALL SEQUENCES IN, ""}'::text[] LOOP
-    EXECUTE format('REVOKE ALL ON %s SCHEMA fence, fence_internal FROM %s', objects, roles); -- layer: nothing_public
-  END LOOP;
+  EXECUTE coalesce((SELECT string_agg(DISTINCT format('REVOKE ALL ON %s SCHEMA fence, fence_internal FROM %s', o.objects,
+      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END), ';')
+    FROM pg_default_acl AS d JOIN (VALUES ('f', 'ALL FUNCTIONS IN'), ('r', 'ALL TABLES IN'), ('S', 'ALL SEQUENCES IN'), ('n', ''))
+      AS o(type, objects) ON o.type = d.defaclobjtype::text, aclexplode(d.defaclacl) AS a
+    WHERE pg_get_userbyid(d.defaclrole) = current_user AND a.grantee <> d.defaclrole), '');
 END
 $$;
 
