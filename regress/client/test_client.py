@@ -40,19 +40,24 @@ def test_what_its_page_shows_compiles():
         f"void shown(fence::Database database, int64_t epoch) {{ {''.join(shown)} }}")
 
 
+@pytest.fixture(name="release", scope="module", params=["0.2.0", "0.3.0"])
+def each_release(request):
+    return request.param
+
+
 @pytest.fixture(name="old_program", scope="module", params=["recompiled", "relinked"])
-def program_written_for_0_2_0(request, tmp_path_factory):
+def program_written_for_a_release(release, request, tmp_path_factory):
     """With the headers of that release, it stands for a binary that meets a newer library."""
     folder, library = tmp_path_factory.mktemp("program"), variant.built("client")
-    succeed("tar", "-xf", "regress/client/fixtures/0.2.0-headers.tar.xz", "-C", folder)
+    succeed("tar", "-xf", f"regress/client/fixtures/{release}-headers.tar.xz", "-C", folder)
     headers = folder if request.param == "relinked" else "client/include"
     succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
-            "regress/client/programs/written_for_0_2_0.cc", f"-L{library}", f"-Wl,-rpath,{library}",
-            "-lfence_client", "-pthread", "-o", folder / "program")
+            f"regress/client/programs/written_for_{release.replace('.', '_')}.cc",
+            f"-L{library}", f"-Wl,-rpath,{library}", "-lfence_client", "-pthread", "-o", folder / "program")
     return folder / "program"
 
 
-def test_a_program_written_for_0_2_0_runs_unchanged(old_program, url):
+def test_a_program_written_for_a_release_runs_unchanged(old_program, url):
     succeed(old_program, url)
 
 

@@ -150,7 +150,7 @@ def main(version: str, build: Path) -> None:
     write_pg(version, build)
     write_portable(version, build)
     record(CLIENT, version, command_flags(build / "client/fence"))
-    with tarfile.open(CLIENT / f"{version}-headers.tar.xz", "w:xz") as archive:
+    with tarfile.open(CLIENT / f"{version}-headers.tar.xz", "w:xz", dereference=True) as archive:
         archive.add(build.parent / "client/include/fence", "fence")
 
 

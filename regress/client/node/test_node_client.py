@@ -29,7 +29,7 @@ def passes(database, variables):
     database.rows("CREATE TABLE note(key text NOT NULL, text text, UNIQUE (key, text))")
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
-    for name in "written_for_0_2_0", "both", "sessions", *own:
+    for name in "written_for_0_2_0", "written_for_0_3_0", "both", "sessions", *own:
         status, output = node("--test-reporter=tap", HERE / f"{name}.js", **variables)
         assert status == 0 and re.search(r"^# pass [1-9]\d*\n# fail 0\n", output, re.M), output
 

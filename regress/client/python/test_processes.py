@@ -1,4 +1,4 @@
-"""Signals and forks, each in a process of its own, and a program of an earlier release."""
+"""Signals and forks, each in a process of its own, and programs of earlier releases."""
 import signal
 import sys
 from pathlib import Path
@@ -107,7 +107,10 @@ for nanoseconds in range(1, 5000):
     assert program.process.wait(LONGEST) == 0
 
 
-def test_a_program_for_0_2_0_runs_unchanged(place, bank, start):
-    program = start(sys.executable, Path(__file__).with_name("written_for_0_2_0.py"), *place[:2],
-                    environment=PACKAGE)
+@pytest.mark.parametrize("release", ["0_2_0", "0_3_0"])
+def test_a_program_for_a_release_runs_unchanged(release, place, bank, start):
+    if release != "0_2_0":
+        pytest.importorskip("psycopg_pool")
+    program = start(sys.executable, Path(__file__).with_name(f"written_for_{release}.py"),
+                    *place[:2], environment=PACKAGE)
     assert program.process.wait(LONGEST) == 0 and program.said().endswith("done\n")
