@@ -3490,8 +3490,8 @@ VALUES
   ('read_all_data', 'info', 'is a member of pg_read_all_data, so it can read the logs and values of every namespace'),
   ('administrator', 'info', 'is a member of %s, which owns Fence, so it can call every administrative function and'
     ' change Fence''s tables'),
-  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes them'
-    ' all; afterwards, grant again what it needs)'),
+  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes all'
+    ' but those that writers get; afterwards, grant again what it needs)'),
   ('grant_usual', 'info', 'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
   ('privileges_lost', 'error', 'privileges were not restored'),
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
@@ -3972,7 +3972,9 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
           AND fence_internal.is_extension() AND h.grantee IN (
             SELECT a.role::oid FROM fence_internal.access AS a WHERE a.may_write AND a.namespace IS NULL)) AS is_usual,
       ARRAY(SELECT one.name FROM held AS one WHERE one.grantee = h.grantee
-        GROUP BY one.name ORDER BY bool_and(one.is_usual), one.name COLLATE "C") AS names
+        GROUP BY one.name  -- the tables first, because only three names are shown
+        ORDER BY bool_and(one.is_usual), bool_or(one.kind = 'TABLE' AND one.name LIKE 'fence_internal.%') DESC,
+          one.name COLLATE "C") AS names
     FROM held AS h GROUP BY h.grantee, h.role
   ), revocation AS (
     -- The owner cannot revoke what another role has granted, but can take that role's right to grant it.
@@ -7436,8 +7438,8 @@ VALUES
   ('read_all_data', 'info', 'is a member of pg_read_all_data, so it can read the logs and values of every namespace'),
   ('administrator', 'info', 'is a member of %s, which owns Fence, so it can call every administrative function and'
     ' change Fence''s tables'),
-  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes them'
-    ' all; afterwards, grant again what it needs)'),
+  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes all'
+    ' but those that writers get; afterwards, grant again what it needs)'),
   ('grant_usual', 'info', 'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
   ('privileges_lost', 'error', 'privileges were not restored'),
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
@@ -7982,7 +7984,9 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
           AND fence_internal.is_extension() AND h.grantee IN (
             SELECT a.role::oid FROM fence_internal.access AS a WHERE a.may_write AND a.namespace IS NULL)) AS is_usual,
       ARRAY(SELECT one.name FROM held AS one WHERE one.grantee = h.grantee
-        GROUP BY one.name ORDER BY bool_and(one.is_usual), one.name COLLATE "C") AS names
+        GROUP BY one.name  -- the tables first, because only three names are shown
+        ORDER BY bool_and(one.is_usual), bool_or(one.kind = 'TABLE' AND one.name LIKE 'fence_internal.%') DESC,
+          one.name COLLATE "C") AS names
     FROM held AS h GROUP BY h.grantee, h.role
   ), revocation AS (
     -- The owner cannot revoke what another role has granted, but can take that role's right to grant it.

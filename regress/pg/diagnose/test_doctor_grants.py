@@ -28,7 +28,7 @@ GRANTS = [
     unsafe("not the installer", f"EXECUTE ON FUNCTION {INSTALLERS}", "and 2 more", '"doc App"'),
     unsafe("internal", "EXECUTE ON FUNCTION fence_internal.grant_access", "grant_access"),
     unsafe("tables", "SELECT, UPDATE, TRIGGER ON ALL TABLES IN SCHEMA fence, fence_internal",
-           " more,", '"doc App"'),
+           "on fence_internal.", '"doc App"'),
     unsafe("sequences", "ALL ON ALL SEQUENCES IN SCHEMA fence_internal", "on fence_internal."),
     unsafe("column", "SELECT (payload) ON fence_internal.entry", "on fence_internal.entry,"),
     unsafe("schema", "ALL ON SCHEMA fence", "on schema fence,"),

@@ -70,7 +70,9 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
           AND fence_internal.is_extension() AND h.grantee IN (
             SELECT a.role::oid FROM fence_internal.access AS a WHERE a.may_write AND a.namespace IS NULL)) AS is_usual,
       ARRAY(SELECT one.name FROM held AS one WHERE one.grantee = h.grantee
-        GROUP BY one.name ORDER BY bool_and(one.is_usual), one.name COLLATE "C") AS names
+        GROUP BY one.name  -- the tables first, because only three names are shown
+        ORDER BY bool_and(one.is_usual), bool_or(one.kind = 'TABLE' AND one.name LIKE 'fence_internal.%') DESC,
+          one.name COLLATE "C") AS names
     FROM held AS h GROUP BY h.grantee, h.role
   ), revocation AS (
     -- The owner cannot revoke what another role has granted, but can take that role's right to grant it.

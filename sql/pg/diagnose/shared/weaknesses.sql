@@ -89,8 +89,8 @@ VALUES
   ('read_all_data', 'info', 'is a member of pg_read_all_data, so it can read the logs and values of every namespace'),
   ('administrator', 'info', 'is a member of %s, which owns Fence, so it can call every administrative function and'
     ' change Fence''s tables'),
-  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes them'
-    ' all; afterwards, grant again what it needs)'),
+  ('grant_unsafe', 'warning', 'has privileges on %s, which only administrators should have (the repair revokes all'
+    ' but those that writers get; afterwards, grant again what it needs)'),
   ('grant_usual', 'info', 'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
   ('privileges_lost', 'error', 'privileges were not restored'),
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
