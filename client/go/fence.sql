@@ -3077,7 +3077,7 @@ DECLARE
   names pg_catalog.text[] := ARRAY(SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
     FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name, place)
     CROSS JOIN LATERAL (VALUES (1, k.name), (2, lower(k.name)),
-      (3, replace(substring(k.name FROM '^"((?:[^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
+      (3, replace(substring(k.name FROM '^"(([^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
     LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attnum > 0 AND a.attname = s.spelled::name AND a.attname::text = s.spelled
     ORDER BY k.place, a.attname IS NULL, s.rank);
 BEGIN
@@ -3875,9 +3875,10 @@ COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
 CREATE FUNCTION fence_internal.milliseconds(written text)
 RETURNS numeric IMMUTABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT round(f.found[1]::numeric * CASE f.found[2]
+  SELECT round(f.found[1]::numeric * CASE f.found[4]
     WHEN 'us' THEN 0.001 WHEN 's' THEN 1000 WHEN 'min' THEN 60000 WHEN 'h' THEN 3600000 WHEN 'd' THEN 86400000 ELSE 1 END)
-  FROM (SELECT regexp_match($1, E'^\\s*\\+?((?:[0-9]+\\.?[0-9]*|\\.[0-9]+)(?:[eE][+-]?[0-9]+)?)\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
+  FROM (SELECT regexp_match($1,
+    E'^\\s*[+]{0,1}(([0-9]+[.]{0,1}[0-9]*|[.][0-9]+)([eE][+-]{0,1}[0-9]+){0,1})\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
 END;
 COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
 'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
@@ -3986,7 +3987,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges
   )
   SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
-    concat_ws(' and ', array_to_string(g.names[:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    concat_ws(' and ', array_to_string(g.names[1:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
     (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C")
       FROM revocation AS r WHERE r.grantee = g.grantee)
   FROM grantee AS g
@@ -4071,7 +4072,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
         = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
       AND CASE w.type WHEN 34 THEN g.tgqual IS NULL
-        ELSE g.tgqual LIKE format('%%:funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
+        ELSE g.tgqual LIKE format('%%funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
   UNION ALL
   -- The finding copy_incomplete covers the tables of a schema-only copy.
@@ -6631,7 +6632,7 @@ DECLARE
   names pg_catalog.text[] := ARRAY(SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
     FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name, place)
     CROSS JOIN LATERAL (VALUES (1, k.name), (2, lower(k.name)),
-      (3, replace(substring(k.name FROM '^"((?:[^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
+      (3, replace(substring(k.name FROM '^"(([^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
     LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attnum > 0 AND a.attname = s.spelled::name AND a.attname::text = s.spelled
     ORDER BY k.place, a.attname IS NULL, s.rank);
 BEGIN
@@ -7875,9 +7876,10 @@ COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
 CREATE FUNCTION fence_internal.milliseconds(written text)
 RETURNS numeric IMMUTABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT round(f.found[1]::numeric * CASE f.found[2]
+  SELECT round(f.found[1]::numeric * CASE f.found[4]
     WHEN 'us' THEN 0.001 WHEN 's' THEN 1000 WHEN 'min' THEN 60000 WHEN 'h' THEN 3600000 WHEN 'd' THEN 86400000 ELSE 1 END)
-  FROM (SELECT regexp_match($1, E'^\\s*\\+?((?:[0-9]+\\.?[0-9]*|\\.[0-9]+)(?:[eE][+-]?[0-9]+)?)\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
+  FROM (SELECT regexp_match($1,
+    E'^\\s*[+]{0,1}(([0-9]+[.]{0,1}[0-9]*|[.][0-9]+)([eE][+-]{0,1}[0-9]+){0,1})\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
 END;
 COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
 'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
@@ -7998,7 +8000,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges
   )
   SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
-    concat_ws(' and ', array_to_string(g.names[:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    concat_ws(' and ', array_to_string(g.names[1:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
     (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C")
       FROM revocation AS r WHERE r.grantee = g.grantee)
   FROM grantee AS g
@@ -8087,7 +8089,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
         = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
       AND CASE w.type WHEN 34 THEN g.tgqual IS NULL
-        ELSE g.tgqual LIKE format('%%:funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
+        ELSE g.tgqual LIKE format('%%funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
   UNION ALL
   -- The finding copy_incomplete covers the tables of a schema-only copy.

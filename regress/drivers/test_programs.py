@@ -160,6 +160,7 @@ def test_a_waiter_that_has_closed_its_tcp_connection_gets_no_key(managed_server)
         assert database.rows("SELECT * FROM fence_leases") == []
 
 
+@pytest.mark.quick
 def test_the_script_has_nothing_that_a_migration_tool_would_replace():
     """The parameters of SQLAlchemy and Knex, and the placeholders of Flyway and Liquibase."""
     script = variant.built("fence.sql").read_text(encoding="ascii")

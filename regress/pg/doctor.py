@@ -81,14 +81,14 @@ def label(case):
     return f"{case.kind}-{case.name}" if case.name else case.kind
 
 
-def each(cases):
-    """Runs a test for each case. CI has time for one of each kind."""
+def each(cases, group=pytest.mark.long):
+    """Runs a test for each case. The first of each kind is in this group, and the others are long."""
     first = {case.kind: case for case in reversed(cases)}
 
     def decorate(test):
         test.kinds = set(first)
         return pytest.mark.parametrize("case", [
-            pytest.param(case, id=label(case), marks=pytest.mark.slow if case is first[case.kind] else pytest.mark.long)
+            pytest.param(case, id=label(case), marks=group if case is first[case.kind] else pytest.mark.long)
             for case in cases])(test)
     return decorate
 

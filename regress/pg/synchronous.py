@@ -37,7 +37,7 @@ class Pair(contextlib.ExitStack):
         return self.admin.execute(sql).fetchone()[0]
 
     def set_on_standby(self, name, value):
-        with self.standby.connect() as db:
+        with self.standby.connect(dbname="postgres") as db:
             db.execute(psycopg.sql.SQL("ALTER SYSTEM SET {} = {}").format(
                 psycopg.sql.Identifier(name), value))
             db.execute("SELECT pg_reload_conf()")
@@ -61,7 +61,8 @@ class Pair(contextlib.ExitStack):
     def stalled(self):
         """Meanwhile the standby confirms nothing. Much quicker than cut and restore."""
         self.wait_for_standby()
-        receiver = self.standby.ask("SELECT pid FROM pg_stat_wal_receiver")
+        with self.standby.connect(dbname="postgres") as db:  # it may be replaying a DROP DATABASE
+            receiver, = db.execute("SELECT pid FROM pg_stat_wal_receiver").fetchone()
         os.kill(receiver, signal.SIGSTOP)
         try:
             wait_until(lambda: ") T " in Path(f"/proc/{receiver}/stat").read_text())

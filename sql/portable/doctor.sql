@@ -102,7 +102,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
         = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
       AND CASE w.type WHEN 34 THEN g.tgqual IS NULL
-        ELSE g.tgqual LIKE format('%%:funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
+        ELSE g.tgqual LIKE format('%%funcid %s %%', 'fence_internal.check_row'::regproc::oid) END, false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
   UNION ALL
   -- The finding copy_incomplete covers the tables of a schema-only copy.

@@ -151,7 +151,7 @@ DECLARE
   names text[] := ARRAY(SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
     FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e WHERE e.place <= most) AS k(name, place)
     CROSS JOIN LATERAL (VALUES (1, k.name), (2, lower(k.name)),
-      (3, replace(substring(k.name FROM '^"((?:[^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
+      (3, replace(substring(k.name FROM '^"(([^"]|"")+)"$'), '""', '"'))) AS s(rank, spelled)
     LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attnum > 0 AND a.attname = s.spelled::name AND a.attname::text = s.spelled
     ORDER BY k.place, a.attname IS NULL, s.rank);
 BEGIN

@@ -76,7 +76,8 @@ def work(owner):
     with owner.transaction() as db:
         db.execute("INSERT INTO account VALUES (7, 100)")
         say("leading")
-        time.sleep(100)
+        while True:  # Python misses a signal that comes just before a sleep, until that ends
+            time.sleep(0.01)
 say("returned", fencedb.lead(connect, "bank", 7, work))""", True: """
 async def work(owner):
     say("leading")

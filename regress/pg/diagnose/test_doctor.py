@@ -140,7 +140,7 @@ def start_healthy():
         yield server
 
 
-@doctor.each(CASES)
+@doctor.each(CASES, pytest.mark.slow)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

@@ -56,7 +56,7 @@ def ask(server, role, sql):
         return outcome(session, sql)
 
 
-@doctor.each(GRANTS)
+@doctor.each(GRANTS, pytest.mark.slow)
 def test_a_grant_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

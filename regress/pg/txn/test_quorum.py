@@ -180,9 +180,10 @@ def test_nor_does_that_of_a_replication_connection(pair, scene, how):
         wire = Wire(pair.primary, replication="database")
         wire.send(query(scene.claim_sql(1)))
         pair.end_wait(how)
+        answers = wire.answers()  # before the standby goes on, whose confirmation would still count
     if how == "shutdown":
         pair.restart()
-    assert wire.answers() == ["columns", *IN_DOUBT]
+    assert answers == ["columns", *IN_DOUBT]
     wire.close()
 
 

@@ -84,7 +84,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges
   )
   SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
-    concat_ws(' and ', array_to_string(g.names[:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    concat_ws(' and ', array_to_string(g.names[1:3], ', '), nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
     (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C")
       FROM revocation AS r WHERE r.grantee = g.grantee)
   FROM grantee AS g

@@ -182,9 +182,10 @@ COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
 CREATE FUNCTION fence_internal.milliseconds(written text)
 RETURNS numeric IMMUTABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT round(f.found[1]::numeric * CASE f.found[2]
+  SELECT round(f.found[1]::numeric * CASE f.found[4]
     WHEN 'us' THEN 0.001 WHEN 's' THEN 1000 WHEN 'min' THEN 60000 WHEN 'h' THEN 3600000 WHEN 'd' THEN 86400000 ELSE 1 END)
-  FROM (SELECT regexp_match($1, E'^\\s*\\+?((?:[0-9]+\\.?[0-9]*|\\.[0-9]+)(?:[eE][+-]?[0-9]+)?)\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
+  FROM (SELECT regexp_match($1,
+    E'^\\s*[+]{0,1}(([0-9]+[.]{0,1}[0-9]*|[.][0-9]+)([eE][+-]{0,1}[0-9]+){0,1})\\s*(us|ms|s|min|h|d|)\\s*$')) AS f(found);
 END;
 COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
 'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
