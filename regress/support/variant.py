@@ -88,8 +88,8 @@ def build_unchecked(layers=OWNERSHIP_CHECK, *more_targets):
 
 
 def pg_build(layers):
-    """The same for PostgreSQL; returns the folder of the build."""
-    return without(layers, "pg")
+    """The same for PostgreSQL, with the script for tests of both editions; returns its folder."""
+    return without(layers, "pg", "sql-edition")
 
 
 def sql_build(layers):
