@@ -63,7 +63,9 @@ void Failure::refuse_doomed(const Refusal& first) noexcept {
 }
 
 void Failure::pass_on(sqlite3* db, int rc) noexcept {
-  if (rc == SQLITE_OK || sqlite3_errcode(db) == SQLITE_OK) {
+  // A statement that has succeeded since then has cleared the connection's error, but not rc.
+  const bool cleared = sqlite3_errcode(db) == SQLITE_OK;
+  if (rc == SQLITE_OK || (rc == SQLITE_ERROR && cleared)) {
     // An authorizer can make SQLite ignore a statement; for the other case see
     // connect_owner in statements.cc.
     refuse(reasons::no_answer);
@@ -74,7 +76,7 @@ void Failure::pass_on(sqlite3* db, int rc) noexcept {
   const int extended = sqlite3_extended_errcode(db);
   rc_ = (extended & 0xff) == (rc & 0xff) ? extended : rc;
   TextSink sink(message_, sizeof message_);
-  put_escaped(sqlite3_errmsg(db), &sink);  // it may name a table or column
+  put_escaped(cleared ? sqlite3_errstr(rc) : sqlite3_errmsg(db), &sink);  // it may name a table
   if (rc_ == SQLITE_BUSY_SNAPSHOT) {
     sink.put(
         ": this transaction or unfinished SELECT has an outdated snapshot and cannot write; run "
