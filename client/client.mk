@@ -1,8 +1,7 @@
 # The client library and the command `fence`, included by the Makefile.
 
 CLIENT := $(BUILD)/client
-CLIENT_SOURCES := $(call under,client/src,*.cc)
-CLI_SOURCES := $(wildcard client/cli/*.cc)
+CLIENT_FOLDERS := $(sort $(dir $(call under,client/src,*.cc)))
 CLIENT_HEADERS := $(wildcard client/include/fence/*.h)
 CLIENT_PACKAGES := libpq sqlite3 jansson
 CLIENT_LIBS := -lpq -lsqlite3 -ljansson -pthread
@@ -11,7 +10,7 @@ HAVE_CLIENT_LIBS = $(shell pkg-config --exists $(CLIENT_PACKAGES) 2>/dev/null &&
 # Not derived from VERSION: programs that were linked with 0.1.0 ask for this name.
 SONAME := libfence_client.so.0.1
 # With the extension for SQLite in it, so that a program needs no second file.
-CLIENT_OBJ := $(CLIENT_SOURCES:%.cc=$(BUILD)/obj/client/%.o) $(CORE_OBJ) $(STATIC_OBJ)
+CLIENT_OBJ := $(CLIENT_FOLDERS:%/=$(BUILD)/obj/folder/%.o) $(CORE_OBJ) $(STATIC_OBJ)
 
 client:  ## build the C++ library and the command build/client/fence
 	@scripts/deps client
@@ -23,7 +22,14 @@ $(BUILD)/obj/client/%.o: %.cc Makefile
 	@mkdir -p $(@D)
 	$(CXX) $(COMMON) $(CLIENT_INCLUDES) $(EXTRA_CXXFLAGS) -c $< -o $@
 
-$(BUILD)/obj/client/client/cli/install.o: $(BUILD)/obj/fence.sql.inc
+# The files of a folder are compiled as one. Apart they take twice as long, since each instantiates
+# the same templates of the standard library. The folder is a prerequisite for when a file is added.
+$(BUILD)/obj/folder/%.o: % Makefile
+	@mkdir -p $(@D)
+	printf '#include "%s"\n' $(sort $(wildcard $</*.cc)) > $(@:.o=.cc)
+	$(CXX) $(COMMON) $(CLIENT_INCLUDES) $(EXTRA_CXXFLAGS) -c $(@:.o=.cc) -o $@
+
+$(BUILD)/obj/folder/client/cli.o: $(BUILD)/obj/fence.sql.inc
 $(BUILD)/obj/fence.sql.inc: $(BUILD)/fence.sql
 	@mkdir -p $(@D)
 	{ printf 'R"fence.sql('; cat $<; echo ')fence.sql"'; } > $@
@@ -40,7 +46,7 @@ $(CLIENT)/libfence_client.so: $(CLIENT_OBJ) client/exports.map
 	ln -sf $(SONAME) $@
 
 LINK_CLIENT = mkdir -p $(@D) && $(CXX) -o $@ $^ $(CLIENT_LIBS) $(LDFLAGS) $(EXTRA_LDFLAGS)
-$(CLIENT)/fence: $(CLI_SOURCES:%.cc=$(BUILD)/obj/client/%.o) $(CLIENT)/libfence_client.a
+$(CLIENT)/fence: $(BUILD)/obj/folder/client/cli.o $(CLIENT)/libfence_client.a
 	$(LINK_CLIENT)
 
 $(CLIENT)/fence.1: $(CLIENT)/fence

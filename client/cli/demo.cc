@@ -14,7 +14,7 @@ namespace fence::cli {
 
 namespace {
 
-constexpr const char* ns = "fence-demo";
+constexpr const char* demo_ns = "fence-demo";
 
 void require(bool done, const char* what) {
   if (!done) {
@@ -70,7 +70,7 @@ struct Play {
 
   // True: it was refused, as it must be.
   bool act_as_a() const {
-    const Log log = Log::open(open(), ns, key, 1);
+    const Log log = Log::open(open(), demo_ns, key, 1);
     append("A", log, "created");
     say("A", "is paused by SIGSTOP");
     raise(SIGSTOP);
@@ -88,7 +88,7 @@ struct Play {
     int status = 0;
     require(waitpid(a, &status, WUNTRACED) == a, "waitpid");
     const Database database = open();
-    const Log log = Log::open(database, ns, key, 2);
+    const Log log = Log::open(database, demo_ns, key, 2);
     say("B", "claims the key at epoch 2");
     append("B", log, "shipped");
     const bool woke = WIFSTOPPED(status) && kill(a, SIGCONT) == 0 && waitpid(a, &status, 0) == a;
@@ -98,7 +98,7 @@ struct Play {
     }
     say("B", "reads the log:" + stored);
     database.query("SELECT " + database.qualified("fenced_delete($1, $2, 2, $3)"),
-                   {ns, key, database.writer()});
+                   {demo_ns, key, database.writer()});
     return woke && status == 0 && stored == " 'created' 'shipped'";
   }
 };

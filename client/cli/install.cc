@@ -8,7 +8,7 @@ namespace fence::cli {
 
 namespace {
 
-constexpr const char* sql_edition =
+constexpr const char* edition_script =
 #include "fence.sql.inc"
     ;
 
@@ -32,7 +32,7 @@ Database install_sql_edition(const Arguments& arguments, Engine engine) {
         "the SQL edition is only for PostgreSQL; hint: omit --edition for a SQLite file");
   }
   Database database = arguments.open();
-  database.query(sql_edition);
+  database.query(edition_script);
   return database;
 }
 
