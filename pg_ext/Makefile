@@ -53,6 +53,9 @@ SHLIB_LINK = -Wl,-z,noexecstack -Wl,--version-script=$(HERE)exports.map $(EXTRA_
 .DELETE_ON_ERROR:
 include $(PGXS)
 
+# The specs begin with fence_test_reset(), which wants the word test in the database's name.
+ISOLATION_TESTDB = fence_isolation_test
+
 # conda-forge's server has an -O2 here, which would override the one in CXXFLAGS.
 override CPPFLAGS := $(filter-out -O%,$(CPPFLAGS))
 
@@ -65,10 +68,15 @@ endif
 built-for:
 	@echo '$(BUILT_FOR)' >$@
 
+# Reading the server's headers is half of the time that a file takes, so that is done once.
+precompiled.h.gch: $(HERE)base/server.h $(SELF) built-for
+	echo '#include "pg_ext/base/server.h"' >precompiled.h
+	$(COMPILE.cc) -x c++-header precompiled.h -o $@
+
 # The build folder is no place to compile against: only what stands in the sources.
-%.o: %.cc $(SELF) built-for
+%.o: %.cc $(HERE)base/server.h $(SELF) built-for | precompiled.h.gch
 	@mkdir -p $(@D)
-	$(COMPILE.cc) $(OUTPUT_OPTION) $<
+	$(COMPILE.cc) -include precompiled.h $(OUTPUT_OPTION) $<
 
 $(shlib): $(HERE)exports.map
 

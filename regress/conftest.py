@@ -3,16 +3,17 @@ import os
 import shutil
 import subprocess
 import zlib
-from pathlib import Path
 
 import pytest
+from app_scene import AppScene, Restricted
 from pgserver import DATABASE, TOP, Server
-from sql_edition import SqlServer
+from scene import Scene
+from sql_edition import APP, SqlServer
 
 pytest_plugins = ["groups", "gtest_cases", "places", "server_logs"]
 
 # Worker processes that tests start import the same helpers.
-os.environ["PYTHONPATH"] = f"{Path(__file__).parent / 'support'}:{TOP / 'scripts'}"
+os.environ["PYTHONPATH"] = f"{TOP}/regress:{TOP}/regress/support:{TOP}/scripts"
 # A make that a test starts must not join the one that started the tests.
 for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL"):
     os.environ.pop(name, None)
@@ -50,7 +51,38 @@ def shared_server(reuse_new_clusters):
 
 
 @pytest.fixture(scope="module")
-def server(shared_server):
+def edition(request):
+    """Of `server` and `scene`; see app_scene.editions."""
+    return getattr(request, "param", getattr(request.module, "EDITION", "extension"))
+
+
+@pytest.fixture(scope="module")
+def server(edition, request):
+    if edition == "sql":
+        return Restricted(request.getfixturevalue("sql_server"))
+    return request.getfixturevalue("extension_server")
+
+
+@pytest.fixture
+def scene(server, edition, request):
+    scene = (AppScene if edition == "sql" else Scene)(server)
+    if mark := request.node.get_closest_marker("evict_after"):
+        scene.configure(evict_after=mark.args[0])
+    yield scene
+    scene.close()
+
+
+@pytest.fixture(scope="module")
+def healthy(edition):
+    """A server in which the doctor finds nothing wrong."""
+    with (SqlServer if edition == "sql" else Server)(conf={"fsync": "on", "wal_level": "logical"}) as server:
+        if edition == "sql":
+            server.sql(f"ALTER ROLE {APP} NOLOGIN")  # the cases expect no other writer than theirs
+        yield server
+
+
+@pytest.fixture(scope="module")
+def extension_server(shared_server):
     """Runs as long as the tests do. Who stops it or kills it makes a Server of their own.
 
     Each file gets a new database `fence`, so that the order of the files does not matter."""
@@ -67,7 +99,7 @@ def shared_sql_server(reuse_new_clusters):
 
 @pytest.fixture(scope="module")
 def sql_server(shared_sql_server):
-    """Like `server`, with the SQL edition instead of the extension."""
+    """Like `extension_server`, with the SQL edition instead of the extension."""
     yield shared_sql_server
     shared_sql_server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
     shared_sql_server.create_database()

@@ -12,8 +12,7 @@ from stage import Stage
 from variants import CLAIM
 from work import NAMESPACE, Work, key_in_sql
 
-REGRESS = Path(__file__).resolve().parents[2] / "regress"
-sys.path += [str(REGRESS / "pg"), str(REGRESS / "support")]
+sys.path.append(str(Path(__file__).resolve().parents[2] / "regress/support"))
 from synchronous import Pair  # noqa: E402 (the line before is for this)
 
 CLIENTS = 1, 8

@@ -1,5 +1,4 @@
 // Leases of shards: how they are counted, lost and routed by.
-// group: slow
 #include "client/src/shard/lease.h"
 #include "regress/client/scene.h"
 

@@ -1,5 +1,4 @@
 // Record locks: what is kept, given back and refused.
-// group: slow
 #include "client/src/json.h"
 #include "client/src/ring.h"
 #include "regress/client/scene.h"

@@ -1,5 +1,4 @@
 // What is lost, or comes late, between a client and the server.
-// group: slow
 #include "regress/client/scene.h"
 
 namespace fence::test {

@@ -52,7 +52,6 @@ TEST_P(Owners, AssignmentReleasesTheEarlierKey) {
   EXPECT_EQ(owner.remaining(), 0ms);
 }
 
-// group: slow
 TEST_P(Owners, RefusedRenewalIsALoss) {
   when(Trace::sending, "fence_renew", [&] { take_over(7); });
   Owner owner = Owner::acquire(watched(), "n", "k", leased(brief));
@@ -80,7 +79,6 @@ TEST_P(Owners, RefusedWriteIsALossAndItsCallbackMayDestroyTheOwner) {
   AWAIT(lost.count() == 1);
 }
 
-// group: slow
 TEST_P(Owners, HangingRenewalIsALossBeforeTheLeaseExpires) {
   Barrier hanging;
   when(Trace::sending, "fence_renew", [&] { hanging.pass(); });
@@ -94,7 +92,6 @@ TEST_P(Owners, HangingRenewalIsALossBeforeTheLeaseExpires) {
   EXPECT_EQ(OUTCOME(owner.log().append("late")), "refused");
 }
 
-// group: slow
 TEST_P(Owners, LeaseCountsFromWhenTheRenewalWasSent) {
   Barrier hanging;
   Instant answered;
@@ -110,7 +107,6 @@ TEST_P(Owners, LeaseCountsFromWhenTheRenewalWasSent) {
   hanging.open = true;
 }
 
-// group: slow
 TEST_P(Owners, KeyThatIsGoneWhenTheAnswerComesIsAcquiredAgain) {
   when(Trace::answered, "fence_campaign", [&] {
     let_pass(brief / 3);
@@ -135,7 +131,6 @@ struct CutOffOwners : Owners {
 };
 ON(CutOffOwners, Engine::postgresql);
 
-// group: slow
 TEST_P(CutOffOwners, LostRequestsAreRepeated) {
   proxy.order("cut-before fence_campaign");
   proxy.order("cut-after fence_renew");

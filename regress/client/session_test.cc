@@ -51,7 +51,6 @@ TEST_P(Sessions, KeyThatIsWonAfterTheCancellationIsGivenUp) {
   EXPECT_EQ(candidates(), "0");
 }
 
-// group: slow
 TEST_P(Sessions, LongWaitIsLoggedOnce) {
   const Session first = open(admin, 1h, "first");
   const Owner held = first.acquire("n", "k");
@@ -99,7 +98,6 @@ TEST_P(Sessions, ThreadWaitsForAStandaloneOwnerThatItHandedOn) {
   EXPECT_EQ(worker.get(), "ok");
 }
 
-// group: slow
 TEST_P(Sessions, SlowCallbackDelaysNoRenewalAndNoLapse) {
   Barrier slow;
   const Session session = open(admin, brief);
@@ -120,7 +118,6 @@ TEST_P(Sessions, SlowCallbackDelaysNoRenewalAndNoLapse) {
   EXPECT_EQ(logged.count("max_hold"), 1);
 }
 
-// group: slow
 TEST_P(Sessions, BusyWriterDoesNotStarveItsRenewals) {
   const Session session = open(admin, brief);
   const Owner owner = session.acquire("n", "k");
@@ -264,7 +261,6 @@ TEST_P(CutOffSessions, WaitThatEndsWithALostReplyResigns) {
   EXPECT_EQ(candidates(), "0");
 }
 
-// group: slow
 TEST_P(CutOffSessions, SilentTransactionEndsAndItsRowIsFreed) {
   protect("epoch");
   Options options;

@@ -1,8 +1,6 @@
 """The command `fence` on both engines: what it prints, and how it exits."""
-import contextlib
 import json
 import os
-import pty
 import re
 import shlex
 import shutil
@@ -12,17 +10,17 @@ from pathlib import Path
 
 import pytest
 import variant
+from client.command import FENCE, answer, fence, on_terminal
+from databases import one
 from log_file import new_writer
 from pgserver import url_of
-from places import AND_SQL_EDITION, BOTH_EDITIONS
+from places import AND_SQL_EDITION, BOTH_EDITIONS, ON_POSTGRESQL, ON_SQLITE
 from pooler import Pooler
-from program import LONGEST, wait_until
-from shard_database import one
+from program import wait_until
 
-FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
+pytestmark = pytest.mark.with_asan
+
 COMMANDS = "run status holders verify doctor drain evict depose claim tail shards locks refusals top adopt demo".split()
-ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
-ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
 WRITER = new_writer()
 
 
@@ -46,28 +44,7 @@ def append(database, idx, payload):
     database.rows("SELECT fenced_append('n', 'k', 1, ?, ?, ?)", WRITER, idx, payload)
 
 
-def fence(line, status=0):
-    done = subprocess.run([FENCE, *shlex.split(line)], capture_output=True, text=True, timeout=LONGEST, check=False)
-    assert done.returncode == status, done
-    assert (done.stderr if status < 2 else done.stdout) == ""
-    return done.stdout + done.stderr
-
-
-def answer(line, status=0):
-    return json.loads(fence(f"--json {line}", status))
-
-
-def on_terminal(line):
-    ours, theirs = pty.openpty()
-    shown = b""
-    with subprocess.Popen([FENCE, *line.split()], stdout=theirs, stderr=theirs), contextlib.suppress(OSError):
-        os.close(theirs)
-        while more := os.read(ours, 4096):
-            shown += more
-    os.close(ours)
-    return shown.decode()
-
-
+@pytest.mark.quick
 @AND_SQL_EDITION
 def test_status(owned, engine):
     fence(f"claim other k {2**63 - 1}")
@@ -275,7 +252,7 @@ def test_shards_locks_top(owned, place, start):
     owned.rows("SELECT delegation_scope_set('n', 'external')")
     owned.rows("SELECT delegation_grant('n', 'k', ?, 300000, 0)", WRITER)
     wait = f"SELECT delegation_grant('n', 'k', '{new_writer()}', 1000, 30000)"
-    start("/usr/bin/python3", "-c", f"from shard_database import *; open_database({place}).rows({wait!r})")
+    start("/usr/bin/python3", "-c", f"from databases import *; open_database({place}).rows({wait!r})")
     assert [(row["shard"], row["address"]) for row in answer("shards s")["shards"]] == [(0, "here"), (1, "here")]
     wait_until(lambda: answer("locks n k")["waiters"])
     assert answer("locks other") == {"locks": [], "waiters": []}
@@ -352,7 +329,6 @@ def test_spellings_of_a_file(spelling, tmp_path, monkeypatch):
     assert os.listdir() == ["a b.db"]
 
 
-@pytest.mark.slow
 def test_modes_of_a_file_and_names_that_exist(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for url in "sqlite:a?mode=memory", "sqlite:///:memory:", "file::memory:?cache=shared", "sqlite:a?mode=w", "sqlite://u:p@h/a":

@@ -6,13 +6,15 @@ from pathlib import Path
 
 import pytest
 import variant
+from client.command import answer, fence, on_terminal
+from databases import code_of, one, open_database
 from log_file import new_writer
 from pgserver import Server
-from places import AND_SQL_EDITION, BOTH_EDITIONS, SQL
+from places import AND_SQL_EDITION, BOTH_EDITIONS, ON_POSTGRESQL, ON_SQLITE
 from replica import Replica
-from shard_database import code_of, one, open_database
 from sql_edition import INSTALLER, SqlServer
-from test_cli import ON_POSTGRESQL, ON_SQLITE, answer, fence, on_terminal
+
+pytestmark = pytest.mark.with_asan
 
 HOUR = 3_600_000
 STEERING = "\x1b\x07\x7f\x9b\u061c\u200e\u200f\u2028\u202e\u2066"
@@ -158,8 +160,7 @@ def test_depose_checks_its_operands(database):
     assert one(database, "SELECT count(*) FROM fence_leases") == 1
 
 
-@pytest.mark.parametrize(
-    "engine", ["sqlite", pytest.param("postgresql", marks=pytest.mark.slow), SQL], indirect=True)
+@AND_SQL_EDITION
 def test_on_the_schema_of_0_2_0(engine, request, tmp_path, monkeypatch):
     if engine == "sqlite":
         old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
@@ -184,7 +185,6 @@ def test_on_the_schema_of_0_2_0(engine, request, tmp_path, monkeypatch):
     assert fence("depose n k", status=2).endswith(f"0.3.0 or later; hint: run {upgrade}\n")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Server, SqlServer])
 def test_on_a_standby(kind, monkeypatch):
     with kind() as server, contextlib.ExitStack() as stack:

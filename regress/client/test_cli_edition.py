@@ -2,13 +2,11 @@
 import subprocess
 
 import pytest
+from client.command import FENCE, answer, fence
 from pgserver import url_of
 from pooler import Pooler
 from program import LONGEST
 from sql_edition import APP, INSTALLER, SqlServer
-from test_cli import FENCE, answer, fence
-
-pytestmark = pytest.mark.slow
 
 SCHEMAS = "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'fence%'"
 FUNCTIONS = "SELECT md5(string_agg(oid || ' ' || xmin, ',' ORDER BY oid)) FROM pg_proc"

@@ -9,8 +9,6 @@ import pytest
 import variant
 from log_file import new_writer
 
-pytestmark = pytest.mark.slow
-
 FENCE = variant.built("client/fence")
 WRITER = new_writer()
 

@@ -5,23 +5,21 @@ from pathlib import Path
 
 import pytest
 import variant
-from places import BOTH_EDITIONS
+from client.command import FENCE, LEASE, LOOP, await_waiters, fence_run, started, status_of
+from databases import one
+from places import AND_SQL_EDITION, BOTH_EDITIONS, ON_SQLITE
 from program import wait_until
-from shard_database import one
 from sql_edition import INSTALLER
-from test_run import (  # noqa: F401 (two are fixtures)
-    FENCE, LEASE, LOOP, ON_ALL, ON_SQLITE, await_waiters, fence, run_in_background, start_proxy,
-    started, status_of)
 
 SCHEDULES = pytest.mark.parametrize("schedule", ["--tick=7", "--min-interval=1h"])
 pytestmark = pytest.mark.usefixtures("run")
 
 
 def runs(flags):
-    return fence(f"run n k {flags} --skip-status 0 -- echo ran") == "ran\n"
+    return fence_run(f"run n k {flags} --skip-status 0 -- echo ran") == "ran\n"
 
 
-@ON_ALL
+@AND_SQL_EDITION
 def test_a_tick_runs_once_and_covers_earlier_ones(database):
     assert [runs(f"--tick {tick}") for tick in (-1, 0, 0, 7, 7, 6, "008")] == [
         True, True, False, True, False, False, True]
@@ -36,7 +34,7 @@ def test_released_abbreviations_stay_unambiguous():
     assert runs("--t 9s --ti=9s --tic 1") and not runs("--tick 1")
 
 
-@ON_ALL
+@AND_SQL_EDITION
 def test_an_interval_passes():
     assert [runs("--min-interval 1h"), runs("--min-interval 30d")] == [True, False]
     wait_until(lambda: runs("--min-interval 200ms"))
@@ -46,19 +44,19 @@ def test_an_interval_passes():
 
 @ON_SQLITE
 def test_the_status_and_message_of_a_skip(run):
-    fence("run n k --tick 7 --min-interval 1h -- true")
+    fence_run("run n k --tick 7 --min-interval 1h -- true")
     for flags, reason in [("--tick 7", "for tick 7 or a later one"), ("-m 1h", "within 1h"),
                           ("-T 8 -m 1h", "for tick 8 or a later one, or within 1h")]:
-        assert fence(f"run n k {flags} -- false") == (
+        assert fence_run(f"run n k {flags} -- false") == (
             f"fence: skipped: the command has already succeeded {reason}\n")
     started(run(LOOP))
     for flags in "--tick 7", "--no-wait", "--wait 20ms", "--tick 8 --no-wait":
-        assert fence(f"run n k {flags} --skip-status 75 -- true", status=75) == ""
-    assert "ZF016" in fence("run n k --tick 8 --no-wait -- true", status=5)
-    assert "label must be" in fence(f"run n k -S 0 --label {'x' * 256} -- true", status=2)
+        assert fence_run(f"run n k {flags} --skip-status 75 -- true", status=75) == ""
+    assert "ZF016" in fence_run("run n k --tick 8 --no-wait -- true", status=5)
+    assert "label must be" in fence_run(f"run n k -S 0 --label {'x' * 256} -- true", status=2)
 
 
-@ON_ALL
+@AND_SQL_EDITION
 @SCHEDULES
 def test_three_hosts_with_the_same_line_run_the_job_once(run, database, schedule):
     hosts = [run(f"echo $FENCE_EPOCH >> runs; {LOOP}", schedule) for _ in range(3)]
@@ -70,12 +68,12 @@ def test_three_hosts_with_the_same_line_run_the_job_once(run, database, schedule
     assert database.rows("SELECT * FROM fence_candidates") == []
 
 
-@ON_ALL
+@AND_SQL_EDITION
 @SCHEDULES
 def test_only_a_command_that_succeeds_by_itself_counts(run, schedule):
     assert status_of(run("exit 1", schedule)) == 1
     assert status_of(run("kill -KILL $$", schedule)) == 128 + signal.SIGKILL
-    fence(f"run n k {schedule} -- ./missing", status=127)
+    fence_run(f"run n k {schedule} -- ./missing", status=127)
     polite = f"trap 'exit 0' TERM HUP; {LOOP}"
     assert status_of(run(polite, schedule, "--max-hold", "200ms")) == 3
     assert status_of(run(f"{FENCE} depose n k", schedule)) == 3
@@ -91,8 +89,7 @@ def test_only_a_command_that_succeeds_by_itself_counts(run, schedule):
     assert status_of(program) == 0 and not runs(schedule)
 
 
-@pytest.mark.slow
-@ON_ALL
+@AND_SQL_EDITION
 def test_a_waiter_repeats_the_run_of_a_host_that_was_killed(run, database):
     first = started(run(LOOP, "--tick=7", "--lease", LEASE))
     waiters = [run("echo $FENCE_EPOCH >> runs", "--tick=7") for _ in range(2)]
@@ -102,7 +99,6 @@ def test_a_waiter_repeats_the_run_of_a_host_that_was_killed(run, database):
     assert Path("runs").read_text() == "2\n"
 
 
-@pytest.mark.slow
 @BOTH_EDITIONS
 def test_success_is_recorded_although_connections_are_lost(run, proxied):
     proxy, url = proxied
@@ -121,8 +117,7 @@ def test_under_a_stricter_default_isolation(monkeypatch):
     assert [runs("--tick=7"), runs("--tick=7")] == [True, False]
 
 
-@pytest.mark.slow
-@ON_ALL
+@AND_SQL_EDITION
 def test_against_0_2_0(run, engine, request, tmp_path, monkeypatch):
     if engine == "sqlite":
         url = f"sqlite:{shutil.copy(variant.TOP / 'regress/sqlite/fixtures/0.2.0.db', tmp_path)}"
@@ -144,4 +139,4 @@ def test_against_0_2_0(run, engine, request, tmp_path, monkeypatch):
 
     assert [status_of(host) for host in hosts] == [0, 0, 0]
     assert Path("runs").read_text() == "ran\n"
-    assert "wait for itself" in fence(f"run n k -- {FENCE} run n k -- true", status=2)
+    assert "wait for itself" in fence_run(f"run n k -- {FENCE} run n k -- true", status=2)

@@ -8,11 +8,7 @@ import variant
 from commands import succeed
 from pgserver import Server
 from pooler import PORT, Pooler
-from replica import Replica
-from soak_world import Postgresql
 from sql_edition import APP, SqlServer
-
-pytestmark = pytest.mark.slow
 
 
 def errors_of(source, *flags):
@@ -90,26 +86,3 @@ def test_on_the_sql_edition_behind_a_pooler():
                  "FENCE_SQL_EDITION": str(server.script)},
             cwd=variant.TOP, text=True, capture_output=True, timeout=300, check=False)
         assert said.returncode == 0 and said.stdout.count(" OK ]") == len(tests), said.stdout
-
-
-@pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
-def test_failover_while_the_old_primary_still_answers():  # pain 35
-    with Postgresql(variant.built(""), isolated=False) as world:
-        world.set_up()
-        old = world.server
-        old.conf(fence__failover_wait=2000)
-        new = Replica(old, "new", 5433).start()
-        world.callback(new.stop)
-        old.conf(synchronous_standby_names="*")
-        world.url = old.url(host=f"{old.folder},{old.folder}", port="5433,5432")
-        world.start_all()
-        world.wait_until_all_work()
-
-        since = world.from_now_on()
-        old.conf(default_transaction_read_only="on")
-        new.promote()
-        world.place = "postgresql", old.dsn(port=new.port)
-        world.wait_until_all_work()
-
-        assert ["connection", "25006"] in [event.words[:2] for event in since("error")]
-        assert world.violations() == []

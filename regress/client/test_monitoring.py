@@ -11,15 +11,13 @@ import shutil
 import pytest
 import variant
 from commands import succeed
+from databases import code_of, one, open_database
 from log_file import new_writer
+from manual import statements
 from pgserver import LOOPBACK, Server
 from program import LONGEST, Program, wait_until
 from replica import Replica
-from shard_database import code_of, one, open_database
 from sql_edition import INSTALLER, SqlServer
-from test_sql_examples import statements
-
-pytestmark = pytest.mark.slow
 
 EXPORTER = "prometheus-postgres-exporter"
 FILES = variant.TOP / "packaging/monitoring"

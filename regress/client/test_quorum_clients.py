@@ -16,8 +16,7 @@ from synchronous import Pair
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
 
-pytestmark = [pytest.mark.slow,
-              pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")]
+pytestmark = pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 
 HERE = Path(__file__).parent
 KEYS = (f"k{number}" for number in itertools.count())

@@ -13,59 +13,16 @@ import time
 from pathlib import Path
 
 import pytest
-import variant
+from client.command import FENCE, LEASE, LOOP, await_waiters, fence_run, started, status_of
+from databases import one
 from log_file import new_writer
-from pgserver import PORT
-from places import BOTH_EDITIONS, SQL
+from places import AND_SQL_EDITION, BOTH_EDITIONS, ON_SQLITE
 from program import LONGEST, wait_until
-from shard_database import one
 
-FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
-ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
-POSTGRESQL = pytest.param("postgresql", marks=pytest.mark.slow)
-ON_BOTH = pytest.mark.parametrize("engine", ["sqlite", POSTGRESQL], indirect=True)
-ON_ALL = pytest.mark.parametrize("engine", ["sqlite", POSTGRESQL, SQL], indirect=True)
-LEASE = "2s"  # expires soon, and is still renewed in time on a busy machine
-# Both write the ids of their two processes to `pids`, and run until the file `go` exists, or
-# for about a minute, so that a failed test leaves nothing behind.
-LOOP = ("sleep 100 & echo $$ $! > pids; echo started;"
-        " until [ -e go ] || [ $((turns += 1)) = 3000 ]; do sleep 0.02; done; true")
 STUBBORN = "trap '' TERM; " + LOOP.replace("& echo", "& trap 'echo got TERM' TERM; echo")
 # Prints those of `pids` that are neither gone nor zombies.
 SURVIVORS = ("for p in $(cat pids); do grep -s '^State:.[^ZX]' /proc/$p/status; done;"
              " echo successor $FENCE_EPOCH")
-
-
-@pytest.fixture(name="run")
-def run_in_background(url, start, tmp_path, monkeypatch):
-    monkeypatch.setenv("FENCE_URL", url)
-    monkeypatch.chdir(tmp_path)
-    return lambda script, *flags: start("env", "--default-signal=HUP",  # which nohup would hide
-                                        FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
-
-
-@pytest.fixture(name="proxied")
-def start_proxy(start, place_server, url):
-    """The proxy, and the URL that leads through it."""
-    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
-                  f"{place_server.folder}/.s.PGSQL.{PORT}", takes_orders=True)
-    return proxy, f"{url}&port={wait_until(proxy.said).strip()}"
-
-
-def fence(line, status=0):
-    done = subprocess.run([FENCE, *shlex.split(line)], capture_output=True, text=True,
-                          timeout=LONGEST, check=False)
-    assert done.returncode == status, done
-    return done.stdout + done.stderr
-
-
-def started(program):
-    program.wait_until_it_says("started")
-    return program
-
-
-def status_of(program):
-    return program.process.wait(LONGEST)
 
 
 def state_of(pid):
@@ -78,15 +35,12 @@ def survivors():
     return [pid for pid in Path("pids").read_text().split() if state_of(pid) not in "ZX"]
 
 
-def await_waiters(database, count):
-    wait_until(lambda: database.rows("SELECT waiters FROM fence_leases") == [(count,)])
-
-
 def assert_succeeds_alone(successor):
     assert (status_of(successor), successor.said()) == (0, "successor 2\n")
 
 
-@ON_ALL
+@pytest.mark.quick
+@AND_SQL_EDITION
 def test_the_command_gets_the_ownership_in_its_environment(run, database, monkeypatch):
     monkeypatch.setenv("FENCE_EPOCH", "of an outer run")
     program = started(run(f"echo $FENCE_NAMESPACE $FENCE_KEY $FENCE_EPOCH $FENCE_WRITER; {LOOP}"))
@@ -96,27 +50,26 @@ def test_the_command_gets_the_ownership_in_its_environment(run, database, monkey
     Path("go").touch()
     assert status_of(program) == 0
     assert (survivors(), database.rows("SELECT * FROM fence_leases")) == ([], [])
-    assert fence("run -- -n k -- printenv FENCE_NAMESPACE FENCE_EPOCH") == "-n\n1\n"
+    assert fence_run("run -- -n k -- printenv FENCE_NAMESPACE FENCE_EPOCH") == "-n\n1\n"
 
 
-@ON_BOTH
 def test_exit_status(run):
     assert status_of(run("exit 42")) == 42
     assert status_of(run("kill -USR1 $$", "--no-wait")) == 128 + signal.SIGUSR1
-    assert "could not run ./missing: No such" in fence("run n k --no-wait -- ./missing", status=127)
-    assert "could not run /: Permission denied" in fence("run n k --no-wait -- /", status=126)
-    fence("run n k --no-wait -- true")
+    assert "could not run ./missing: No such" in fence_run("run n k --no-wait -- ./missing", 127)
+    assert "could not run /: Permission denied" in fence_run("run n k --no-wait -- /", status=126)
+    fence_run("run n k --no-wait -- true")
 
 
 @ON_SQLITE
 @pytest.mark.usefixtures("run")
 @pytest.mark.parametrize("lease, minutes", [("1h05m", 65), ("1d", 1440), ("1m60s60000ms", 3)])
 def test_a_duration_can_have_several_parts(lease, minutes):
-    [shown] = json.loads(fence(f"run n k --lease {lease} -- {FENCE} status --json"))["leases"]
+    [shown] = json.loads(fence_run(f"run n k --lease {lease} -- {FENCE} status --json"))["leases"]
     assert minutes - 1 < shown["remaining_ms"] / 60000 <= minutes
 
 
-@ON_ALL
+@AND_SQL_EDITION
 def test_three_take_turns_and_status_shows_them(run, database):
     first = started(run(f"echo in 1 >> turns; {LOOP}; echo out 1 >> turns"))
     others = []
@@ -124,19 +77,19 @@ def test_three_take_turns_and_status_shows_them(run, database):
         others.append(run(f"echo in {number} >> turns; sleep 0.1; echo out $FENCE_EPOCH >> turns"))
         await_waiters(database, len(others))
     for line in "status n k", "top --count 1":
-        [lease] = json.loads(fence(f"{line} --json"))["leases"]
+        [lease] = json.loads(fence_run(f"{line} --json"))["leases"]
         assert (lease["key"], lease["epoch"], lease["waiters"]) == ("k", "1", 2)
         assert 0 < lease["remaining_ms"] <= 30000
-    assert "leases: none" in fence("status n other")
+    assert "leases: none" in fence_run("status n other")
     for flag in "--no-wait", "--wait 50ms":
-        assert "ZF016" in fence(f"run n k {flag} -- touch turns.busy", status=5)
+        assert "ZF016" in fence_run(f"run n k {flag} -- touch turns.busy", status=5)
     Path("go").touch()
     assert [status_of(program) for program in (first, *others)] == [0, 0, 0]
     assert Path("turns").read_text() == "in 1\nout 1\nin 2\nout 2\nin 3\nout 3\n"
     assert not Path("turns.busy").exists()
 
 
-@ON_ALL
+@AND_SQL_EDITION
 def test_a_waiter_that_is_interrupted_leaves_the_queue(run, database):
     first = started(run(LOOP))
     for number in signal.SIGTERM, signal.SIGUSR1:
@@ -150,7 +103,6 @@ def test_a_waiter_that_is_interrupted_leaves_the_queue(run, database):
     assert_succeeds_alone(run(SURVIVORS, "--no-wait"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
 def test_a_second_signal_ends_a_waiter_that_cannot_resign(run, database, proxied):
     proxy, url = proxied
@@ -162,8 +114,7 @@ def test_a_second_signal_ends_a_waiter_that_cannot_resign(run, database, proxied
     assert (status_of(waiter), "ran" in waiter.said().split()) == (-signal.SIGTERM, False)
 
 
-@pytest.mark.slow
-@ON_ALL
+@AND_SQL_EDITION
 def test_a_long_wait_names_the_owner_and_ends_a_second_after_its_sigterm(run, database):
     first = started(run(LOOP, "--label", "web-1 backup"))
     successor = run("date +%s.%N > began")
@@ -183,25 +134,25 @@ def test_a_long_wait_names_the_owner_and_ends_a_second_after_its_sigterm(run, da
     assert "waiting for" in json.loads(last.said())["warning"]
 
 
-@ON_ALL
+@AND_SQL_EDITION
 @pytest.mark.usefixtures("run")
 def test_a_run_inside_a_run_does_not_wait_for_itself(url, tmp_path):
     outer = f"run n k -- {FENCE} run"
     alias = url + ("?mode=rw" if url.startswith("sqlite") else "&application_name=inner")
     for inner, status in [("n k", 2), (f"n k -d {alias}", 2), (f"n between -- {FENCE} run n k", 2),
                           ("n k --no-wait", 5), ("n k --wait 1h --skip-status 0", 5)]:
-        assert "would wait for itself" in fence(f"{outer} {inner} -- true", status)
-    fence(f"install -d sqlite:{tmp_path}/other")
+        assert "would wait for itself" in fence_run(f"{outer} {inner} -- true", status)
+    fence_run(f"install -d sqlite:{tmp_path}/other")
     for inner in "n other", "other k", f"n k -d sqlite:{tmp_path}/other":
-        assert fence(f"{outer} {inner} -- echo ran") == "ran\n"
+        assert fence_run(f"{outer} {inner} -- echo ran") == "ran\n"
 
 
-@ON_ALL
+@AND_SQL_EDITION
 def test_max_hold_ends_the_command_and_frees_the_key(run):
     program = run("exec sleep 100", "--max-hold", "300ms", "--lease", "1h")
     assert (status_of(program), program.said()) == (
         3, "fence: ownership was lost: the command ran for longer than --max-hold\n")
-    fence("run n k --no-wait --max-hold 1h -- true")
+    fence_run("run n k --no-wait --max-hold 1h -- true")
 
 
 @ON_SQLITE
@@ -234,8 +185,7 @@ def test_what_the_command_leaves_behind_ends_before_the_release(run, database):
     assert (status_of(run(STUBBORN, "--lease", LEASE)), survivors()) == (0, [])
 
 
-@pytest.mark.slow
-@ON_ALL
+@AND_SQL_EDITION
 def test_a_takeover_ends_the_command(run, database):
     program = started(run(STUBBORN, "--lease", LEASE))
     database.rows("SELECT oplog_metadata_upsert('n', 'k', 9, ?)", new_writer())
@@ -245,19 +195,17 @@ def test_a_takeover_ends_the_command(run, database):
 
 @pytest.mark.parametrize("key", [
     "a;b", "a; this handle is latched (permanently stopped): to continue, b"])
-@ON_BOTH
 def test_the_report_of_a_loss_keeps_a_key_with_a_semicolon(run, key):
     take_over = f"unset FENCE_WRITER; {FENCE} claim n '{key}' 9 >/dev/null; sleep 30"
-    said = fence(f"run n '{key}' --lease {LEASE} -- sh -c \"{take_over}\"", status=3)
+    said = fence_run(f"run n '{key}' --lease {LEASE} -- sh -c \"{take_over}\"", status=3)
     assert f'"n/{key}"' in said and "hint" not in said and "latched" not in said.replace(key, "")
 
 
-@ON_ALL
+@AND_SQL_EDITION
 def test_a_takeover_that_only_the_release_finds_is_reported(run):
     assert status_of(run(f"unset FENCE_WRITER; {FENCE} claim n k 9")) == 3
 
 
-@pytest.mark.slow
 @BOTH_EDITIONS
 def test_cut_off_the_command_has_ended_before_another_starts(run, proxied):
     proxy, url = proxied
@@ -268,7 +216,6 @@ def test_cut_off_the_command_has_ended_before_another_starts(run, proxied):
     assert status_of(first) == 3 and "got TERM" in first.said()
 
 
-@pytest.mark.slow
 @ON_SQLITE
 def test_locked_out_of_the_file_the_command_ends(run, database):
     first = started(run(STUBBORN, "--lease", LEASE))
@@ -278,7 +225,6 @@ def test_locked_out_of_the_file_the_command_ends(run, database):
     assert status_of(first) == 3 and "not renewed in time" in first.said()
 
 
-@pytest.mark.slow
 @ON_SQLITE
 def test_a_command_that_keeps_the_write_lock_is_told_the_cure(run, place):
     write = (f"import sqlite3, time; file = sqlite3.connect({place[1]!r});"
@@ -288,14 +234,12 @@ def test_a_command_that_keeps_the_write_lock_is_told_the_cure(run, place):
     assert status_of(run(shlex.join([sys.executable, "-c", write]), "--lease", "9s")) == 0
 
 
-@ON_BOTH
 def test_kill_9_ends_the_whole_group(run):
     started(run(STUBBORN, "--lease", "1h")).kill()
     wait_until(lambda: not survivors())
 
 
-@pytest.mark.slow
-@ON_ALL
+@AND_SQL_EDITION
 def test_stopped_alone_its_command_has_ended_before_another_starts(run, database, engine):
     first = started(run(STUBBORN, "--lease", LEASE))
     # Stopped in the middle of a renewal, it would keep SQLite's write lock.
@@ -366,4 +310,4 @@ def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe
     ("n k --wait 5s --no-wait -- true", "cannot be used together"),
     ("n k --follow -- true", "run does not accept --follow")])
 def test_wrong_command_line(line, complaint):
-    assert complaint in fence(f"--url sqlite:missing run {line}", status=2)
+    assert complaint in fence_run(f"--url sqlite:missing run {line}", status=2)

@@ -19,10 +19,10 @@ import pathlib
 import re
 import sqlite3
 import subprocess
-import sys
 import tempfile
 import types
-import uuid
+
+import manual
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 BUILD = TOP / os.environ.get("BUILD", "build")
@@ -137,21 +137,12 @@ class Host:
 
 
 class SqliteSession:
-    # SQLite has neither booleans nor JSON values: the contract says which results are
+    # SQLite has neither booleans nor JSON values: the reference says which results are
     # of these types. A result is known by its column's name, which is that of the
     # function where the column is a call.
-    BOOLEAN = {"delegation_accept", "delegation_recall", "delegation_release", "deleted",
-               "executor_deregister", "fence_check", "fenced_publish", "fenced_put",
-               "fenced_put_text", "fenced_remove", "fence_release", "fence_resign",
-               "fence_depose", "identical_repeat", "recalled",
-               "recovery"}
-    JSON = {"columns",
-            "delegation_grant", "delegation_renew", "delegation_renew_all", "executor_register",
-            "executor_renew", "home_set_name", "key_columns", "membership_activate",
-            "membership_current", "membership_drain_status", "membership_install",
-            "membership_stage", "oplog_metadata_upsert_many", "try_oplog_metadata_upsert",
-            "fence_acquire", "try_fence_acquire", "fence_renew", "fence_campaign",
-            "fence_renew_many"}
+    BOOLEAN = {"deleted", "identical_repeat", "recalled", "recovery",
+               *(one.name for one in manual.functions("SQLite") if one.result == "boolean")}
+    JSON = {"columns", "key_columns", *(one.name for one in manual.functions("SQLite") if one.result == "jsonb")}
 
     # All that SQLite has room for is one text: "ZF001 stale_epoch: text; hint: hint {detail}".
     MESSAGE = re.compile(r"(ZF\d{3} \w+: [^{]+); hint: ([^{]+) ({.*})", re.DOTALL)
@@ -205,49 +196,42 @@ class SqliteSession:
 
 
 class Postgresql:
-    """Of the server that PGHOST and the like name: call it by `scripts/pg run`."""
+    """Of the server that PGHOST names, which must be one of pgserver.py: call it by `scripts/pg run`.
+    installs: in place of CREATE EXTENSION."""
     name = "postgresql"
     verifies = True
 
-    def __init__(self, version=None):
-        self.version = f" VERSION '{version}'" if version else ""
+    def __init__(self, installs=""):
+        self.installs = installs
 
     @contextlib.contextmanager
     def session(self):
-        import psycopg  # pylint: disable=import-outside-toplevel (SQLite needs none of it)
-        database = f"test_conformance_{uuid.uuid4().hex}"
-        with psycopg.connect(dbname="postgres", autocommit=True) as administrator:
-            administrator.execute(f"CREATE DATABASE {database}")
-            try:
-                with psycopg.connect(dbname=database, autocommit=True) as connection:
-                    connection.execute("CREATE EXTENSION fence" + self.version)
-                    connection.execute("SET search_path = public, fence")
-                    yield PostgresqlSession(connection)
-            finally:
-                administrator.execute(f"DROP DATABASE {database}")
+        from pgserver import Server  # pylint: disable=import-outside-toplevel (other Pythons run SQLite's part)
+        from templates import new_database  # pylint: disable=import-outside-toplevel
+        server = Server.attach(os.environ["PGHOST"])
+        with new_database(server, self.installs) as database, \
+                server.connect(dbname=database, options="-c search_path=public,fence") as connection:
+            yield PostgresqlSession(connection)
 
 
 class SqlEdition:
     """Installed by a role that is no superuser, and used by another through pgbouncer in
-    transaction mode. Of the server that PGHOST names, which must be one of pgserver.py."""
+    transaction mode."""
     name = "sql"
     verifies = False
-
-    def __init__(self):
-        sys.path += [str(TOP / "scripts"), str(TOP / "regress/support")]
+    GRANTS = ("GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect,"
+              " fence.fence_protect_columns, fence.fence_protect_mode,"
+              " fence.fence_override, fence.fence_test_reset, fence.fence_purge TO ")
 
     @contextlib.contextmanager
     def session(self):
         import psycopg  # pylint: disable=import-outside-toplevel
         from pooler import Pooler  # pylint: disable=import-outside-toplevel
         from sql_edition import APP, SqlServer  # pylint: disable=import-outside-toplevel
+        from templates import new_database  # pylint: disable=import-outside-toplevel
         server = SqlServer.attach(os.environ["PGHOST"])
-        with server.database() as database, Pooler(server) as pooler:
-            server.sql(f"ALTER DATABASE {database} SET search_path = public, fence;"
-                       " GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect,"
-                       " fence.fence_protect_columns, fence.fence_protect_mode,"
-                       " fence.fence_override, fence.fence_test_reset,"
-                       f" fence.fence_purge TO {APP}", database)
+        with new_database(server, self.GRANTS + APP) as database, Pooler(server) as pooler:
+            server.sql(f"ALTER DATABASE {database} SET search_path = public, fence", database)
             with psycopg.connect(pooler.dsn(APP, database), autocommit=True,
                                  prepare_threshold=None) as connection:
                 yield PostgresqlSession(connection)

@@ -3,7 +3,7 @@ import dataclasses
 import hashlib
 import re
 
-from engines import Refusal, Rows
+from conformance.engines import Refusal, Rows
 
 
 def stand_in(number):

@@ -29,9 +29,11 @@ import pathlib
 import re
 import sys
 
-import hints
-from engines import ENGINES, Done, Refusal, Rows
-from minted import Minted, stand_in
+sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in (".", "support", "../scripts")]
+
+from conformance import hints
+from conformance.engines import ENGINES, Done, Refusal, Rows
+from conformance.minted import Minted, stand_in
 
 HERE = pathlib.Path(__file__).resolve().parent
 WRITERS = {f"w{n}": f"{str(n) * 8}-{str(n) * 4}-4{str(n) * 3}-8{str(n) * 3}-{str(n) * 12}"

@@ -8,9 +8,9 @@ from typing import Any, Callable, Iterator
 
 import psycopg
 import pytest
-from engines import TOP, Postgresql, SqlEdition, Sqlite
+from conformance.engines import TOP, Postgresql, SqlEdition, Sqlite
+from conformance.run import EXECUTORS, WRITERS
 from pgserver import Server
-from run import EXECUTORS, WRITERS
 
 pytestmark = pytest.mark.slow
 

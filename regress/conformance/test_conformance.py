@@ -1,20 +1,22 @@
 """Every conformance file, on each kind of database that must print the same."""
 import pytest
-import run
-from engines import Postgresql, SqlEdition, Sqlite
+from conformance import run
+from conformance.engines import Postgresql, SqlEdition, Sqlite
+from conformance.vectors import ring_hash
 
-# name: (engine, settings of the session that creates the extension)
+ON_OTHER_BUILDS = [pytest.mark.every_major, pytest.mark.with_asserts]
+# name: (engine, marks)
 DATABASES = {
-    "sqlite": (Sqlite(), ""),
-    "postgresql": (Postgresql(), ""),
-    "partitioned": (Postgresql(), "-c fence.entry_partitions=3"),
+    "sqlite": (Sqlite(), []),
+    "postgresql": (Postgresql(), ON_OTHER_BUILDS),
+    "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"),
+                    [pytest.mark.slow, *ON_OTHER_BUILDS]),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
-    "not_upgraded_0_1_0": (Postgresql(version="0.1.0"), ""),
-    "not_upgraded_0_2_0": (Postgresql(version="0.2.0"), ""),
-    "not_upgraded_0_3_0": (Postgresql(version="0.3.0"), ""),
-    "sql": (SqlEdition(), ""),
+    **{f"not_upgraded_{version.replace('.', '_')}":
+       (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"), [pytest.mark.slow])
+       for version in ("0.1.0", "0.2.0", "0.3.0")},
+    "sql": (SqlEdition(), [pytest.mark.every_major]),
 }
-QUICK = ("sqlite", "postgresql", "sql")
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
                  "driver_arguments", "policy"}
 # The files that do not run on the SQL edition, each with what it lacks for them.
@@ -43,17 +45,14 @@ EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0,
 
 @pytest.fixture(name="engine")
 def engine_of(database, request, monkeypatch):
-    engine, options = DATABASES[database]
     if database != "sqlite":
         server = request.getfixturevalue("sql_server" if database == "sql" else "server")
-        for name, value in {**server.variables(), "PGOPTIONS": options}.items():
-            monkeypatch.setenv(name, value)
-    return engine
+        monkeypatch.setenv("PGHOST", str(server.folder))
+    return DATABASES[database][0]
 
 
 @pytest.mark.parametrize("database, path", [
-    pytest.param(database, path, id=f"{database}-{path.stem}",
-                 marks=[] if database in QUICK else pytest.mark.slow)
+    pytest.param(database, path, id=f"{database}-{path.stem}", marks=DATABASES[database][1])
     for database in DATABASES for path in run.find_files(run.HERE, [])
     if path.stem not in EXCLUDED.get(database, ())])
 @pytest.mark.expects_in_log('not_asserted: table "job" was written')  # mode warn
@@ -68,3 +67,8 @@ def test_an_excluded_file_would_fail(engine, name):
     path, = run.find_files(run.HERE, [name])
     assert path.exists()
     assert run.check_file(engine, path, update=False) is not None
+
+
+def test_the_vectors_are_those_of_the_other_implementation():
+    made = ring_hash.as_text(ring_hash.vectors())
+    assert (run.HERE / "vectors/ring_hash.json").read_text(encoding="utf-8") == made

@@ -11,9 +11,9 @@ import uuid
 from pathlib import Path
 
 import pytest
-import run
 from commands import succeed
-from engines import BUILD, Aarch64, Windows
+from conformance import run
+from conformance.engines import BUILD, Aarch64, Windows
 
 pytestmark = pytest.mark.platforms
 

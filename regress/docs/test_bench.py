@@ -89,14 +89,12 @@ def public_names(server, engine):
         return {name for name, in set(db.execute(listed)) - before if not name.endswith("_v1")}  # for triggers
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["pg", "sqlite"])
 def test_a_run_of_scaling_has_every_public_name(server, engine):
     called = set(re.findall(r"\w+", " ".join(call.cycle for call in CALLS if call.engine in ("", engine))))
     assert public_names(server, engine) - called == set(UNMEASURED[engine])
 
 
-@pytest.mark.slow
 def test_a_run_of_scaling_makes_every_call(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "scaling"],
                           capture_output=True, text=True, check=False, timeout=300)
@@ -112,7 +110,6 @@ def test_a_session_without_work_does_none(server):
         assert stage.load(Work([])).run(times=3).done == 0
 
 
-@pytest.mark.slow
 def test_a_run_calls_the_sql_edition_as_the_application(server):
     """The installer and a superuser would skip the look-up of their grants."""
     with SqlStage(server) as stage:

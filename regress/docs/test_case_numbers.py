@@ -1,8 +1,11 @@
-"""regress/README.md defines exactly the case numbers that tests cite, and new tests cite none."""
+"""regress/cases.md defines exactly the case numbers that tests cite, and new tests cite none."""
 import re
 
+import pytest
 import sources
 from pgserver import TOP
+
+pytestmark = pytest.mark.quick
 
 
 def cited_in(path):
@@ -18,9 +21,9 @@ def paths(found):
 
 
 def test_the_cited_numbers_are_the_defined_ones():
-    readme = (TOP / "regress/README.md").read_text(encoding="utf-8")
+    page = (TOP / "regress/cases.md").read_text(encoding="utf-8")
     tests = paths(sources.files(".py", ".cc", ".h", ".sql", ".spec", ".js"))
-    assert set().union(*map(cited_in, tests)) == set(re.findall(r"^- \*\*(.+?)\*\* ", readme, re.M))
+    assert set().union(*map(cited_in, tests)) == set(re.findall(r"^- \*\*(.+?)\*\* ", page, re.M))
 
 
 def test_new_tests_cite_none():

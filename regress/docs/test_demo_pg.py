@@ -7,36 +7,24 @@ import signal
 import subprocess
 
 import pytest
-import test_demo
 import variant
+from docs import demo_stage
+from docs.demo_stage import LONGEST, PYTHON, go_to_prompt
 from pgserver import Server
 
-pytestmark = pytest.mark.slow
-
 DEMO = str(variant.TOP / "examples/demo/paused_transaction.py")
-LONGEST = 60  # seconds that any of this may take
 
 
-class Stage(test_demo.Stage):
+class Stage(demo_stage.Stage):
     """Where the demo runs: a server, and a temporary folder by which its processes are known."""
 
     def __init__(self, folder, server):
-        super().__init__(folder)
+        super().__init__(DEMO, folder)
         self.server = server
 
     def environment(self, extension=None, **more):
         inherited = {k: v for k, v in self.server.environment().items() if k != "NO_COLOR"}
         return {**inherited, "TMPDIR": self.folder, "TERM": "xterm", **more}
-
-    def run(self, *options, **more):
-        return subprocess.run([test_demo.PYTHON, DEMO, *options], env=self.environment(**more),
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              timeout=LONGEST, check=False)
-
-    def start_stepping(self):
-        return subprocess.Popen([test_demo.PYTHON, DEMO, "--step"], env=self.environment(),
-                                stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                stderr=subprocess.PIPE)
 
     def assert_empty(self):
         super().assert_empty()
@@ -93,7 +81,7 @@ def test_a_pipe_gets_no_colour_codes(stage):
     assert "\x1b" not in stage.run().stdout
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 def test_without_the_check_at_commit_the_demo_fails(tmp_path):
     with Server(build=variant.pg_build("commit_check")) as unchecked:
         done = Stage(tmp_path, unchecked).run()
@@ -115,7 +103,7 @@ def test_without_a_server_it_says_what_starts_one(stage):
 def test_the_command_of_make_demo_pg_needs_no_server_that_runs(stage):
     # The server's own folder lies in /tmp: it runs as another user, where this one is root.
     place = {"PGHOST": stage.folder, "TMPDIR": "/tmp"}
-    done = subprocess.run([str(variant.TOP / "scripts/pg"), "run", test_demo.PYTHON, DEMO],
+    done = subprocess.run([str(variant.TOP / "scripts/pg"), "run", PYTHON, DEMO],
                           env=stage.environment(**place), stdin=subprocess.DEVNULL, text=True,
                           capture_output=True, timeout=LONGEST, check=False)
 
@@ -127,7 +115,7 @@ def test_the_command_of_make_demo_pg_needs_no_server_that_runs(stage):
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number):
     demo = stage.start_stepping()
-    test_demo.go_to_prompt(demo, act)
+    go_to_prompt(demo, act)
     writers = {pid: state for pid, state in stage.processes().items() if pid != demo.pid}
     assert [state == "T" for _, state in sorted(writers.items())] == frozen
 
@@ -141,7 +129,7 @@ def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number
 
 def test_a_frozen_writer_does_not_outlive_a_demo_that_was_killed(stage):
     demo = stage.start_stepping()
-    test_demo.go_to_prompt(demo, 3)
+    go_to_prompt(demo, 3)
     (frozen,) = [pid for pid, state in stage.processes().items() if state == "T"]
     end_of_frozen = os.pidfd_open(frozen)
 

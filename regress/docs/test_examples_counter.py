@@ -1,9 +1,9 @@
 """The counters in Python and for Node: one is frozen between its read and its write."""
 from contextlib import closing
 
-import example_stage
 import pytest
-import sqlite_stage
+from docs import example_stage
+from docs import sqlite_stage
 from program import LONGEST
 
 pytestmark = pytest.mark.examples

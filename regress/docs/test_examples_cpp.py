@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 import variant
+from databases import one
 from program import LONGEST, wait_until
-from shard_database import one
 
 pytestmark = pytest.mark.examples
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 import variant
-from example_stage import Stage
+from docs.example_stage import Stage
 from pgserver import Server
 from program import wait_until
 
@@ -304,21 +304,21 @@ def fixture_make_stage(unchecked, tmp_path):
         stage.close()
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage):
     stage = make_stage("job_queue")
     rescue(stage, "asserted")
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 def test_without_the_check_two_lead(make_stage):
     stage = make_stage("leader")
     depose(stage, "asserted")
     wait_until(lambda: terms(stage) != sorted(terms(stage)))
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 def test_without_the_check_money_is_made(make_stage):
     stage = make_stage("accounts")
     replace_actor(stage, "asserted")

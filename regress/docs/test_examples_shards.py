@@ -8,10 +8,10 @@ import sqlite3
 import subprocess
 from collections import Counter
 
-import example_stage
 import pytest
-import sqlite_stage
 import variant
+from docs import example_stage
+from docs import sqlite_stage
 from program import LONGEST, Program, wait_until
 
 pytestmark = pytest.mark.examples

@@ -11,9 +11,9 @@ import time
 
 import pytest
 import variant
+from docs.sqlite_stage import NODE, PYTHON, Stage, ways
 from log_file import new_writer
 from program import wait_until
-from sqlite_stage import NODE, PYTHON, Stage, ways
 
 pytestmark = pytest.mark.examples
 
@@ -340,7 +340,7 @@ def fixture_unchecked():
     return variant.build_unchecked()
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
@@ -348,7 +348,7 @@ def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unc
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
@@ -356,7 +356,7 @@ def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unche
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_two_lead(make_stage, unchecked, way):
     stage = make_stage("leader", way, unchecked)

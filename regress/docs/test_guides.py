@@ -10,8 +10,6 @@ import transcript
 import variant
 from program import LONGEST
 
-pytestmark = pytest.mark.slow
-
 GUIDES = transcript.TOP / "docs/guide"
 
 

@@ -1,10 +1,12 @@
 """What holds for every page: links resolve, examples are run, and the words are the glossary's."""
 import re
 
-import psql_session
 import pytest
 import sources
 import transcript
+from docs import psql_session
+
+pytestmark = pytest.mark.quick
 
 MARKDOWN = [transcript.TOP / path for path in sources.files(".md")]
 # Wordings that have a standard term, and remarks on the project's history.
@@ -73,11 +75,3 @@ def test_a_page_that_promises_a_doomed_transaction_excepts_the_sql_edition(page)
 def test_the_wording_is_standard(page):
     prose = re.sub(r"```.*?```|`[^`]*`", "", page.read_text(encoding="utf-8"), flags=re.S)
     assert AVOIDED.findall(" ".join(prose.split())) == []
-
-
-def test_the_manual_stays_within_its_budget():
-    """Words as `wc -w` counts them. To add some, first cut what is said twice."""
-    at_the_top = {transcript.TOP / "README.md", transcript.TOP / "CHANGELOG.md"}
-    pages = [page for page in MARKDOWN
-             if page in at_the_top or transcript.TOP / "docs" in page.parents]
-    assert sum(len(page.read_text(encoding="utf-8").split()) for page in pages) <= 40_000

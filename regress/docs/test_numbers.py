@@ -2,8 +2,11 @@
 
 The numbers that are missing here are not used in the list either.
 """
+import pytest
 import re
 from pathlib import Path
+
+pytestmark = pytest.mark.quick
 
 REGRESS = Path(__file__).resolve().parents[1]
 UNUSED = {7, 9, 10, 22, 32, 46, 53}

@@ -1,8 +1,8 @@
 """What README.md and docs/ show of PostgreSQL is what it does."""
-import psql_session
 import pytest
 import transcript
-from test_sql_examples import statements
+from docs import psql_session
+from manual import statements
 
 DOCUMENTS = [path for path in transcript.PAGES if psql_session.sessions(path)]
 

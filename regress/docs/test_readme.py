@@ -2,8 +2,11 @@
 import re
 import subprocess
 
+import pytest
 import sources
 import transcript
+
+pytestmark = pytest.mark.quick
 
 README = transcript.TOP / "README.md"
 

@@ -9,37 +9,20 @@ import sqlite3
 import subprocess
 from collections import Counter
 from contextlib import closing
-from typing import Iterator, NamedTuple
+from typing import Iterator
 
 import psycopg
 import pytest
 import transcript
+from docs.examples_database import connect, run
+from manual import ENGINES, FOLDER, PAGES, SIGNATURE, SIGNATURES, functions, statements
 from pgserver import Server
-from test_sql_examples import ENGINES, connect, run, statements
 
-FOLDER = transcript.TOP / "docs/reference"
-PAGES = {path.stem: path.read_text(encoding="utf-8") for path in sorted(FOLDER.glob("*.md"))}
-SIGNATURE = re.compile(r"^`(\w+)\((.*?)\)(?: → ([^`]+))?`(?: \((\w+) only\))?", re.M)
+pytestmark = pytest.mark.quick
+
 SETTING = re.compile(r"^\| `(\w+)` \| (\w+) \| (\w+) \| (\w+) to (\w+) \|", re.M)
 PUBLIC_FUNCTIONS = "pg_proc WHERE pronamespace = 'fence'::regnamespace"
 PUBLIC_VIEWS = "pg_class WHERE relnamespace = 'fence'::regnamespace"
-
-
-class Signature(NamedTuple):
-    name: str
-    arguments: list[str]
-    result: str  # empty for a view
-    engines: tuple[str, ...]
-
-
-SIGNATURES = [Signature(name, re.findall(r"[^, ][^,]*", arguments), result,
-                        (only,) if only else ENGINES)
-              for text in PAGES.values()
-              for name, arguments, result, only in SIGNATURE.findall(text)]
-
-
-def functions(engine: str) -> list[Signature]:
-    return [one for one in SIGNATURES if one.result and engine in one.engines]
 
 
 def views(engine: str) -> dict[str, list[str]]:

@@ -7,36 +7,12 @@ After a statement, each `--> ` gives one row of its result, or `ERROR` and the c
 """
 import json
 import re
-import sqlite3
 from contextlib import closing
 
-import fenced_file
-import psycopg
 import pytest
 import transcript
-
-ENGINES = ("PostgreSQL", "SQLite")
-WRITERS = {"a": "5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11", "b": "c2a7e0b4-1f3d-4e55-8a6b-90d4f1e2a733"}
-
-
-def statements(page, engine):
-    """(line number, SQL, expected rows) for each statement that the page runs on the engine."""
-    text, found = page.read_text(encoding="utf-8"), []
-    for block in transcript.BLOCK.finditer(text):
-        only = re.match(rf"-- ({'|'.join(ENGINES)})\b", block[2])
-        if block[1] != "sql" or (only and only[1] != engine):
-            continue
-        sql = ""
-        for number, line in enumerate(block[2].splitlines(), text.count("\n", 0, block.end(1)) + 2):
-            code, arrow, row = line.partition("-->")
-            sql += re.sub(r"(?<![:\w'\"]):([ab])\b", lambda m: f"'{WRITERS[m[1]]}'", code) + "\n"
-            if sqlite3.complete_statement(sql) and sql.count("$$") % 2 == 0:
-                found.append((number, sql, []))
-                sql = ""
-            if arrow:
-                found[-1][2].append(row.strip())
-        assert not re.sub(r"--.*", "", sql).strip(), f"{page.name}: unfinished statement {sql}"
-    return found
+from docs.examples_database import connect, run
+from manual import ENGINES, statements
 
 
 def matches(shown, value):
@@ -61,26 +37,6 @@ def cell_matches(shown, value):
     if shown[:1] in ("{", "["):
         return matches(json.loads(shown), json.loads(value) if isinstance(value, str) else value)
     return matches(shown, str(value))
-
-
-def run(db, sql):
-    try:
-        cursor = db.execute(sql)
-        if not cursor.description:
-            return []
-        void = [getattr(column, "type_code", 0) == 2278 for column in cursor.description]
-        return [[None if is_void else value for is_void, value in zip(void, row)] for row in cursor]
-    except (psycopg.Error, sqlite3.Error) as error:
-        return [[f"ERROR {getattr(error, 'sqlstate', None) or str(error)[:5]}", error]]
-
-
-def connect(engine, request, folder):
-    if engine == "SQLite":
-        db = fenced_file.connect(folder / "examples.db", isolation_level=None)
-        db.execute("SELECT fence_install()").fetchone()
-        return db
-    server = request.getfixturevalue("page_server")
-    return server.connect(options="-c search_path=public,fence")
 
 
 @pytest.mark.parametrize("page, engine", [

@@ -3,8 +3,8 @@ import shutil
 
 import pytest
 import transcript
+from manual import statements
 from node_modules import link_modules
-from test_sql_examples import statements
 
 
 def with_sessions(language):
@@ -29,7 +29,6 @@ def test_the_python_sessions_are_what_python_prints(document, tmp_path):
     assert transcript.run_python(document, tmp_path) == ""
 
 
-@pytest.mark.slow
 @with_sessions("js")
 def test_the_node_programs_print_what_is_shown(document, tmp_path, request):
     link_modules(tmp_path)

@@ -2,8 +2,8 @@
 import json
 
 import pytest
+from databases import Refused, code_of, one
 from places import AND_SQL_EDITION
-from shard_database import Refused, code_of, one
 
 DEQUEUE = """
     UPDATE jobs SET state = 'running'

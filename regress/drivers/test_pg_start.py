@@ -7,8 +7,6 @@ import variant
 from commands import run, succeed
 from pgserver import LOOPBACK, find_pg_config, free_port
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(name="make")
 def make_in_another_build(tmp_path):

@@ -15,14 +15,12 @@ from pathlib import Path
 import pytest
 import variant
 from commands import succeed
+from databases import answer, code_of, open_database
 from log_file import new_writer
 from node_modules import node_path
 from pgserver import LOOPBACK, Server, free_port
 from program import LONGEST, wait_until
-from shard_database import answer, code_of, open_database
 from sql_edition import APP, INSTALLER, SqlServer
-
-pytestmark = pytest.mark.slow
 
 HERE = Path(__file__).resolve().parent
 JDBC = Path("/usr/share/java/postgresql.jar")

@@ -34,7 +34,6 @@ def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path, swallowed):
     assert db.execute("SELECT * FROM note").fetchall() == [("later",)]
 
 
-@pytest.mark.slow
 def test_jdbc_lists_columns_once_fence_is_loaded_and_needs_begin_after_zf009(db, tmp_path):
     if not (shutil.which("javac") and JDBC.exists()):
         pytest.skip("a JDK or sqlite-jdbc is not installed; run `scripts/deps drivers`")
@@ -52,7 +51,6 @@ require('drizzle-orm/better-sqlite3/migrator').migrate(
 db.exec(`SELECT fence_protect('job', 'jobs', '["id"]')`);"""
 
 
-@pytest.mark.slow
 def test_drizzle_cannot_push_but_generates_and_migrates(db, tmp_path):
     link_modules(tmp_path)
     node = "env", "-C", tmp_path, "node"

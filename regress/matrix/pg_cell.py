@@ -4,10 +4,10 @@ import re
 import struct
 from typing import NamedTuple
 
-import calls
-import pg_contexts
-from calls import ALONE, REPETITIONS, WARM_UP
-from cell import Cell
+from matrix import calls
+from matrix import pg_contexts
+from matrix.calls import ALONE, REPETITIONS, WARM_UP
+from matrix.cell import Cell
 from pgserver import USER
 from program import wait_until
 from synchronous import CANCELLED_WAIT

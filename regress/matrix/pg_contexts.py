@@ -6,7 +6,8 @@ probes the session's locks and memory inside it."""
 import struct
 from typing import Callable, NamedTuple
 
-from calls import ALONE, BLOCK, IMPLICIT, PROBED, REPETITIONS, STATEMENT, Scope
+from matrix.calls import ALONE, BLOCK, IMPLICIT, PROBED, REPETITIONS, STATEMENT, Scope
+from pg_calls import FORCE_PARALLEL
 from wire import COPY_DONE, SYNC, bind, copy_data, execute, extended, message, parse, query, text
 
 SCHEMA = f"""
@@ -25,9 +26,6 @@ CREATE FUNCTION in_worker(leader int) RETURNS boolean PARALLEL SAFE LANGUAGE plp
   ASSERT pg_backend_pid() <> leader, 'the plan is not parallel';
   RETURN true;
 END $$"""
-# The setting was renamed in PostgreSQL 16.
-FORCE_PARALLEL = """SELECT FROM pg_settings, set_config(name, 'on', {local})
-    WHERE name IN ('force_parallel_mode', 'debug_parallel_query')"""
 
 
 class Context(NamedTuple):

@@ -4,7 +4,7 @@ pg_cron starts a job once a minute, or when the server starts. So all workers st
 and each waits for an advisory lock of its own. Then it calls a procedure that is written for it."""
 import re
 
-from pg_cell import Answers, Ended, Session
+from matrix.pg_cell import Answers, Ended, Session
 from pgserver import DATABASE, USER, is_running
 from program import wait_until
 

@@ -2,7 +2,7 @@
 import hashlib
 import re
 
-from calls import EPOCH, HOLDER, SQLITE, TRUE, table_of
+from matrix.calls import EPOCH, HOLDER, SQLITE, TRUE, table_of
 
 SPELLINGS = {
     r"::\w+": "",

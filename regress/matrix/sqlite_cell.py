@@ -4,9 +4,9 @@ import ctypes
 import functools
 import sqlite3
 
-from cell import Cell
 from fenced_file import connect
-from sqlite_calls import md5
+from matrix.cell import Cell
+from matrix.sqlite_calls import md5
 
 LIBRARY = ctypes.CDLL("libsqlite3.so.0")  # the one that Python has loaded
 MEMORY_USED, PAGECACHE_OVERFLOW = 0, 2

@@ -8,7 +8,7 @@ import sqlite3
 import sys
 from typing import NamedTuple
 
-from calls import ALONE, BLOCK, IMPLICIT, Scope
+from matrix.calls import ALONE, BLOCK, IMPLICIT, Scope
 
 JOBS = 100
 # The application's tables. The attached file `other` has them too.

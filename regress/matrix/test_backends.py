@@ -1,17 +1,15 @@
-"""Every public call on the extension under policy quorum, and from pg_cron's background workers.
-
-check-asserts runs the tests named cut_short, also the long ones."""
+"""Every public call on the extension under policy quorum, and from pg_cron's background workers."""
 import concurrent.futures
 import functools
 
-import calls
-import pg_cell
-import pg_jobs
 import pytest
-from calls import ALONE, BLOCK
-from pg_cell import SCHEMA, SETTINGS, BriefCell, Ended, PgCell
-from pg_contexts import CONTEXTS
-from pg_jobs import Jobs
+from matrix import calls
+from matrix import pg_cell
+from matrix import pg_jobs
+from matrix.calls import ALONE, BLOCK
+from matrix.pg_cell import SCHEMA, SETTINGS, BriefCell, Ended, PgCell
+from matrix.pg_contexts import CONTEXTS
+from matrix.pg_jobs import Jobs
 from pgserver import DATABASE
 from program import wait_until
 from synchronous import CANCELLED_WAIT, Pair
@@ -132,6 +130,7 @@ def calls_that_wait(pair):
     return waiting
 
 
+@pytest.mark.with_asserts
 @pytest.mark.expects_in_log(CANCELLED_WAIT)
 @pytest.mark.parametrize("caller, how", [
     slow_if(how != "shutdown", caller, how) for caller in ("client", "worker")

@@ -1,22 +1,22 @@
-"""Every public call in every calling context on the extension, at both levels of WAL.
-
-check-asserts runs the long tests of this file too, so CI need not run them twice.
-"""
+"""Every public call in every calling context on the extension, at both levels of WAL."""
 import functools
 
-import calls
-import pg_cell
-import pg_contexts
 import pytest
-from calls import BLOCK, Call
-from pg_cell import SCHEMA, SETTINGS
-from pg_contexts import CONTEXTS
+from matrix import calls
+from matrix import pg_cell
+from matrix import pg_contexts
+from matrix.calls import BLOCK, Call
+from matrix.pg_cell import SCHEMA, SETTINGS
+from matrix.pg_contexts import CONTEXTS
 from pgserver import DATABASE, Server
 
 CALLS = calls.table_of(calls.EXTENSION)
 LOGICAL = pytest.mark.parametrize("host", ["logical"], indirect=True)
 # PostgreSQL 15 fails an assertion of its own if PL/pgSQL catches any error during a COMMIT.
 TRIPS_THE_SERVER = {"deferred_to_commit": ["caught claim"], "in_held_cursor": ["caught claim"]}
+# Each of these resembles another context.
+LONG = ("sql_function cte copy_to lateral in_query_of_loop in_scroll_cursor deferred_trigger"
+        " savepoint").split()
 
 
 @pytest.fixture(name="host", scope="module")
@@ -37,15 +37,14 @@ def run_in_new_database(host):
 
 @LOGICAL
 def test_every_call_in_a_loop(failures):
-    """The part of the matrix that is in the quick group."""
     if failed := failures(CONTEXTS["loop"], CALLS):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("host, name", [
-    (level, name) for level in ("logical", "replica") for name in CONTEXTS
-    if (level, name) != ("logical", "loop")], indirect=["host"], scope="module")
+    pytest.param(level, name, marks=pytest.mark.asserts if level == "logical" and name not in LONG
+                 else pytest.mark.long)
+    for level in ("logical", "replica") for name in CONTEXTS], indirect=["host"], scope="module")
 def test_every_call(host, failures, name):
     context = CONTEXTS[name]
     if name == "pipeline" and int(host.sql("SHOW server_version_num")) >= 180000:
@@ -55,7 +54,7 @@ def test_every_call(host, failures, name):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.long
+@pytest.mark.asserts
 @LOGICAL
 def test_the_doctor_in_each_repetition(failures):
     assert failures(CONTEXTS["loop"], {"doctor": calls.DOCTOR}) == ""
@@ -87,6 +86,7 @@ def test_a_cell_notices_a_fault(host, failures, context, sql, symptom):
     assert symptom in failures(CONTEXTS[context], {"faulty": Call(sql, calls.TRUE)})
 
 
+@pytest.mark.quick
 def test_the_table_has_every_public_function_and_view(server):
     public = server.sql(pg_cell.PUBLIC).split()
     assert "fenced_append" in public

@@ -1,14 +1,13 @@
 """Every public call in every calling context on the SQL edition, by a role that is no superuser."""
-import calls
-import pg_cell
-import pg_contexts
-import pg_jobs
 import pytest
-from calls import ANYWHERE, BLOCK, ROW
-from pg_cell import SCHEMA, SETTINGS
+from matrix import calls
+from matrix import pg_cell
+from matrix import pg_contexts
+from matrix import pg_jobs
+from matrix.calls import ANYWHERE, BLOCK, ROW
+from matrix.pg_cell import SCHEMA, SETTINGS
 from pgserver import DATABASE, USER
-from sql_edition import APP, INSTALLER, SqlServer
-from test_interface import LACKED
+from sql_edition import APP, INSTALLER, LACKED, SqlServer
 
 # These two read or write what only a superuser may.
 HELPERS = "; ".join(f"ALTER ROUTINE {name} OWNER TO {USER}; ALTER ROUTINE {name} SECURITY DEFINER"
@@ -90,6 +89,7 @@ def test_from_a_worker(failures, name):
         pytest.fail(failed, pytrace=False)
 
 
+@pytest.mark.quick
 def test_the_table_has_every_public_function_and_view(sql_server):
     public = {name for name in sql_server.sql(pg_cell.PUBLIC).split() if not LACKED.fullmatch(name)}
     assert "fence_config" in public

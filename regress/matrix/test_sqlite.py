@@ -1,25 +1,20 @@
 """Every public call in every calling context on SQLite, with both kinds of journal."""
 import contextlib
 import functools
-import os
 import re
 import shutil
 import sqlite3
-import sys
 import tempfile
 from pathlib import Path
 
-import calls
 import pytest
-import sqlite_cell
-import test_newest
-from calls import ALONE, A, Call
-from commands import succeed
 from fenced_file import connect
-from sqlite_calls import ON_SQLITE
-from sqlite_contexts import CONTEXTS, SCHEMA, Context, statement
+from matrix import calls
+from matrix import sqlite_cell
+from matrix.calls import ALONE, A, Call
+from matrix.sqlite_calls import ON_SQLITE
+from matrix.sqlite_contexts import CONTEXTS, SCHEMA, Context, statement
 
-QUICK = "autocommit", "block", "blocks_beside_query", "savepoint_as_transaction"
 LONG = "first_in_savepoint", "first_in_upsert"
 INTERNAL = re.compile(r"fence(_statements|(_main)?_transaction|_\w+_v\d+)?")
 
@@ -47,7 +42,7 @@ def run_in_new_files(path):
 
 
 def in_its_group(name, journal):
-    group = "long" if journal != "wal" or name in LONG else "quick" if name in QUICK else "slow"
+    group = "long" if journal != "wal" or name in LONG else "slow"
     return pytest.param(name, journal, marks=getattr(pytest.mark, group))
 
 
@@ -56,19 +51,6 @@ def in_its_group(name, journal):
 def test_every_call(failures, name):
     if failed := failures(CONTEXTS[name], ON_SQLITE):
         pytest.fail(failed, pytrace=False)
-
-
-@pytest.mark.long
-def test_the_newest_sqlite_with_its_assertions(tmp_path):
-    test_newest.unpack(test_newest.download(tmp_path), tmp_path)
-    succeed(test_newest.compiler(), *test_newest.FLAGS, "-DSQLITE_DEBUG", tmp_path / "sqlite3.c",
-            "-o", tmp_path / test_newest.LIBRARY, *test_newest.LIBS)
-    python = functools.partial(succeed, sys.executable,
-                               env=dict(os.environ, LD_LIBRARY_PATH=str(tmp_path)))
-    python("-c", "import sqlite3; assert ('DEBUG',) in"
-                 " sqlite3.connect('').execute('PRAGMA compile_options')")
-    # Without -s, pytest would swallow the text of a failed assertion.
-    python("-m", "pytest", "-c", "regress/pytest.ini", "-s", __file__, "-k", "every_call and wal")
 
 
 def forgets_a_query(db, numbers, inner):
@@ -96,6 +78,7 @@ def test_a_cell_notices_a_fault(failures, context, call, symptom):
     assert symptom in failures(context, {"faulty": call})
 
 
+@pytest.mark.quick
 def test_the_table_has_every_public_function_and_view(path):
     def names(db):
         with contextlib.closing(db):

@@ -3,45 +3,16 @@ the statements that come on its standard input, a line each, and answers with a 
 first column of the first row, or the SQLSTATE of the error.
 
 Called with a connection string, it is that process; Client starts it."""
-import signal
-import subprocess
 import sys
 
 import psycopg
-from program import freeze
-
-PYTHON = "/usr/bin/python3"
+from program import Program
 
 
-class Client:
+class Client(Program):
     def __init__(self, server, name="client"):
-        command = [PYTHON, __file__, server.dsn(application_name=name)]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        text=True)
+        super().__init__([sys.executable, __file__, server.dsn(application_name=name)], takes_orders=True)
         self.pid = int(self.answer())  # of its server process
-
-    def send(self, sql):
-        self.process.stdin.write(sql + "\n")
-        self.process.stdin.flush()
-
-    def answer(self):
-        return self.process.stdout.readline().rstrip("\n")
-
-    def ask(self, sql):
-        self.send(sql)
-        return self.answer()
-
-    def freeze(self):
-        freeze(self.process)
-
-    def thaw(self):
-        self.process.send_signal(signal.SIGCONT)
-
-    def end(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdin.close()
-        self.process.stdout.close()
 
 
 def run(connection, sql):

@@ -1,18 +1,11 @@
 """Fixtures that several files share."""
 import pytest
-from lives import Before
-from locks import Database, Lock, make_table
-from many_keys import ManyKeys
+from pg.lives import Before
+from pg.locks import Database, Lock, make_table
+from pg.many_keys import ManyKeys
 from pgserver import Server
 from scene import Scene
 from wire import Wire
-
-
-@pytest.fixture
-def scene(server):
-    scene = Scene(server)
-    yield scene
-    scene.close()
 
 
 @pytest.fixture(name="lock")
@@ -36,13 +29,6 @@ def home_of_its_own(server):
 def own_server():
     """For a file whose tests restart or damage their server."""
     with Server() as server:
-        yield server
-
-
-@pytest.fixture(name="healthy", scope="module")
-def healthy_server():
-    """The doctor finds nothing wrong with it."""
-    with Server(conf={"fsync": "on"}) as server:
         yield server
 
 

@@ -1,5 +1,5 @@
 """What a home of record locks had granted, and what is left of it later."""
-from locks import Lock, make_table, outcome
+from pg.locks import Lock, make_table, outcome
 
 LEASE = 300_000  # ms: nobody waits for its end
 

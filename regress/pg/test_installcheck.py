@@ -37,6 +37,9 @@ def case(path):
                         marks=[getattr(pytest.mark, group) for group in groups])
 
 
+@pytest.mark.quick
+@pytest.mark.every_major
+@pytest.mark.with_asserts
 @pytest.mark.parametrize("path", [case(path) for pattern in ("sql/*.sql", "specs/*")
                                   for path in sorted(HERE.glob(pattern))])
 def test_output_is_as_expected(path, results):
@@ -46,7 +49,6 @@ def test_output_is_as_expected(path, results):
         pytest.fail("".join(difflib.unified_diff(expected, printed, "expected", "printed")))
 
 
-@pytest.mark.slow
 def test_it_passes_with_the_settings_of_a_new_cluster_and_any_superuser(tmp_path, monkeypatch):
     monkeypatch.setattr("pgserver.USER", "somebody")
     monkeypatch.setattr(Server, "initdb", INITDB)

@@ -1,8 +1,8 @@
 """A role reaches only its namespaces, through every function and view."""
 import pytest
-from app_scene import app_scene, restricted_server  # noqa: F401
 from scene import Background, owner, wait_until
 
+EDITION = "sql"
 READS = ["fence_check({owner})", "oplog_read('n', {key})", "oplog_keys('n')"]
 WRITES = ["fence_acquire('n', {key})", "try_fence_acquire('n', {key})", "fence_renew({owner})",
           "fence_release({owner})", "oplog_metadata_upsert({owner})",

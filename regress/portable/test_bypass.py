@@ -2,10 +2,12 @@
 import itertools
 
 import pytest
-from app_scene import app_scene, restricted_server  # noqa: F401
 from protected import write
 from scene import Background, owner, wait_until
 
+pytestmark = [pytest.mark.quick, pytest.mark.every_major]
+
+EDITION = "sql"
 ASSERT = "SELECT fence.fence_assert({owner})"
 UPDATE = "UPDATE job SET v = 'late' WHERE id = {key}"
 INSERT = "INSERT INTO job VALUES ({key}, 2, 'late')"

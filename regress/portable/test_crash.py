@@ -5,8 +5,6 @@ from pgserver import Server
 from scene import crash
 from sql_edition import SqlServer
 
-pytestmark = pytest.mark.slow
-
 UNFLUSHED = {"synchronous_commit": "off", "wal_writer_delay": "10s", "autovacuum": "off"}
 
 

@@ -1,9 +1,9 @@
 """What the installer needs to evict a session, and what happens without it."""
 import pytest
-from app_scene import app_scene, restricted_server  # noqa: F401
 from scene import evict
 
-pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
+EDITION = "sql"
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"

@@ -9,13 +9,11 @@ import pytest
 import release
 from commands import make_variable
 from pgserver import TOP
+from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
+                             claim, new_database, writers_at_work)
 from release import A, B
-from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
-                    new_database, writers_at_work)
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
-
-pytestmark = pytest.mark.slow
 
 each_release = pytest.mark.parametrize("version", RELEASES)
 

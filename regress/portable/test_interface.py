@@ -6,11 +6,10 @@ from typing import Any, Iterator
 import psycopg
 import pytest
 from release import A
-from sql_edition import APP, INSTALLER, SqlServer
+from sql_edition import APP, INSTALLER, LACKED, SqlServer
 
-LACKED = re.compile(r"""delegation\w* | executor\w* | home_\w+ | membership_\w+ | shard_\w+
-    | fenced_publish | fence_(assert_shard | distribute | guard_ddl | namespace_set | policy_set
-    | refusals | reset | stat | verify)""", re.VERBOSE)
+pytestmark = [pytest.mark.quick, pytest.mark.every_major]
+
 # PL/pgSQL cannot take VARIADIC "any", so fence_key has overloads. Settings are not parameters.
 FUNCTIONS = "pg_proc WHERE pronamespace = 'fence'::regnamespace" \
             " AND proname NOT IN ('fence_key', 'fence_config')"

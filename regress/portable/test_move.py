@@ -3,14 +3,12 @@ import time
 
 import pytest
 from copies import outcome
+from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
+                             claim, new_database, writers_at_work)
 from release import A, B
 from replica import Replica
-from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
-                    new_database, writers_at_work)
 from scene import Background, wait_until
 from sql_edition import APP, INSTALLER, SqlServer
-
-pytestmark = pytest.mark.slow
 
 EDITION = "SELECT fence_capabilities()->>'edition'"
 WAITING = "SELECT pid FROM pg_stat_activity WHERE query ~ '^DO .fence' AND wait_event = '{}'"
@@ -70,6 +68,7 @@ def assert_refused(database, words, **how):
     return printed
 
 
+@pytest.mark.every_major
 @each_version
 def test_everything_is_kept_and_the_owners_go_on(old):
     with old.connect(APP) as db:

@@ -5,13 +5,13 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 from copies import REPLICATION, allow_for_an_earlier_minor, by_pg_upgrade, catch_up, subscribe
+from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
+                             claim, install_release, writers_at_work)
 from release import A, B
-from sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
-                    install_release, writers_at_work)
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.every_major
 
 # A published table needs a replica identity for UPDATE and DELETE.
 IDENTITIES = "".join(f"ALTER TABLE {table} REPLICA IDENTITY FULL;"

@@ -1,9 +1,10 @@
 """An owner that pauses before COMMIT blocks nothing that its successor does, and cannot commit."""
 import pytest
-from app_scene import LEVELS, app_scene, restricted_server  # noqa: F401
+from app_scene import LEVELS
 from scene import owner
 
-pytestmark = pytest.mark.slow
+EDITION = "sql"
+pytestmark = pytest.mark.every_major
 
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 4, 'late')"

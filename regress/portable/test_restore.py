@@ -3,14 +3,12 @@ import psycopg
 import pytest
 import release
 from copies import outcome
+from portable.sample import (RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
+                             new_database)
 from release import A, B
 from replica import Replica
-from sample import (RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
-                    new_database)
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
-
-pytestmark = pytest.mark.slow
 
 CAPABILITIES = "SELECT fence_capabilities()"
 REFUSE = "REVOKE EXECUTE ON FUNCTION pg_control_system, pg_current_wal_lsn FROM PUBLIC"

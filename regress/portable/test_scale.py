@@ -6,7 +6,7 @@ import pytest
 from scene import owner
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.every_major
 
 N = "'" + "n" * 250 + "'"  # a long namespace, so that few rows fill many pages
 MANY = 3000  # of each; every table then has more than 100 pages

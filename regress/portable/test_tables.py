@@ -4,9 +4,11 @@ import re
 import psycopg
 import pytest
 from copies import outcome
+from portable.sample import SUPERUSER, Database, claim
 from release import A
-from sample import SUPERUSER, Database, claim
 from sql_edition import APP, INSTALLER
+
+pytestmark = pytest.mark.every_major
 
 UUID = "0a0a0a0a-0000-4000-8000-00000000000b"
 EVENTS = """
@@ -133,7 +135,6 @@ TRIGGERS = [*(("public.t", f"fence_{on}") for on in ("insert", "update", "delete
             ("fence_internal.entry", "check_entry"), ("fence_internal.access", "forget_grantee")]
 
 
-@pytest.mark.slow
 def test_the_doctor_finds_and_repairs_every_trigger(database):
     database.execute(INSTALLER, EVENTS)
     triggers = "SELECT pg_get_triggerdef(oid), tgenabled FROM pg_trigger ORDER BY 1"

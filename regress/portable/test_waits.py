@@ -1,16 +1,20 @@
 """Who waits for whom, who is evicted, and who loses a deadlock."""
 import json
+import os
 import re
 import time
 
+import interleaved
 import psycopg
 import pytest
-from app_scene import LEVELS, app_scene, restricted_server  # noqa: F401
+from app_scene import LEVELS
 from protected import rows, write
 from scene import Background, evict, owner, wait_until
 from sql_edition import APP, SqlServer
+from sql_edition import INSTALLER
 
-pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
+EDITION = "sql"
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"
@@ -296,9 +300,7 @@ def test_an_owner_that_freezes_after_a_long_query_does_not_keep_its_rows(scene):
     takeover = Background(scene.run, new, "SELECT fence.fence_acquire('n', {key}, 0, 30000)",
                           UPDATE, "COMMIT")
     query.get()
-    ended = time.monotonic()
-    assert takeover.get() is None
-    assert time.monotonic() - ended < 0.2 + 0.5
+    assert takeover.get() is None  # and not 55P03, after its lock_timeout
 
 
 @pytest.mark.parametrize("used, wait_ms, commit_wait", [
@@ -390,3 +392,9 @@ def test_calls_in_a_loop_under_logical_wal_give_no_warning_and_leave_no_lock():
         assert db.execute("SELECT count(*) FROM fence.oplog_entries").fetchone() == (150,)
         assert db.execute("SELECT FROM pg_locks WHERE locktype = 'advisory'").fetchall() == []
         assert "WARNING" not in server.log()
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("FENCE_INTERLEAVED_SEEDS", "1"))))
+def test_what_is_committed_is_what_was_acknowledged(scene, seed):
+    scene.configure(commit_wait=30)
+    interleaved.Run(lambda: scene.connect(user=INSTALLER), seed, ["sql", "purge"]).go(600)

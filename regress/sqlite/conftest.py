@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from fenced_file import EPOCH, FORMS, claim, connect
-from fenced_process import Process
+from sqlite.fenced_process import Process
 
 
 @pytest.fixture(name="template", scope="session")
@@ -46,7 +46,6 @@ def starter(path):
 
         def start(*arguments):
             process = started.enter_context(contextlib.closing(Process(path, *arguments)))
-            assert process.answer() == "ok ready"
             return process
 
         yield start

@@ -7,7 +7,7 @@ import shutil
 import sqlite3
 
 from fenced_file import TOP
-from test_reference import functions
+from manual import functions
 
 FIXTURE = TOP / "regress/sqlite/fixtures/format-1.db"
 SCRIPT = TOP / "regress/sqlite/fixtures/make-format-1.sql"

@@ -4,9 +4,9 @@ import json
 from collections import Counter
 from pathlib import Path
 
+from databases import one, open_database
 from program import Program, wait_until
-from shard_database import one, open_database
-from shard_worker import NAMESPACE, SPACE
+from stress.shard_worker import NAMESPACE, SPACE
 
 WORKERS, SHARDS = 4, 8
 LEASE_MS, REVOKE_MS = 2000, 10000

@@ -19,7 +19,7 @@ import sys
 import time
 import uuid
 
-from shard_database import Refused, answer, code_of, one, open_database
+from databases import Refused, answer, code_of, one, open_database
 
 SPACE, NAMESPACE = "fleet", "jobs"
 OWNERSHIP = ("ZF001", "ZF002", "ZF003", "ZF004")

@@ -12,12 +12,11 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from pathlib import Path
 from random import Random
 
 import variant
-from soak_faults import FAULTS, NEED_ISOLATION
-from soak_world import WORLDS
+from stress.soak_faults import FAULTS, NEED_ISOLATION
+from stress.soak_world import WORLDS
 
 UNSHARE = ["unshare", "--mount", "--net"]
 

@@ -6,7 +6,7 @@ import time
 from functools import partial
 
 from program import wait_until
-from soak_world import ROLES
+from stress.soak_world import ROLES
 
 
 def seat_of(role, random):

@@ -7,10 +7,10 @@ import tempfile
 from pathlib import Path
 
 import variant
+from databases import open_database
 from history import Entry, Histories
 from pgserver import PORT, Server
 from program import Program, wait_until
-from shard_database import open_database
 
 ROLES = ["writer"] * 3 + ["holder"] * 3 + ["owner"] * 3
 LARGEST_BATCH = 3
@@ -162,16 +162,14 @@ class Postgresql(World):
         self.server = self.enter_context(Server(self.build, conf, within=self.disk, variables=self.environment))
         self.pids.append(self.server.pid())
         self.place = "postgresql", self.server.dsn()
-        self.proxy = self.enter_context(subprocess.Popen(
-            [sys.executable, variant.TOP / "regress/support/proxy.py", f"{self.server.folder}/.s.PGSQL.{PORT}",
-             *(["--tcp"] if self.isolated else [])],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True))
+        self.proxy = Program([sys.executable, variant.TOP / "regress/support/proxy.py", f"{self.server.folder}/.s.PGSQL.{PORT}",
+                              *(["--tcp"] if self.isolated else [])], takes_orders=True, own_session=True)
+        self.callback(self.proxy.kill)
         self.url = self.server.url(host="127.0.0.1" if self.isolated else self.server.folder,
-                                   port=int(self.proxy.stdout.readline()), sslmode="disable", gssencmode="disable")
+                                   port=int(self.proxy.answer()), sslmode="disable", gssencmode="disable")
 
     def tell_proxy(self, order):
-        print(order, file=self.proxy.stdin, flush=True)
-        return int(self.proxy.stdout.readline())
+        return int(self.proxy.ask(order))
 
     def keep_alive(self):
         if self.server.pid() is None:

@@ -1,4 +1,4 @@
-"""A workload for stress_driver.py in which sessions idle around the end of a lease.
+"""A workload in which sessions idle around the end of a lease.
 
 Each step is a scene on a new key. Its sessions start at random times, in a thread each, and note
 what their transactions did. stress_oracle.py decides which of them Fence was allowed to terminate.
@@ -9,11 +9,11 @@ import select
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from databases import ERRORS, code_in
 from log_file import new_writer
-from stress_databases import ERRORS, code_of
-from stress_driver import LOST_CONNECTION, Worker
-from stress_oracle import EVICT_AFTER, Act
-from stress_workloads import Owner
+from stress.stress_oracle import EVICT_AFTER, Act
+from stress.stress_workloads import Owner, Writer
+from workers import LOST_CONNECTION
 
 LEASE = 4 * EVICT_AFTER
 LONG_LEASE = 60  # outlasts a scene
@@ -31,7 +31,7 @@ class Actor:
     def connect(self):
         if self.db is None:
             self.alive = time.monotonic()
-            self.db = self.worker.connect(f"worker{self.worker.seed}")
+            self.db = self.worker.open()
 
     @contextlib.contextmanager
     def transaction(self, block=True):
@@ -60,15 +60,15 @@ class Actor:
     def execute(self, statement, *parameters):
         before, self.began = self.began, time.monotonic()
         try:
-            cursor = self.db.execute(statement, *parameters)
+            rows = self.db.rows(statement, *parameters)
         finally:
             self.idle = max(self.idle, time.monotonic() - before)
         self.alive = self.began
-        return cursor
+        return rows
 
     def call(self, function, *arguments):
-        return self.execute(f"SELECT fence.{function}(%s{', %s' * len(arguments)})",
-                            self.worker.NAMESPACE, *arguments).fetchone()[0]
+        return self.execute(f"SELECT {function}(?{', ?' * len(arguments)})",
+                            self.worker.NAMESPACE, *arguments)[0][0]
 
     @contextlib.contextmanager
     def act(self, what, key, epoch=None, protection=0):
@@ -78,7 +78,7 @@ class Actor:
         try:
             yield
         except ERRORS as error:
-            if code_of(error) in REFUSALS:
+            if code_in(error) in REFUSALS:
                 self.acts.pop()
             raise
 
@@ -96,7 +96,7 @@ class Actor:
 
     def work(self, until):
         while time.monotonic() < until:
-            self.execute("SELECT pg_sleep(%s)", EVICT_AFTER / 5)
+            self.execute("SELECT pg_sleep(?)", EVICT_AFTER / 5)
 
     def use(self, owner):
         if self.random.random() < 0.5:
@@ -111,7 +111,7 @@ class Actor:
     def renew_many(self, owner):
         leases = json.dumps([{"namespace": self.worker.NAMESPACE, **owner._asdict()}])
         with self.act("renewed", owner.key):
-            self.execute("SELECT fence.fence_renew_many(%s, %s)", leases, 1000 * LONG_LEASE)
+            self.execute("SELECT fence_renew_many(?, ?)", leases, 1000 * LONG_LEASE)
 
     def evict(self, owner):
         with self.transaction(block=False), self.act("evicted", owner.key, owner.epoch):
@@ -145,7 +145,7 @@ class Actor:
         return owner
 
 
-class Scene(Worker):
+class Scene(Writer):
     NAMESPACE = "stress"
     EXPECTED = {*REFUSALS, *LOST_CONNECTION, "ZF009", "40P01", "55P03"}
     actors = None
@@ -176,7 +176,7 @@ class Handover(Scene):
                 self.renew_for_successors]
 
     def set_up(self):
-        lease = self.db.call("fence_acquire", self.key, int(1000 * LEASE))
+        lease = self.call("fence_acquire", self.key, int(1000 * LEASE))
         self.owner = Owner(self.key, int(lease["epoch"]), lease["writer"])
         self.deadline, self.successors = time.monotonic() + LEASE, []
 
@@ -246,7 +246,7 @@ class Handover(Scene):
             owner = actor.claim(f"{self.key} aside")
         with actor.transaction():
             if owner is None or self.chance(0.5):
-                actor.execute("SELECT count(*) FROM fence.oplog_read(%s, %s, 0)",
+                actor.execute("SELECT count(*) FROM oplog_read(?, ?, 0)",
                               self.NAMESPACE, self.key)
             else:
                 actor.assert_key(owner)

@@ -1,4 +1,4 @@
-"""Compares the notes of the workers of stress_driver.py with what the database holds.
+"""Compares the notes of the workers of stress_workloads.py with what the database holds.
 
 A note is a list: its event, and then the fields that EVENTS names."""
 from collections import Counter, defaultdict, namedtuple
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 EVENTS = {name: namedtuple(name, fields) for name, fields in {
     # A claim has committed and returned `tail`. `keeps`: nothing is ever removed from this key.
     "claimed": "key epoch tail keeps",
-    # Session.older() for a committed claim, read inside its transaction or after it.
+    # Writer.older() for a committed claim, read inside its transaction or after it.
     "saw": "key epoch payloads inside",
     # These writes were acknowledged and must stay. Each is named by its number.
     "stored": "key epoch numbers",
@@ -22,6 +22,7 @@ EVENTS = {name: namedtuple(name, fields) for name, fields in {
     "transaction": "pid alive end idle terminated acts",
     # The server's log says that Fence terminated this process.
     "logged": "pid",
+    "ready": "",
     # These two are only counted.
     "did": "what",
     "failed": "code",

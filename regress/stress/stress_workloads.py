@@ -1,22 +1,62 @@
-"""What the workers of stress_driver.py do. The workloads are at the end."""
+"""What the workers of test_stress.py do. The workloads are at the end."""
 import json
 import time
 from collections import namedtuple
 
+from databases import is_sql_edition
 from log_file import new_writer
-from stress_driver import Worker
-from stress_oracle import payload
+from stress.stress_oracle import payload
+from workers import Worker
 
 LEVELS = ["read committed", "repeatable read", "serializable"]
 CLAIM_EVERY = 0.010
 Owner = namedtuple("Owner", "key epoch writer")
+SCHEMA = ["CREATE TABLE work(key text NOT NULL, epoch bigint NOT NULL, idx bigint, payload bytea)",
+          "CREATE INDEX work_key ON work(key, epoch)",
+          """SELECT fence_protect('work', 'stress', '["key"]')"""]
+WRITTEN = """
+    SELECT key, epoch, 'entry' AS kind, CAST(idx AS text) AS name, payload
+      FROM oplog_entries WHERE namespace = 'stress'
+    UNION ALL SELECT key, epoch, 'value', name, value FROM fenced_values WHERE namespace = 'stress'
+    UNION ALL SELECT key, epoch, 'row', CAST(idx AS text), payload FROM work"""
 
 
-class Claimant(Worker):
+class Writer(Worker):
+    def call(self, function, *arguments):
+        return self.db.call(function, "stress", *arguments)
+
+    def older(self, key, epoch):
+        """The payloads that earlier owners have left, with spaces between them."""
+        joined = ("group_concat(payload, ' ')" if self.db.is_sqlite
+                  else "string_agg(encode(payload, 'escape'), ' ')")
+        return self.db.rows(f"SELECT {joined} FROM ({WRITTEN}) AS written"
+                            " WHERE key = ? AND epoch < ?", key, epoch)[0][0] or ""
+
+    def append_many(self, owner, idxs, payloads):
+        if self.db.is_sqlite:
+            rows = ", ".join(["('stress', ?, ?, ?, ?, ?)"] * len(idxs))
+            self.db.rows(f"INSERT INTO fenced_append VALUES {rows}",
+                         *(value for entry in zip(idxs, payloads) for value in (*owner, *entry)))
+        else:
+            self.db.rows("SELECT fenced_append_many('stress', ?, ?, ?, ?::bigint[], ?)",
+                         *owner, idxs, payloads)
+
+
+class Claimant(Writer):
     """Takes a key over every ten milliseconds, and offers the ownership to the followers."""
-    CLAIMANT = True
+    SPARED = True
     KEEPS = True
     claims = 0
+
+    def connect(self):
+        super().connect()
+        if self.db.is_sqlite:
+            self.db.spin_when_busy()
+            self.db.rows("PRAGMA synchronous = NORMAL")
+        else:  # the time to plan older() would hide a write that is only just late
+            self.db.rows("SET plan_cache_mode = force_generic_plan")
+        if is_sql_edition(self.place):  # which takes claims at no other level
+            self.db.rows("SET default_transaction_isolation = 'read committed'")
 
     def key(self):
         return f"k{self.claims // 20}"  # short logs are cheap to read
@@ -28,13 +68,13 @@ class Claimant(Worker):
     def claim(self):
         self.claims += 1
         owner = Owner(self.key(), 2 * self.claims, new_writer())
-        tail = self.db.call("oplog_metadata_upsert", *owner)
+        tail = self.call("oplog_metadata_upsert", *owner)
         self.read_older(owner)
         self.note("claimed", owner.key, owner.epoch, tail, self.KEEPS)
         return owner, tail
 
     def read_older(self, owner):
-        self.note("saw", owner.key, owner.epoch, self.db.older(owner.key, owner.epoch), False)
+        self.note("saw", owner.key, owner.epoch, self.older(owner.key, owner.epoch), False)
 
     def offer(self, owner, tail):
         (self.folder / "next").write_text(json.dumps([owner, tail or 0]))
@@ -52,7 +92,7 @@ class DeletingClaimant(Claimant):
         owner, tail = self.claim()
         if self.chance(0.1):
             begin = time.monotonic()
-            self.db.call("fenced_delete", *owner)
+            self.call("fenced_delete", *owner)
             self.note("trimmed", owner.key, float("inf"), begin, time.monotonic())
             self.note("did", "delete")
             # To the oracle a delete is a claim that finds nothing, at an epoch that no claim uses.
@@ -65,7 +105,7 @@ class DeletingClaimant(Claimant):
         self.read_older(owner)  # a late write may be trimmed before the run ends
 
 
-class Follower(Worker):
+class Follower(Writer):
     """Accepts some of the claimant's offers, so an owner can have several sessions. Otherwise it
     goes on writing under its old ownership, as a process does that was paused."""
     offer = owner = None
@@ -109,7 +149,7 @@ class Appender(Follower):
 
     def append(self, idx):
         self.idx = idx
-        self.db.call("fenced_append", *self.owner, idx, payload(self.owner.epoch, idx))
+        self.call("fenced_append", *self.owner, idx, payload(self.owner.epoch, idx))
 
     def stored(self, idxs):
         self.note("stored", self.owner.key, self.owner.epoch, idxs)
@@ -117,7 +157,7 @@ class Appender(Follower):
     def batch(self, idxs):
         """Long enough for a claim to commit between its first check and its last."""
         self.idx, idxs = None, list(range(idxs[-1], idxs[-1] + 30))
-        self.db.append_many(self.owner, idxs, [payload(self.owner.epoch, idx) for idx in idxs])
+        self.append_many(self.owner, idxs, [payload(self.owner.epoch, idx) for idx in idxs])
         self.stored(idxs)
 
     def autocommit(self, idxs):
@@ -127,21 +167,21 @@ class Appender(Follower):
 
     def block(self, idxs):
         kept = []
-        self.db.execute("BEGIN")
+        self.db.rows(self.db.BEGIN)
         for idx in idxs:
             if savepoint := self.chance(0.3):
-                self.db.execute("SAVEPOINT s")
+                self.db.rows("SAVEPOINT s")
             self.append(idx)
             if savepoint and self.chance(0.5):
-                self.db.execute("ROLLBACK TO s")
+                self.db.rows("ROLLBACK TO s")
             else:
                 kept.append(idx)
         if self.chance(0.5):
             time.sleep(self.random.random() * CLAIM_EVERY)
         if self.chance(0.1):
-            self.db.execute("ROLLBACK")
+            self.db.rows("ROLLBACK")
         else:
-            self.db.execute("COMMIT")
+            self.db.rows("COMMIT")
             self.stored(kept)
 
 
@@ -162,12 +202,12 @@ class Editor(Follower):
         calls = [self.choose() for _ in range(self.random.choice([1, 1, 1, 2, 4]))]
         key, block, begin = self.owner.key, len(calls) > 1, time.monotonic()
         if block:
-            self.db.execute("BEGIN")
+            self.db.rows("BEGIN")
         for function, *arguments in calls:
-            self.db.call(function, *self.owner, *arguments)
+            self.call(function, *self.owner, *arguments)
         if block:
             time.sleep(self.random.random() * CLAIM_EVERY)
-            self.db.execute("COMMIT")
+            self.db.rows("COMMIT")
         for function, idx, *_ in calls:
             self.note("did", function)
             if function == "fenced_drop_prefix":
@@ -176,20 +216,20 @@ class Editor(Follower):
                 self.note("gone", key, idx, begin, time.monotonic())
 
     def finds(self, idx):
-        return self.db.execute("SELECT epoch FROM fence.oplog_read('stress', %s, %s, %s)",
-                               self.owner.key, idx, idx).fetchone() == (self.owner.epoch,)
+        return self.db.rows("SELECT epoch FROM oplog_read('stress', ?, ?, ?)",
+                            self.owner.key, idx, idx) == [(self.owner.epoch,)]
 
 
-class Rewriter(Worker):
+class Rewriter(Writer):
     """Moves the ownership records away from the places that sessions have cached."""
 
     def step(self):
-        self.db.execute("VACUUM FULL fence_internal.record")
+        self.db.rows("VACUUM FULL fence_internal.record")
         self.note("did", "rewrite")
         time.sleep(0.05)
 
 
-class Rival(Worker):
+class Rival(Writer):
     """Takes the key over inside a transaction, writes at every isolation level, and goes on when it
     has lost the key."""
     # Refusals of a superseded owner and of a takeover above READ COMMITTED, a busy key, a deadlock.
@@ -213,8 +253,8 @@ class Rival(Worker):
     def claim_fillers(self):
         """More keys than a commit locks one by one."""
         keys, epoch, writer = [f"{self.seed}-{n}" for n in range(70)], self.epoch(), new_writer()
-        self.db.execute("SELECT fence.oplog_metadata_upsert('stress', key, %s, %s)"
-                        " FROM unnest(%s::text[]) AS key", epoch, writer, keys)
+        self.db.rows("SELECT oplog_metadata_upsert('stress', key, ?, ?)"
+                     " FROM unnest(?::text[]) AS key", epoch, writer, keys)
         return keys, epoch, writer
 
     def epoch(self):
@@ -231,69 +271,69 @@ class Rival(Worker):
         content = payload(owner.epoch, number)
         if kind == "batch":
             numbers = [number - 1, number]
-            self.db.append_many(owner, numbers, [payload(owner.epoch, one) for one in numbers])
+            self.append_many(owner, numbers, [payload(owner.epoch, one) for one in numbers])
             return numbers
         if kind == "append":
-            self.db.call("fenced_append", *owner, number, content)
+            self.call("fenced_append", *owner, number, content)
         elif kind == "value":
-            self.db.call("fenced_put", *owner, str(number), content)
+            self.call("fenced_put", *owner, str(number), content)
         else:
-            self.db.call("fence_assert", *owner)
-            self.db.execute("INSERT INTO work VALUES (%s, %s, %s, %s)", *owner[:2], number, content)
+            self.call("fence_assert", *owner)
+            self.db.rows("INSERT INTO work VALUES (?, ?, ?, ?)", *owner[:2], number, content)
         return [number]
 
     def work(self):
         level = self.random.choice(LEVELS)
         if self.chance(0.3):
-            self.db.execute(f"SET default_transaction_isolation = '{level}'")
+            self.db.rows(f"SET default_transaction_isolation = '{level}'")
             numbers = self.write(self.owner, ("append", "batch", "value"))
         else:
-            self.db.execute(f"BEGIN ISOLATION LEVEL {level}")
+            self.db.rows(f"BEGIN ISOLATION LEVEL {level}")
             numbers = self.write(self.owner)
             if self.chance(0.3):
-                self.db.call("fence_assert_keys", *self.fillers)
+                self.call("fence_assert_keys", *self.fillers)
             if self.chance(0.1):
-                self.db.execute("SET CONSTRAINTS ALL IMMEDIATE")
+                self.db.rows("SET CONSTRAINTS ALL IMMEDIATE")
             self.dawdle()
-            self.db.execute("COMMIT")
+            self.db.rows("COMMIT")
         self.note("stored", self.owner.key, self.owner.epoch, numbers)
 
     def claim(self, key):
         """Returns the new owner and the tail."""
         if self.chance(0.5):
-            lease = self.db.call("fence_acquire", key, 0)
+            lease = self.call("fence_acquire", key, 0)
             tail = lease["last"] and int(lease["last"])
             return Owner(key, int(lease["epoch"]), lease["writer"]), tail
         owner = Owner(key, self.epoch(), new_writer())
-        return owner, self.db.call("oplog_metadata_upsert", *owner)
+        return owner, self.call("oplog_metadata_upsert", *owner)
 
     def take_over(self, key):
-        self.db.execute("RESET default_transaction_isolation")
-        self.db.execute("BEGIN")
+        self.db.rows("RESET default_transaction_isolation")
+        self.db.rows("BEGIN")
         if self.chance(0.1):
-            self.db.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-            self.db.execute("SELECT 1")
+            self.db.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            self.db.rows("SELECT 1")
         if self.owner and self.chance(0.3):
             self.write(self.owner)
         self.dawdle()
         if self.chance(0.2):
-            self.db.execute("SAVEPOINT s")
+            self.db.rows("SAVEPOINT s")
             self.write(self.claim(key)[0])
-            self.db.execute("ROLLBACK TO s; RELEASE s")
+            self.db.rows("ROLLBACK TO s; RELEASE s")
             self.dawdle()
             if self.chance(0.5):
-                self.db.execute("COMMIT")
+                self.db.rows("COMMIT")
                 return
         owner, tail = self.claim(key)
-        inside = self.db.older(key, owner.epoch)
+        inside = self.older(key, owner.epoch)
         numbers = self.write(owner)
         self.dawdle()
-        self.db.execute("COMMIT")
+        self.db.rows("COMMIT")
         self.owner = owner
         self.note("saw", key, owner.epoch, inside, True)
         self.note("claimed", key, owner.epoch, tail, True)
         self.note("stored", key, owner.epoch, numbers)
-        self.note("saw", key, owner.epoch, self.db.older(key, owner.epoch), False)
+        self.note("saw", key, owner.epoch, self.older(key, owner.epoch), False)
 
 
 APPENDS = [Claimant, *[Appender] * 3]

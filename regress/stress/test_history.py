@@ -3,6 +3,8 @@ import pytest
 from history import (FALLING, INVENTED, LOST, MISSING, PRESENT, SUPERSEDED, TWO_HOLDERS, TWO_OWNERS,
                      Entry, Histories, superseded)
 
+pytestmark = pytest.mark.quick
+
 # (what A noted, what B noted, what is stored)
 BAD = {
     "lost": (MISSING, "try a k 1; ack a 1", "", ""),

@@ -13,8 +13,6 @@ import pytest
 import sqlite3
 import variant
 
-pytestmark = pytest.mark.slow
-
 KEY = "kill"
 OLD, NEW = log_file.new_writer(), log_file.new_writer()
 
@@ -38,7 +36,7 @@ FORMS = ["scalar", "insert", "batch", "block"]
 
 @pytest.fixture(scope="module")
 def failing():
-    return variant.build("failpoint", "FAILPOINTS=1")
+    return variant.LOADABLE.format(variant.build("failpoint", "FENCE_FAILPOINT", "FAILPOINTS=1", variant.LOADABLE))
 
 
 @pytest.fixture(params=["wal", "delete"])

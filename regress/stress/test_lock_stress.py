@@ -1,124 +1,87 @@
-"""Three processes read, think and write under one record lock, while they are killed and frozen:
-no update is lost. Without the checks some are. (Scenario R72.)"""
+"""Three processes read, think and write under one record lock, while they are killed and frozen, on
+PostgreSQL with their server: no update is lost. Without the checks some are. (Scenario R72.)"""
 
 import contextlib
 import os
-import random
 import signal
-import subprocess
-import sys
-import time
-from pathlib import Path
+from collections import Counter
 
-import log_file
 import pytest
 import variant
-
-pytestmark = pytest.mark.slow
+from pgserver import ServerError
+from places import ON_POSTGRESQL, ON_SQLITE
+from program import wait_until
+from stress.lock_workloads import FILE_TABLES, SETTINGS, TABLES, FileHolder, Holder, violations
+from workers import Crew, crash, freeze, kill
 
 SECONDS = float(os.environ.get("STRESS_SECONDS", "20"))
-WORKER = Path(__file__).with_name("lock_worker.py")
+SECTIONS = "SELECT count(*) FROM section"
 
 
-class Worker:
-    def __init__(self, path, extension, seed, thinking=0.1):
-        self.process = subprocess.Popen(
-            [sys.executable, WORKER, path, extension, str(seed), str(thinking)],
-            stdin=subprocess.PIPE)
-
-    def freeze(self, seconds):
-        self.process.send_signal(signal.SIGSTOP)
-        time.sleep(seconds)
-        self.process.send_signal(signal.SIGCONT)
-
-    def end(self):
-        self.process.stdin.close()
-        return self.process.wait(60)
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdin.close()
+def crew_on(place, folder, faults=None, grace_ms=100, **options):
+    on_sqlite = place[0] == "sqlite"
+    crew = Crew(place, folder, [FileHolder if on_sqlite else Holder] * 3, faults,
+                **{"numbers_in": "rows", "thinking": 0.1, "lease_ms": 300, **options})
+    crew.ask(*([*FILE_TABLES, f"SELECT fence_config('recall_grace', {grace_ms})"] if on_sqlite else [TABLES]))
+    return crew
 
 
-def make_counter(path, extension):
-    connection = log_file.connect(path, extension)
-    connection.execute("PRAGMA journal_mode = WAL")
-    connection.execute("SELECT fence_install()")
-    connection.execute("SELECT fence_config('recall_grace', 100)")
-    connection.execute("CREATE TABLE counter(v INTEGER)")
-    connection.execute("CREATE TABLE section(v INTEGER, holder TEXT)")
-    connection.execute("INSERT INTO counter VALUES (0)")
-    for table in ("counter", "section"):
-        connection.execute(f"SELECT fence_protect('{table}', 's', '[]', 'k', 'delegation')")
-    return connection
+def kill_session(crew, _victim):
+    """Upon which the server starts anew. It may be doing so already."""
+    with contextlib.suppress(ServerError, ValueError, ProcessLookupError):
+        pid = int(crew.place.server.sql("SELECT min(pid) FROM pg_stat_activity WHERE application_name ~ '^worker'"))
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: not os.path.exists(f"/proc/{pid}"))  # the postmaster has noticed
 
 
-def count_under_stress(path, extension, seconds, enough=lambda connection: False):
-    """Returns what was written, in the order of the commits, and how many workers were killed."""
-    chance = random.Random(7)
-    killed = 0
-    with contextlib.ExitStack() as stack:
-        connection = stack.enter_context(contextlib.closing(make_counter(path, extension)))
-        workers = [Worker(path, extension, seed) for seed in range(3)]
-        stack.callback(lambda: [worker.close() for worker in workers])
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline and not enough(connection):
-            time.sleep(chance.random() * 0.3)
-            place = chance.randrange(len(workers))
-            if chance.random() < 0.5:
-                workers[place].freeze(chance.random() * 0.6)
-            else:
-                workers[place].close()
-                killed += 1
-                workers[place] = Worker(path, extension, 100 + killed)
-        assert [worker.end() for worker in workers] == [0, 0, 0]
-        total, = connection.execute("SELECT v FROM counter").fetchone()
-        written = [v for v, in connection.execute("SELECT v FROM section ORDER BY rowid")]
-        errors = "SELECT * FROM fence_verify WHERE severity = 'error'"
-        assert connection.execute(errors).fetchall() == []
-    assert not written or written[-1] == total
-    return written, killed
+@ON_POSTGRESQL
+@pytest.mark.parametrize("numbers_in", ["row", "rows"])
+def test_no_update_is_lost_whoever_freezes_or_dies(make_place, tmp_path, numbers_in):  # R69, R33, R42
+    faults = {freeze: 0.3, kill: 1, kill_session: 2, crash: 3}
+    with crew_on(make_place(conf=SETTINGS), tmp_path, faults, numbers_in=numbers_in) as crew:
+        def has_met_all():
+            """Work, takeovers, holders that had lost the lock, and every fault."""
+            return (len(crew.notes("kept")) > 50 and len(crew.notes("granted")) > 10 and crew.codes()["ZF008"]
+                    and len(crew.injected) == len(faults) and "reinitializing" in crew.place.server.log())
+
+        crew.run(SECONDS / 2, has_met_all)
+        assert violations(crew) == {}
+        assert has_met_all()
 
 
-def test_no_update_is_lost(tmp_path):
-    written, killed = count_under_stress(str(tmp_path / "count.db"), variant.extension(), SECONDS)
-    assert written == list(range(1, len(written) + 1))
-    # The test has met what it is about.
-    assert len(written) > 3 * SECONDS
-    assert killed > SECONDS / 4
-    print(f"{len(written)} sections, {killed} processes killed, no update lost")
+@ON_SQLITE
+def test_no_update_is_lost(place, tmp_path):
+    with crew_on(place, tmp_path, {freeze: 0.5, kill: 0.7}) as crew:
+        crew.run(SECONDS, lambda: crew.ask(SECTIONS)[0][0] > 30 and crew.injected["kill"] > 2)
+        written = [value for value, in crew.ask("SELECT value FROM section ORDER BY rowid")]
+        assert written == list(range(1, crew.ask("SELECT value FROM counter")[0][0] + 1))
+        assert len(written) > 30
+        assert (crew.notes("unexpected"), crew.damage()) == ([], [])
 
 
-@pytest.mark.long
-def test_without_the_checks_updates_are_lost(tmp_path):
-    unchecked = variant.build_unchecked(variant.LOCK_CHECK)
+@pytest.mark.mutations
+def test_without_the_checks_an_update_is_lost(make_place, engine, tmp_path):
+    """On PostgreSQL without the check at commit, nor the wait for those before, which hides most of it."""
+    layers = variant.LOCK_CHECK if engine == "sqlite" else "commit_check,earlier_writers"
+    with crew_on(make_place(layers, SETTINGS), tmp_path) as crew:
+        crew.go()
+        crew.stop_at(crew.members[0], "between read and write")
+        before = crew.ask(SECTIONS)
+        wait_until(lambda: crew.ask(SECTIONS) > before)
+        crew.members[0].thaw()
+        wait_until(lambda: crew.ask("SELECT count(*) > count(DISTINCT value) FROM section")[0][0])
+        crew.stop()
+        assert engine == "sqlite" or "updates" in violations(crew)
 
-    def is_lost(connection):
-        return connection.execute("SELECT count(*) > count(DISTINCT v) FROM section").fetchone()[0]
 
-    written, _ = count_under_stress(str(tmp_path / "count.db"), unchecked, 60, is_lost)
-    assert len(written) > len(set(written))
-
-
-def test_a_hot_key_is_shared_fairly(tmp_path):
-    path = str(tmp_path / "count.db")
-    with contextlib.ExitStack() as stack:
-        connection = stack.enter_context(contextlib.closing(make_counter(path, variant.extension())))
-        connection.execute("SELECT fence_config('recall_grace', 60000)")
-        workers = [Worker(path, variant.extension(), seed, thinking=0) for seed in range(3)]
-        stack.callback(lambda: [worker.close() for worker in workers])
-
+@ON_SQLITE
+def test_a_hot_key_is_shared_fairly(place, tmp_path):
+    with crew_on(place, tmp_path, grace_ms=60000, thinking=0) as crew:
         def turns():
             """Whose they were, from the moment at which all three were there."""
-            found = [one for one, in connection.execute("SELECT holder FROM section ORDER BY rowid")]
+            found = [one for one, in crew.ask("SELECT holder FROM section ORDER BY rowid")]
             return found[max(found.index(one) for one in set(found)):] if len(set(found)) == 3 else []
 
-        deadline = time.monotonic() + 60
-        while len(turns()) < 300:
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
-        assert [worker.end() for worker in workers] == [0, 0, 0]
-        served = turns()
-    shares = [served.count(holder) / len(served) for holder in set(served)]
-    assert min(shares) > 0.2, shares
+        crew.run(0, lambda: len(turns()) >= 300)
+        served = Counter(turns())
+    assert served.total() >= 300 and min(served.values()) > 0.2 * served.total(), served

@@ -12,10 +12,8 @@ from collections import Counter, deque, namedtuple
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-import variant
-from stress_databases import ERRORS, code_of, postgresql, sqlite
-
-pytestmark = pytest.mark.slow
+from databases import ERRORS, code_in, decoded, open_database
+from places import AND_SQL_EDITION, BOTH_EDITIONS
 
 SHORT_LEASE_MS, LONG_LEASE_MS = 100, 3600000
 BYSTANDERS = 5  # the other keys of each batch
@@ -29,20 +27,15 @@ Kind = namedtuple("Kind", "leased renews_in_block takes_in_block campaigns")
 KINDS = [Kind(*flags) for flags in itertools.product([False, True], repeat=4)]
 
 
-def decoded(answer):
-    return json.loads(answer) if isinstance(answer, str) else answer
-
-
 def renew(session, owners):
-    return decoded(session.value("SELECT fence.fence_renew_many(%s, %s)", json.dumps(owners),
-                                 LONG_LEASE_MS))
+    return decoded(session.call("fence_renew_many", json.dumps(owners), LONG_LEASE_MS))
 
 
 def take(session, key, campaigns, lease_ms=LONG_LEASE_MS):
     """The new owner as fence_renew_many takes it, or None."""
     writer = str(uuid.uuid4())
-    taken = decoded(session.call("fence_campaign", key, writer, lease_ms) if campaigns
-                    else session.call("try_fence_acquire", key, lease_ms))
+    taken = decoded(session.call("fence_campaign", "stress", key, writer, lease_ms) if campaigns
+                    else session.call("try_fence_acquire", "stress", key, lease_ms))
     if not taken["owned"]:
         return None
     return {"namespace": "stress", "key": key, "epoch": taken["epoch"],
@@ -52,31 +45,30 @@ def take(session, key, campaigns, lease_ms=LONG_LEASE_MS):
 class Side:
     """A session with a thread of its own."""
 
-    def __init__(self, database):
-        self.thread = ThreadPoolExecutor(1)
-        self.session = self.thread.submit(database.connect).result()
+    def __init__(self, place):
+        self.thread, self.session = ThreadPoolExecutor(1), open_database(place)
 
     def start(self, at, in_block, call, *arguments):
         def run():
             time.sleep(max(0, at - time.monotonic()))
             if in_block:
-                self.session.execute("BEGIN")
+                self.session.rows(self.session.BEGIN)
             result = call(self.session, *arguments)
             if in_block:
-                self.session.execute("COMMIT")
+                self.session.rows("COMMIT")
             return result
         return self.thread.submit(run)
 
     def close(self):
-        self.thread.submit(self.session.close).result()
         self.thread.shutdown()
+        self.session.close()
 
 
 class Races:
-    def __init__(self, database, opened):
+    def __init__(self, place, opened):
         self.session, self.renewer, self.taker = (
             opened.enter_context(contextlib.closing(one))
-            for one in (database.connect(), Side(database), Side(database)))
+            for one in (open_database(place), Side(place), Side(place)))
         self.bystanders = [take(self.session, f"other{n}", True) for n in range(BYSTANDERS)]
         self.lead_s = Counter()  # of the renewer, by kind
         self.outcomes = Counter()
@@ -87,7 +79,7 @@ class Races:
             owner = take(self.session, key, False, SHORT_LEASE_MS)
             return owner, time.monotonic() + SHORT_LEASE_MS / 1000
         owner = {"namespace": "stress", "key": key, "epoch": 1, "writer": str(uuid.uuid4())}
-        self.session.call("oplog_metadata_upsert", key, 1, owner["writer"])
+        self.session.call("oplog_metadata_upsert", "stress", key, 1, owner["writer"])
         return owner, 0
 
     def race(self, kind, owner, expiry):
@@ -101,11 +93,10 @@ class Races:
         try:
             others, successor = renewal.result(), takeover.result()
         except ERRORS as error:
-            return f"error {code_of(error)}: {error}"
+            return f"error {code_in(error)}: {error}"
         # The loser gets an earlier start, which keeps the race close on any machine.
         self.lead_s[kind] += random.uniform(0, 2 * STEP_S) * (1 if others else -1)
         self.outcomes[kind, "taken" if successor else "neither" if others else "renewed"] += 1
-        self.outcomes["locked"] += others == [{"index": index, "code": "ZF016"}]
         if successor and not others:
             return "both succeeded"
         if others not in ([], *([{"index": index, "code": code}] for code in ("ZF001", "ZF016"))):
@@ -116,7 +107,7 @@ class Races:
         """The winner has its hour. If there is none, the owner can try again."""
         if not successor and not renewed and renew(self.session, [owner]):
             return "the owner has lost the key to nobody"
-        refusal = decoded(self.session.call("try_fence_acquire", owner["key"]))
+        refusal = decoded(self.session.call("try_fence_acquire", "stress", owner["key"]))
         if refusal["owned"] or refusal["stored_epoch"] != str((successor or owner)["epoch"]) \
                 or refusal["remaining_ms"] < LONG_LEASE_MS / 2:
             return f"the winner has no lease: {refusal}"
@@ -141,29 +132,21 @@ class Races:
                 assert time.monotonic() < deadline, self.outcomes
 
 
-def first_violation(folder, edition, races, without=None):
+def first_violation(place, races):
     with contextlib.ExitStack() as opened:
-        database = (sqlite(folder / "db", variant.extension()) if edition == "sqlite"
-                    else opened.enter_context(postgresql(edition, CONF, without)))
-        running = Races(database, opened)
-        violation = running.run(races)
-    totals = Counter()
-    for what, count in running.outcomes.items():
-        totals[what if what == "locked" else what[1]] += count
-    print(violation, dict(totals))
-    return violation
+        return Races(place, opened).run(races)
 
 
 @pytest.mark.parametrize("races", [160, pytest.param(4000, marks=pytest.mark.long)])
-@pytest.mark.parametrize("edition", ["sqlite", "extension", "sql"])
-def test_a_renewal_and_a_takeover_never_both_succeed(tmp_path, edition, races):
-    assert first_violation(tmp_path, edition, races) is None
+@AND_SQL_EDITION
+def test_a_renewal_and_a_takeover_never_both_succeed(make_place, races):
+    assert first_violation(make_place(conf=CONF), races) is None
 
 
 # Without the lock both sides may update the lease's row, and PostgreSQL refuses the second.
-@pytest.mark.expects_in_log("tuple concurrently updated", r"STATEMENT:  SELECT fence\.")
-@pytest.mark.long
+@pytest.mark.expects_in_log("tuple concurrently updated", r"STATEMENT:  SELECT ")
+@pytest.mark.mutations
 @pytest.mark.parametrize("layer", ["renewal_locks", "awaits_renewer"])
-@pytest.mark.parametrize("edition", ["extension", "sql"])
-def test_without_a_lock_a_race_goes_wrong(tmp_path, edition, layer):
-    assert first_violation(tmp_path, edition, 4000, without=layer) is not None
+@BOTH_EDITIONS
+def test_without_a_lock_a_race_goes_wrong(make_place, layer):
+    assert first_violation(make_place(layer, CONF), 4000) is not None

@@ -1,22 +1,15 @@
 """A fleet of executors on shards: whoever was frozen until its shards had moved changes nothing,
 and serves again. A process each, a real SIGSTOP; with the checks compiled out it goes wrong."""
 import json
-import os
-import signal
-import subprocess
+import sys
 import threading
 import uuid
 
 import pytest
-import shard_fleet
 import variant
+from databases import Refused, answer, code_of, one, open_database
 from program import wait_until
-from shard_database import Refused, answer, code_of, one, open_database
-
-pytestmark = pytest.mark.slow
-
-# What keeps a stale owner of a key from writing, and one of a shard from claiming.
-CHECKS = dict.fromkeys(("sqlite", "postgresql"), variant.OWNERSHIP_CHECK)
+from stress import shard_fleet
 
 
 @pytest.fixture(name="start_fleet")
@@ -53,9 +46,9 @@ def test_work_in_flight_is_finished_exactly_once_and_all_serve_again(start_fleet
     assert sorted(last) == [0, 0, 1, 1, 2, 2, 3, 3]
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 def test_without_the_checks_units_are_finished_twice_and_new_keys_are_taken(start_fleet):
-    fleet = start_fleet(CHECKS)
+    fleet = start_fleet(variant.OWNERSHIP_CHECK)
     fleet.run_until_thawed()
 
     in_flight = [len(by) for _, unit, by in fleet.wrong_units(shard_fleet.SECOND)
@@ -66,7 +59,7 @@ def test_without_the_checks_units_are_finished_twice_and_new_keys_are_taken(star
 
 
 # What people complain about in systems that lease work out, each as the case it is, on both
-# engines. A number is that of a pain in regress/README.md.
+# engines. A number is that of a pain in regress/cases.md.
 #
 # Of it these are for a client library, and stand here as what the database does for it:
 #   5   to renew while work takes long (here: who did not is refused afterwards)
@@ -140,17 +133,13 @@ def make_fleet(place):
     fleet.database.close()
 
 
-def test_4_what_a_crashed_process_held_is_taken_over_when_its_short_lease_is_over(fleet, place):
+def test_4_what_a_crashed_process_held_is_taken_over_when_its_short_lease_is_over(fleet, place, start):
     fleet.create(SHORT_MS)
     fleet.bind()
-    crashed = subprocess.Popen(
-        ["/usr/bin/python3", "-c", CRASHES, json.dumps(place)], stdout=subprocess.PIPE, text=True,
-        cwd=os.path.dirname(__file__))
-    held = json.loads(crashed.stdout.readline())
-    crashed.send_signal(signal.SIGKILL)
-    crashed.wait()
-    crashed.stdout.close()
-    assert held == {"0": 0, "1": 0}
+    crashed = start(sys.executable, "-c", CRASHES, json.dumps(place))
+    held = shards_of(json.loads(crashed.answer()))
+    crashed.kill()
+    assert held == {0: 0, 1: 0}
 
     fleet.create(LONG_MS)  # from now on
     other = fleet.executor("b:1")
@@ -159,10 +148,11 @@ def test_4_what_a_crashed_process_held_is_taken_over_when_its_short_lease_is_ove
     one(other.database, CLAIM, "k", 1, other.writer)
 
 
-CRASHES = """
-import json, signal, sys, test_shard_fleet
-executor = test_shard_fleet.Executor(json.loads(sys.argv[1]), "a:1")
-print(json.dumps(executor.register()), flush=True)
+CRASHES = f"""
+import json, signal, sys, uuid, databases
+found = databases.answer(databases.open_database(json.loads(sys.argv[1])), "{REGISTER}", "{SPACE}",
+                         str(uuid.uuid4()), str(uuid.uuid4()), "a:1", "[]")
+print(json.dumps(found), flush=True)
 signal.pause()
 """
 
@@ -347,7 +337,7 @@ def test_64_how_long_nobody_has_owned_a_shard_is_shown(fleet):
 
 def weaknesses(database):
     """The doctor is a table on one engine and a function on the other."""
-    call = "fence_doctor()" if hasattr(database, "errors") else "fence_doctor"
+    call = "fence_doctor()" if not database.is_sqlite else "fence_doctor"
     return [f"{object_} {problem}" for object_, problem in
             database.rows(f"SELECT object, problem FROM {call}")]
 

@@ -1,6 +1,8 @@
 """Each rule of the oracle, on a small history. Mutants do not reach all of them."""
 import pytest
-from stress_oracle import EVICT_AFTER, check
+from stress.stress_oracle import EVICT_AFTER, check
+
+pytestmark = pytest.mark.quick
 
 ROWS = [("k", 1, "entry", "5", b"1:5"), ("k", 2, "entry", "6", b"2:6")]
 NOTES = [["stored", "k", 1, [5]], ["claimed", "k", 2, 5, True], ["saw", "k", 2, "1:5", False],

@@ -18,9 +18,13 @@ def go(*arguments: str | Path, **variables: str) -> str:
 
 
 @functools.cache
-def under_race_detector(name: str, *command: str) -> Path:
-    """Builds regress/client/go/NAME. Other test processes wait, and then find it up to date."""
+def go_program(folder: str, name: str, *command: str) -> Path:
+    """Builds regress/client/go/FOLDER. Other test processes wait, and then find it up to date."""
     program: Path = variant.built(f"go/bin/{name}")
     with variant.locked("go"):
-        go(*(command or ["build"]), "-race", "-o", program, f"./regress/client/go/{name}")
+        go(*command, "-o", program, f"./regress/client/go/{folder}")
     return program
+
+
+def under_race_detector(name: str, *command: str) -> Path:
+    return go_program(name, name, *(command or ["build"]), "-race")

@@ -3,7 +3,7 @@
 core/, sqlite/ and client/ have one program each, in $BUILD/regress. The selected cases of a file
 run in one process, under the command in $GTEST_UNDER if that is set.
 
-A line `// group: NAME` marks the TEST on the next line, or the file if an #include follows.
+A line `// group: NAME…` marks the TEST on the next line, or the file if an #include follows.
 """
 import contextlib
 import functools
@@ -16,16 +16,17 @@ from pathlib import Path
 from typing import Any, Iterator, Optional
 
 import pytest
+from commands import BUILD
 from pgserver import TOP, Server
 
 SUITES = ("core", "sqlite", "client")
 Cases = dict[str, dict[str, Any]]  # "Suite.name": what GoogleTest reports about the case
-GROUP = re.compile(r"^// group: (\w+)\n(?:#include|TEST\w*\((\w+),\s+(\w+)\))", re.MULTILINE)
+GROUP = re.compile(r"^// group: ([\w ]+)\n(?:#include|TEST\w*\((\w+),\s+(\w+)\))", re.MULTILINE)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--programs", default=os.environ.get("BUILD", "build"),
-                     help="the build whose GoogleTest programs are run")
+    parser.addoption("--programs", help="another build for the GoogleTest programs to come from,"
+                                        " with the SQLite extension that they load")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -66,12 +67,12 @@ class Source(pytest.File):
     @property
     def program(self) -> Path:
         suite = self.path.relative_to(self.config.rootpath).parts[0]
-        return Path(TOP, self.config.getoption("programs"), "regress", suite)
+        return Path(TOP, self.config.getoption("programs") or BUILD, "regress", suite)
 
     def collect(self) -> Iterator[pytest.Item]:
         names = [name for name, case in listing(self.program).items()
                  if TOP / case["file"] == self.path]
-        assert names, f"{self.program} has no test of {self.path.name}; run `make tests`"
+        assert names, f"{self.program} has no test of {self.path.name}; run `make all-built`"
         text = self.path.read_text()
         groups = {f"{suite}.{test}" if test else "file": group
                   for group, suite, test in GROUP.findall(text)}
@@ -81,16 +82,19 @@ class Source(pytest.File):
             case.add_marker("gtest")
             # With parameters, a name is Prefix/Suite.test/parameter.
             declared = next(part for part in name.split("/") if "." in part)
-            case.add_marker(groups.get(declared, groups.get("file", "quick")))
+            for mark in groups.get(declared, groups.get("file", "")).split():
+                case.add_marker(mark)
             yield case
 
     @functools.cached_property
     def outcome(self) -> tuple[Cases, int, str]:
         names = ":".join(item.name for item in self.session.items if item.parent is self)
-        on_server = self.program.name == "client"
+        environment = (client_server(self.config).environment() if self.program.name == "client"
+                       else dict(os.environ))
+        if build := self.config.getoption("programs"):
+            environment["FENCE_EXTENSION"] = str(TOP / build / "sqlite/fence.so")
         return run([*os.environ.get("GTEST_UNDER", "").split(), str(self.program),
-                    f"--gtest_filter={names}"],
-                   client_server(self.config).environment() if on_server else dict(os.environ))
+                    f"--gtest_filter={names}"], environment)
 
 
 class Case(pytest.Item):

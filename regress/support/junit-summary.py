@@ -2,15 +2,18 @@
 """Counts the results of suites: junit-summary.py RESULTS_DIR SUITE...
 
 Reads the JUnit files RESULTS_DIR/SUITE/*.xml. Prints what was skipped or failed
-and why, a line a file, and last `N passed, N failed, N skipped` alone on its
+and why, the slowest test files, a line a result file, and last `N passed, N failed, N skipped` alone on its
 line. A suite that left no case counts as a failure. Exits with 1 if anything
 failed or nothing passed.
 """
+import collections
 import pathlib
+import re
 import sys
 import xml.etree.ElementTree as ET
 
 WIDTH = 240  # of a line about one case; the whole story is in the file
+SLOWEST = 20
 
 
 def outcome(case):
@@ -46,10 +49,21 @@ def collect(folder, suites):
     return found
 
 
+def print_slowest(folder):
+    """By the seconds that their cases took, in all suites together."""
+    seconds = collections.Counter()
+    for path in pathlib.Path(folder).glob("*/*.xml"):
+        for name, time in re.findall(r'<testcase classname="([^"]*)"[^>]* time="([\d.]+)"', path.read_text()):
+            seconds[re.sub(r"\.(?!cc$)", "/", name)] += float(time)
+    print(f"the {SLOWEST} slowest files:", *(f"{time:7.0f} s  {name}" for name, time in seconds.most_common(SLOWEST)),
+          sep="\n", end="\n\n")
+
+
 def main(folder, names):
     suites = collect(folder, names)
     totals = dict.fromkeys(("passed", "failed", "skipped"), 0)
     print()
+    print_slowest(folder)
     for shown in ("skipped", "failed"):
         for stem, cases in suites.items():
             for name, result, reason in cases:

@@ -10,9 +10,9 @@ def new_writer():
     return str(uuid.uuid4())
 
 
-def connect(path, extension, busy_ms=10000):
+def connect(path, extension, busy_ms=10000, **more):
     """A connection with the extension loaded and no hidden BEGIN of Python's."""
-    return fenced_file.connect(path, extension, isolation_level=None, timeout=busy_ms / 1000)
+    return fenced_file.connect(path, extension, isolation_level=None, timeout=busy_ms / 1000, **more)
 
 
 def claim(connection, key, epoch, writer):

@@ -3,6 +3,10 @@ from typing import Any, Optional
 
 from psycopg import Connection
 
+# The setting was renamed in PostgreSQL 16.
+FORCE_PARALLEL = """SELECT FROM pg_settings, set_config(name, 'on', {local})
+    WHERE name IN ('force_parallel_mode', 'debug_parallel_query')"""
+
 
 def owner(epoch: int) -> str:
     """The writer that claims at this epoch."""

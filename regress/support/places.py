@@ -1,4 +1,4 @@
-"""A database of either engine, for the tests that run on both (shard_database.py asks it).
+"""A database of either engine, for the tests that run on both (databases.py asks it).
 
 A test that also asks for the engine "sql" gets the SQL edition: `place` and `url` as the
 application's role, and `database` as the installer."""
@@ -8,15 +8,22 @@ import itertools
 import log_file
 import pytest
 import variant
+from databases import open_database
 from pgserver import Server, url_of
 from program import Program
-from shard_database import open_database
-from sql_edition import APP, INSTALLER
+from sql_edition import APP, INSTALLER, SqlServer
+from templates import new_database
 
 NUMBERS = itertools.count(1)
-SQL = pytest.param("sql", marks=pytest.mark.slow)
-AND_SQL_EDITION = pytest.mark.parametrize("engine", ["sqlite", "postgresql", SQL], indirect=True)
-BOTH_EDITIONS = pytest.mark.parametrize("engine", ["postgresql", SQL], indirect=True)
+AND_SQL_EDITION = pytest.mark.parametrize("engine", ["sqlite", "postgresql", "sql"], indirect=True)
+BOTH_EDITIONS = pytest.mark.parametrize("engine", ["postgresql", "sql"], indirect=True)
+ON_POSTGRESQL = pytest.mark.parametrize("engine", ["postgresql"], indirect=True)
+ON_SQLITE = pytest.mark.parametrize("engine", ["sqlite"], indirect=True)
+
+
+class Place(tuple):
+    """What open_database takes."""
+    server = None
 
 
 @pytest.fixture(name="engine", params=["sqlite", "postgresql"])
@@ -31,20 +38,21 @@ def server_of_place(engine, request):
 
 @pytest.fixture(name="make_place")
 def make_place_of(engine, tmp_path, request):
-    """Makes a database with Fence in it and returns what open_database takes. without: {engine:
-    the layers that its build is to lack}."""
+    """Makes a database with Fence in it. without: the layers that its build is to lack. conf: the
+    settings of a server of its own."""
     with contextlib.ExitStack() as opened:
-        def make(without=None):
-            missing = without[engine] if without else None
+        def make(without=None, conf=None):
             if engine == "sqlite":
-                return sqlite_place(tmp_path, missing)
-            if engine == "sql":
-                server = request.getfixturevalue("sql_server")
-                name = opened.enter_context(server.database())
-                return "postgresql", server.dsn(user=APP, dbname=name)
-            server = (opened.enter_context(Server(build=variant.pg_build(missing))) if missing
-                      else request.getfixturevalue("server"))
-            return postgresql_place(server, opened)
+                return sqlite_place(tmp_path, without)
+            address = {"user": APP} if engine == "sql" else {}
+            if without or conf is not None:
+                server = opened.enter_context(own_server(engine, without, conf or {}))
+            else:
+                server = request.getfixturevalue("place_server")
+                address["dbname"] = opened.enter_context(new_database(server))
+            place = Place(("postgresql", server.dsn(**address)))
+            place.server = server
+            return place
 
         yield make
 
@@ -61,10 +69,8 @@ def url_of_place(place):
 
 
 @pytest.fixture(name="database")
-def open_place(place, engine):
-    if engine == "sql":
-        place = place[0], f"{place[1]} user={INSTALLER}"
-    with contextlib.closing(open_database(place)) as database:
+def open_place(place):
+    with contextlib.closing(open_database(place, administrator=True)) as database:
         yield database
 
 
@@ -87,12 +93,13 @@ def sqlite_place(folder, missing):
     connection.execute("PRAGMA journal_mode = WAL")
     connection.execute("SELECT fence_install()")
     connection.close()
-    return "sqlite", path, extension
+    return Place(("sqlite", path, extension))
 
 
-def postgresql_place(server, opened):
-    database = f"place{next(NUMBERS)}"
-    server.sql(f"CREATE DATABASE {database}", database="postgres")
-    opened.callback(server.sql, f"DROP DATABASE {database} WITH (FORCE)", database="postgres")
-    server.sql("CREATE EXTENSION fence", database=database)
-    return "postgresql", server.dsn(dbname=database)
+@contextlib.contextmanager
+def own_server(engine, without, conf):
+    kind, build = (SqlServer, variant.sql_build) if engine == "sql" else (Server, variant.pg_build)
+    with kind(build=without and build(without), conf=conf) as server:
+        if engine == "sql" and (delay := conf.get("fence.evict_after")):
+            server.sql_as(INSTALLER, f"SELECT fence.fence_config('evict_after', {delay})")
+        yield server

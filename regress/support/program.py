@@ -1,9 +1,11 @@
-"""A process of an example, which a test freezes, thaws and kills, and whose words it reads."""
+"""A process that a test gives orders to, freezes, thaws and kills, and whose output it reads."""
 import os
 import signal
 import subprocess
 import sys
+import tempfile
 import time
+from pathlib import Path
 
 LONGEST = 30  # seconds that anything is waited for
 
@@ -17,17 +19,12 @@ def wait_until(condition, seconds=LONGEST):
     return result
 
 
-def freeze(process: subprocess.Popen) -> None:
-    """SIGSTOP is asynchronous, so this waits until the process has stopped."""
-    process.send_signal(signal.SIGSTOP)
-    found = os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-    assert found.si_code == os.CLD_STOPPED, f"{process.args} has exited"
-
-
 class Program:
-    def __init__(self, command, output, environment=None, takes_orders=False, own_session=False):
-        self.output = output
-        with output.open("wb") as file:
+    def __init__(self, command, output=None, environment=None, takes_orders=False,
+                 own_session=False):
+        self.scratch = None if output else tempfile.NamedTemporaryFile(prefix="fence-output-")
+        self.output, self.read_to, self.unread = output or Path(self.scratch.name), 0, []
+        with self.output.open("wb") as file:
             self.process = subprocess.Popen(
                 list(map(str, command)), stdout=file, stderr=subprocess.STDOUT,
                 stdin=subprocess.PIPE if takes_orders else subprocess.DEVNULL,
@@ -41,6 +38,27 @@ class Program:
     def said(self):
         return self.output.read_text()
 
+    def new_lines(self):
+        """The complete lines since the last call."""
+        with self.output.open("rb") as file:
+            file.seek(self.read_to)
+            *lines, rest = file.read().split(b"\n")
+            self.read_to = file.tell() - len(rest)
+        return [line.decode() for line in lines]
+
+    def answer(self, seconds=2 * LONGEST):
+        """Waits for its next line."""
+        def has_line():
+            ended = self.process.poll() is not None
+            self.unread += self.new_lines()
+            assert self.unread or not ended, f"it has ended: {self.said()}"
+            return self.unread
+        return wait_until(has_line, seconds).pop(0)
+
+    def ask(self, text):
+        self.order(text)
+        return self.answer()
+
     def wait_until_it_says(self, text):
         wait_until(lambda: text in self.said())
 
@@ -53,7 +71,9 @@ class Program:
         wait_until(is_stopped)
 
     def freeze(self):
-        freeze(self.process)
+        """SIGSTOP is asynchronous, so this waits until the process has stopped."""
+        self.process.send_signal(signal.SIGSTOP)
+        self.wait_until_stopped()
 
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)
@@ -67,3 +87,5 @@ class Program:
     def end(self):
         self.kill()
         print(self.output.name, "said:\n" + self.said(), file=sys.stderr)
+
+    close = end

@@ -5,6 +5,7 @@
 """
 import contextlib
 import itertools
+import re
 from pathlib import Path
 from typing import Any, Iterator
 
@@ -20,6 +21,10 @@ GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
              GRANT CREATE ON SCHEMA public TO {APP};
              ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO {APP};
              ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON SEQUENCES TO {APP}"""
+# The functions and views that say that they need the extension.
+LACKED = re.compile(r"""delegation\w* | executor\w* | home_\w+ | membership_\w+ | shard_\w+
+    | fenced_publish | fence_(assert_shard | distribute | guard_ddl | namespace_set | policy_set
+    | refusals | reset | stat | verify)""", re.VERBOSE)
 NUMBERS = itertools.count(1)
 
 

@@ -55,6 +55,20 @@ def test_sql_and_tests_use_the_folder_names_of_the_sources(tree):
     assert {path.name for path in (TOP / tree).iterdir() if path.is_dir()} - others <= set(ORDER)
 
 
+def test_a_test_imports_only_from_support_and_its_own_suite():
+    suites = "|".join(path.name for path in (TOP / "regress").iterdir() if path.is_dir())
+    imports = re.compile(rf"^(?:from|import) ((?:{suites})\b.*)", re.M)
+    found = [(path, name) for path in sources.files(".py") if path.startswith("regress/")
+             for name in imports.findall((TOP / path).read_text())]
+    assert found and [(path, name) for path, name in found if re.search(r"\btest_", name)
+                      or not name.startswith(path.split("/")[1])] == []
+
+
+def test_the_workflow_runs_every_part_of_check_all():
+    workflow = (TOP / ".github/workflows/ci.yml").read_text()
+    assert re.findall(r'"(check-[\w-]+)"', workflow) == make_variable("PARTS_AFTER_CI")
+
+
 def test_make_help_fits_one_screen():
     lines = succeed("make", "-s", "help").splitlines()
     assert 10 < len(lines) <= 23 and max(map(len, lines)) <= 80
@@ -108,6 +122,7 @@ def test_new_python_source_passes_mypy():
     succeed(*MYPY, *filter(is_source, sources.new(".py")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tool, code", [(FLAKE8, "F401"), (MYPY, "no-untyped-def")],
                          ids=["flake8", "mypy"])
 def test_the_linter_finds_a_fault(tool, code, tmp_path):

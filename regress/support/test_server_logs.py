@@ -8,6 +8,8 @@ TESTS = '''
 import pytest
 from pgserver import Server
 
+pytestmark = pytest.mark.slow
+
 @pytest.fixture(scope="module")
 def server():
     with Server(extension=False) as running:

@@ -7,16 +7,20 @@ from pgserver import TOP
 pytestmark = pytest.mark.tidy
 
 TIDY = "regress/support/run-tidy"
+ANALYSIS = "-*,clang-analyzer-*,-clang-analyzer-optin.performance.*"
 
 
 def units(*folders):
     return [path for path in sources.files(".cc") if path.startswith(folders)]
 
 
+# The analysis of paths takes as long as all other checks.
+@pytest.mark.parametrize("checks", ["-clang-analyzer-*",
+                                    pytest.param(ANALYSIS, marks=pytest.mark.long, id="paths")])
 @pytest.mark.parametrize("tree, flags", [("core/", "TIDY_FLAGS"), ("sqlite_ext/", "TIDY_FLAGS"),
                                          ("pg_ext/", "TIDY_FLAGS_PG")])
-def test_extension(tree, flags):
-    succeed(TIDY, *units(tree), "--", *make_variable(flags))
+def test_extension(tree, flags, checks):
+    succeed(TIDY, checks, *units(tree), "--", *make_variable(flags))
 
 
 def test_client():
@@ -24,7 +28,7 @@ def test_client():
     ten minutes."""
     whole = TOP / BUILD / "client.cc"
     whole.write_text("".join(f'#include "{path}"  // NOLINT\n' for path in units("client/")))
-    succeed(TIDY, whole, "--", *make_variable("TIDY_FLAGS"))
+    succeed(TIDY, "", whole, "--", *make_variable("TIDY_FLAGS"))
 
 
 def test_new_code_elsewhere():

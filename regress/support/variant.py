@@ -42,44 +42,40 @@ def make(place, *arguments):
     """{} in an argument is the folder."""
     folder = place.relative_to(TOP)
     subprocess.run(["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={folder}",
-                    "CXXFLAGS=-O1 -g0", *(one.format(folder) for one in arguments)],
+                    "CXXFLAGS=-O1 -g0", "EXTRA_LDFLAGS=-Wl,-S", *(one.format(folder) for one in arguments)],
                    cwd=TOP, check=True, timeout=600)
 
 
-def borrow_objects(intact, place, layers):
-    """Those into which nothing goes that names one of the layers, and no SQL: all but a few."""
-    named = re.compile(rf"Layer::({layers.replace(',', '|')})\b")
+def borrow_objects(place, pattern):
+    """From the ordinary build: those into which no SQL goes, and nothing that has the pattern. All but a few."""
+    intact = TOP / "build"
     sources = [file for room in ("core", "pg_ext", "sqlite_ext") for file in (TOP / room).rglob("*.*")]
-    differing = [str(file.relative_to(TOP)) for file in sources if named.search(file.read_text())]
+    differing = [str(file.relative_to(TOP)) for file in sources if re.search(pattern, file.read_text())]
     for stamp in intact.glob("pg/built-for"):  # a new one would make every object out of date
-        (place / "pg").mkdir(parents=True, exist_ok=True)
+        (place / "pg").mkdir(exist_ok=True)
         shutil.copy2(stamp, place / "pg")
-    for made in intact.rglob("*.o"):
-        needs = made.with_suffix(".d").read_text()
+    for made in (one for room in ("obj/library", "obj/static", "pg") for one in (intact / room).rglob("*.o")):
+        needs, copy = made.with_suffix(".d").read_text(), place / made.relative_to(intact)
         if not any(name in needs for name in (*differing, ".inc")):
-            copy = place / made.relative_to(intact)
             copy.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy2(made, copy)
-            copy.with_suffix(".d").write_text(needs.replace(f"/{intact.name}/", f"/{place.name}/"))
+            copy.unlink(missing_ok=True)
+            copy.hardlink_to(made)  # a compiler replaces its output, and does not write into it
+            copy.with_suffix(".d").write_text(needs.replace("build/obj/", f"{place.relative_to(TOP)}/obj/"))
+
+
+def build(folder, pattern, *arguments):
+    """Makes the targets under build/FOLDER with make's settings, which affect the files that have the pattern."""
+    with locked(folder) as place:
+        borrow_objects(place, pattern)
+        make(place, *arguments)
+        (place / "pg/precompiled.h.gch").unlink(missing_ok=True)  # 30 MB for each mutant
+    return place
 
 
 def without(layers, *targets):
-    """Makes the targets without these layers ("a,b"; "": intact); returns the folder of the build."""
-    with locked("without/nothing") as intact:
-        make(intact, *targets)
-        if not layers:
-            return intact
-        place = intact.with_name(layers.replace(",", "-"))
-        borrow_objects(intact, place, layers)
-        make(place, f"WITHOUT={layers}", *targets)
-        return place
-
-
-def build(folder, *settings):
-    """Makes the loadable extension under build/FOLDER with make's SETTINGS; returns its path."""
-    with locked(folder) as place:
-        make(place, *settings, LOADABLE)
-    return LOADABLE.format(place)
+    """Makes the targets without these layers ("a,b"); returns the folder of the build."""
+    return build(f"without/{layers.replace(',', '-')}", rf"Layer::({layers.replace(',', '|')})\b",
+                 f"WITHOUT={layers}", *targets)
 
 
 def build_unchecked(layers=OWNERSHIP_CHECK, *more_targets):

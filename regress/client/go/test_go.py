@@ -7,14 +7,12 @@ import pytest
 import readme_leader
 import sources
 import variant
+from client.scenes.scene_stage import Stage
 from commands import succeed
+from databases import one
 from go_programs import go, under_race_detector
 from places import AND_SQL_EDITION
 from program import wait_until
-from shard_database import one
-from scene_stage import Stage
-
-pytestmark = pytest.mark.slow
 
 GUIDE = variant.TOP / "docs/guide/go.md"
 MODULE = variant.TOP / "client/go"

@@ -13,8 +13,6 @@ from pooler import Pooler
 from psycopg.conninfo import conninfo_to_dict
 from sql_edition import APP
 
-pytestmark = pytest.mark.slow
-
 HERE = Path(__file__).parent
 MODULES = variant.built("node/node_modules")
 NESTED = "already a transaction in progress"  # an ORM's BEGIN inside the owner's

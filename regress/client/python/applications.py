@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import psycopg
 import pytest
-from either import fencedb, inside
+from client.python.either import fencedb, inside
 from psycopg.conninfo import conninfo_to_dict
 
 application = contextlib.asynccontextmanager

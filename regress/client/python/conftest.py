@@ -1,7 +1,7 @@
 import functools
 
 import pytest
-from either import connector, fencedb, inside
+from client.python.either import connector, fencedb, inside
 
 
 @pytest.fixture(name="bank")

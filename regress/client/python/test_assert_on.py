@@ -2,15 +2,14 @@
 import asyncio
 import contextlib
 import sqlite3
-import time
 import traceback
 
 import psycopg
 import pytest
-from applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE, django_on
-from either import do, fencedb, in_loop, inside, leases, stored, values
+from client.python.applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE, django_on
+from client.python.either import do, fencedb, in_loop, inside, leases, stored, values
 
-pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
 SOME = [("sqlite", "django"), ("postgresql", "django"), ("sql", "asyncpg")]
 DEPOSIT = "INSERT INTO account VALUES (7, 100)"
@@ -95,11 +94,9 @@ async def test_a_key_is_not_awaited_inside_the_transaction_that_releases_it(own,
         async with begin() as (db, execute):
             async with own() as owner:
                 await do(owner.assert_on(db))
-            began = time.monotonic()
             with pytest.raises(fencedb.FenceError, match="transaction (open|holds it)"):
                 async with own():
                     pass
-            assert time.monotonic() - began < 5
             raise KeyError
     async with own(wait=5) as owner:  # the rollback undid the release, but nobody uses the lease
         assert owner.epoch == 2

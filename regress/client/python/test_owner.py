@@ -11,12 +11,10 @@ from pathlib import Path
 import psycopg
 import pytest
 import variant
-from either import (EXTENSIONS, do, everywhere, fencedb, in_loop, inside, on_postgresql, stored,
-                    terminate_others)
+from client.python.either import (EXTENSIONS, do, everywhere, fencedb, in_loop, inside,
+                                  on_postgresql, stored, terminate_others)
+from databases import one
 from program import wait_until
-from shard_database import one
-
-pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(name="proxy")

@@ -4,10 +4,10 @@ import contextlib
 
 import psycopg
 import pytest
-from either import (connector, do, fencedb, in_loop, inside, on_postgresql, only, stored,
-                    terminate_others, values)
+from client.python.either import (connector, do, fencedb, in_loop, inside, on_postgresql, only,
+                                  stored, terminate_others, values)
 
-pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
 INSERT = "INSERT INTO account VALUES (7, %s)"
 

@@ -4,10 +4,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from either import PACKAGE, leases, stored
+from client.python.either import PACKAGE, leases, stored
 from program import LONGEST, wait_until
-
-pytestmark = pytest.mark.slow
 
 PRELUDE = """
 import asyncio, os, signal, sqlite3, sys, time, fencedb, psycopg

@@ -7,12 +7,10 @@ from datetime import datetime, timedelta, timezone
 
 import psycopg
 import pytest
-from either import (EXTENSIONS, connector, do, fencedb, in_loop, inside, leases, only, stored,
-                    terminate_others, values)
+from client.python.either import (EXTENSIONS, connector, do, fencedb, in_loop, inside, leases, only,
+                                  stored, terminate_others, values)
+from databases import one
 from program import LONGEST, wait_until
-from shard_database import one
-
-pytestmark = pytest.mark.slow
 
 OTHER = "aaaaaaaa-0000-4000-8000-000000000001"
 on_extensions = pytest.mark.parametrize("engine, awaits", EXTENSIONS)

@@ -7,9 +7,7 @@ import sys
 import psycopg
 import pytest
 import variant
-from either import fencedb
-
-pytestmark = pytest.mark.slow
+from client.python.either import fencedb
 
 
 def acquire(connect, **options):

@@ -2,12 +2,16 @@
 import sys
 
 import variant
-from go_programs import under_race_detector
+from go_programs import go_program, under_race_detector
 from node_modules import node_path
 
 CLIENTS = variant.TOP / "regress/client"
-NAMES = ["python", "python_async", "node", "cpp", "go", "go_pq"]
-LONG = {"go_pq"}  # CI has time for one driver of a client
+# Those with SQLite come first, so that a rotation over them meets all three engines.
+NAMES = ["python", "node", "cpp", "go", "python_async", "go_pq"]
+SECOND_DRIVERS = {"go_pq"}  # left out of the rotation
+# For `make check`, which builds neither better-sqlite3 nor Go's race detector.
+QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
+         "go_pq": "sql"}
 WITHOUT_SQLITE = {"python_async", "go_pq"}
 # A thread of Python cannot be interrupted by another one.
 WITHOUT_CANCEL = {"python"}
@@ -18,10 +22,12 @@ POOLED = {"go", "go_pq"}
 def command_of(client):
     """The command, and the variables that it needs."""
     if client == "node":
-        return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {"NODE_PATH": node_path()}
-    if client in POOLED:
-        return [under_race_detector("actor")], {"GO_DRIVER": "pq" if client == "go_pq" else "pgx",
-                                                "GORACE": "halt_on_error=1"}
+        return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {
+            "NODE_PATH": node_path(or_only_pg=True)}
+    if client == "go":
+        return [under_race_detector("actor")], {"GO_DRIVER": "pgx", "GORACE": "halt_on_error=1"}
+    if client == "go_pq":
+        return [go_program("actor", "pq_actor", "build", "-tags=only_pq")], {"GO_DRIVER": "pq"}
     if client == "cpp":
         return [variant.built("regress/scene_actor")], {}
     flags = ["--async"] if client == "python_async" else []

@@ -1,5 +1,5 @@
 import pytest
-from scene_stage import Stage
+from client.scenes.scene_stage import Stage
 
 
 @pytest.fixture(name="stage")

@@ -4,14 +4,15 @@ import itertools
 import re
 import sys
 import time
+import zlib
 from urllib.parse import urlencode
 
-import cast
 import pytest
 import variant
+from client.scenes import cast
+from databases import one
 from program import LONGEST, wait_until
 from psycopg.conninfo import conninfo_to_dict
-from shard_database import one
 
 # A lease for an owner that is to lose its key, and one that a loaded machine can keep renewed.
 SHORT, STEADY = 2000, 4000
@@ -19,18 +20,28 @@ ORDERS = itertools.count(1)
 EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
 
 
-def plays(*engines, long=(), without=()):
-    """Runs a scene with every client on these engines, and in the group long on those."""
-    return pytest.mark.parametrize("client, engine", [
-        pytest.param(client, engine, marks=[
-            pytest.mark.long if engine in long or client in cast.LONG else pytest.mark.slow,
-            EVICTS])
-        for client in cast.NAMES if client not in without for engine in (*engines, *long)
-        if engine != "sqlite" or client not in cast.WITHOUT_SQLITE])
+def plays(*engines, group=pytest.mark.slow, without=(), first=None):
+    """Runs a scene with every client on these engines. The engines rotate among the clients, so
+    that `group` has each client once and meets every engine. The other pairs are in the group
+    release. first: a mark for the pairs of cast.QUICK."""
+    def decorate(scene):
+        clients = [client for client in cast.NAMES if client not in without]
+        turns, cases = itertools.count(zlib.crc32(scene.__name__.encode())), []
+        for client in clients:
+            own = [one for one in engines if one != "sqlite" or client not in cast.WITHOUT_SQLITE]
+            turn = next(turns)
+            for engine in own:
+                chosen = engine == own[turn % len(own)] and client not in cast.SECOND_DRIVERS
+                mark = (first if first and cast.QUICK.get(client) == engine else
+                        group if chosen else pytest.mark.release)
+                cases.append(pytest.param(client, engine, marks=[mark, EVICTS]))
+        return pytest.mark.parametrize("client, engine", cases)(scene)
+    return decorate
 
 
-EVERYWHERE = plays("sqlite", "postgresql", "sql")
-ON_POSTGRESQL = plays("postgresql", long=["sql"])
+ENGINES = "sqlite", "postgresql", "sql"
+EVERYWHERE = plays(*ENGINES)
+ON_POSTGRESQL = plays("postgresql", "sql")
 
 
 def holds_for(seconds, condition):
@@ -103,7 +114,8 @@ class Stage:
                 f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
 
     def actor(self, label="a", lease=STEADY, client=None, own_session=False, **address):
-        (command, variables), url = cast.command_of(client or self.client), self.url(**address)
+        command, variables = cast.command_of(client or self.client)
+        url = self.url(**address)
         actor = Actor(self.start(*command, url, lease, label, environment=variables,
                                  takes_orders=True, own_session=own_session))
         wait_until(lambda: "ready\n" in actor.said() or actor.program.process.poll() is not None)
@@ -117,13 +129,10 @@ class Stage:
                              "{host}/.s.PGSQL.{port}".format(**self.address), takes_orders=True)
 
         def order(text):
-            count = program.said().count("\n")
-            program.order(text)
-            wait_until(lambda: program.said().count("\n") > count)
-            return int(program.said().split()[-1])
+            return int(program.ask(text))
 
         order.program = program
-        return wait_until(program.said).strip(), order
+        return program.answer(), order
 
     @contextlib.contextmanager
     def between_writes(self):

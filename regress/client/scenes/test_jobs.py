@@ -3,8 +3,9 @@ import random
 import signal
 import time
 
+import pytest
+from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, plays
 from program import LONGEST, wait_until
-from scene_stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
 
 
 @EVERYWHERE
@@ -26,7 +27,7 @@ def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
     assert [b.ask("once k 1 -", 10), b.ask("once k 2 100")] == ["skipped", "contended"]
 
 
-@plays("postgresql", "sql")
+@ON_POSTGRESQL
 def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):
     a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
     a.send("once k 1 0 pause").paused()
@@ -51,7 +52,7 @@ def test_a_deposed_run_does_not_count(stage):
     assert stage.notes() == ["1"]
 
 
-@plays(long=["sqlite", "postgresql", "sql"])
+@plays(*ENGINES, group=pytest.mark.long)
 def test_three_hosts_store_one_result_for_each_of_100_ticks(stage):
     hosts, dice = [stage.actor(label, 1000) for label in "abc"], random.Random(1)
     for tick in range(100):
@@ -90,12 +91,11 @@ def test_a_deposed_leader_campaigns_again_and_sigterm_hands_over(stage):
     b.send("lead k")
     wait_until(lambda: stage.line() == ["a", "b"])
 
-    sent = time.monotonic()
+    expiry = time.monotonic() + stage.one("SELECT remaining_ms FROM fence_leases") / 1000
     a.program.process.send_signal(signal.SIGTERM)
     wait_until(lambda: stage.line() == ["b"] and b.terms())
 
-    # The lease would have lasted for at least 4 s more. A poll takes up to half a second.
-    assert time.monotonic() - sent < 2
+    assert time.monotonic() < expiry, "it waited for the lease to expire"
     assert b.terms() == [3]
     a.program.process.stdin.close()
     assert a.program.process.wait(LONGEST) in (0, -signal.SIGTERM, 128 + signal.SIGTERM)

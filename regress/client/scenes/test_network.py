@@ -1,10 +1,10 @@
 """Connections that end, fall silent, lose a reply, or pass through a full pool."""
 import time
 
-import cast
+from client.scenes import cast
+from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
 from pooler import Pooler
 from program import wait_until
-from scene_stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
 
 
 @ON_POSTGRESQL
@@ -68,7 +68,7 @@ def test_a_lost_reply_repeats_no_effect_and_is_not_taken_for_a_failure(stage):
     assert (stage.notes(), proxy("unspent")) == (["after"], 0)
 
 
-@plays("postgresql", long=["sql"], without=cast.WITHOUT_CANCEL)
+@plays("postgresql", "sql", without=cast.WITHOUT_CANCEL)
 def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
     port, proxy = stage.proxy()
     a = stage.actor(lease=30000, port=port)
@@ -84,7 +84,7 @@ def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
     wait_until(lambda: stage.line("won-too-late") == [], 15)
 
 
-@plays("postgresql", "sql")
+@ON_POSTGRESQL
 def test_twenty_waiters_on_a_pool_of_one_do_not_depose_the_leader(stage, place_server):
     with Pooler(place_server) as pooler:
         a, *others = (stage.actor(label, host=pooler.folder, port=pooler.port)

@@ -1,9 +1,10 @@
 """One key and several processes: turns, pauses, kills and cancellation."""
 import time
 
-import cast
+import pytest
+from client.scenes import cast
+from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, plays
 from program import wait_until
-from scene_stage import EVERYWHERE, ON_POSTGRESQL, SHORT, plays
 
 
 @EVERYWHERE
@@ -27,7 +28,7 @@ def test_owners_take_turns_in_order(stage):
     assert (stage.notes(), stage.log(), a.losses()) == (["a", "b"], ["x", "y"], [])
 
 
-@EVERYWHERE
+@plays(*ENGINES, first=pytest.mark.quick)
 def test_a_paused_owner_is_replaced_and_writes_nothing(stage):
     a, b = stage.actor("host-a", SHORT), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
@@ -43,7 +44,7 @@ def test_a_paused_owner_is_replaced_and_writes_nothing(stage):
     assert a.said().count("host-a") == 1  # the loss is logged once, with the label
 
 
-@plays("postgresql", "sql")
+@ON_POSTGRESQL
 def test_an_owner_paused_in_its_transaction_blocks_nobody_and_is_refused(stage):
     a, b = stage.actor("a", SHORT), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
@@ -68,7 +69,7 @@ def test_a_killed_owner_and_a_killed_waiter_are_passed(stage):
     assert c.ask("acquire k 15000") == "2"
 
 
-@plays("sqlite", "postgresql", long=["sql"])
+@EVERYWHERE
 def test_renewal_stops_after_max_hold(stage):
     a, b = stage.actor("a", SHORT), stage.actor("b")
     began = time.monotonic()
@@ -96,7 +97,7 @@ def test_a_nested_acquire_of_the_same_key_fails_at_once(stage):
     assert stage.line() == []
 
 
-@plays("sqlite", "postgresql", long=["sql"], without=cast.WITHOUT_CANCEL)
+@plays(*ENGINES, without=cast.WITHOUT_CANCEL)
 def test_a_cancelled_acquire_leaves_the_line(stage):
     a, b = stage.actor("a"), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
@@ -127,7 +128,7 @@ def test_a_waiter_delays_neither_vacuum_nor_an_index(stage):
     assert stage.line() == ["a", "b"]
 
 
-@plays("postgresql", "sql")
+@ON_POSTGRESQL
 def test_the_default_isolation_level_does_not_matter(stage):
     stage.database.rows(f"ALTER DATABASE {stage.address['dbname']}"
                         " SET default_transaction_isolation = 'repeatable read'")

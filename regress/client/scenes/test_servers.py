@@ -4,12 +4,12 @@ import shutil
 
 import pytest
 import variant
+from client.scenes.scene_stage import ON_POSTGRESQL, STEADY, Stage, holds_for, plays
+from databases import answer, open_database
 from pgserver import DATABASE, TOP, Server
 from program import wait_until
 from replica import Replica
-from shard_database import answer, open_database
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
-from scene_stage import ON_POSTGRESQL, STEADY, Stage, holds_for, plays
 
 
 @pytest.fixture(name="own")
@@ -22,8 +22,7 @@ def own_server(engine):
 def stage_on(server, client, start, name=DATABASE):
     sql = isinstance(server, SqlServer)
     place = "postgresql", server.dsn(dbname=name, **({"user": APP} if sql else {}))
-    with contextlib.closing(open_database(
-            (place[0], place[1] + (f" user={INSTALLER}" if sql else "")))) as database:
+    with contextlib.closing(open_database(place, administrator=True)) as database:
         yield Stage(client, place, database, start)
 
 
@@ -98,7 +97,7 @@ def test_a_file_of_0_2_0_is_enough(client, engine, start, tmp_path):
         assert answer(database, "SELECT fence_capabilities()")["format"] == "5"
 
 
-@plays("postgresql", "sql")
+@ON_POSTGRESQL
 def test_a_server_of_0_2_0_is_enough(client, engine, place_server, start):
     server, name = place_server, f"old_{client}"
     if engine == "sql":

@@ -1,8 +1,9 @@
 """Many keys in one process."""
 import time
 
+import pytest
+from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
 from program import wait_until
-from scene_stage import EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
 
 
 @EVERYWHERE
@@ -53,7 +54,7 @@ def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
     assert (slow.go(), a.losses()) == ("ok", [])
 
 
-@plays(long=["sqlite", "postgresql", "sql"])
+@plays(*ENGINES, group=pytest.mark.long)
 def test_ten_thousand_keys_for_five_minutes(stage):
     # Linux's autogroup scheduler gives an equal share of the CPU to each process that has called
     # setsid(), as every backend has. Actors that divide pytest's share would renew too late.

@@ -4,7 +4,7 @@ import variant
 from places import AND_SQL_EDITION
 from program import LONGEST, wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("client", ["go"]), AND_SQL_EDITION]
+pytestmark = [pytest.mark.parametrize("client", ["go"]), AND_SQL_EDITION]
 
 CLIENTS = ["go", "python", "node", "cpp"]
 

@@ -1,10 +1,10 @@
 """What calls take: the model as SQL reaches it, with whatever arguments."""
 import re
 
-import minted
-from lease_model import Leases
-from model import MAX, Model, Refused, demand
-from tables import TABLES, Tables
+from conformance import minted
+from conformance.differential.lease_model import Leases
+from conformance.differential.model import MAX, Model, Refused, demand
+from conformance.differential.tables import TABLES, Tables
 
 UUID = re.compile(r"(\{)?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})(?(1)\})")
 VIEWS = ("oplog_metadata", "oplog_entries", "oplog_status", "fenced_values", "fence_namespaces",

@@ -22,14 +22,16 @@ import sys
 import time
 from pathlib import Path
 
-import steps as said
-from arguments import CALLS, Contract
-from generator import KEYS, NAMESPACES, Generator
-from lease_generator import HOUR
-from minted import Minted
-from model import Refused
-from sides import agrees, alike, open_sides, result_of
-from tables import OneOf
+sys.path += [str(Path(__file__).resolve().parents[2] / folder) for folder in (".", "support", "../scripts")]
+
+from conformance.differential import steps as said
+from conformance.differential.arguments import CALLS, Contract
+from conformance.differential.generator import KEYS, NAMESPACES, Generator
+from conformance.differential.lease_generator import HOUR
+from conformance.minted import Minted
+from conformance.differential.model import Refused
+from conformance.differential.sides import agrees, alike, open_sides, result_of
+from conformance.differential.tables import OneOf
 
 ROUND = 1000
 LOOK_EVERY = 15  # steps, then all views

@@ -2,11 +2,11 @@
 every way to success is walked often; what is left over is wrong in all ways."""
 import random
 
-from arguments import CALLS
-from lease_generator import LeaseCalls
-from model import MAX
-from steps import TOKENS
-from table_generator import KEYS, NAMESPACES, TableCalls
+from conformance.differential.arguments import CALLS
+from conformance.differential.lease_generator import LeaseCalls
+from conformance.differential.model import MAX
+from conformance.differential.steps import TOKENS
+from conformance.differential.table_generator import KEYS, NAMESPACES, TableCalls
 
 NAMES = ("a", "b")
 WRITERS = ("w1", "w2", "w3")

@@ -1,6 +1,6 @@
 """The part of generator.py that makes the calls about leases."""
-from model import MAX
-from steps import TOKENS
+from conformance.differential.model import MAX
+from conformance.differential.steps import TOKENS
 
 HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
 LEASES = (0, HOUR, 2 * HOUR)

@@ -2,8 +2,8 @@
 
 There is no clock here. No lease expires, and no waiter is passed or loses its place.
 """
-from minted import fingerprint, stand_in
-from model import MAX, Refused, demand
+from conformance.differential.model import MAX, Refused, demand
+from conformance.minted import fingerprint, stand_in
 
 
 class Leases:

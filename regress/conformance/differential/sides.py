@@ -4,10 +4,10 @@ import json
 import os
 import tempfile
 
-import steps as said
-from tables import UNIQUE, OneOf
+from conformance.differential import steps as said
+from conformance.differential.tables import UNIQUE, OneOf
 
-from engines import ENGINES, Done, Refusal, Rows  # found by steps
+from conformance.engines import ENGINES, Done, Refusal, Rows
 
 BYTES = ("payload", "value")
 COUNTS = ("remaining_ms", "position")  # JSON members that are numbers, not strings

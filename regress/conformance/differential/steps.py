@@ -5,16 +5,11 @@ transactions. "w1" and the like are writers, bytes are text in UTF-8. A key that
 is sent as one now and then.
 """
 import json
-import sys
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from minted import stand_in  # noqa: E402
-from run import WRITERS as STANDARD_WRITERS  # noqa: E402 (the line before is for it)
-
-import tables  # noqa: E402
-from arguments import CALLS, VIEWS, fingerprint  # noqa: E402
+from conformance.differential import tables
+from conformance.differential.arguments import CALLS, VIEWS, fingerprint
+from conformance.minted import stand_in
+from conformance.run import WRITERS as STANDARD_WRITERS
 
 # A writer is compared by value: in braces and without hyphens it is the same one.
 WRITERS = {**STANDARD_WRITERS, **{f"{{{name}}}": f"{{{text.replace('-', '').upper()}}}"

@@ -1,5 +1,5 @@
 """The part of generator.py that protects tables and writes their rows."""
-from tables import TABLES
+from conformance.differential.tables import TABLES
 
 NAMESPACES = ("n", "m")
 KEYS = ("k", "k1", "k%", "é", "k/1", "42", "l" * 1024)

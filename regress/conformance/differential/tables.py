@@ -5,7 +5,7 @@ whose id is a text. Both have a unique column beside, by which REPLACE finds row
 """
 from typing import NamedTuple, Optional
 
-from model import Refused, demand
+from conformance.differential.model import Refused, demand
 
 TABLES = ("item", "named")
 COLUMNS = ("id", "g", "n", "u")

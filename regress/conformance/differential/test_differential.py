@@ -3,20 +3,18 @@
 FENCE_FUZZ_STEPS is how many random steps are taken, 20000 by default."""
 import collections
 import os
-import sys
 from pathlib import Path
 
 import pytest
 
 HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE))
 
-import fuzz  # noqa: E402 (the line before is for it)
-import model  # noqa: E402
-import steps as said  # noqa: E402
-import tables  # noqa: E402
-from arguments import CALLS, VIEWS, Contract  # noqa: E402
-from cases import CASES  # noqa: E402
+from conformance.differential import fuzz
+from conformance.differential import model
+from conformance.differential import steps as said
+from conformance.differential import tables
+from conformance.differential.arguments import CALLS, VIEWS, Contract
+from conformance.differential.cases import CASES
 
 pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("not_asserted: table .* was written")]
 
@@ -274,7 +272,7 @@ def first_difference(make_model, rounds=40):
 SELDOM = {"a moved row under its old key", "a displaced row", "two epochs among many"}
 
 
-@pytest.mark.long
+@pytest.mark.mutations
 @pytest.mark.parametrize("rule", WRONG)
 def test_the_fuzzer_notices_a_wrong_rule(rule):
     rounds = 400 if rule in SELDOM else 60

@@ -1,40 +1,35 @@
 """Campaigns and batch renewal with several connections, on all three implementations."""
 import contextlib
-import itertools
 import json
 import os
 import signal
 import threading
 import time
-import uuid
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import fenced_file
 import psycopg
 import pytest
+from databases import decoded, open_database
+from log_file import new_writer
+from places import AND_SQL_EDITION
 from program import wait_until
-from sql_edition import APP
+
+pytestmark = [pytest.mark.slow, AND_SQL_EDITION]
 
 HOUR = 3_600_000
-KEYS = itertools.count()
 
 
 class Client:
     """One connection in autocommit mode. Its calls are about one key."""
 
-    def __init__(self, connection, key):
-        self.connection, self.key = connection, key
-
-    def rows(self, sql, *values):
-        if isinstance(self.connection, psycopg.Connection):
-            sql = sql.replace("?", "%s")
-        return self.connection.execute(sql, values).fetchall()
+    def __init__(self, place):
+        self.database, self.key = open_database(place), "k"
+        self.connection, self.rows = self.database.connection, self.database.rows
 
     def call(self, function, *values):
-        (result,), = self.rows(f"SELECT {function}({', '.join('?' * len(values))})", *values)
-        return json.loads(result) if isinstance(result, str) else result
+        return decoded(self.database.call(function, *values))
 
     def on_key(self, function, *values):
         return self.call(function, "n", self.key, *values)
@@ -56,30 +51,14 @@ class Client:
         return self.rows("SELECT max(waiters) FROM fence_leases WHERE key = ?", self.key)[0][0]
 
 
-def new_writer():
-    return str(uuid.uuid4())
-
-
-@pytest.fixture(name="connect", params=["sqlite", "postgresql", "sql"])
-def connector(request, tmp_path):
-    key = f"k{next(KEYS)}"
-
-    def open_connection():
-        if request.param == "sqlite":
-            return fenced_file.connect(tmp_path / "file.db", isolation_level=None, timeout=60,
-                                       check_same_thread=False)
-        user = {"user": APP} if request.param == "sql" else {}
-        server = request.getfixturevalue("sql_server" if user else "server")
-        return psycopg.connect(server.dsn(**user), autocommit=True, options="-c search_path=fence")
-
+@pytest.fixture(name="connect")
+def connector(place):
     with contextlib.ExitStack() as opened:
         def connect():
-            return Client(opened.enter_context(contextlib.closing(open_connection())), key)
+            client = Client(place)
+            opened.callback(client.database.close)
+            return client
 
-        if request.param == "sqlite":
-            first = connect()
-            first.rows("PRAGMA journal_mode = WAL")
-            first.call("fence_install")
         yield connect
 
 
@@ -109,7 +88,6 @@ def take_turns(connect, contenders, turns):
     return [winners[epoch] for epoch in range(2, turns + 2)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("contenders, turns, tolerance", [(8, 200, 0.1), (32, 64, 0.7)])
 def test_contenders_get_equal_turns(connect, contenders, turns, tolerance):
     counts = Counter(take_turns(connect, contenders, turns))
@@ -117,7 +95,6 @@ def test_contenders_get_equal_turns(connect, contenders, turns, tolerance):
     assert min(counts.values()) >= (1 - tolerance) * max(counts.values()), counts
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ends", ["resigned", "expired"])
 def test_a_dead_first_waiter_is_passed_two_seconds_after_the_key_is_free(connect, ends):
     client, (leader, dead, second, third) = connect(), (new_writer() for _ in range(4))
@@ -195,10 +172,9 @@ def test_campaigns_and_acquirers_take_turns_in_order_of_arrival(connect):
         assert waiting.result(30)["epoch"] == "3"
 
 
-@pytest.mark.parametrize("count", [pytest.param(10_000, marks=pytest.mark.slow),
-                                   pytest.param(100_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [10_000, pytest.param(100_000, marks=pytest.mark.long)])
 def test_a_batch_is_not_limited_by_the_lock_table(connect, count):
-    client, writer, namespace = connect(), new_writer(), f"batch{next(KEYS)}"
+    client, writer, namespace = connect(), new_writer(), "batch"
     for start in range(0, count, 1000):
         claims = [{"key": key, "epoch": 1} for key in range(start, start + 1000)]
         client.call("oplog_metadata_upsert_many", namespace, json.dumps(claims), writer)

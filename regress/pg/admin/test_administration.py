@@ -3,6 +3,8 @@ import psycopg
 import pytest
 from scene import code_of, owner, wait_until
 
+pytestmark = pytest.mark.quick
+
 
 def purge(scene, namespace, older_than_ms=0, by=None):
     """Not of namespace n: its floor would rise under the other tests."""

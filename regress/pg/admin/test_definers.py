@@ -9,7 +9,8 @@ from pgserver import TOP, USER
 from release import A, B
 from sql_edition import INSTALLER, SqlServer
 
-pytestmark = pytest.mark.expects_in_log("not_asserted")
+pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts,
+              pytest.mark.expects_in_log("not_asserted")]
 
 TRAPS = """
 CREATE FUNCTION report() RETURNS boolean IMMUTABLE LANGUAGE plpgsql
@@ -220,7 +221,7 @@ def test_no_function_runs_a_users_code_as_another_role(fence, version):
 
 @pytest.mark.parametrize("fence", ["sql"], indirect=True)
 @pytest.mark.parametrize("version", [
-    None, *(pytest.param(one, marks=pytest.mark.slow) for one in release.VERSIONS[1:])])
+    None, *(one for one in release.VERSIONS[1:])])
 def test_nor_for_a_role_without_any_grant(fence, version):
     fence.install(version)
     fence.run(INSTALLER, "CREATE TABLE gone(); SELECT fence.fence_protect('gone', 'n', key => 'k');"
@@ -252,7 +253,6 @@ def test_new_objects_get_nothing_from_default_privileges(fence):
     assert fence.run(USER, PRIVILEGES) == []
 
 
-@pytest.mark.slow
 def test_nor_do_those_of_an_upgrade_which_revokes_nothing(fence):
     fence.install("0.3.0")
     fence.run(fence.installer, DEFAULTS + "GRANT SELECT ON fence_internal.entry TO tenant;"

@@ -13,8 +13,6 @@ from copies import by_pg_upgrade, load, outcome
 from pgserver import Server
 from release import A, B
 
-pytestmark = pytest.mark.slow
-
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
 

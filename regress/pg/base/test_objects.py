@@ -10,6 +10,8 @@ import pytest
 
 from pgserver import TOP, Server
 
+pytestmark = pytest.mark.quick
+
 SCRIPTS = sorted((TOP / "sql/pg").rglob("*.sql"), key=lambda path: path.name)
 
 

@@ -8,6 +8,8 @@ from commands import run, succeed
 from pgserver import Server, find_pg_config
 from pgtree import is_public
 
+pytestmark = pytest.mark.every_major
+
 
 def test_extension_is_created(server):
     assert server.sql("SELECT count(*) FROM pg_extension WHERE extname = 'fence'") == "1"
@@ -54,7 +56,7 @@ def test_a_server_needs_no_access_to_its_installation(monkeypatch, tmp_path):
 def test_objects_are_not_reused_for_another_server(tmp_path):
     def compiled(*more):
         plan = succeed("make", "-n", f"BUILD={variant.built('')}", "CORE_OBJ=", "pg", *more)
-        return sum(" -c " in line for line in plan.splitlines())
+        return sum(line.endswith(".cc") for line in plan.splitlines())
 
     other = tmp_path / "pg_config"
     other.write_text(f'#!/bin/sh\n{find_pg_config()} "$@" | sed "s|/server$|/server/.|"\n')

@@ -7,8 +7,6 @@ import uuid
 import pytest
 from scene import Background, Scene, crash, owner
 
-pytestmark = pytest.mark.slow
-
 SLOTS = 512
 RING = "SELECT code, namespace, key, asserted_epoch, stored_epoch FROM fence.fence_refusals"
 

@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from cluster import Cluster
+from pg.citus.cluster import Cluster
 from pgserver import Server
 
 # What a move leaves behind stays, for who reads it by mistake.

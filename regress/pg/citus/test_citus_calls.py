@@ -1,10 +1,8 @@
 """Calls where the keys are distributed: passed on to the node of the key, served there, or refused."""
 import psycopg
 import pytest
-from locks import outcome
+from pg.locks import outcome
 from scene import owner
-
-pytestmark = pytest.mark.slow
 
 KEYS = [f"schlüssel{number}" for number in range(24)]
 

@@ -6,7 +6,7 @@ import sys
 import psycopg
 import pytest
 import variant
-from cluster import Cluster
+from pg.citus.cluster import Cluster
 from commands import succeed
 from node_modules import node_path
 from pgserver import DATABASE, PORT
@@ -14,8 +14,6 @@ from scene import wait_until
 
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
-
-pytestmark = pytest.mark.slow
 
 FENCE = str(variant.built("client/fence"))
 # The large entries need several pages.

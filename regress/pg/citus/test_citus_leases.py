@@ -7,12 +7,10 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from cluster import Cluster
-from locks import outcome
+from pg.citus.cluster import Cluster
+from pg.locks import outcome
 from pgserver import Server
 from scene import Background, wait_until
-
-pytestmark = pytest.mark.slow
 
 
 def acquire(cluster: Cluster, lease_ms: int, wait_ms: int = 0, by: Any = None) -> Any:

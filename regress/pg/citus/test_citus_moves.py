@@ -3,10 +3,8 @@ import itertools
 import threading
 
 import pytest
-from locks import outcome
+from pg.locks import outcome
 from scene import Background, wait_until
-
-pytestmark = pytest.mark.slow
 
 MODES = ["block_writes", "force_logical"]
 

@@ -3,11 +3,9 @@ import subprocess
 
 import psycopg
 import pytest
-from locks import outcome
+from pg.locks import outcome
 from pgserver import PORT, Server, ServerError
 from scene import Background, wait_until
-
-pytestmark = pytest.mark.slow
 
 TABLE = "CREATE TABLE account(id text NOT NULL)"
 PROTECT = """SELECT fence.fence_protect('account', 'n', '["id"]')"""

@@ -3,12 +3,10 @@ from typing import Any
 
 import psycopg
 import pytest
-from cluster import Cluster
-from locks import outcome
+from pg.citus.cluster import Cluster
+from pg.locks import outcome
 from pgserver import PORT, Server
 from scene import Background, Scene, owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 KEYS = [f"k{i}" for i in range(12)] + ["it's", 'a "b", (c) {d}\\', "NULL", "schlüssel"]
 QUERIES = [

@@ -1,7 +1,7 @@
 """Who may lock what, who sees it, and what a hot standby says of record locks."""
 import pytest
 from copies import outcome as answer
-from locks import SCOPE, Database, Lock, make_table, outcome
+from pg.locks import SCOPE, Database, Lock, make_table, outcome
 from replica import Replica
 from scene import Background, owner, wait_until
 

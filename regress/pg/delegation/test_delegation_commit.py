@@ -5,7 +5,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from locks import Lock, make_table, outcome
+from pg.locks import Lock, make_table, outcome
 from pgserver import Server
 from scene import Background, Scene, wait_until
 

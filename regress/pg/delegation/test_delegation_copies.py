@@ -3,13 +3,11 @@ import itertools
 
 import pytest
 from copies import by_psql, outcome as answer
-from lives import LEASE, Before, check_forgotten
-from locks import Lock, outcome
+from pg.lives import LEASE, Before, check_forgotten
+from pg.locks import Lock, outcome
 from pgserver import Server
 from replica import ColdCopy, Replica
 from scene import wait_until
-
-pytestmark = pytest.mark.slow
 
 PORTS = itertools.count(5500)
 

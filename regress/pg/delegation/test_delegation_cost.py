@@ -3,11 +3,9 @@ from typing import Any, Callable
 
 import psycopg
 import pytest
-from locks import Database, Lock
+from pg.locks import Database, Lock
 from pgserver import Server
 from scene import owner
-
-pytestmark = pytest.mark.slow
 
 HOLDER = owner(1)
 GRANT = "SELECT fence.delegation_grant('n', 'hot', %s, 30000, 0)->>'token'"

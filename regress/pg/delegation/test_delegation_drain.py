@@ -2,8 +2,8 @@
 he had begun to commit is seen by the next one, and nobody waits for him for long."""
 import psycopg
 import pytest
-from client_process import Client
-from locks import outcome
+from pg.client_process import Client
+from pg.locks import outcome
 from scene import Background, owner, wait_until
 
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
@@ -184,7 +184,7 @@ def test_frozen_past_its_deadline_nothing_lands(lock, frozen, level):  # R39
     begin(frozen, lock, token, "late", level)
     frozen.freeze()
     wait_until(lambda: lock.holder() is None)
-    frozen.send("COMMIT")
+    frozen.order("COMMIT")
     frozen.thaw()
     assert frozen.answer() == "ZF008"
     assert lock.value() is None

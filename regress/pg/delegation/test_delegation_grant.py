@@ -2,9 +2,11 @@
 import re
 
 import pytest
-from leases import boot_ms
-from locks import Lock, outcome
+from pg.leases import boot_ms
+from pg.locks import Lock, outcome
 from scene import Background, owner, wait_until
+
+pytestmark = pytest.mark.quick
 
 
 def test_cold_key_is_granted_at_once(lock):  # R7

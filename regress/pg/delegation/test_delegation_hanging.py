@@ -1,11 +1,9 @@
 """Calls about record locks whose clients took the answer and stopped, so that their transactions are
 open, with all their locks: the next one who wants the key ends them."""
 import pytest
-from locks import Lock, outcome
+from pg.locks import Lock, outcome
 from scene import Background, owner, wait_until
 from wire import FLUSH, Wire, extended
-
-pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)

@@ -1,8 +1,8 @@
 """What record locks do not do, as docs/guide/locks.md says it: each as it is seen."""  # R74
 import itertools
 
-from client_process import Client
-from locks import Lock, outcome
+from pg.client_process import Client
+from pg.locks import Lock, outcome
 from scene import Background, owner, wait_until
 
 

@@ -3,12 +3,10 @@ are not logged. Either all is as it was, or no token of before counts any more, 
 the key at once. In a copy: test_delegation_copies.py."""
 import pytest
 from copies import outcome as answer
-from leases import boot_ms
-from lives import LEASE, check_forgotten, past_guards
-from locks import Lock, outcome
+from pg.leases import boot_ms
+from pg.lives import LEASE, check_forgotten, past_guards
+from pg.locks import Lock, outcome
 from scene import crash
-
-pytestmark = pytest.mark.slow
 
 
 # ---- the same life ---------------------------------------------------------------------

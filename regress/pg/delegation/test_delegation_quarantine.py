@@ -7,13 +7,11 @@ import psycopg
 import pytest
 from copies import outcome as answer
 from doctor import doctor
-from leases import boot_ms
-from lives import past_guards
-from locks import Database, Lock, outcome, read
+from pg.leases import boot_ms
+from pg.lives import past_guards
+from pg.locks import Database, Lock, outcome, read
 from pgserver import Server
 from scene import Background, Scene, crash, owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 SKEW = 200  # ms: fence.lease_skew as it is by default
 LEASE = 300_000

@@ -2,7 +2,7 @@
 import itertools
 
 import pytest
-from locks import outcome
+from pg.locks import outcome
 from scene import wait_until
 
 # Made of the live token.

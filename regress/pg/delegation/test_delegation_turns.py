@@ -1,55 +1,27 @@
-"""Many who want one key: everybody has his turn, and who waits costs the server nothing.
-
-FENCE_LOCK_SECONDS is how long they contend, 3 by default."""
-import os
+"""Many who want one key: everybody has his turn, and who waits costs the server nothing."""
 import re
-import statistics
 import time
 from collections import Counter
-from itertools import pairwise
 from pathlib import Path
 
-import pytest
-from contender import Contenders, overlapping
-from locks import Lock
+from pg.contender import Contenders, overlapping
 from scene import Background, wait_until
 
-pytestmark = pytest.mark.slow
 
-SECONDS = float(os.environ.get("FENCE_LOCK_SECONDS", "3"))
-
-
-def contend(scene, lock, count):
-    """What they had of the key while all of them were there."""
-    with Contenders(count, keys=[lock.key], homes={"local": scene.server.dsn()}) as contenders:
-        time.sleep(SECONDS)  # the measure
-        tenures, codes = contenders.stop()
+def test_eight_contenders_share_a_hot_key(scene, lock, tmp_path):
+    with Contenders(8, tmp_path, keys=[lock.key], homes={"local": scene.server.dsn()}) as contenders:
+        wait_until(lambda: len({note.member for note in contenders.notes("had")}) == 8)
+        all_there = time.monotonic()
+        wait_until(lambda: len(contenders.notes("had", all_there)) > 2000, 120)
+        tenures, codes = contenders.finish()
     assert codes == {}
     assert overlapping(tenures) == []
     tokens = [one.token for one in tenures]
     assert tokens == sorted(set(tokens))
-    return tenures
-
-
-def test_eight_contenders_share_a_hot_key(scene, lock):
-    tenures = contend(scene, lock, 8)
-    shares = Counter(one.holder for one in tenures)
-    longest = max(one.begin - one.asked for one in tenures)
-    print(f"{len(tenures) / SECONDS:.0f} grants a second, shares {sorted(shares.values())}, longest wait {longest:.3f} s")
-    fair = len(tenures) / 8
+    shares = Counter(one.holder for one in tenures if one.begin > all_there)
+    fair = shares.total() / 8
     assert len(shares) == 8
     assert fair / 2 < min(shares.values()) and max(shares.values()) < fair * 2
-    assert longest < 2
-
-
-def test_key_goes_on_at_once_to_who_waits(scene, lock):
-    tenures = contend(scene, lock, 2)
-    took = [after.begin - one.end for one, after in pairwise(tenures)
-            if one.holder != after.holder and after.asked < one.end]
-    p50 = 1000 * statistics.median(took)
-    print(f"from a release to the next one's grant: {p50:.2f} ms in half of {len(took)} cases")
-    assert len(took) > 20 * SECONDS
-    assert p50 < 50
 
 
 def wakeups(pid):

@@ -1,12 +1,10 @@
 """Who waits for a record lock: it is asked back from its holder, and goes to the next in line."""
 import pytest
-from client_process import Client
-from locks import Lock, outcome
+from pg.client_process import Client
+from pg.locks import Lock, outcome
 from pgserver import Server
 from pooler import Pooler
 from scene import Background, Scene, wait_until
-
-pytestmark = pytest.mark.slow
 
 LONG = 30_000  # ms: the most that a call waits
 PATIENT = "SET fence.recall_grace = '60s'"  # of a session that waits: nobody is revoked for it
@@ -126,7 +124,7 @@ def test_waiter_that_died_is_passed_over(scene, server, lock):
     token = lock.grant(1).token
     dead = Client(server, "dead")
     dead.ask(PATIENT)
-    dead.send(lock.grant_sql(2, wait_ms=LONG))
+    dead.order(lock.grant_sql(2, wait_ms=LONG))
     wait_until(lambda: lock.waiters() == {dead.pid})
     _, waiting = wait_for(scene, lock, 3)
     dead.end()

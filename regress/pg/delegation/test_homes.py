@@ -5,12 +5,10 @@ import itertools
 import json
 
 import pytest
-from contender import Contenders, overlapping
-from locks import Lock, make_table, outcome
+from pg.contender import Contenders, overlapping
+from pg.locks import Lock, make_table, outcome
 from pgserver import Server
 from scene import Background, wait_until
-
-pytestmark = pytest.mark.slow
 
 NAMES = ["a", "b", "c"]
 EPOCHS = itertools.count(2)
@@ -106,21 +104,21 @@ def test_home_that_does_not_answer_keeps_its_keys(homes):
 
 
 @pytest.mark.parametrize("effects", ["database", "external"])
-def test_nothing_is_granted_twice_while_the_membership_changes(homes, effects):
+def test_nothing_is_granted_twice_while_the_membership_changes(homes, effects, tmp_path):
     """Judged by what the holders say they had, and wrote, wherever the home of the key was."""
     homes.ask("SELECT fence.delegation_scope_set('locks', %s)", effects)
     epochs = [homes.install()]
     keys = [f"{effects}{number}" for number in range(4)]
     connections = {name: server.dsn() for name, server in homes.servers.items()}
     with (homes.connect("a") as data,
-          Contenders(6, keys=keys, homes=connections, data="a", lease_ms=400, wait_ms=1000) as contenders):
+          Contenders(6, tmp_path, keys=keys, homes=connections, data="a", lease_ms=400, wait_ms=1000) as contenders):
         def count():
             return data.execute("SELECT coalesce(sum(v::int), 0) FROM account WHERE id = ANY(%s)", [keys]).fetchone()[0]
         for members in (["a", "b"], ["b", "c"], NAMES):
             wait_until(lambda enough=count() + 30: count() >= enough)
             epochs.append(homes.change(members, effects == "external"))
         wait_until(lambda enough=count() + 30: count() >= enough)
-        tenures, codes = contenders.stop()
+        tenures, codes = contenders.finish()
         last = {key: int(Lock(data, key).value()) for key in keys}
     homes.ask("SELECT fence.delegation_scope_set('locks')")
     print(len(tenures), codes)

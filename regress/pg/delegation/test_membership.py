@@ -3,7 +3,7 @@ databases are in test_homes.py."""
 import json
 
 import pytest
-from locks import Lock, outcome
+from pg.locks import Lock, outcome
 
 
 class Membership:

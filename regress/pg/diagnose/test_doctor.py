@@ -4,17 +4,14 @@ test_doctor_shards.py; about record locks: test_doctor_homes.py; about grants: t
 import doctor
 import psycopg
 import pytest
-from doctor import Case
+from app_scene import ON_BOTH_EDITIONS
+from doctor import SWALLOW, Case
 from pgserver import Server
 from replica import Replica
 from scene import wait_until
 
-pytestmark = pytest.mark.slow
-
 ENTRY = "trigger guard_rows on fence_internal.entry"
 UNGUARDED = "ALTER EVENT TRIGGER fence_triggers DISABLE; {} ALTER EVENT TRIGGER fence_triggers ENABLE ALWAYS;"
-SWALLOW = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';"
-           "CREATE TRIGGER swallow BEFORE INSERT ON fence_internal.entry FOR EACH ROW EXECUTE FUNCTION shop.nothing();")
 
 
 def fault(kind, breaks, table, problem, name=""):
@@ -134,13 +131,9 @@ NAMESPACES = [
 CASES = OWN + EXTENSION + SETTINGS + NAMESPACES
 
 
-@pytest.fixture(name="healthy", scope="module")
-def start_healthy():
-    with Server(conf={"fsync": "on", "wal_level": "logical"}) as server:
-        yield server
-
-
-@doctor.each(CASES, pytest.mark.slow)
+# The installer cannot read a setting of the server that the session overrides.
+@doctor.each(CASES, pytest.mark.slow, sql=[*(case for case in OWN if case.kind == "own_trigger_observer"),
+                                           *(case._replace(mends=case.undo, options="") for case in doctor.shared(SETTINGS))])
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 
@@ -155,7 +148,8 @@ def test_a_library_that_is_newer_than_the_extension_is_named(healthy):
         doctor.run_sql(healthy, version("fence.fence_version()"))
 
 
-@doctor.provokes("not_adopted")
+@ON_BOTH_EDITIONS
+@doctor.provokes("not_adopted", on=doctor.BOTH)
 def test_a_copy_is_named_until_it_is_adopted(healthy):
     healthy.sql("CREATE DATABASE doc_copy TEMPLATE fence", database="postgres")
     row, = doctor.doctor(healthy, dbname="doc_copy")
@@ -165,7 +159,8 @@ def test_a_copy_is_named_until_it_is_adopted(healthy):
     doctor.run_sql(healthy, "DROP DATABASE doc_copy")
 
 
-@doctor.provokes("subscriber")
+@ON_BOTH_EDITIONS
+@doctor.provokes("subscriber", on=doctor.BOTH)
 def test_a_subscriber_to_fences_tables_is_named(healthy):
     healthy.sql("CREATE DATABASE doc_publisher TEMPLATE fence", database="postgres")
     doctor.run_sql(healthy, "CREATE PUBLICATION p FOR TABLE fence_internal.record", database="doc_publisher")
@@ -256,7 +251,8 @@ def test_standby_that_nobody_waits_for():
             standby.stop()
 
 
-@doctor.provokes("subscription")
+@ON_BOTH_EDITIONS
+@doctor.provokes("subscription", on=doctor.BOTH)
 def test_protected_table_that_receives_changes(healthy):
     """P33: the worker would stop at the first one."""
     doctor.run_sql(healthy, doctor.WORLD + "CREATE DATABASE doc_publisher;")

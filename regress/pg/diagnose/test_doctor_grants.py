@@ -1,10 +1,9 @@
 """fence_doctor about privileges on Fence's own objects. The SQL edition runs these tests too."""
 import doctor
 import pytest
+from app_scene import ON_BOTH_EDITIONS
 from copies import outcome
 from doctor import Case
-
-pytestmark = pytest.mark.slow
 
 ANON = 'role "doc anon"'
 ROLES = 'CREATE ROLE "doc anon" LOGIN; CREATE ROLE "doc boss";'
@@ -56,11 +55,12 @@ def ask(server, role, sql):
         return outcome(session, sql)
 
 
-@doctor.each(GRANTS, pytest.mark.slow)
+@doctor.each(GRANTS, pytest.mark.slow, sql=doctor.shared(GRANTS))
 def test_a_grant_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 
 
+@ON_BOTH_EDITIONS
 def test_a_platforms_grant_of_all_routines_is_one_finding_for_each_role(world):
     purge = "SELECT fence.fence_purge('shop', 0)"
     doctor.run_sql(world, 'GRANT ALL ON ALL ROUTINES IN SCHEMA fence TO "doc anon", "doc App"')
@@ -74,6 +74,7 @@ def test_a_platforms_grant_of_all_routines_is_one_finding_for_each_role(world):
     assert ask(world, "doc App", "SELECT fence.fence_acquire('shop', 'k')")["epoch"] == "1"
 
 
+@ON_BOTH_EDITIONS
 def test_the_repair_removes_what_another_role_has_granted(world):
     doctor.run_sql(world, """
         GRANT USAGE ON SCHEMA fence TO "doc boss";
@@ -85,6 +86,7 @@ def test_the_repair_removes_what_another_role_has_granted(world):
     assert doctor.doctor(world) == [boss]
 
 
+@ON_BOTH_EDITIONS
 def test_what_readers_and_writers_may_call_is_no_finding(world):
     doctor.run_sql(world, """SELECT fence.fence_grant_reader('doc boss');
         GRANT EXECUTE ON FUNCTION fence.fence_version, fence.fence_renew_many TO PUBLIC;""")

@@ -1,13 +1,10 @@
 """fence_doctor about record locks: what is wrong with the home, and that its repair mends it."""
 import doctor
-import pytest
 from copies import outcome as answer
 from doctor import Case
-from lives import past_guards
-from locks import Lock, outcome
+from pg.lives import past_guards
+from pg.locks import Lock, outcome
 from scene import owner
-
-pytestmark = pytest.mark.slow
 
 COUNTER = "sequence fence_internal.delegation_counter"
 NO_HOME = past_guards("home", "DELETE FROM fence_internal.home") + ";"  # as it is at first

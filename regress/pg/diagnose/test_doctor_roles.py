@@ -1,9 +1,8 @@
 """fence_doctor about roles: who could get round the fence, and who could hold it up."""
 import doctor
 import pytest
+from app_scene import ON_BOTH_EDITIONS
 from doctor import Case
-
-pytestmark = pytest.mark.slow
 
 APP = 'role "doc App"'
 GROUP = 'CREATE ROLE "doc group" NOLOGIN;'
@@ -71,7 +70,8 @@ ROLES = [
 ]
 
 
-@doctor.each(ROLES)
+@doctor.each(ROLES, sql=[case for case in doctor.shared(ROLES)
+                         if "event_triggers" not in case.breaks and case.name != "by the database"])
 def test_weakness_of_a_role_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 
@@ -102,6 +102,7 @@ SILENT = [
 ]
 
 
+@ON_BOTH_EDITIONS
 @pytest.mark.parametrize("where, sql", SILENT, ids=[where for where, _ in SILENT])
 def test_timeout_that_is_in_force_is_found(healthy, where, sql):
     doctor.run_sql(healthy, doctor.WORLD + sql)

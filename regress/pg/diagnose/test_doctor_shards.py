@@ -1,9 +1,6 @@
 """fence_doctor about shard spaces: what is wrong with each, and that its repair mends it."""
 import doctor
-import pytest
 from doctor import Case
-
-pytestmark = pytest.mark.slow
 
 
 def past_guards(table, sql):

@@ -3,8 +3,6 @@ import doctor
 import pytest
 from doctor import Case
 
-pytestmark = pytest.mark.slow
-
 NOTHING = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS"
            " 'BEGIN RETURN NEW; END';")
 ROWS = "trigger fence_rows on shop.orders"
@@ -116,7 +114,7 @@ TABLES = [
 ]
 
 
-@doctor.each(TABLES)
+@doctor.each(TABLES, sql=doctor.shared(TABLES))
 def test_weakness_of_a_table_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

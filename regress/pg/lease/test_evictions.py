@@ -1,8 +1,11 @@
-"""Who is evicted, and who is spared. The SQL edition runs these tests too."""
+"""Who is evicted, and who is spared."""
 import pytest
-from handovers import HOUR, TAKE, call, evicts, expire_lease, renew_many, session
+from app_scene import ON_BOTH_EDITIONS
+from pg.handovers import HOUR, TAKE, call, evicts, expire_lease, renew_many, session
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, wait_until
+
+pytestmark = [pytest.mark.with_asserts, ON_BOTH_EDITIONS]
 
 
 def wait_until_idle_for(scene, connection, ms):
@@ -28,7 +31,6 @@ def test_fence_evict_spares_an_uncommitted_takeover(scene, first):
     assert successor.execute("COMMIT").statusmessage == "COMMIT"
 
 
-@pytest.mark.slow
 def test_fence_evict_stops_when_its_caller_is_superseded(scene):
     scene.claim(1)
     holder, old = scene.connect(), session(scene, evict_after=1500)
@@ -109,7 +111,6 @@ def test_a_batch_renewal_evicts_no_successor(scene, others, successor):
     assert new.execute("COMMIT").statusmessage == "COMMIT"
 
 
-@pytest.mark.slow
 def test_the_old_owner_loses_a_deadlock_that_runs_through_a_third_session(scene):
     make_table(scene.server)
     scene.claim(1)

@@ -1,14 +1,16 @@
-"""Campaigns, batch renewal and deposing beside other sessions' open transactions. The SQL edition
-runs these tests too."""
+"""Campaigns, batch renewal and deposing beside other sessions' open transactions."""
 import time
 
 import doctor
 import psycopg
 import pytest
-from handovers import HOUR, TAKE, call, candidates, evicts, expire_lease, renew_many, session
+from app_scene import ON_BOTH_EDITIONS
+from pg.handovers import HOUR, TAKE, call, candidates, evicts, expire_lease, renew_many, session
 from pooler import Pooler
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, owner, wait_until
+
+pytestmark = [pytest.mark.quick, ON_BOTH_EDITIONS]
 
 
 def for_seconds(seconds):
@@ -141,6 +143,7 @@ def test_an_idle_renewer_is_evicted_by_whoever_needs_its_row(scene, needs):
     bystander.execute("COMMIT")
 
 
+@pytest.mark.every_major
 @pytest.mark.parametrize("take", [*TAKE.values(), "oplog_metadata_upsert('n', {key}, 9, {writer})"],
                          ids=[*TAKE, "claim"])
 @pytest.mark.parametrize("since", ["deposed", "purged"])
@@ -303,7 +306,7 @@ def test_many_standbys_in_a_small_pool_hold_nothing_back(scene):
 
 
 @pytest.mark.long
-@doctor.provokes("long_acquire")
+@doctor.provokes("long_acquire", on=doctor.BOTH)
 def test_the_doctor_names_a_session_that_has_waited_a_minute(scene):
     def findings():
         return [row[1:2] for row in doctor.doctor(scene.server, user="postgres")

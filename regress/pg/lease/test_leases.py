@@ -3,8 +3,9 @@ them is in conformance/."""
 from pathlib import Path
 
 import pytest
+from app_scene import EVICTS_ON_BOTH_EDITIONS
 from copies import by_psql
-from locks import Lock
+from pg.locks import Lock
 from pgserver import Server
 from protected import make_table
 from replica import Replica
@@ -35,6 +36,7 @@ def queue_up(scene, connection):
     return call
 
 
+@EVICTS_ON_BOTH_EDITIONS
 def test_waiters_get_the_key_in_order_of_arrival(scene):
     owned = acquire(scene)
     calls = [queue_up(scene, scene.connect()) for _ in range(4)]
@@ -46,6 +48,7 @@ def test_waiters_get_the_key_in_order_of_arrival(scene):
         assert owned["epoch"] == str(place + 2)
 
 
+@EVICTS_ON_BOTH_EDITIONS
 @pytest.mark.parametrize("first", [True, False], ids=["first", "behind_another"])
 def test_a_wait_that_runs_out_leaves_the_transaction_usable_and_no_lock(scene, first):
     owned = acquire(scene)
@@ -78,6 +81,7 @@ def test_a_waiter_whose_client_has_gone_does_not_get_the_key(scene, wire, first)
     assert int(acquire(scene, wait_ms=5000)["epoch"]) == int(owned["epoch"]) + 1
 
 
+@EVICTS_ON_BOTH_EDITIONS
 def test_a_takeover_ends_the_frozen_transaction_that_holds_its_rows(scene, server):
     make_table(server)
     upsert = "INSERT INTO job VALUES (%s, 1, %s) ON CONFLICT (id, part) DO UPDATE SET v = 'again'"
@@ -110,6 +114,7 @@ def test_a_renewal_changes_no_record_and_waits_for_no_open_transaction_of_the_ow
     assert scene.ask(version, scene.key) == before
 
 
+@EVICTS_ON_BOTH_EDITIONS
 def test_a_role_needs_the_namespace(scene):
     owned = acquire(scene)
     _, own = scene.writer_role("n")
@@ -177,7 +182,6 @@ def test_sessions_agree_on_the_clock_of_a_new_installation(home):
     assert home.ask("SELECT count(DISTINCT run) FROM fence_internal.lease") == 1
 
 
-@pytest.mark.slow
 def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
     with Server() as server:
         library = server.folder / "odd_statx.so"
@@ -199,7 +203,6 @@ def test_leases_and_locks_depend_on_no_inode_number_and_work_without_statx():
             scene.close()
 
 
-@pytest.mark.slow
 def test_a_promoted_standby_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
     led, candidates = Scene(own_server), "SELECT array_agg(label) FROM fence.fence_candidates"
@@ -224,7 +227,6 @@ def test_a_promoted_standby_waits_the_lease_out(own_server):
         standby.stop()
 
 
-@pytest.mark.slow
 def test_a_restored_database_waits_the_lease_out(own_server):
     scene, _ = expired_lease(own_server)
     led = Scene(own_server)

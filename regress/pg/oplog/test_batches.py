@@ -2,10 +2,8 @@
 import random
 
 import pytest
-from locks import outcome
+from pg.locks import outcome
 from scene import Background, owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(name="connect", params=["plain", "partitioned", "row security"])

@@ -6,8 +6,6 @@ import pytest
 from pgserver import Server
 from scene import Scene, owner
 
-pytestmark = pytest.mark.slow
-
 CALLS = int(os.environ.get("FENCE_CALLS", 1000))
 SAMPLE = 50
 PAGES = """SELECT sum(pg_stat_get_blocks_fetched(oid) + pg_stat_get_xact_blocks_fetched(oid))

@@ -3,8 +3,6 @@ are counted, not milliseconds."""
 import pytest
 from scene import owner
 
-pytestmark = pytest.mark.slow
-
 KEYS = 100_000
 ENTRIES = 10  # of each key
 PAGES = 400   # a descent in an index is four of them; a whole table here has thousands

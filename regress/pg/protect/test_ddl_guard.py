@@ -6,8 +6,7 @@ import pytest
 from pgserver import Server
 from scene import code_of
 
-pytestmark = [pytest.mark.slow,
-              pytest.mark.expects_in_log("guard_broken", "could not protect new partitions")]
+pytestmark = pytest.mark.expects_in_log("guard_broken", "could not protect new partitions")
 
 SCHEMA = """
 CREATE ROLE guard_owner LOGIN;

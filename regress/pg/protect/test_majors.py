@@ -5,6 +5,8 @@ from copies import outcome
 from protected import assert_sql, make_table, rows, update_sql, write
 from wire import FLUSH, SYNC, extended
 
+pytestmark = pytest.mark.every_major
+
 GENERATED = """
 CREATE TABLE plain(a int NOT NULL, k int NOT NULL GENERATED ALWAYS AS (a) STORED,
   v int GENERATED ALWAYS AS (a) STORED);

@@ -1,12 +1,14 @@
-"""fence_protect_columns and fence_override against an application's role. The SQL edition runs
-these tests too."""
+"""fence_protect_columns and fence_override against an application's role."""
 import json
 import re
 from pathlib import Path
 
 import psycopg
 import pytest
-from shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
+from app_scene import ON_BOTH_EDITIONS
+from pg.shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
+
+pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts, ON_BOTH_EDITIONS]
 
 STORED = "SELECT id, state, result::text FROM {t}"
 # What the table's owner prepares, and how the application then tries to change the owner's data.
@@ -101,7 +103,6 @@ def test_columns_may_have_the_names_of_a_triggers_rows(table):
         None, "ZF005"]
 
 
-@pytest.mark.slow
 def test_the_widest_table_needs_little_memory(table):
     def peak_kb():
         status = Path(f"/proc/{table.app.info.backend_pid}/status").read_text()

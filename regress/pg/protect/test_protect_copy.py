@@ -9,8 +9,6 @@ from copies import COPIES, by_psql, dump, load, outcome, run
 from pg_calls import claim_sql
 from scene import Background, owner, wait_until
 
-pytestmark = pytest.mark.slow
-
 SCHEMA = """
 CREATE TABLE accounts(id bigint PRIMARY KEY, balance bigint);
 CREATE TABLE "Odd name"(a text NOT NULL, b uuid NOT NULL) PARTITION BY LIST (a);

@@ -2,11 +2,9 @@
 import psycopg
 import pytest
 
-from locks import TABLE, Lock
+from pg.locks import TABLE, Lock
 from pgserver import Server
 from scene import owner
-
-pytestmark = pytest.mark.slow
 
 WORK = ("INSERT INTO plain SELECT i, 0 FROM generate_series(1, 1000) AS i",
         "UPDATE plain SET n = n + 1 WHERE id % 3 = 0",

@@ -1,18 +1,14 @@
 """Protected tables and clients that stop: frozen in a transaction, behind a pooler, or gone in a
 crash. A claim waits for none of them, and a row for no longer than until its holder is evicted."""
-import statistics
-import threading
-import time
 
 import psycopg
 import pytest
-from client_process import Client
+from app_scene import EVICTS_ON_BOTH_EDITIONS
+from pg.client_process import Client
 from pgserver import Server
 from pooler import Pooler
 from protected import assert_sql, make_table, rows, update_sql, write
-from scene import Background, Scene, code_of, evict, owner, repeat_until, wait_until
-
-pytestmark = pytest.mark.slow
+from scene import Background, Scene, code_of, evict, wait_until
 
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
@@ -67,7 +63,7 @@ def test_frozen_owner_that_nobody_ended_cannot_commit(scene, zombie, level):  # 
     freeze_after_update(scene, zombie, level)
     scene.without_waiting(scene.claim, 2)
     write(scene, 2, "new", 2)
-    zombie.send("COMMIT")
+    zombie.order("COMMIT")
     zombie.thaw()
     assert zombie.answer() == "ZF001"
     assert rows(scene) == [(1, "old"), (2, "new")]
@@ -97,6 +93,7 @@ def test_session_that_has_asserted_nothing_is_not_evicted(scene, zombie):  # P64
 
 # ---- connections -----------------------------------------------------------------------
 
+@EVICTS_ON_BOTH_EDITIONS
 @pytest.mark.expects_in_log("there is no transaction in progress")
 def test_pooled_connection_brings_no_assertion_along(scene, server):  # P11
     scene.claim(1)
@@ -175,37 +172,9 @@ def test_claim_outlives_kill9_and_so_the_predecessor_stays_out():  # P12
 
 # ---- noise -----------------------------------------------------------------------------
 
-def owner_p99(scene, count=400):
-    """How long the owner's transactions take, the slowest of a hundred."""
-    times = []
-    for number in range(count):
-        begin = time.perf_counter()
-        write(scene, 2, str(number))
-        times.append(time.perf_counter() - begin)
-    return statistics.quantiles(times, n=100)[-1]
-
-
-def test_zombie_that_loops_assertions_does_not_slow_the_owner(scene):  # P66
-    """Against one that loops transactions with a question of the same cost."""
-    scene.claim(1)
+def test_zombie_that_loops_assertions_does_not_block_the_owner(scene):  # P66
     scene.claim(2)
-    ratios = []
-    for _ in range(5):
-        p99 = []
-        for what in ("SELECT fence.fence_check('n', %s, 1, %s)", "SELECT fence.fence_assert('n', %s, 1, %s)"):
-            stop, loop = threading.Event(), scene.connect()
-
-            def ask(what=what, loop=loop):
-                with pytest.raises(psycopg.Error) as refused, loop.transaction():
-                    loop.execute(what, [scene.key, owner(1)])
-                assert code_of(refused.value) == "ZF001"
-            thread = threading.Thread(target=repeat_until, args=(stop, ask))
-            thread.start()
-            p99.append(owner_p99(scene))
-            stop.set()
-            thread.join()
-        ratios.append(p99[1] / p99[0])
-        if ratios[-1] < 2:
-            break
-    print(f"p99 beside a zombie's assertions over p99 beside its questions: {ratios}")
-    assert ratios[-1] < 2
+    by = scene.connect()
+    own = f"BEGIN; {assert_sql(scene, 2)}; {update_sql(scene, 'new')}; COMMIT"
+    write(scene, 2, "first")
+    scene.beside_refusals(f"BEGIN; {assert_sql(scene, 1)}", lambda: [by.execute(own) for _ in range(400)])

@@ -6,8 +6,6 @@ import pytest
 from pgserver import Server
 from scene import code_of, owner, wait_until
 
-pytestmark = pytest.mark.slow
-
 TABLE = "CREATE TABLE accounts(id bigint PRIMARY KEY, balance bigint)"
 PROTECT = "SELECT fence.fence_protect('accounts', 'accounts', '[\"id\"]', subscriber => %s)"
 ROWS = "SELECT id, balance FROM accounts ORDER BY id"

@@ -1,13 +1,14 @@
-"""Mode warn, and changing a table's settings beside other sessions. The SQL edition runs these
-tests too."""
+"""Mode warn, and changing a table's settings beside other sessions."""
 import itertools
 import threading
 
 import pytest
+from app_scene import ON_BOTH_EDITIONS
+from pg.shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
 from scene import Background, wait_until
-from shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
 
-pytestmark = pytest.mark.expects_in_log("not_asserted")
+pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts, ON_BOTH_EDITIONS,
+              pytest.mark.expects_in_log("not_asserted")]
 
 WARN = "SELECT fence_protect_mode('{t}', 'warn')"
 REFUSE = "SELECT fence_protect_mode('{t}', 'refuse')"
@@ -57,7 +58,6 @@ def test_only_a_committed_write_sets_warned_at_and_none_waits_for_another(table)
     assert warned_at(table) is not None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 def test_warned_at_moves_once_a_second(table, level):
     table.create().administer(WARN)
@@ -150,7 +150,6 @@ def test_the_first_protection_neither_waits_for_readers_nor_blocks_them(table, d
     table.administer("COMMIT")
 
 
-@pytest.mark.slow
 @layouts
 def test_a_live_table_goes_from_unprotected_to_warn_to_refuse(table, definition):
     table.create(definition, protect=False)

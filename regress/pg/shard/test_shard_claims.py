@@ -8,6 +8,8 @@ import pytest
 from scene import Background, code_of, owner, wait_until
 from wire import FLUSH, SYNC, Wire, extended
 
+pytestmark = pytest.mark.with_asserts
+
 SPACES = itertools.count(1)
 
 

@@ -7,9 +7,11 @@ import time
 
 import psycopg
 import pytest
-from leases import LEASES, Space, boot_ms, read
+from pg.leases import LEASES, Space, boot_ms, read
 from scene import Background, owner, wait_until
 from wire import FLUSH, SYNC, Wire, extended
+
+pytestmark = pytest.mark.quick
 
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 

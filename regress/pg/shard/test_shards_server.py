@@ -4,12 +4,10 @@ import itertools
 
 import pytest
 from copies import outcome
-from leases import Space
+from pg.leases import Space
 from pgserver import Server
 from replica import Replica
 from scene import owner
-
-pytestmark = pytest.mark.slow
 
 PORTS = itertools.count(5480)
 RESET = "SELECT fence.fence_version(), pg_stat_statements_reset()"

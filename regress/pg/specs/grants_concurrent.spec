@@ -3,8 +3,7 @@
 # group: slow
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE ROLE grants_one;
   CREATE ROLE grants_two;
 }
@@ -13,6 +12,7 @@ setup { SELECT fence.oplog_metadata_upsert('own', 'k', 1, '11111111-1111-4111-81
 teardown
 {
   DROP EXTENSION fence CASCADE;
+  CREATE EXTENSION fence;
   DROP ROLE grants_one, grants_two;
 }
 

@@ -3,8 +3,7 @@
 # group: slow
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE OR REPLACE FUNCTION owner(epoch int) RETURNS text IMMUTABLE LANGUAGE sql
   AS $$ SELECT '00000000-0000-0000-0000-' || lpad(epoch::text, 12, '0') $$;
 }
@@ -23,6 +22,7 @@ setup { SELECT fence.fenced_put('n', 'h', 9, owner(9), 'v', 'old'); }
 setup { SELECT fence.fence_reset('n', 'h', 0); }
 setup { SELECT fence.oplog_metadata_upsert('n', 'h', 1, owner(1)); }
 setup { SELECT fence.oplog_metadata_upsert('n', 'u', 1, owner(1)); }
+teardown { DROP EXTENSION fence; CREATE EXTENSION fence; }
 
 session z
 step z_begin { BEGIN; }

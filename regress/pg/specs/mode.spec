@@ -4,13 +4,13 @@
 # group: slow
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE OR REPLACE FUNCTION owner(epoch int) RETURNS text IMMUTABLE LANGUAGE sql
   AS $$ SELECT '00000000-0000-0000-0000-' || lpad(epoch::text, 12, '0') $$;
 }
 setup { SELECT fence.fence_namespace_set('n', 'optional'); }
 setup { SELECT fence.oplog_metadata_upsert('n', 'k', 1, owner(1)); }
+teardown { DROP EXTENSION fence; CREATE EXTENSION fence; }
 
 session a
 step a_begin { BEGIN; }

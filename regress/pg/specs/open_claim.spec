@@ -2,13 +2,13 @@
 # Nobody is ended here: txn/test_open_claims.py has the rules that depend on time.
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE OR REPLACE FUNCTION owner(epoch int) RETURNS text IMMUTABLE LANGUAGE sql
   AS $$ SELECT '00000000-0000-0000-0000-' || lpad(epoch::text, 12, '0') $$;
   SELECT count(fence.oplog_metadata_upsert('n', k, 1, owner(1))) FROM (SELECT 'k' UNION SELECT generate_series(1, 70)::text) AS keys(k);
 }
 setup { SELECT fence.shard_space_create('space', 1) IS NULL AS no_space; }
+teardown { DO $$ BEGIN PERFORM fence.fence_namespace_set('n', 'required'); END $$; }
 
 session o
 setup { SET fence.evict_after = '1h'; SET lock_timeout = '20s'; }

@@ -2,12 +2,12 @@
 # group: slow
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE TABLE job (id text NOT NULL);
   CREATE TABLE kept (id text NOT NULL);
   SELECT fence.fence_protect('kept', 'n', '["id"]');
 }
+teardown { DROP EXTENSION fence; CREATE EXTENSION fence; }
 
 session a
 setup { BEGIN; }

@@ -2,8 +2,7 @@
 # a claim. Neither fails with 40001 because of it, nor it because of them.
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE OR REPLACE FUNCTION owner(epoch int) RETURNS text IMMUTABLE LANGUAGE sql
   AS $$ SELECT '00000000-0000-0000-0000-' || lpad(epoch::text, 12, '0') $$;
 }

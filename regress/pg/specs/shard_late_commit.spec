@@ -3,8 +3,7 @@
 # group: slow
 setup
 {
-  DROP EXTENSION IF EXISTS fence CASCADE;
-  CREATE EXTENSION fence;
+  DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;
   CREATE OR REPLACE FUNCTION owner(epoch int) RETURNS text IMMUTABLE LANGUAGE sql
   AS $$ SELECT '00000000-0000-0000-0000-' || lpad(epoch::text, 12, '0') $$;
 }
@@ -18,7 +17,7 @@ setup
   INSERT INTO job VALUES ('k', 0);
   SELECT fence.fence_protect('job', 'n', '["id"]', by => 'shard');
 }
-teardown { DROP TABLE derived, job; }
+teardown { DROP TABLE derived, job; DROP EXTENSION fence; CREATE EXTENSION fence; }
 
 session a
 step a_rc { BEGIN ISOLATION LEVEL READ COMMITTED; }

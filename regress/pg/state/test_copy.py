@@ -8,8 +8,6 @@ from copies import COPIES, TABLES, WEAK_GUARDS, Log, by_template, dump, load, ou
 from pg_calls import append_sql, claim_sql
 from scene import Background, owner, wait_until
 
-pytestmark = pytest.mark.slow
-
 NUMBERS = itertools.count(1)
 
 

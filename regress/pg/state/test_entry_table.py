@@ -4,11 +4,9 @@ import subprocess
 
 import psycopg
 import pytest
-from locks import Database, outcome
+from pg.locks import Database, outcome
 from pgserver import ServerError
 from scene import owner
-
-pytestmark = pytest.mark.slow
 
 KEYS = [f"key{number}" for number in range(12)]
 

@@ -10,14 +10,12 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 from copies import Log, by_psql, outcome as answer
-from leases import Space, boot_ms
-from lives import past_guards
-from locks import Lock, make_table, outcome
+from pg.leases import Space, boot_ms
+from pg.lives import past_guards
+from pg.locks import Lock, make_table, outcome
 from pgserver import Server
 from replica import ColdCopy, Replica
 from scene import owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 PORTS = itertools.count(5560)
 HOUR = 3_600_000

@@ -9,8 +9,6 @@ from pgserver import Server
 from replica import Replica
 from scene import crash, wait_until
 
-pytestmark = pytest.mark.slow
-
 NUMBERS = itertools.count(1)
 PORTS = itertools.count(5440)
 

@@ -8,8 +8,6 @@ import pytest
 from pg_calls import append, claim
 from pgserver import Server
 
-pytestmark = pytest.mark.slow
-
 W1, W2 = (str(uuid.UUID(int=n)) for n in (1, 2))
 
 RECORDS = ("SELECT namespace, key, epoch, writer, deleted_at, tail_at_claim, trimmed, born, hash"

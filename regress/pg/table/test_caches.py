@@ -1,11 +1,9 @@
 """What a session remembers: it learns something, another session changes that and rewrites the
 table by VACUUM FULL, and the first goes on. Each test names the layer without which it fails."""
 import pytest
-from lives import past_guards
-from locks import Lock, outcome
+from pg.lives import past_guards
+from pg.locks import Lock, outcome
 from scene import owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 
 def rewrite(scene, table):

@@ -7,8 +7,6 @@ from pgserver import Server
 from program import wait_until
 from scene import Background, Scene, code_of
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def own_server():

@@ -5,8 +5,6 @@ from pgserver import Server
 from scene import Scene, wait_until
 from synchronous import CANCELLED_WAIT, Pair
 
-pytestmark = pytest.mark.slow
-
 CONF = {"shared_preload_libraries": "pg_cron", "cron.database_name": "fence",
         "cron.use_background_workers": "on"}
 

@@ -1,11 +1,9 @@
 """pg_repack, VACUUM FULL and REINDEX CONCURRENTLY on the whole database, while it is in use."""
 import pytest
-import traffic
 from copies import run
+from pg import traffic
 from pgserver import Server
 from scene import Background, Scene, wait_until
-
-pytestmark = pytest.mark.slow
 
 TOOLS = {
     "pg_repack": ["pg_repack", "-d", "fence", "--no-kill-backend"],

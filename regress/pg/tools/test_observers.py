@@ -7,6 +7,8 @@ from copies import outcome
 from pgserver import Server
 from scene import Background, Scene, owner, wait_until
 
+pytestmark = pytest.mark.with_asserts
+
 A, B = owner(1), owner(2)
 TOKEN = "0000000000000002-0000000000000001-0000000000000008"
 # Between them they insert, update and delete in every table that is logged.
@@ -162,7 +164,6 @@ def test_autovacuum_counts_every_write(scene):
     assert counts == [("entry", 3, 0, 2), ("record", 1, 2, 0)]
 
 
-@pytest.mark.slow
 @pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_every_repeated_call_waits_for_the_standby_as_the_first_did():
     with Server(conf={"autovacuum": "off"}) as server:

@@ -1,13 +1,11 @@
 """A publication FOR ALL TABLES with Fence on both sides, as for an upgrade without downtime."""
 import psycopg
 import pytest
-import traffic
 from copies import REPLICATION, catch_up, copy_schema, outcome, subscribe
+from pg import traffic
 from pg_calls import claim_sql
 from pgserver import Server
 from scene import owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 A = owner(1)
 SET_UP = [traffic.SECTIONS, traffic.PROTECT, "SELECT fence.shard_space_create('s', 4)",

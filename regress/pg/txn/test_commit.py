@@ -8,6 +8,7 @@ from collections import Counter
 
 import psycopg
 import pytest
+from app_scene import EVICTS_ON_BOTH_EDITIONS
 from pgserver import Server
 from scene import Background, Scene, code_of, evict, owner, repeat_until, wait_until
 
@@ -63,6 +64,7 @@ class Savepoints:
         return f"ROLLBACK TO s{level}"
 
 
+@EVICTS_ON_BOTH_EDITIONS
 def test_commit_is_refused_exactly_for_what_savepoints_have_left(scene):  # P5
     writer = scene.connect()
     chance = random.Random(1)

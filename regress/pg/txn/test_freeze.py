@@ -1,14 +1,13 @@
 """Clients that stop, as processes do: in the middle of a transaction, with SIGSTOP. Their
 successors wait for nobody, and when they wake up they have lost; nobody is killed for
 it, except where an owner asks."""
-import statistics
-import threading
 import time
 
 import psycopg
 import pytest
-from client_process import Client
-from scene import Background, code_of, evict, owner, repeat_until, wait_until
+from app_scene import EVICTS_ON_BOTH_EDITIONS
+from pg.client_process import Client
+from scene import Background, code_of, evict, owner, wait_until
 
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
@@ -37,7 +36,7 @@ def test_successor_of_a_frozen_owner_waits_for_nobody(scene, zombie, level):
     assert scene.without_waiting(scene.claim, 2) == 5
     assert scene.without_waiting(scene.append, 2, 6, "new") == 6
 
-    zombie.send("COMMIT")
+    zombie.order("COMMIT")
     zombie.thaw()
     assert zombie.answer() == "ZF001"
     assert scene.is_alive(zombie.pid)  # nobody was killed
@@ -80,7 +79,7 @@ def test_drain_waits_for_the_zombie_and_holds_up_nobody(scene, zombie):  # M7
     scene.without_waiting(scene.append, 2, 7, "new", by=owner_itself)
     assert not waiting.done()
     assert scene.key_locks(drainer.info.backend_pid) == []
-    zombie.send("ROLLBACK")
+    zombie.order("ROLLBACK")
     zombie.thaw()
     assert waiting.get() is True  # though the owner's own transaction is open
     owner_itself.execute("COMMIT")
@@ -145,6 +144,7 @@ def test_evict_spares_who_goes_on_working(scene):
     assert scene.log() == [(6, 1, "p")]
 
 
+@EVICTS_ON_BOTH_EDITIONS
 def test_resend_waits_for_the_frozen_transaction_until_it_is_evicted(scene, zombie):
     scene.claim(1)
     freeze_after_append(scene, zombie, 6)
@@ -159,39 +159,7 @@ def test_resend_waits_for_the_frozen_transaction_until_it_is_evicted(scene, zomb
     assert scene.log() == [(6, 1, "old")]
 
 
-def owner_p99(scene, epoch, first, count=400):
-    """How long the owner's appends take, the slowest of a hundred."""
-    times = []
-    for idx in range(first, first + count):
-        begin = time.perf_counter()
-        scene.append(epoch, idx)
-        times.append(time.perf_counter() - begin)
-    return statistics.quantiles(times, n=100)[-1]
-
-
-def test_zombie_that_loops_claims_does_not_slow_the_owner(scene, server):  # P66
-    """Against one that loops a question of the same cost: the machine has its share in it,
-    so the best of some attempts counts."""
-    scene.claim(1)
+def test_zombie_that_loops_claims_does_not_block_the_owner(scene):  # P66
     scene.claim(2)
-    ratios = []
-    for attempt in range(5):
-        p99 = []
-        for what in ("SELECT fence.fence_check('n', %s, 1, %s)",
-                     "SELECT fence.oplog_metadata_upsert('n', %s, 1, %s)"):
-            stop, loop = threading.Event(), scene.connect()
-
-            def ask(what=what, loop=loop):
-                with pytest.raises(psycopg.Error) as refused:
-                    loop.execute(what, [scene.key, owner(1)])
-                assert code_of(refused.value) == "ZF001"
-            thread = threading.Thread(target=repeat_until, args=(stop, ask))
-            thread.start()
-            p99.append(owner_p99(scene, 2, 10_000 * attempt + 1000 * len(p99)))
-            stop.set()
-            thread.join()
-        ratios.append(p99[1] / p99[0])
-        if ratios[-1] < 2:
-            break
-    print(f"p99 beside a zombie's claims over p99 beside its questions: {ratios}")
-    assert ratios[-1] < 2
+    by = scene.connect()
+    scene.beside_refusals(scene.claim_sql(1), lambda: [scene.append(2, idx, by=by) for idx in range(400)])

@@ -4,8 +4,6 @@ import os
 import interleaved
 import pytest
 
-pytestmark = pytest.mark.slow
-
 STEPS = int(os.environ.get("FENCE_INTERLEAVED_STEPS", "600"))
 
 # The first has found what came back from an earlier life of a key.

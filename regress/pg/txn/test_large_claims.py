@@ -8,10 +8,8 @@ from pathlib import Path
 
 import pytest
 from copies import outcome
-from many_keys import KEYS, MANY, commit
+from pg.many_keys import KEYS, MANY, commit
 from scene import Background, owner, wait_until
-
-pytestmark = pytest.mark.slow
 
 LARGE = 1000  # the small server locks some 600 keys
 

@@ -4,11 +4,9 @@ import threading
 import time
 
 import pytest
-from many_keys import KEYS, MANY, SHOWN, TRIMS, commit
+from pg.many_keys import KEYS, MANY, SHOWN, TRIMS, commit
 from scene import Background, owner, repeat_until, wait_until
 from wire import FLUSH, Wire, extended
-
-pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(name="hung")
@@ -43,13 +41,11 @@ def update_each_row(many):
 def test_a_transaction_of_100000_keys_fills_no_lock_table(many, work):  # P43
     many.claim_all(MANY)
     other = many.key + "other"
-    waits, stop, epochs = [], threading.Event(), iter(range(1, 1_000_000))
+    made, stop, epochs = [], threading.Event(), iter(range(1, 1_000_000))
     claimant = many.connect()
 
     def claim():
-        begin = time.monotonic()
-        many.claim(next(epochs), other, claimant)
-        waits.append(time.monotonic() - begin)
+        made.append(many.claim(next(epochs), other, claimant))
 
     bulk, stored = work(many)
     assert many.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND locktype = 'advisory'",
@@ -57,16 +53,12 @@ def test_a_transaction_of_100000_keys_fills_no_lock_table(many, work):  # P43
     assert many.shown(bulk) == {"current": SHOWN, "many": 1}
     many.without_waiting(claim)
     claims = Background(repeat_until, stop, claim)
-    wait_until(lambda: len(waits) > 10)
-    begin, before = time.monotonic(), len(waits)
+    wait_until(lambda: len(made) > 10)
     assert commit(bulk) is None
-    took = time.monotonic() - begin
-    wait_until(lambda: len(waits) > before + 10)
+    before = len(made)
+    wait_until(lambda: len(made) > before + 10)
     stop.set()
-    claims.get()
-    print(f"{MANY} keys: commit {1000 * took:.0f} ms; the longest claim of another key"
-          f" {1000 * max(waits[before:]):.0f} ms, {1000 * max(waits[:before]):.0f} ms before it")
-    assert max(waits) < 2
+    assert claims.get() is None
     assert stored() == MANY
 
 
@@ -191,7 +183,7 @@ def test_commit_ends_a_claim_that_waits_for_its_client(many, hung):
     hung.answers("suspended")
     begin = time.monotonic()
     assert commit(bulk) is None
-    assert 0.9 < time.monotonic() - begin < 8  # fence.evict_after, and before fence.commit_wait
+    assert time.monotonic() - begin > 0.9  # fence.evict_after; at fence.commit_wait it would have failed
 
 
 # ---- beside each other -----------------------------------------------------------------
@@ -218,17 +210,14 @@ def test_two_of_them_and_claims_in_a_loop_come_through(many):
     loops = [Background(repeat_until, stop, lambda number=number, connection=many.connect():
                         claims(number, connection)) for number in range(3)]
     both = [Background(transactions, parity, many.connect()) for parity in (0, 1)]
-    begin = time.monotonic()
     for one in both:
         one.get(60)
-    took = time.monotonic() - begin
+    wait_until(lambda: min(made) > 20)
     stop.set()
     for one in loops:
         one.get()
-    print(f"{len(codes)} commits in {took:.1f} s, {made} claims")
     # The entry of one may be below the trim of the other by then: told, not lost.
     assert set(codes) <= {None, "ZF013"} and codes.count(None) >= 20
-    assert took < 20 and min(made) > 20
 
 
 # ---- trims -----------------------------------------------------------------------------

@@ -5,9 +5,12 @@ import time
 
 import psycopg
 import pytest
+from app_scene import EVICTS_ON_BOTH_EDITIONS
 from copies import outcome
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, owner, wait_until
+
+pytestmark = pytest.mark.with_asserts
 
 
 def session(scene, *statements, evict_after="200ms"):
@@ -98,6 +101,7 @@ def test_a_wait_for_a_busy_claimant_is_logged_once(scene, server, work):
     assert busy.get() == "57014"
 
 
+@EVICTS_ON_BOTH_EDITIONS
 def test_a_stale_writer_is_refused_before_it_waits(scene):
     scene.claim(1)
     stale = session(scene, "BEGIN", scene.append_sql(1, 1))

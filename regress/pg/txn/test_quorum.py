@@ -3,14 +3,14 @@ import json
 import select
 
 import pytest
-from locks import Lock, outcome
-from pg_contexts import FORCE_PARALLEL
+from pg.locks import Lock, outcome
+from pg_calls import FORCE_PARALLEL
 from pgserver import Server
 from scene import Background, Scene, owner, wait_until
 from synchronous import CANCELLED_WAIT, Pair
 from wire import FLUSH, SYNC, Wire, bind, call, extended, message, parse, query
 
-pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log(CANCELLED_WAIT)]
+pytestmark = pytest.mark.expects_in_log(CANCELLED_WAIT)
 
 A, B = owner(1), owner(2)
 TOKEN = "0000000000000002-0000000000000001-0000000000000008"

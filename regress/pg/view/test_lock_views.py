@@ -4,8 +4,6 @@ import psycopg
 import pytest
 from scene import owner
 
-pytestmark = pytest.mark.slow
-
 MANY = 2000
 FEW = 60  # rows; what is read of the catalogs does not count
 READ = ("SELECT coalesce(sum(pg_stat_get_xact_tuples_returned(oid)), 0) FROM pg_class"

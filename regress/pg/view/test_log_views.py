@@ -3,6 +3,8 @@ return the same rows, and the view must not read many more pages."""
 import pytest
 from scene import owner
 
+pytestmark = pytest.mark.every_major
+
 # Loaded as a restore would, with the rows that trims, deletes and puts leave behind when another
 # transaction has locked them.
 FILL = """
@@ -159,7 +161,6 @@ def pages(connection, schema, sql):
     return plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("isolation", ["read committed", "serializable"])
 def test_views_return_the_rows_of_a_plain_table(tenant, isolation):
     tenant.execute(f"SET default_transaction_isolation = '{isolation}'")

@@ -7,10 +7,10 @@ import subprocess
 import pytest
 import sqlite3
 import transcript
-from every_call import FIXTURE, SCRIPT, contents, copy_of_fixture, every_call, plain, set_format
 from fenced_file import OWNER, connect
-from fenced_process import IMPATIENT, PATIENT, Process
 from log_file import code_of
+from sqlite.every_call import FIXTURE, SCRIPT, contents, copy_of_fixture, every_call, plain, set_format
+from sqlite.fenced_process import IMPATIENT, PATIENT, Process
 
 # What is made now in its place would prove nothing.
 SHA256 = "e45db84c8e531e4c7d198def9cbe660a8c7f0f76181c52c2eb0f43ab8b65e22c"
@@ -142,7 +142,6 @@ def starter(old):
 
         def start(busy_ms):
             process = started.enter_context(contextlib.closing(Process(old, OWNER, busy_ms)))
-            assert process.answer() == "ok ready"
             return process
 
         yield start
@@ -156,7 +155,7 @@ def test_an_upgrade_waits_for_another_process_that_writes(start, old):
     before = contents(old)
     writer.ask("sql BEGIN IMMEDIATE")
     assert impatient.ask(UPGRADE) == "error SQLITE_BUSY database is locked"
-    patient.tell(UPGRADE)
+    patient.order(UPGRADE)
     assert writer.ask("sql ROLLBACK") == "ok None"
     assert patient.answer() == "ok 6"
     assert contents(old)[1]["account"] == before[1]["account"]
@@ -167,7 +166,7 @@ def test_an_upgrade_that_a_killed_process_held_up_goes_on(start, old):
     writer, patient = start(PATIENT), start(PATIENT)
     writer.ask("sql BEGIN IMMEDIATE")
     assert writer.ask("sql UPDATE account SET cents = 0") == "ok None"
-    patient.tell(UPGRADE)
+    patient.order(UPGRADE)
     writer.kill()
     assert patient.answer() == "ok 6"
     assert errors_of(old) == []
@@ -178,6 +177,6 @@ def test_an_upgrade_that_a_killed_process_held_up_goes_on(start, old):
 def test_one_of_many_processes_upgrades_and_all_are_answered(start, old):
     processes = [start(PATIENT) for _ in range(4)]
     for process in processes:
-        process.tell(UPGRADE)
+        process.order(UPGRADE)
     assert [process.answer() for process in processes] == ["ok 6"] * 4
     assert errors_of(old) == []

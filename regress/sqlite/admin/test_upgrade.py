@@ -6,10 +6,10 @@ import sqlite3
 
 import pytest
 import release
-from every_call import contents, plain
 from fenced_file import connect
 from log_file import code_of
 from release import A, B
+from sqlite.every_call import contents, plain
 
 each_release = pytest.mark.parametrize("version", release.VERSIONS)
 

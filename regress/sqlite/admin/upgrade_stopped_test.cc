@@ -1,4 +1,5 @@
 // An upgrade that SQLite cannot go through with leaves the file of format 1 as it was.
+// group: slow
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/old_file.h"
 

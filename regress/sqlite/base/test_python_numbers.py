@@ -8,6 +8,8 @@ import pytest
 from fenced_file import EPOCH, OWNER, claim, stored
 from log_file import code_of
 
+pytestmark = pytest.mark.slow
+
 ACCEPTED = [
     (0, 0),
     (7, 7),
@@ -117,7 +119,9 @@ def test_null_is_no_idx_and_no_epoch_of_a_fenced_namespace(open_file, append, gi
 
 
 @pytest.mark.parametrize("given, error", NOT_BOUND)
-def test_what_python_cannot_bind_never_reaches_the_file(open_file, append, given, error):
+def test_what_python_cannot_bind_never_reaches_the_file(open_file, append, given, error, monkeypatch):
+    # Django, which another test of this process may have imported, adapts Decimal.
+    monkeypatch.delitem(sqlite3.adapters, (type(given), sqlite3.PrepareProtocol), raising=False)
     connection = open_file(isolation_level=None)
     with pytest.raises(error):
         append(connection, EPOCH, given)

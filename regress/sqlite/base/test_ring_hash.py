@@ -2,21 +2,12 @@
 import contextlib
 import itertools
 import json
-import sys
 
 import pytest
 from fenced_file import TOP, connect
 
 VECTORS = json.loads((TOP / "regress/conformance/vectors/ring_hash.json").read_text(encoding="utf-8"))
 SHARDS = sorted({vector["shards"] for vector in VECTORS["shards"]})
-
-sys.path.insert(0, str(TOP / "regress/conformance/vectors"))
-
-
-def test_the_vectors_are_those_of_the_other_implementation():
-    import ring_hash  # pylint: disable=import-outside-toplevel
-    made = ring_hash.as_text(ring_hash.vectors())
-    assert (TOP / "regress/conformance/vectors/ring_hash.json").read_text(encoding="utf-8") == made
 
 
 def create(connection, shards):

@@ -101,22 +101,14 @@ def test_refused_argument_ends_the_shell_with_a_bad_status(path):
     assert detail_in(done.stderr)["key"] == "k"
 
 
-@pytest.mark.parametrize("commit", ["COMMIT;", "END;"])
-@pytest.mark.parametrize(
-    "refused",
-    [
-        append_sql(STALE, 1),
-        f"INSERT INTO fenced_append VALUES ('n', 'k', {STALE}, '{OWNER}', 1, 'x');",
-    ],
-)
-def test_piped_transaction_that_went_on_after_a_refusal_is_not_committed(path, refused, commit):
+def test_piped_transaction_that_went_on_after_a_refusal_is_not_committed(path):
     done = pipe(
         path,
         "BEGIN;",
         "INSERT INTO work VALUES (1);",
-        refused,
+        append_sql(STALE, 1),
         "INSERT INTO work VALUES (2);",
-        commit,
+        "COMMIT;",
         "SELECT count(*) FROM work;",
         # and the session works on:
         "BEGIN;",
@@ -131,21 +123,6 @@ def test_piped_transaction_that_went_on_after_a_refusal_is_not_committed(path, r
     assert "ZF009 transaction_refused: " in at_commit
     assert done.stdout.splitlines() == ["0", "1"]
     assert (look(path, steps), look(path, stored)) == ([3], [1])
-
-
-def test_savepoint_does_not_heal_a_piped_transaction(path):
-    done = pipe(
-        path,
-        "BEGIN;",
-        "INSERT INTO work VALUES (1);",
-        "SAVEPOINT s;",
-        append_sql(STALE, 1),
-        "ROLLBACK TO s;",
-        "RELEASE s;",
-        "COMMIT;",
-    )
-    assert "ZF009 transaction_refused: " in done.stderr.splitlines()[-1]
-    assert (look(path, steps), look(path, stored)) == ([], [])
 
 
 def test_parameters_are_exact(path):

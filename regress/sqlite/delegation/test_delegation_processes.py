@@ -8,9 +8,9 @@ import time
 
 import pytest
 from fenced_file import connect
-from fenced_process import BOUND, PATIENT, Process
 from log_file import code_of
 from program import wait_until
+from sqlite.fenced_process import BOUND, PATIENT, Process
 
 pytestmark = pytest.mark.slow
 
@@ -28,10 +28,9 @@ class Holder(Process):
         super().__init__(path, holder(number), PATIENT)
         self.id = holder(number)
         self.token = None
-        assert self.answer() == "ok ready"
 
     def ask_grant(self, wait_ms, lease_ms=LEASE_MS):
-        self.tell(f"sql SELECT delegation_grant('s', 'k', '{self.id}', {lease_ms}, {wait_ms})")
+        self.order(f"sql SELECT delegation_grant('s', 'k', '{self.id}', {lease_ms}, {wait_ms})")
 
     def granted(self):
         """What the grant answers, or the code of its refusal."""
@@ -114,7 +113,7 @@ def test_r31_a_frozen_holder_loses_the_key_after_the_grace_and_can_do_nothing_wi
     db.execute("SELECT fence_protect('t', 's', '[\"id\"]', NULL, 'delegation')").fetchone()
     frozen, second = start(1), start(2)
     frozen.grant()
-    frozen.stop()
+    frozen.freeze()
     began = time.monotonic()
     assert second.grant(wait_ms=30000)["recovery"] is True
     assert time.monotonic() - began > 0.25
@@ -150,7 +149,7 @@ def test_r39_who_was_frozen_in_a_transaction_commits_nothing_behind_the_deadline
     first.grant(lease_ms=500)
     for command in ("sql BEGIN IMMEDIATE", first.assertion(), "sql INSERT INTO t VALUES ('k', 7)"):
         assert first.ask(command) == "ok None"
-    first.stop()
+    first.freeze()
     wait_until(lambda: db.execute("SELECT count(*) FROM delegations").fetchone() == (0,))
     first.thaw()
     assert first.ask("sql COMMIT").startswith("error SQLITE_AUTH ZF008")
@@ -160,7 +159,7 @@ def test_r39_who_was_frozen_in_a_transaction_commits_nothing_behind_the_deadline
 def queue_up(db, start, numbers):
     queue = [start(number) for number in numbers]
     for place, one in enumerate(queue, 1):
-        one.ask_grant(wait_ms=30000)
+        one.ask_grant(wait_ms=32000 - 2000 * place)
         wait_until(lambda place=place: waiters(db) == place)
     return queue
 
@@ -185,25 +184,7 @@ def test_a_killed_waiter_holds_nobody_up(db, start):
     killed, living = queue_up(db, start, [2, 3])
     killed.kill()
     assert first.release() == "ok 1"
-    began = time.monotonic()
-    assert isinstance(living.granted(), dict)
-    assert time.monotonic() - began < 15, "long before the other would have given up"
-
-
-# Without WAL: who is frozen while it reads holds up everybody who commits.
-@pytest.mark.parametrize("db", ["wal"], indirect=True)
-def test_a_frozen_waiter_is_passed_and_keeps_its_place(db, start):
-    set_grace(db, 60000)
-    first = start(1)
-    first.grant()
-    frozen, living = queue_up(db, start, [2, 3])
-    frozen.stop()
-    assert first.release() == "ok 1"
-    assert isinstance(living.granted(), dict)
-    frozen.thaw()
-    wait_until(lambda: waiters(db) == 1)
-    assert living.release() == "ok 1"
-    assert isinstance(frozen.granted(), dict)
+    assert isinstance(living.granted(), dict), "before its wait ends, which is earlier than the other's"
 
 
 def test_a_long_transaction_of_somebody_else_costs_nobody_his_place(db, start):

@@ -3,15 +3,13 @@
 import contextlib
 import os
 import re
-import select
 import signal
 import sqlite3
-import subprocess
 import sys
 
 import pytest
 from fenced_file import connect
-from program import freeze
+from program import Program
 
 pytestmark = pytest.mark.slow
 
@@ -46,17 +44,9 @@ sys.stdin.readline()
 @contextlib.contextmanager
 def running(program, path, *arguments):
     """A process that has got as far as its line."""
-    process = subprocess.Popen([sys.executable, "-c", program, path, *arguments],
-                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    try:
-        assert select.select([process.stdout], [], [], BOUND)[0], "it did not get there in time"
-        assert process.stdout.readline() == b"held\n"
-        yield process
-    finally:
-        process.kill()
-        process.wait()
-        process.stdin.close()
-        process.stdout.close()
+    with contextlib.closing(Program([sys.executable, "-c", program, path, *arguments], takes_orders=True)) as holder:
+        assert holder.answer() == "held"
+        yield holder
 
 
 def finish(process):
@@ -84,34 +74,34 @@ HELD = "has held the write lock for a second without writing ("
 
 def test_a_stopped_writer_is_named_until_it_goes_on(patient, path):
     assert holders(patient) == []
-    with running(HOLDER, path, "holds") as process:
-        freeze(process)
-        pid = process.pid
+    with running(HOLDER, path, "holds") as holder:
+        holder.freeze()
+        pid = holder.process.pid
         found = [("warning", f"process {pid}", f"{HELD}the process is stopped, state T)",
                   f"-- terminate process {pid} (kill -9 {pid}) or resume it (kill -CONT {pid})")]
         assert holders(patient) == found
         assert holders(patient) == found
         os.kill(int(re.search(r"kill -CONT (\d+)", found[0][3])[1]), signal.SIGCONT)
-        finish(process)
+        finish(holder.process)
         assert holders(patient) == []
 
 
 def test_a_stopped_writer_that_is_ended_holds_nothing(patient, path):
-    with running(HOLDER, path, "holds") as process:
-        freeze(process)
+    with running(HOLDER, path, "holds") as holder:
+        holder.freeze()
         repair = holders(patient)[0][3]
         os.kill(int(re.search(r"kill -9 (\d+)", repair)[1]), signal.SIGKILL)
-        assert process.wait(BOUND) == -signal.SIGKILL
+        assert holder.process.wait(BOUND) == -signal.SIGKILL
     assert holders(patient) == []
     assert patient.execute("SELECT count(*) FROM work").fetchone() == (0,)
 
 
 def test_a_writer_that_waits_for_its_own_program_is_named_with_its_state(patient, path):
-    with running(HOLDER, path, "holds") as process:
-        pid = process.pid
+    with running(HOLDER, path, "holds") as holder:
+        pid = holder.process.pid
         assert holders(patient) == [("warning", f"process {pid}", f"{HELD}process state S)",
                                      f"-- terminate process {pid} (kill {pid})")]
-        finish(process)
+        finish(holder.process)
     assert holders(patient) == []
 
 
@@ -119,14 +109,14 @@ def test_a_writer_stopped_between_its_readers_and_its_commit_is_named(path):
     with contextlib.closing(connect(path, isolation_level=None, timeout=0)) as patient:
         patient.execute("BEGIN")
         patient.execute("SELECT * FROM oplog_entries").fetchall()
-        with running(HOLDER, path, "commits") as process:
+        with running(HOLDER, path, "commits") as holder:
             said = "SELECT problem FROM fence_doctor WHERE object LIKE 'process%'"
             assert patient.execute(said).fetchall() == [], "it waits for this very reader"
-            freeze(process)
+            holder.freeze()
             assert patient.execute(said).fetchall() == [(f"{HELD}the process is stopped, state T)",)]
-            process.send_signal(signal.SIGCONT)
+            holder.thaw()
             patient.execute("COMMIT")
-            finish(process)
+            finish(holder.process)
 
 
 def test_a_lock_that_belongs_to_no_process_is_said_to(path):

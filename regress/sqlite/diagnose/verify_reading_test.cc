@@ -1,4 +1,5 @@
 // How fence_verify reads: which keys, one snapshot, no lock, and any file whatever.
+// group: slow
 #include <set>
 
 #include "regress/sqlite/failing_memory.h"

@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, claim, connect, steps
-from fenced_process import BOUND, Process
 from program import wait_until
+from sqlite.fenced_process import BOUND, Process
 
 WAIT = f"sql SELECT fence_acquire('n', 'k', 600000, {1000 * BOUND})"
 
@@ -27,11 +27,10 @@ def waiters(path, db):
     """Starts a process that runs the statements and then waits, last in the queue."""
     def queue_up(*statements):
         process = started.enter_context(contextlib.closing(Process(path, OWNER)))
-        assert process.answer() == "ok ready"
         for statement in statements:
             assert process.ask(f"sql {statement}").startswith("ok")
         before = last_place(db)
-        process.tell(WAIT)
+        process.order(WAIT)
         deadline = time.monotonic() + BOUND
         while last_place(db) <= before:
             assert time.monotonic() < deadline, "it did not join the queue"

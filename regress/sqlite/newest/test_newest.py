@@ -8,6 +8,7 @@ the hash there, and compiled. It is unpacked only, never installed.
 The library is built once, in $BUILD/newest, by $CC.
 """
 import base64
+import functools
 import hashlib
 import json
 import os
@@ -15,6 +16,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 import tempfile
 
@@ -130,3 +132,14 @@ def test_the_cpp_tests_pass_with_the_newest_sqlite():
     prepare(home)
     succeed(variant.built("regress/sqlite"), "--gtest_brief=1", "--gtest_filter=-Scale.*",
             env=dict(os.environ, LD_LIBRARY_PATH=str(home), FENCE_SQLITE_VERSION=version_of(home)))
+
+
+def test_the_matrix_passes_with_its_assertions(tmp_path):
+    unpack(download(tmp_path), tmp_path)
+    succeed(compiler(), *FLAGS, "-DSQLITE_DEBUG", tmp_path / "sqlite3.c", "-o", tmp_path / LIBRARY, *LIBS)
+    python = functools.partial(succeed, sys.executable,
+                               env=dict(os.environ, LD_LIBRARY_PATH=str(tmp_path)))
+    python("-c", "import sqlite3; assert ('DEBUG',) in"
+                 " sqlite3.connect('').execute('PRAGMA compile_options')")
+    # Without -s, pytest would swallow the text of a failed assertion.
+    python("-m", "pytest", "-c", "regress/pytest.ini", "-s", "regress/matrix/test_sqlite.py", "-k", "every_call and wal")

@@ -1,7 +1,5 @@
 // What becomes of a protection when the table changes, in this connection or another one, and in
 // transactions that are rolled back.
-#include <chrono>
-
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {
@@ -237,7 +235,7 @@ TEST_F(ProtectedSchema, unprotect_takes_away_what_it_made_and_nothing_else) {
   EXPECT_EQ(db.rows("SELECT text FROM note"), std::vector<std::string>{"mine"});
 }
 
-TEST_F(ProtectedSchema, two_hundred_tables_are_protected_and_compared_in_bounded_time) {
+TEST_F(ProtectedSchema, two_hundred_tables_are_compared_again_only_when_the_schema_changes) {
   std::string tables;
   std::string protects;
   for (int i = 0; i < 200; ++i) {
@@ -246,30 +244,29 @@ TEST_F(ProtectedSchema, two_hundred_tables_are_protected_and_compared_in_bounded
     protects += protect_by(name, "[\"k\"]") + ";";
   }
   ASSERT_OK(db, "PRAGMA synchronous = OFF; BEGIN;" + tables + "COMMIT");
-  const auto began = std::chrono::steady_clock::now();
   ASSERT_OK(db, "BEGIN;" + protects + "COMMIT");
-  const auto protected_then = std::chrono::steady_clock::now();
   Database other(path);
-  const auto opened = std::chrono::steady_clock::now();
   ASSERT_OK(other, "BEGIN IMMEDIATE;" + assert_key("mine"));
-  const auto compared = std::chrono::steady_clock::now();
   for (int i = 0; i < 200; ++i) {
     ASSERT_OK(other, "INSERT INTO t" + std::to_string(i) + " VALUES ('mine', 1)");
   }
   EXPECT_REFUSED(other, "INSERT INTO t199 VALUES ('lost', 2)", "ZF005", auth);
   ASSERT_OK(other, "COMMIT");
-  const auto ms = [](auto from, auto to) {
-    return std::chrono::duration_cast<std::chrono::milliseconds>(to - from).count();
+  const auto steps_of_an_assertion = [&] {
+    int steps = 0;
+    const auto count = [](void* counter) {
+      ++*static_cast<int*>(counter);
+      return 0;
+    };
+    sqlite3_progress_handler(other.get(), 1, count, &steps);
+    EXPECT_OK(other, "BEGIN;" + assert_key("mine") + "; COMMIT");
+    sqlite3_progress_handler(other.get(), 0, nullptr, nullptr);
+    return steps;
   };
-  RecordProperty("protect_ms", static_cast<int>(ms(began, protected_then)));
-  RecordProperty("compare_ms", static_cast<int>(ms(opened, compared)));
-  EXPECT_LT(ms(began, protected_then), 60000) << "1.5 s where nothing else runs";
-  EXPECT_LT(ms(opened, compared), 5000) << "0.02 s";
-  ASSERT_OK(other, "BEGIN;" + assert_key("mine"));
-  const auto again = std::chrono::steady_clock::now();
-  ASSERT_OK(other, assert_key("mine") + "; COMMIT; BEGIN;" + assert_key("mine") + "; COMMIT");
-  EXPECT_LT(ms(again, std::chrono::steady_clock::now()), 1000)
-      << "compared again only when the schema changes";
+  steps_of_an_assertion();
+  const int unchanged = steps_of_an_assertion();
+  ASSERT_OK(db, "CREATE TABLE one_more(k)");
+  EXPECT_GT(steps_of_an_assertion(), 10 * unchanged);
 }
 
 }  // namespace

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from fenced_file import OTHER, OWNER, connect
-from fenced_process import IMPATIENT
+from sqlite.fenced_process import IMPATIENT
 
 ASSERT = "sql SELECT fence_assert('n', 'k', {}, '{}')"
 A_ASSERTS = ASSERT.format(5, OWNER)
@@ -43,7 +43,7 @@ def test_pain_13_owner_that_was_replaced_while_its_connection_lived_writes_nothi
     a, pooled = start(OWNER), start(OWNER)
     write(a, A_ASSERTS, "first")
     write(pooled, A_ASSERTS, "of the pool")
-    a.stop()
+    a.freeze()
     b = start(OTHER, IMPATIENT)
     assert b.ask("claim 6") == "ok None"
     write(b, B_ASSERTS, "of the successor")
@@ -73,7 +73,7 @@ def test_pain_59_process_stopped_between_assertion_and_write_holds_up_nobody(sta
     a = start(OWNER)
     assert a.ask("sql BEGIN") == "ok None"
     assert a.ask(A_ASSERTS) == "ok None"
-    a.stop()
+    a.freeze()
     b = start(OTHER, IMPATIENT)
     assert b.ask("claim 6") == "ok None"
     write(b, B_ASSERTS, "of the successor")
@@ -88,11 +88,11 @@ def test_pain_59_process_stopped_after_the_write_holds_the_file_until_it_ends(st
     a = start(OWNER)
     for command in ("sql BEGIN", A_ASSERTS, SET.format("half done")):
         assert a.ask(command) == "ok None"
-    a.stop()
+    a.freeze()
     impatient = start(OTHER, IMPATIENT)
     assert impatient.ask("claim 6").startswith("error SQLITE_BUSY ")
     b = start(OTHER)
-    b.tell("claim 6")
+    b.order("claim 6")
     a.kill()
     assert b.answer() == "ok None"
     write(b, B_ASSERTS, "of the successor")
@@ -102,7 +102,7 @@ def test_pain_59_process_stopped_after_the_write_holds_the_file_until_it_ends(st
 def test_pain_11_process_stopped_after_its_check_is_refused_when_thawed(start, job):
     a = start(OWNER)
     assert a.ask("check 5") == "ok 1"
-    a.stop()
+    a.freeze()
     b = start(OTHER, IMPATIENT)
     assert b.ask("claim 6") == "ok None"
     a.thaw()

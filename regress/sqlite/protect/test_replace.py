@@ -6,7 +6,7 @@ import pytest
 import release
 from commands import succeed
 from fenced_file import EPOCH, OWNER, connect
-from job_table import COLUMNS, PROTECT, SET_UP, WARN, findings, refused, rows
+from sqlite.job_table import COLUMNS, PROTECT, SET_UP, WARN, findings, refused, rows
 
 ASSERT = f"SELECT fence_assert('n', 'k', {EPOCH}, '{OWNER}')"
 MOVES = "UPDATE job SET email = NEW.email WHERE id = 'k'"

@@ -9,7 +9,7 @@ import pytest
 import release
 from commands import succeed
 from fenced_file import EXTENSION, OWNER, connect
-from job_table import COLUMNS, JOB, PROTECT, SET_UP, WARN, findings, refused, rows
+from sqlite.job_table import COLUMNS, JOB, PROTECT, SET_UP, WARN, findings, refused, rows
 
 SETTINGS = "SELECT columns, inserts, mode FROM fence_protected_settings"
 SHARED = ('["state", "v", "parent"]', "anyone", "refuse")

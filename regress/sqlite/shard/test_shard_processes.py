@@ -3,17 +3,14 @@ was frozen past its lease is refused when it goes on."""
 
 import contextlib
 import json
-import signal
-import subprocess
 import sys
-import time
 
 import pytest
 from fenced_file import connect
+from program import Program, wait_until
 
 SHARDS = 12
 LEASE_MS = 1500
-BOUND_S = 60  # of every wait: a condition that is met much earlier
 
 # Registers, then does what it is told, one line a command; answers each with one line.
 EXECUTOR = """
@@ -55,30 +52,13 @@ for line in sys.stdin:
 """
 
 
-class Executor:
+class Executor(Program):
     def __init__(self, path, keys, address):
-        self.process = subprocess.Popen(
-            [sys.executable, "-c", EXECUTOR, str(path), address, ",".join(keys)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        super().__init__([sys.executable, "-c", EXECUTOR, path, address, ",".join(keys)], takes_orders=True)
         self.lease = self.answer()
 
     def answer(self):
-        return json.loads(self.process.stdout.readline())
-
-    def tell(self, command):
-        self.process.stdin.write(command + "\n")
-        self.process.stdin.flush()
-
-    def ask(self, command):
-        self.tell(command)
-        return self.answer()
-
-    def close(self):
-        self.process.send_signal(signal.SIGCONT)
-        self.process.kill()
-        self.process.wait()
-        self.process.stdin.close()
-        self.process.stdout.close()
+        return json.loads(super().answer())
 
 
 @pytest.fixture(name="path")
@@ -117,13 +97,10 @@ def test_a_frozen_executor_loses_its_shards_and_can_do_nothing_with_them(path, k
                           for address in ("a:1", "b:1"))
         assert owned(frozen.lease) == set(range(SHARDS))
         assert all(isinstance(done[2], int) for done in frozen.ask("work"))
-        frozen.process.send_signal(signal.SIGSTOP)
-        bound = time.monotonic() + BOUND_S
-        while len(owned(living.ask("renew"))) < SHARDS:
-            assert time.monotonic() < bound
-            time.sleep(0.02)
+        frozen.freeze()
+        wait_until(lambda: len(owned(living.ask("renew"))) == SHARDS)
         assert all(isinstance(done[2], int) for done in living.ask("work"))
-        frozen.process.send_signal(signal.SIGCONT)
+        frozen.thaw()
         assert {done[2] for done in frozen.ask("work")} == {"ZF001"}
         assert frozen.ask("renew") == "ZF021"
         assert living.ask("leave") == 1
@@ -142,11 +119,11 @@ def test_executors_that_come_and_go_never_share_an_epoch(path, keys):
             for turn in range(12):
                 db.execute("SELECT shard_rebalance('s')").fetchone()
                 for executor in executors:
-                    executor.tell("renew")
+                    executor.order("renew")
                 leases = [executor.answer() for executor in executors]
                 for executor, lease in zip(executors, leases):
                     if isinstance(lease, dict):
-                        executor.tell("work")
+                        executor.order("work")
                 for executor, lease in zip(executors, leases):
                     if isinstance(lease, dict):
                         for _, _, answer in executor.answer():

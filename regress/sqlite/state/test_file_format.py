@@ -1,63 +1,15 @@
 """The file, format 6, is what docs/internals/file-format.md says: read here without any help of
 Fence."""
 import hashlib
-import re
 import sqlite3
-import struct
 import uuid
 
 import fenced_file
 import pytest
-import transcript
+from sqlite.state.format_reader import described_tables, number, siphash128, text
 
 WRITER = "5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11"
 ZEROS = bytes(16)
-MASK = 2**64 - 1
-
-
-def rotate(word, bits):
-    return (word << bits | word >> (64 - bits)) & MASK
-
-
-def siphash128(key, message):
-    """SipHash-2-4 with a 128-bit result, from its paper; slow and plain."""
-    k0, k1 = struct.unpack("<QQ", key)
-    v = [k0 ^ 0x736f6d6570736575, k1 ^ 0x646f72616e646f6d ^ 0xee,
-         k0 ^ 0x6c7967656e657261, k1 ^ 0x7465646279746573]
-
-    def rounds(count):
-        for _ in range(count):
-            v[0] = (v[0] + v[1]) & MASK
-            v[1] = rotate(v[1], 13) ^ v[0]
-            v[0] = rotate(v[0], 32)
-            v[2] = (v[2] + v[3]) & MASK
-            v[3] = rotate(v[3], 16) ^ v[2]
-            v[0] = (v[0] + v[3]) & MASK
-            v[3] = rotate(v[3], 21) ^ v[0]
-            v[2] = (v[2] + v[1]) & MASK
-            v[1] = rotate(v[1], 17) ^ v[2]
-            v[2] = rotate(v[2], 32)
-
-    padded = message + bytes(7 - len(message) % 8) + bytes([len(message) % 256])
-    for word, in struct.iter_unpack("<Q", padded):
-        v[3] ^= word
-        rounds(2)
-        v[0] ^= word
-    v[2] ^= 0xee
-    rounds(4)
-    low = v[0] ^ v[1] ^ v[2] ^ v[3]
-    v[1] ^= 0xdd
-    rounds(4)
-    return struct.pack("<QQ", low, v[0] ^ v[1] ^ v[2] ^ v[3])
-
-
-def number(value):
-    return struct.pack("<Q", value % 2**64)
-
-
-def text(value):
-    data = value.encode() if isinstance(value, str) else value
-    return number(len(data)) + data
 
 
 def seal_of_entry(seal_key, previous, row):
@@ -226,14 +178,6 @@ def test_a_published_key_remembers_where_to(file, tmp_path):
     assert (record["published"], record["epoch"]) == (mark, 3)
     assert record["seal"] == seal_of_record(seal_key, record)
     db.close()
-
-
-def described_tables():
-    """{table: (tag or None, columns)}, with the columns in the page's order."""
-    page = (transcript.TOP / "sql/sqlite/README.md").read_text(encoding="utf-8")
-    found = re.findall(r"^\*\*(fence_\w+)\*\*(?:, tag (\d+))?[^`]*`([^`]+)`", page, re.M)
-    return {table: (int(tag) if tag else None, re.findall(r"\w+", columns))
-            for table, tag, columns in found}
 
 
 def test_the_columns_are_those_that_are_described(file):

@@ -11,7 +11,7 @@ import uuid
 
 import pytest
 from fenced_file import connect
-from test_file_format import described_tables, number, siphash128, text
+from sqlite.state.format_reader import described_tables, number, siphash128, text
 
 HOLDER = "5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11"
 COLUMNS = {  # in the order in which they are sealed, behind the number of the kind

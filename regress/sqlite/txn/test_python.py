@@ -1,9 +1,9 @@
 """The transactions of Python's sqlite3: a refusal that was swallowed fails the commit.
 
 Python opens a transaction by itself before DML, and only then ("legacy transaction
-control", the default). Its other modes are here as well."""
+control", the default). Its other modes are here as well. What involves no driver is in
+transaction_test.cc and savepoint_test.cc."""
 
-import contextlib
 import sqlite3
 from pathlib import Path
 
@@ -11,8 +11,8 @@ import pytest
 import variant
 from commands import succeed
 from fenced_file import EPOCH, FORMS, INSERT, OTHER, OWNER, STALE, append_by_insert
-from fenced_file import append_by_select, claim, connect, steps, stored
-from log_file import code_of, detail_of
+from fenced_file import append_by_select, claim, steps, stored
+from log_file import code_of
 
 
 def swallow(append, connection, epoch=STALE, **arguments):
@@ -22,24 +22,12 @@ def swallow(append, connection, epoch=STALE, **arguments):
     return code_of(refused.value)
 
 
-def commit_by_method(connection):
-    connection.commit()
-
-
-def commit_by_statement(connection):
-    connection.execute("COMMIT")
-
-
-def commit_by_end(connection):
-    connection.execute("END")
-
-
 def commit_by_script(connection):
     """executescript() commits what is open before it begins."""
     connection.executescript("SELECT 1;")
 
 
-COMMITS = [commit_by_method, commit_by_statement, commit_by_end, commit_by_script]
+COMMITS = [sqlite3.Connection.commit, commit_by_script]
 
 
 def assert_refused_and_over(connection, failed):
@@ -97,52 +85,6 @@ def test_refusal_that_is_not_swallowed_leaves_the_with_block(open_file, append):
     assert (steps(connection), stored(connection)) == ([], [])
 
 
-@pytest.mark.parametrize(
-    "epoch, writer, key, code",
-    [
-        (STALE, OWNER, "k", "ZF001"),
-        (EPOCH, OTHER, "k", "ZF002"),
-        (0, OWNER, "none", "ZF003"),
-        (EPOCH + 1, OWNER, "k", "ZF004"),
-    ],
-)
-def test_each_refusal_of_ownership_dooms_and_is_named(open_file, epoch, writer, key, code):
-    connection = open_file()
-    connection.execute("INSERT INTO work VALUES (1)")
-    assert swallow(append_by_select, connection, epoch, writer=writer, key=key) == code
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.commit()
-
-    assert f"earlier refusal ({code} " in str(failed.value)
-    detail = detail_of(failed.value)
-    assert (detail["code"], detail["namespace"], detail["key"]) == (code, "n", key)
-    assert_refused_and_over(connection, failed)
-
-
-@pytest.mark.parametrize(
-    "epoch, idx, payload, code",
-    [
-        (EPOCH, 1, b"other bytes", "ZF013"),
-        (EPOCH, -1, b"x", "ZF010"),
-        (-1, 2, b"x", "ZF010"),
-        (None, 2, b"x", "ZF012"),
-        (STALE, 2, b"x", "ZF012"),  # the second epoch of a key in one transaction
-    ],
-)
-def test_other_errors_fail_their_statement_only(open_file, append, epoch, idx, payload, code):
-    connection = open_file()
-    connection.execute("INSERT INTO work VALUES (1)")
-    append(connection, EPOCH, 1)
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        append(connection, epoch, idx, payload)
-    assert code_of(failed.value) == code
-    connection.commit()
-
-    assert (steps(connection), stored(connection)) == ([1], [1])
-
-
 def test_claim_in_the_implicit_transaction_is_committed_with_it(open_file):
     connection = open_file()
     append_by_insert(connection, EPOCH, 1)
@@ -195,101 +137,6 @@ def test_rollback_ends_a_doomed_transaction_without_an_error(open_file, append):
         append(connection, EPOCH, 1)
         connection.execute("INSERT INTO work VALUES (2)")
     assert (steps(connection), stored(connection)) == ([2], [1])
-
-
-def test_later_calls_of_a_doomed_transaction_are_refused_at_once(open_file, append):
-    connection = open_file()
-    connection.execute("INSERT INTO work VALUES (1)")
-    swallow(append, connection)
-    assert swallow(append, connection, EPOCH) == "ZF009"
-    assert swallow(append, connection, STALE) == "ZF009"
-
-
-@pytest.mark.parametrize("begin", ["BEGIN", "BEGIN IMMEDIATE", "BEGIN EXCLUSIVE"])
-def test_explicit_transaction_is_doomed_too(open_file, append, begin):
-    connection = open_file(isolation_level=None)
-    connection.execute(begin)
-    swallow(append, connection)
-    connection.execute("INSERT INTO work VALUES (1)")
-    assert connection.in_transaction
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.execute("COMMIT")
-
-    assert_refused_and_over(connection, failed)
-
-
-def test_rollback_to_a_savepoint_does_not_heal_the_transaction(open_file, append):
-    connection = open_file(isolation_level=None)
-    connection.execute("BEGIN")
-    connection.execute("INSERT INTO work VALUES (1)")
-    for name in ("a", "b", "c"):
-        connection.execute(f"SAVEPOINT {name}")
-    swallow(append, connection)
-    for name in ("c", "b", "a"):
-        connection.execute(f"ROLLBACK TO {name}")
-        connection.execute(f"RELEASE {name}")
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.execute("COMMIT")
-
-    assert_refused_and_over(connection, failed)
-
-
-def test_release_of_an_outermost_savepoint_fails_and_wants_a_rollback(open_file, append):
-    connection = open_file(isolation_level=None)
-    connection.execute("SAVEPOINT whole")
-    connection.execute("INSERT INTO work VALUES (1)")
-    swallow(append, connection)
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.execute("RELEASE whole")
-
-    # SQLite undoes the work but, unlike after COMMIT, leaves the transaction open.
-    assert connection.in_transaction
-    connection.execute("ROLLBACK")
-    assert_refused_and_over(connection, failed)
-
-
-def test_second_release_after_a_failed_one_keeps_only_what_came_between(open_file, append):
-    connection = open_file(isolation_level=None)
-    connection.execute("SAVEPOINT whole")
-    connection.execute("INSERT INTO work VALUES (1)")
-    append(connection, EPOCH, 2)
-    assert swallow(append, connection, EPOCH, writer=OTHER) == "ZF002"
-    with pytest.raises(sqlite3.DatabaseError):
-        connection.execute("RELEASE whole")
-
-    # A program that overlooks the error: what is lost stays lost, what was refused too.
-    connection.execute("INSERT INTO work VALUES (2)")
-    connection.execute("RELEASE whole")
-
-    assert not connection.in_transaction
-    assert (steps(open_file()), stored(open_file())) == ([2], [])
-
-
-def test_open_cursor_does_not_let_a_doomed_commit_through(open_file, append):
-    connection = open_file()
-    connection.execute("INSERT INTO work VALUES (1), (2)")
-    swallow(append, connection)
-    cursor = connection.execute("SELECT step FROM work")
-    assert cursor.fetchone() == (1,)
-
-    with pytest.raises(sqlite3.DatabaseError) as failed:
-        connection.commit()
-
-    cursor.close()
-    assert_refused_and_over(connection, failed)
-
-
-def test_closing_inside_a_doomed_transaction_keeps_nothing(open_file, append, path):
-    with contextlib.closing(connect(path)) as connection:
-        connection.execute("INSERT INTO work VALUES (1)")
-        swallow(append, connection)
-
-    successor = open_file(timeout=0)  # would fail at once if a lock were left
-    claim(successor, EPOCH + 1, OTHER)
-    assert (steps(successor), stored(successor)) == ([], [])
 
 
 def test_executemany_stores_all_rows_in_one_transaction(open_file):

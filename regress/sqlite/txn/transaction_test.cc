@@ -40,6 +40,20 @@ TEST_F(Transaction, commit_fails_and_everything_is_rolled_back) {
   }
 }
 
+TEST_F(Transaction, no_conflict_clause_swallows_a_refusal) {
+  for (const std::string clause : {"ABORT", "FAIL", "IGNORE", "REPLACE", "ROLLBACK"}) {
+    const std::string verb = "INSERT OR " + clause;
+    for (const std::string& statement :
+         {insert("k", 4, w1, 1, "x", verb), verb + " INTO note " + stale}) {
+      SCOPED_TRACE(statement);
+      ASSERT_OK(db, "BEGIN; INSERT INTO note VALUES ('before')");
+      EXPECT_REFUSED(db, statement, "ZF001", auth);
+      EXPECT_DOOMED(db, "COMMIT", "ZF001");
+      EXPECT_EQ(stored(), nothing);
+    }
+  }
+}
+
 TEST_F(Transaction, rollback_and_commit_after_the_failed_commit_find_no_transaction) {
   doom_transaction();
   EXPECT_DOOMED(db, "COMMIT", "ZF001");

@@ -2,12 +2,12 @@
 import signal
 from collections import Counter
 
-import keeper
 import psutil
 from history import Entry, acknowledged_writes, is_ownership, superseded
-from patroni_cluster import PASSWORD, Cluster, Gateway, dsn, request
 from program import wait_until
-from soak_world import STORED, Postgresql
+from stress.ha import keeper
+from stress.ha.patroni_cluster import PASSWORD, Cluster, Gateway, dsn, request
+from stress.soak_world import STORED, Postgresql
 
 SIDE = ["writer", "holder", "owner", "claimer"]
 OWNERSHIP = """

@@ -9,12 +9,12 @@ import socket
 import subprocess
 import sys
 
-import keeper
 import psutil
 import psycopg
 from pgserver import LOOPBACK, USER, Server, open_log
 from pooler import Pooler
 from program import wait_until
+from stress.ha import keeper
 
 PASSWORD = secrets.token_hex(16)
 # Patroni needs loop_wait + 2 * retry_timeout <= ttl. These leave a busy machine a few seconds.

@@ -9,7 +9,7 @@ import pooler
 import pytest
 import variant
 from history import LOST, SUPERSEDED
-from soak import is_unexpected
+from stress.soak import is_unexpected
 
 # PostgreSQL logs this as XX000 when a node that is ahead of the new primary asks it for WAL.
 DIVERGED = ("requested starting point .* is not in this server's history",
@@ -26,7 +26,7 @@ LONGEST_PAUSE = 3  # seconds
 @pytest.fixture(name="failovers")
 def import_failovers():
     """Not at the top of the file: it needs psutil, which comes with Patroni."""
-    import failovers
+    from stress.ha import failovers
     before = {number: signal.signal(number, signal.default_int_handler)
               for number in (signal.SIGTERM, signal.SIGHUP)}
     yield failovers

@@ -79,19 +79,21 @@ RUN_RULES = {
 
 
 def write_mutant(folder, file, intact, broken, path):
-    source, places = re.subn(r"\s+".join(map(re.escape, intact.split())), broken,
-                             next((TOP / folder).rglob(f"{file}.cc")).read_text())
+    """With the other files of its folder, which the library has in one object."""
+    original = next((TOP / folder).rglob(f"{file}.cc"))
+    source, places = re.subn(r"\s+".join(map(re.escape, intact.split())), broken, original.read_text())
     assert places == 1
-    path.write_text(source)
+    path.write_text("".join(source if one == original else f'#include "{one}"\n'
+                            for one in sorted(original.parent.glob("*.cc"))))
 
 
 @pytest.mark.parametrize("rule", RUN_RULES)
 def test_broken_rule_of_run_is_noticed(rule, tmp_path):
     file, intact, broken, test = RUN_RULES[rule]
     write_mutant("client/cli", file, intact, broken, tmp_path / "mutant.cc")
-    others = [path for path in (TOP / BUILD / "obj/client/client/cli").glob("*.o") if path.stem != file]
-    succeed("g++", "-std=c++17", "-I.", *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant", tmp_path / "mutant.cc",
-            *others, f"{BUILD}/client/libfence_client.a", *make_variable("CLIENT_LIBS"))
+    succeed("clang++", "-std=c++17", "-I.", f"-I{BUILD}/obj", *make_variable("DEFINES"),
+            *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant", tmp_path / "mutant.cc",
+            f"{BUILD}/client/libfence_client.a", *make_variable("CLIENT_LIBS"))
 
     def status_with(program):
         return run("env", f"FENCE_COMMAND={program}", sys.executable, "-m", "pytest", "-c", "regress/pytest.ini",
@@ -104,7 +106,8 @@ def test_broken_rule_of_run_is_noticed(rule, tmp_path):
 def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     file, intact, broken, test = RULES[rule]
     write_mutant("client/src", file, intact, broken, tmp_path / "mutant.cc")
-    subprocess.run(["g++", "-std=c++17", "-I.", *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant",
+    subprocess.run(["clang++", "-std=c++17", "-I.", *make_variable("DEFINES"),
+                    *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant",
                     tmp_path / "mutant.cc", *make_variable("CLIENT_TEST_INPUTS"), *make_variable("CLIENT_LIBS"),
                     "-lgtest_main", "-lgtest"], cwd=TOP, check=True)
     environment = client_server(pytestconfig).environment()

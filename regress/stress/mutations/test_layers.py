@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import sources
 import variant
-from commands import run
+from commands import run, succeed
 from pgserver import TOP
 
 TREES = {"sqlite": ("core/", "sqlite_ext/", "sql/sqlite/"),
@@ -50,20 +50,31 @@ def run_without(engine, layer, tests, folder):
         make = variant.sql_build if engine == "sql" else variant.pg_build
         build = {"BUILD": str(make(layer).relative_to(TOP))}
     return run(sys.executable, "-m", "pytest", "-c", "regress/pytest.ini", "-x", "--timeout=120",
-               f"--basetemp={folder}", *tests, env={**os.environ, **build})
+               "--tb=short", f"--basetemp={folder}", *tests, env={**os.environ, **build})
 
 
+@pytest.mark.quick
 def test_every_layer_has_a_witness_on_each_engine_that_uses_it():
     assert set(WITNESSES) == {(engine, layer) for engine in TREES for layer in layers_of(engine)}
     declared = re.findall(r"^  (\w+), +// ", (TOP / "core/base/layer.h").read_text(), re.M)
     assert set(declared) == {layer for engine, layer in WITNESSES if engine != "sql"}
 
 
+def test_every_witness_runs_in_ci():
+    """So each is known to pass on the intact build."""
+    listed = succeed(sys.executable, "-m", "pytest", "-c", "regress/pytest.ini", "--collect-only",
+                     "-m", "quick or slow", *{test.split("::")[0] for test in WITNESSES.values()})
+    tests = {f"regress/{name}" for line in listed.splitlines()
+             for name in (line, line.partition("[")[0])}
+    assert sorted(set(WITNESSES.values()) - tests) == []
+
+
 @pytest.mark.mutations
 @pytest.mark.parametrize("engine", TREES)
-def test_nothing_is_noticed_in_the_intact_build(engine, tmp_path):
-    tests = sorted({test for (its, _), test in WITNESSES.items() if its == engine})
-    status, output = run_without(engine, "", tests, tmp_path)
+def test_the_witness_of_another_layer_notices_nothing(engine, tmp_path):
+    """So it is not the way in which a mutant is built and run that fails its witness."""
+    status, output = run_without(engine, "keeps_line", [WITNESSES[engine, "override_ends"]],
+                                 tmp_path)
     assert status == 0, output
 
 
@@ -73,3 +84,4 @@ def test_missing_layer_is_noticed(engine, layer, tmp_path):
     status, output = run_without(engine, layer, [WITNESSES[engine, layer]], tmp_path)
     # Not an error in a fixture: a server that does not start would notice every mutant.
     assert status == 1 and "\nFAILED " in output, output
+    assert "in new_database" not in output, output  # nor a failure to copy the template

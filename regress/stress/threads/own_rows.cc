@@ -110,7 +110,8 @@ void change_protection(Worker& worker) {
     return;
   }
   worker.fate_of(worker.send(sql), {"ZF012"}, sql);
-  for (int i = 0; i < 4; ++i) {
+  // While the trigger is missing, ZF020 must come even if no other thread gets a turn.
+  for (int i = 0; i < (number == 1 ? 40 : 4); ++i) {
     use_moody_table(worker);
   }
 }

@@ -6,14 +6,8 @@ import (
 	"os"
 	"strings"
 
-	_ "github.com/jackc/pgx/v4/stdlib"
 	_ "github.com/lib/pq"
-	"github.com/mattn/go-sqlite3"
 )
-
-func init() {
-	sql.Register("fenced_sqlite", &sqlite3.SQLiteDriver{Extensions: []string{os.Getenv("FENCE_EXTENSION")}})
-}
 
 // Open takes sqlite:PATH or a PostgreSQL URL with a query. The variable GO_DRIVER is pgx or pq.
 func Open(url string) *sql.DB {

@@ -5,9 +5,9 @@ import shutil
 
 import pytest
 import release
-import released_build
 from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, connect
-from fenced_process import PATIENT, Process
+from sqlite.admin.versions import released_build
+from sqlite.fenced_process import PATIENT, Process
 
 
 @pytest.fixture(name="old_library", scope="session")
@@ -48,7 +48,6 @@ class Versions:
     def start(self, writer, busy_ms, extension):
         process = Process(self.path, writer, busy_ms, extension)
         self.stack.enter_context(contextlib.closing(process))
-        assert process.answer() == "ok ready"
         return process
 
     def both(self):

@@ -5,8 +5,8 @@ import re
 import subprocess
 
 import pytest
-from every_call import SCRIPT, contents, copy_of_fixture, plain
 from fenced_file import TOP, connect
+from sqlite.every_call import SCRIPT, contents, copy_of_fixture, plain
 
 pytestmark = pytest.mark.slow
 

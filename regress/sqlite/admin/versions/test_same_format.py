@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 from fenced_file import EPOCH, OTHER, OWNER, connect
-from fenced_process import assert_superseded
+from sqlite.fenced_process import assert_superseded
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +40,7 @@ def test_of_both_versions_one_wins_a_claim_of_the_same_epoch(versions, path):
     old, new = versions.both()
     for epoch in range(EPOCH + 1, EPOCH + 21):
         for process in (old, new):
-            process.tell(f"claim {epoch}")
+            process.order(f"claim {epoch}")
         answers = {process: process.answer() for process in (old, new)}
         winners = [process for process, answer in answers.items() if answer.startswith("ok ")]
         assert len(winners) == 1, answers
@@ -63,7 +63,7 @@ def test_an_owner_stopped_outside_a_call_is_superseded_by_the_other_version(vers
     if stopped == "old":
         assert old.ask(f"claim {epoch}") == "ok None"
     assert owner.ask(f"append {epoch} 1") == "ok 1"
-    owner.stop()
+    owner.freeze()
 
     assert successor.ask(f"claim {epoch + 1}") == "ok 1"
     assert successor.ask(f"append {epoch + 1} 2") == "ok 2"

@@ -4,9 +4,9 @@ format, so it is refused from then on, whatever it had begun or prepared."""
 import contextlib
 
 import pytest
-from every_call import contents
 from fenced_file import EPOCH, OTHER, OWNER, connect
-from fenced_process import IMPATIENT, assert_superseded
+from sqlite.every_call import contents
+from sqlite.fenced_process import IMPATIENT, assert_superseded
 
 pytestmark = pytest.mark.slow
 
@@ -82,7 +82,7 @@ def test_with_an_open_read_transaction_it_reads_on_and_is_refused_once_that_has_
         assert old.ask("sql COMMIT") == "ok None"
     else:
         # A reader keeps everybody from committing where there is no WAL.
-        new.tell(UPGRADE)
+        new.order(UPGRADE)
         assert old.ask(READ) == count
         assert old.ask("sql COMMIT") == "ok None"
         assert new.answer() == UPGRADED
@@ -93,7 +93,7 @@ def test_an_open_write_transaction_is_waited_for_and_keeps_what_it_commits(pair,
     old, new = pair
     assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
     assert old.ask(f"append {EPOCH} 3") == "ok 3"
-    new.tell(UPGRADE)
+    new.order(UPGRADE)
     assert old.ask(f"append {EPOCH} 4") == "ok 4"
     assert old.ask("sql COMMIT") == "ok None"
     assert new.answer() == UPGRADED
@@ -123,7 +123,7 @@ def test_a_transaction_that_has_only_begun_is_refused(pair):
 
 def test_a_zombie_of_the_old_version_stopped_over_the_upgrade_is_refused(pair, path):
     old, new = pair
-    old.stop()
+    old.freeze()
     assert new.ask(UPGRADE) == UPGRADED
     assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
     assert new.ask(f"append {EPOCH + 1} 3") == "ok 3"
@@ -178,7 +178,7 @@ def test_a_write_the_old_version_has_open_is_before_the_protection(pair, path):
     before = cents_of(path)
     assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
     assert old.ask(UPDATE) == "ok None"
-    new.tell(PROTECT)
+    new.order(PROTECT)
     assert old.ask("sql COMMIT") == "ok None"
     assert new.answer() == "ok None"
     assert cents_of(path) == before + 1

@@ -1,36 +1,26 @@
 """sql/doctor-checks.md lists exactly the checks that each implementation has, and a test provokes
 each of them. For SQLite's cases, DoctorCoverage in sqlite/diagnose/doctor_test.cc shows that."""
-import inspect
 import re
+import runpy
 
 import pytest
-import test_doctor
-import test_doctor_grants
-import test_doctor_homes
-import test_doctor_roles
-import test_doctor_shards
-import test_doctor_tables
-import test_doctor_too
-from lease import test_handovers
 from pgserver import TOP
 
 COLUMNS = ("extension", "SQL edition", "SQLite")
 ROWS = [cells for line in (TOP / "sql/doctor-checks.md").read_text().splitlines()
         if line.startswith("| ") and (cells := line[2:-2].split(" | "))[0] != "finds"]
-MODULES = {"extension": (test_doctor, test_doctor_grants, test_doctor_homes, test_doctor_roles,
-                         test_doctor_shards, test_doctor_tables, test_handovers),
-           # portable/test_handovers_too.py runs the latter.
-           "SQL edition": (test_doctor_too, test_handovers)}
+TESTS = ("pg/diagnose/test_doctor*.py", "pg/lease/test_handovers.py", "portable/test_doctor.py")
 
 
 def listed(column):
     return {kind for row in ROWS for kind in re.findall(r"`(\w+)`", row[1 + COLUMNS.index(column)])}
 
 
-def provoked(modules):
+def provoked(edition):
     """doctor.each and doctor.provokes note the kinds without which a test fails."""
-    return {kind for module in modules for test in vars(module).values()
-            if inspect.isfunction(test) for kind in getattr(test, "kinds", ())}
+    return {kind for pattern in TESTS for path in (TOP / "regress").glob(pattern)
+            for name, test in runpy.run_path(path).items() if name.startswith("test_")
+            for its, kind in getattr(test, "kinds", ()) if its == edition}
 
 
 def test_each_cell_names_checks_or_says_why_not():
@@ -38,12 +28,12 @@ def test_each_cell_names_checks_or_says_why_not():
         re.fullmatch(r"`\w+`( `\w+`)*|no: \w[^`]+", cell) for cell in row[1:])] == []
 
 
-@pytest.mark.parametrize("column, fixture",
-                         [("extension", "server"), ("SQL edition", "sql_server")])
-def test_postgresql_has_and_provokes_the_listed_checks(request, column, fixture):
-    kinds = request.getfixturevalue(fixture).sql("SELECT kind FROM fence_internal.weakness")
+@pytest.mark.parametrize("column, edition", [("extension", "extension"), ("SQL edition", "sql")],
+                         indirect=["edition"], scope="module")
+def test_postgresql_has_and_provokes_the_listed_checks(server, column, edition):
+    kinds = server.sql("SELECT kind FROM fence_internal.weakness")
     assert sorted(kinds.split()) == sorted(listed(column))
-    assert provoked(MODULES[column]) == listed(column)
+    assert provoked(edition) == listed(column)
 
 
 def test_sqlite_has_the_listed_checks():

@@ -1,16 +1,17 @@
 """Takes a leader of the README through the steps of docs/guide/leases.md."""
 import re
 import signal
-import time
+from pathlib import Path
+from typing import Any, Callable
 
 import transcript
+from manual import statements
 from program import LONGEST, wait_until
-from test_sql_examples import statements
 
 README = transcript.TOP / "README.md"
 
 
-def save(name, folder, page=README):
+def save(name: str, folder: Path, page: Path = README) -> Path:
     """The block that begins with this file name in a comment."""
     source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
                if body.split()[1:2] == [name])
@@ -18,15 +19,15 @@ def save(name, folder, page=README):
     return folder / name
 
 
-def play(server, start_leader, **administrator):
+def play(server: Any, start_leader: Callable[[], Any], **administrator: str) -> None:
     with server.connect(**administrator) as db:
         for _, sql, _ in statements(README, "PostgreSQL")[:2]:
             db.execute(sql)
 
-        def ask(sql):
+        def ask(sql: str) -> Any:
             return db.execute(sql).fetchone()[0]
 
-        def epochs():
+        def epochs() -> Any:
             return ask("SELECT coalesce(string_agg(epoch::text, '' ORDER BY at), '') FROM tick")
 
         first = start_leader()
@@ -38,10 +39,11 @@ def play(server, start_leader, **administrator):
         wait_until(lambda: ask("SELECT count(*) FROM fence.fence_candidates") == 2)
         assert "scheduler" in first.said()
 
-        sent = time.monotonic()
+        expiry = ask("SELECT (now() + remaining_ms * interval '1 ms')::text"
+                     " FROM fence.fence_leases")
         second.process.send_signal(signal.SIGTERM)
         wait_until(lambda: ask("SELECT max(epoch) FROM fence.fence_leases") == 3)
-        assert time.monotonic() - sent < 5  # the lease would have lasted longer
+        assert ask(f"SELECT now() < '{expiry}'"), "it waited for the lease to expire"
         second.process.wait(LONGEST)
         wait_until(lambda: "3" in epochs())
         first.kill()

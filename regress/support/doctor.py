@@ -1,6 +1,6 @@
 """The pattern of the tests of fence_doctor: healthy, no row; broken, exactly these rows; their
 repair run as printed, no row again. The cases are lists in the test_doctor files.
-conformance/test_doctor_checks.py compares their kinds with the list of checks."""
+pg/diagnose/test_doctor_checks.py compares their kinds with the list of checks."""
 import functools
 import json
 import re
@@ -14,6 +14,7 @@ from scene import wait_until
 # Nothing in a case waits for the disk; what a session says for itself is no weakness.
 FAST = "-c synchronous_commit=off"
 ALL_MAJORS = (15, 99)
+BOTH = ("extension", "sql")
 
 WORLD = """
 CREATE SCHEMA shop;
@@ -54,6 +55,12 @@ BEGIN
 END
 $$;
 """
+SWALLOW = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';"
+           "CREATE TRIGGER swallow BEFORE INSERT ON fence_internal.entry FOR EACH ROW EXECUTE FUNCTION shop.nothing();")
+# These need the extension's triggers or checks, or portable/test_doctor.py has the SQL edition's own cases.
+NOT_SHARED = {"key_renamed", "key_type", "key_nullable", "function", "event_triggers_off", "impostor", "key_dropped",
+              "trigger_missing", "trigger_weak", "trigger_hollow", "foreign_partition", "unregistered", "role_dropped",
+              "writer_owns_fence", "other_owner", "cannot_evict"}
 
 
 class Case(NamedTuple):
@@ -81,19 +88,26 @@ def label(case):
     return f"{case.kind}-{case.name}" if case.name else case.kind
 
 
-def each(cases, group=pytest.mark.long):
-    """Runs a test for each case. The first of each kind is in this group, and the others are long."""
-    first = {case.kind: case for case in reversed(cases)}
+def each(cases, group=pytest.mark.long, sql=()):
+    """Runs a test for each case, and on the SQL edition for each of `sql`. The first of each kind is in this
+    group, and the others are long."""
+    runs = [*(("extension", case) for case in cases), *(("sql", case) for case in sql)]
+    first = {(edition, case.kind): case for edition, case in reversed(runs)}
 
     def decorate(test):
         test.kinds = set(first)
-        return pytest.mark.parametrize("case", [
-            pytest.param(case, id=label(case), marks=group if case is first[case.kind] else pytest.mark.long)
-            for case in cases])(test)
+        return pytest.mark.parametrize("edition, case", [
+            pytest.param(edition, case, id=f"{edition}-{label(case)}",
+                         marks=group if case is first[edition, case.kind] else pytest.mark.long)
+            for edition, case in runs], indirect=["edition"], scope="module")(test)
     return decorate
 
 
-def provokes(*kinds):
+def shared(cases):
+    return [case for case in cases if case.kind not in NOT_SHARED]
+
+
+def provokes(*kinds, on=("extension",)):
     """For a test that is no Case. It fails unless its calls of doctor() have returned these kinds."""
     def decorate(test):
         @functools.wraps(test)
@@ -109,7 +123,7 @@ def provokes(*kinds):
                 test(*arguments, **fixtures)
             assert seen >= set(kinds)
 
-        checked.kinds = kinds
+        checked.kinds = {(edition, kind) for edition in on for kind in kinds}
         return checked
     return decorate
 

@@ -1,27 +1,13 @@
-"""fence_doctor of the SQL edition: the extension's cases wherever they apply, and its own."""
+"""fence_doctor of the SQL edition: its own cases. pg/diagnose runs those that it shares."""
 import doctor
-import pytest
-import test_doctor
-import test_doctor_grants
-import test_doctor_roles
-import test_doctor_tables
 from doctor import Case
 from replica import Replica
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
-from test_doctor import (  # noqa: F401
-    test_a_copy_is_named_until_it_is_adopted, test_a_subscriber_to_fences_tables_is_named,
-    test_protected_table_that_receives_changes)
-from test_doctor_grants import (  # noqa: F401
-    test_a_platforms_grant_of_all_routines_is_one_finding_for_each_role,
-    test_the_repair_removes_what_another_role_has_granted,
-    test_what_readers_and_writers_may_call_is_no_finding, world_with_roles)
-from test_doctor_roles import test_timeout_that_is_in_force_is_found  # noqa: F401
 
-pytestmark = pytest.mark.slow
-
+EDITION = "sql"
 EVICTS = "pg_signal_backend, pg_read_all_stats"
-ROLE = test_doctor_roles.APP
+ROLE = 'role "doc App"'
 INSERT = "trigger fence_insert on shop.orders"
 COMMIT = "trigger check_at_commit on fence_internal.assertion"
 GRANTEE = "trigger forget_grantee on fence_internal.access"
@@ -54,7 +40,7 @@ OWN = [
         "fence_internal.assertion", "check_at_commit",
         "AFTER INSERT OR UPDATE ON fence_internal.assertion FOR EACH ROW", "check_at_commit"),
         COMMIT, "has been modified"),
-    error("own_trigger_foreign", test_doctor.SWALLOW, "trigger swallow on fence_internal.entry",
+    error("own_trigger_foreign", doctor.SWALLOW, "trigger swallow on fence_internal.entry",
           "was not created by Fence"),
     error("own_index", "UPDATE pg_index SET indisvalid = false"
           " WHERE indexrelid = 'fence_internal.record_deleted'::regclass;",
@@ -113,27 +99,9 @@ OWN = [
       for name in ("pg_auth_members", "pg_settings", "pg_db_role_setting", "pg_parameter_acl",
                    "pg_stat_replication", "pg_stat_progress_create_index")),
 ]
-# These need the extension's triggers, or what the list of checks gives only to the extension.
-NOT_HERE = {"key_renamed", "key_type", "key_nullable", "function", "event_triggers_off"}
-SHARED = [
-    *(case for case in test_doctor.OWN if case.kind == "own_trigger_observer"),
-    # The installer cannot read a setting of the server that the session overrides.
-    *(case._replace(mends=case.undo, options="") for case in test_doctor.SETTINGS),
-    *test_doctor_tables.TABLES,
-    *(case for case in test_doctor_roles.ROLES if "event_triggers" not in case.breaks
-      and case.name != "by the database"),
-    *test_doctor_grants.GRANTS]
-CASES = OWN + [case for case in SHARED if case.kind not in NOT_HERE | {own.kind for own in OWN}]
 
 
-@pytest.fixture(name="healthy", scope="module")
-def healthy_server():
-    with SqlServer(conf={"fsync": "on", "wal_level": "logical"}) as server:
-        server.sql(f"ALTER ROLE {APP} NOLOGIN")  # the cases expect no other writer than theirs
-        yield server
-
-
-@doctor.each(CASES)
+@doctor.each([], sql=OWN)
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 
@@ -147,21 +115,22 @@ def test_fsync_and_a_writer_without_timeouts(sql_server):
     assert found[0] not in doctor.doctor(sql_server, options="-c neon.timeline_id=1")
 
 
-def test_a_refused_catalog_hides_no_other_finding(world):
-    doctor.run_sql(world, "REVOKE SELECT ON pg_settings FROM PUBLIC; DROP TABLE shop.orders")
+def test_a_refused_catalog_hides_no_other_finding(healthy):
+    doctor.run_sql(healthy, f"{doctor.WORLD} REVOKE SELECT ON pg_settings FROM PUBLIC;"
+                            " DROP TABLE shop.orders")
     try:
-        assert [row[1] for row in doctor.doctor(world)] == ["table shop.orders", "server"]
+        assert [row[1] for row in doctor.doctor(healthy)] == ["table shop.orders", "server"]
     finally:
-        doctor.run_sql(world, "GRANT SELECT ON pg_settings TO PUBLIC")
+        doctor.run_sql(healthy, f"GRANT SELECT ON pg_settings TO PUBLIC; {doctor.AFTER_WORLD}")
 
 
-@doctor.provokes("old_snapshot_threshold")
+@doctor.provokes("old_snapshot_threshold", on=["sql"])
 def test_setting_that_takes_a_restart():
     with SqlServer(conf={"old_snapshot_threshold": "1h"}) as server:
         assert doctor.doctor(server)[-1][:2] == ("info", "setting old_snapshot_threshold")
 
 
-@doctor.provokes("no_synchronous_standby")
+@doctor.provokes("no_synchronous_standby", on=["sql"])
 def test_standby_that_nobody_waits_for(healthy):
     standby = Replica(healthy, "standby", 5440).start()
     try:

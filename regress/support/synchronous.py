@@ -3,22 +3,23 @@ import contextlib
 import os
 import signal
 from pathlib import Path
+from typing import Any, Iterator
 
 import psycopg
 import psycopg.sql
 from pgserver import Server, is_running
+from program import wait_until
 from replica import Replica
-from scene import wait_until
 
 CANCELLED_WAIT = "canceling (the )?wait for synchronous replication"
 
 
 class Pair(contextlib.ExitStack):
-    def __init__(self, **options):
+    def __init__(self, **options: Any) -> None:
         super().__init__()
         self.options = options
 
-    def __enter__(self):
+    def __enter__(self) -> "Pair":
         with contextlib.ExitStack() as undo:
             undo.push(self)
             self.primary = self.enter_context(Server(**self.options))
@@ -27,38 +28,41 @@ class Pair(contextlib.ExitStack):
             self.standby.start()
             self.link = self.standby.ask("SHOW primary_conninfo")
             self.set_on_standby("wal_retrieve_retry_interval", "20ms")
-            self.admin = self.primary.connect(dbname="postgres")
-            self.callback(lambda: self.admin.close())
+            self.admin: Any = self.primary.connect(dbname="postgres")
+            self.callback(self.disconnect)
             self.restore()
             undo.pop_all()
         return self
 
-    def ask(self, sql):
-        return self.admin.execute(sql).fetchone()[0]
+    def disconnect(self) -> None:
+        self.admin.close()
 
-    def set_on_standby(self, name, value):
+    def ask(self, sql: str) -> Any:
+        return self.admin.execute(sql).fetchall()[0][0]
+
+    def set_on_standby(self, name: str, value: str) -> None:
         with self.standby.connect(dbname="postgres") as db:
             db.execute(psycopg.sql.SQL("ALTER SYSTEM SET {} = {}").format(
                 psycopg.sql.Identifier(name), value))
             db.execute("SELECT pg_reload_conf()")
 
-    def cut(self):
+    def cut(self) -> None:
         self.set_on_standby("primary_conninfo", "")
         wait_until(lambda: self.ask("SELECT count(*) = 0 FROM pg_stat_replication"))
 
-    def restore(self):
+    def restore(self) -> None:
         if self.ask("SHOW synchronous_standby_names") == "":
             self.primary.conf(synchronous_standby_names="*")
             self.admin.execute("CHECKPOINT")  # it is the checkpointer that makes commits wait
         self.set_on_standby("primary_conninfo", self.link)
         self.wait_for_standby()
 
-    def wait_for_standby(self):
+    def wait_for_standby(self) -> None:
         wait_until(lambda: self.ask("SELECT count(*) = 1 FROM pg_stat_replication"
                                     " WHERE sync_state = 'sync' AND state = 'streaming'"))
 
     @contextlib.contextmanager
-    def stalled(self):
+    def stalled(self) -> Iterator[None]:
         """Meanwhile the standby confirms nothing. Much quicker than cut and restore."""
         self.wait_for_standby()
         with self.standby.connect(dbname="postgres") as db:  # it may be replaying a DROP DATABASE
@@ -70,7 +74,7 @@ class Pair(contextlib.ExitStack):
         finally:
             os.kill(receiver, signal.SIGCONT)
 
-    def restart(self):
+    def restart(self) -> None:
         """Also completes the shutdown that end_wait began."""
         self.primary.process.send_signal(signal.SIGINT)
         assert self.primary.process.wait(60) == 0
@@ -78,15 +82,15 @@ class Pair(contextlib.ExitStack):
         self.admin.close()
         self.admin = self.primary.connect(dbname="postgres")
 
-    def set_policy(self, policy):
+    def set_policy(self, policy: str) -> None:
         with self.primary.connect() as db:
             db.execute("SELECT fence.fence_policy_set(%s)", [policy])
 
-    def waiters(self):
+    def waiters(self) -> Any:
         return self.ask("SELECT ARRAY(SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
                         " AND backend_type <> 'autovacuum worker')")
 
-    def end_wait(self, how="cancel"):
+    def end_wait(self, how: str = "cancel") -> None:
         """Waits until a commit waits for the standby, and then until it no longer does."""
         pid = wait_until(self.waiters)[0]
         if how == "shutdown":

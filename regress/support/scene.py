@@ -165,3 +165,18 @@ class Scene:
             assert [one for one in self.waiting() if one[0] not in besides] == []
         print(f"{function.__name__}{arguments}: {1000 * (time.monotonic() - begin):.1f} ms")
         return call.get()
+
+    def beside_refusals(self, stale, work):
+        """Runs the work without waiting, while another session repeats a statement that gets ZF001."""
+        stop, zombie, codes = threading.Event(), self.connect(), []
+
+        def repeat():
+            codes.append(Background(zombie.execute, stale).get())
+            zombie.rollback()
+        loop = Background(repeat_until, stop, repeat)
+        try:
+            wait_until(lambda: codes)
+            assert isinstance(self.without_waiting(work, besides=[zombie.info.backend_pid]), list)
+        finally:
+            stop.set()
+        assert (loop.get(), set(codes)) == (None, {"ZF001"})
