@@ -1,12 +1,16 @@
 name: CI
 
-on: [push, pull_request]
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: '17 3 * * 1'
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.ref }}
+  group: ${{ github.ref }}-${{ github.event_name }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
@@ -14,6 +18,16 @@ env:
 
 jobs:
   check:
+    name: ${{ matrix.part || '.ci/run' }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # The empty part is .ci/run itself. Weekly and on a tag, the others make up `make check-all`.
+        part: >-
+          ${{ fromJSON((github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
+          '["", "check-mutations", "check-long", "check-long-sanitize", "check-long-scenes", "check-ha",
+          "check-majors", "check-platforms", "check-threads", "check-model", "check-fuzz", "check-packages"]'
+          || '[""]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
@@ -21,7 +35,8 @@ jobs:
       # --init reaps the orphans of killed servers, which would otherwise seem to be running.
       # PostgreSQL and the differential test use /dev/shm, which has 64 MB by default.
       # Tests read /proc of servers that run as another user, which takes SYS_PTRACE.
-      options: --init --shm-size=1g --cap-add=SYS_PTRACE
+      # The soak and the empty Debian for the packages need namespaces of their own.
+      options: --init --shm-size=1g --cap-add=SYS_PTRACE ${{ matrix.part && '--privileged' }}
     steps:
       # Without git, the checkout is an archive with no history. It belongs to the runner's user.
       - name: Install git
@@ -37,7 +52,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
 
   packages:
     if: startsWith(github.ref, 'refs/tags/v')
