@@ -35,7 +35,8 @@ def possible_marks(path: Path, config: pytest.Config) -> set[str]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> Optional[bool]:
-    """For `-m 'A or B'`, which may go on with `and`. Collecting all takes each worker 12 s."""
+    """Skips the files and folders that name none of the selected marks, because collecting all
+    takes each worker 12 s. Only for `-m 'A or B'`, optionally followed by `and` and more."""
     wanted = set(config.option.markexpr.partition(" and ")[0].split(" or "))
     if not wanted <= NAMED:
         return None

@@ -1,4 +1,4 @@
-"""New databases as copies of a template, which takes a fifth of the time of an installation.
+"""New databases as copies of a template, which is several times as fast as an installation.
 
 Tests of installation and of lineage install Fence themselves: a copy has been adopted."""
 import contextlib
