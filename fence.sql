@@ -2473,8 +2473,7 @@ BEGIN
     DO UPDATE SET epoch = excluded.epoch, label = excluded.label, since = excluded.since;
   END IF;
 END $$;
--- The calls that change a key's owner without being told an epoch: fence_acquire, fence_campaign
--- and fence_depose.
+-- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
 
 CREATE FUNCTION fence_internal.owners_label(r fence_internal.record)
 RETURNS text LANGUAGE plpgsql AS $$
@@ -2770,6 +2769,7 @@ EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
   RETURN detail::jsonb || jsonb_build_object('owned', false);
 END $$;
+-- fence_campaign, which waits in line between its calls, and fence_depose.
 
 -- take_over with the result of a campaign.
 CREATE FUNCTION fence_internal.elect(me fence_internal.claimant, r fence_internal.record,

@@ -11,6 +11,7 @@
 \ir leases.sql
 \ir history.sql
 \ir takeover.sql
+\ir campaign.sql
 \ir renew-many.sql
 \ir logs.sql
 \ir jobs.sql

@@ -1,0 +1,153 @@
+-- fence_campaign, which waits in line between its calls, and fence_depose.
+
+-- take_over with the result of a campaign.
+CREATE FUNCTION fence_internal.elect(me fence_internal.claimant, r fence_internal.record,
+  writer text, lease_ms bigint, label text, evicted bigint)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  taken record := fence_internal.take_over(me, r, writer, lease_ms, label, evicted);
+BEGIN
+  RETURN jsonb_build_object('owned', true, 'epoch', taken.minted::text, 'last', taken.last::text,
+    'remaining_ms', lease_ms);
+END $$;
+
+CREATE FUNCTION fence.fence_campaign(namespace text, key text, writer text,
+  lease_ms bigint DEFAULT @default_key_lease_ms, label text DEFAULT NULL)
+RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
+  r fence_internal.record;
+  asserted fence_internal.assertion;
+  left_ms bigint;
+  free_ms bigint;
+  owns boolean;
+  place record;
+  ahead bigint;
+  attempt record;
+  evicted bigint := 0;
+BEGIN
+  PERFORM fence_internal.require(lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
+      @bad_campaign_lease_ms, me.ns, me.key),
+    CASE WHEN label <> ''
+      THEN fence_internal.checked(label, @longest_name, @bad_label, me.ns, me.key) END;
+  r := fence_internal.read_record(me);
+  IF fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r) THEN
+    RETURN fence_internal.elect(me, r, writer, lease_ms, label, 0);
+  END IF;
+  PERFORM fence_internal.admit(me, 'own'),
+    CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+  asserted := fence_internal.own_assertion(me);
+  left_ms := fence_internal.lease_left_ms(r);
+  IF r.site IS DISTINCT FROM fence_internal.site() THEN
+    PERFORM fence_internal.check_home(me.ns);
+    left_ms := greatest(left_ms, fence_internal.missed_ms(r));
+  END IF;
+  owns := (r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()) IS TRUE
+    AND asserted.released IS NOT TRUE;
+  -- With another session's open claim, the commit of the renewal would have to wait.
+  IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
+    RETURN jsonb_build_object('owned', true, 'epoch', r.epoch::text,
+      'last', nullif(fence_internal.last_idx(me), -1)::text,
+      'remaining_ms', greatest(lease_ms, left_ms));
+  END IF;
+
+  SELECT c.ctid, c.since, c.seen INTO place FROM fence_internal.campaign AS c
+  WHERE (c.namespace, c.key, c.writer) = (me.ns, me.key, me.writer)
+    AND fence_internal.place_counts(c.seen, NULL)
+  ORDER BY c.since LIMIT 1;
+  free_ms := CASE left_ms WHEN 0 THEN fence_internal.free_ms(r) END;
+  ahead := fence_internal.places_ahead(me, coalesce(place.since, 'infinity'), free_ms);
+  -- A caller of fence_acquire keeps the turn lock until it commits, and may have to be evicted
+  -- before that.
+  IF left_ms = 0 AND NOT owns
+    AND (asserted.claimed OR asserted.released OR asserted.lease_ms > 0
+      OR coalesce(ahead, 0) = 0
+        AND (fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
+          OR fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))))
+  THEN
+    -- As if it had waited already, so that it evicts a claimant that is due.
+    attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
+    IF attempt.locked THEN
+      r := attempt.r;
+      me.epoch := r.epoch;
+      IF fence_internal.was_asserted(me, r.holder) THEN
+        evicted := fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after'));
+      END IF;
+      IF ahead IS NOT NULL THEN  -- only now, because an evicted session may have locked the place
+        PERFORM fence_internal.leave_line(me, free_ms);
+      END IF;
+      RETURN fence_internal.elect(me, r, writer, lease_ms, label, evicted);
+    END IF;
+  END IF;
+
+  IF place.since IS NULL THEN
+    -- A key that is held for months is never taken.
+    PERFORM fence_internal.leave_line(me, NULL) WHERE ahead IS NOT NULL;
+    INSERT INTO fence_internal.campaign
+    VALUES (me.ns, me.key, clock_timestamp(), me.writer, clock_timestamp(), nullif(label, ''));
+  -- An open claim may last a whole lease, so the waiters treat the key as held.
+  ELSIF abs(fence_internal.ms_since(place.seen)) >= (
+      CASE
+        WHEN left_ms = 0 AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
+          THEN @free_refresh_ms
+        ELSE @held_refresh_ms END)
+  THEN
+    UPDATE fence_internal.campaign SET seen = clock_timestamp()
+    WHERE ctid = (
+        SELECT c.ctid FROM fence_internal.campaign AS c WHERE c.ctid = place.ctid
+        FOR UPDATE SKIP LOCKED);
+  END IF;
+  RETURN jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1,
+    'remaining_ms', left_ms,
+    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END);
+END $$;
+
+CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+  began timestamptz := clock_timestamp();
+  locked boolean := false;
+  r fence_internal.record;
+  owned boolean;
+  asserted fence_internal.assertion;
+  evicted bigint := 0;
+BEGIN
+  PERFORM fence_internal.require(coalesce(epoch, 0) >= 0, @bad_epoch, me.ns, me.key);
+  me := ROW(me.ns, me.key, 0, '');
+  PERFORM fence_internal.admit(me, 'own'),
+    fence_internal.check_isolation(me, 'depose the owner of %1$s'),
+    fence_internal.check_home(me.ns);
+  BEGIN
+    -- The epoch is checked before the lock too, so that a stale caller neither waits nor evicts.
+    LOOP
+      r := fence_internal.read_record(me);
+      IF epoch <> coalesce(r.epoch, -1) THEN
+        RAISE no_data_found;
+      END IF;
+      EXIT WHEN locked;
+      locked := fence_internal.lock_key(me, 'take', began);
+    END LOOP;
+  EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
+    RETURN false;
+  END;
+  me.epoch := coalesce(r.epoch, 0);
+  owned := r.writer IS NOT NULL AND r.deleted_at IS NULL;
+  asserted := fence_internal.own_assertion(me);
+  -- The assertion opens the key's protected rows. A write to the log checks the record, too.
+  PERFORM fence_internal.replace_assertion(me);
+  IF fence_internal.was_asserted(me, r.holder) THEN
+    evicted := fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after'));
+  END IF;
+  PERFORM CASE WHEN owned
+      THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
+    fence_internal.end_ownership(me.ns, me.key),
+    pg_advisory_xact_lock_shared(fence_internal.deadline_lock(@depose_honoured_ms));
+  RAISE LOG '%',
+    fence_internal.escaped(format(
+      'role %s called fence_depose for key %s in namespace %s, which %s',
+      to_json(fence_internal.caller()), to_json(me.key), to_json(me.ns),
+      CASE WHEN owned THEN 'was owned at epoch ' || r.epoch ELSE 'had no owner' END));
+  RETURN owned;
+END $$;
