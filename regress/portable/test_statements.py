@@ -108,6 +108,19 @@ def test_every_way_to_assert_counts_until_it_is_rolled_back(db):
                               f" WHERE fence_assert('orders', k, 1, '{A}') IS NOT NULL") == 36
 
 
+def test_an_open_cursor_keeps_no_answer_for_the_writes_of_its_loop(db):
+    db.execute("CREATE FUNCTION pg_temp.add(k text) RETURNS text LANGUAGE sql"
+               " AS 'INSERT INTO t VALUES (k, 0) RETURNING k'")
+    rows = "DECLARE rows CURSOR FOR SELECT * FROM t ORDER BY k FOR UPDATE; FETCH rows"
+    current = UPDATE + " WHERE CURRENT OF rows"
+    writes = "DECLARE writes CURSOR FOR SELECT pg_temp.add('0') FROM generate_series(1, 9)"
+    for opens, write in (rows, current), (writes, "FETCH writes"):
+        first = opens, "SAVEPOINT s", asserts(1), write
+        assert in_transaction(db, *first, write) == 0
+        assert in_transaction(db, *first, "ROLLBACK TO s", write) == "ZF005"
+    assert in_transaction(db, rows, asserts(1), current, "MOVE 4 rows", current) == "ZF005"
+
+
 def test_the_columns_of_a_key_are_not_taken_for_other_parts(db):
     db.execute("""ALTER TABLE t ADD j varchar NOT NULL DEFAULT '';
                   SELECT fence_protect('t', 'orders', '["k", "j"]')""")
