@@ -1,0 +1,58 @@
+"""How pip and npm install a package, and run a program with it."""
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+import readme_leader
+from commands import BUILD, make_variable
+from node_modules import node_path
+from pgserver import TOP
+
+HERE = Path(__file__).parent
+[VERSION] = make_variable("VERSION")
+PG_CONFIG = shutil.which(os.environ.get("PG_CONFIG", "pg_config"))
+WHEEL = f"fencedb-{VERSION}-py3-none-manylinux2014_x86_64.manylinux_2_17_x86_64.whl"
+TARBALL = f"fencedb-{VERSION}.tgz"
+MODULES = TOP / BUILD / "node/node_modules"
+AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make an empty Debian")
+
+
+def run(*command, cwd, fails=False, **variables):
+    done = subprocess.run(command, cwd=cwd, env={**os.environ, **variables}, text=True, check=False,
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, start_new_session=True)
+    assert bool(done.returncode) == fails, done.stdout[-6000:]
+    return done.stdout
+
+
+class Pip:
+    package = WHEEL
+    on_sqlite = {"psycopg.connect": "lambda: __import__('sqlite3').connect('app.db')", "%s": "?"}
+
+    def __init__(self, folder, inside=()):
+        # The system's packages supply pip and the driver; Debian's wheels stand in for PyPI.
+        run(*inside, "/usr/bin/python3", "-m", "venv", "--system-site-packages", "--without-pip",
+            "venv", cwd=folder)
+        python = folder / "venv/bin/python"
+        self.install = [*inside, python, "-m", "pip", "install", "--no-index", "--no-cache-dir",
+                        "--find-links=/usr/share/python-wheels"]
+        self.run = [*inside, python]
+        self.job = [*self.run, shutil.copy(HERE / "job.py", folder)]
+        self.leader = [*self.run, readme_leader.save("leader.py", folder)]
+
+
+class Npm:
+    package = TARBALL
+    on_sqlite = {"new Client()": "new (require('better-sqlite3'))('app.db')",
+                 "db.query(": "db.prepare(", "($1)', [": "(?)').run(["}
+
+    def __init__(self, folder, inside=()):
+        node_path()  # skips without the drivers; its own fencedb is not under test
+        (folder / "package.json").write_text("{}")
+        self.install = [*inside, "npm", "install", "--offline", "--no-audit",
+                        "--no-update-notifier"]
+        self.run = [*inside, "env", f"NODE_PATH={MODULES}", "node"]
+        self.job = [*self.run, shutil.copy(HERE / "job.js", folder)]
+        self.leader = [*self.run, readme_leader.save("leader.js", folder)]
