@@ -3,10 +3,11 @@
 const { cancel } = require('./cancel');
 const { Dialer } = require('./dialer');
 const {
-  ConnectionLost, FenceError, SetupError, Unconfirmed, UnknownOutcome, driverError, escape,
-  isBusy, isPassing, lost, refusalIn,
+  ConnectionLost, FenceError, SetupError, Unconfirmed, UnknownOutcome, driverError, isBusy,
+  isPassing, lost, refusalIn,
 } = require('./errors');
 const { load } = require('./extension');
+const { quoted } = require('./lease');
 const { Queue } = require('./queue');
 const { PAGE_BYTES, SQL, isTrue } = require('./sql');
 const { now, pause } = require('./time');
@@ -370,9 +371,8 @@ class Connection {
     if (error.code === '25006') this.#dialer.failed();
     if (broke) return lost(error);
     if (error.code === '42501' && FIRST_CALLS.includes(sql)) {
-      const names = [this.db?.user, values[0]].map((name) => `'${`${name}`.replace(/'/g, "''")}'`);
-      return new SetupError('this role may not write the namespace; as an administrator, run'
-        + ` SELECT fence.fence_grant_writer(${escape(names.join(', '))})`);
+      return new SetupError(`this role may not write the namespace ${quoted(`${values[0]}`)}; as an`
+        + ' administrator, run SELECT fence.fence_grant_writer(role, namespace)');
     }
     if (SETUP[error.code] && FIRST_CALLS.includes(sql)) return new SetupError(SETUP[error.code]);
     delete error.where;  // it can quote the parameters

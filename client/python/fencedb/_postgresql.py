@@ -21,8 +21,8 @@ MISSING = ("Fence is not in this database; check the database's name. To add Fen
 TOO_OLD = (f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
            " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)")
 SETUP = {"58P01": f"the server cannot find Fence's library; {INSTALL}",
-         "42501": "this role may not write the namespace; as an administrator, run"
-                  " SELECT fence.fence_grant_writer({})"}
+         "42501": "this role may not write the namespace{}; as an administrator, run"
+                  " SELECT fence.fence_grant_writer(role, namespace)"}
 READ_ONLY = "the connection is read-only; connect to the primary, without a read-only default"
 IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
@@ -117,8 +117,7 @@ class PostgresConnection(Connection):
         if state in SETUP and query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM,
                                         sql.ONCE, sql.VALUE, sql.OWNERS, sql.MEMBERS, sql.LOCATE,
                                         sql.OPEN):
-            names = [str(name).replace("'", "''") for name in (self.db.info.user, *values[:1])]
-            return SetupError(SETUP[state].format(escape(", ".join(f"'{one}'" for one in names))))
+            return SetupError(SETUP[state].format(escape(f" '{values[0]}'") if values else ""))
         return refusal_in(error) or error
 
     async def run_beside_application(self, query: Sql, values: Sequence[object], limit: float,

@@ -104,9 +104,9 @@ async def test_a_missing_grant_names_its_namespace(place, database):
     database.rows("CREATE ROLE fleet_member LOGIN")
     database.rows("SELECT fence_grant_writer('fleet_member', 'bank')")
     with fencedb.Session(lambda: psycopg.connect(place[1], user="fleet_member")) as session:
-        with pytest.raises(fencedb.SetupError, match=r"writer\('fleet_member', 'other'\)"):
+        with pytest.raises(fencedb.SetupError, match="'other'.*fence_grant_writer"):
             session.join("other", 1).wait()
-        with pytest.raises(fencedb.SetupError, match=r"writer\('fleet_member', 'actors'\)"):
+        with pytest.raises(fencedb.SetupError, match="'actors'.*fence_grant_writer"):
             shard_of(await alone(session), "k").open("actors", "k")
 
 

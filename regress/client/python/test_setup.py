@@ -21,7 +21,7 @@ def acquire(connect, **options):
     ("DROP EXTENSION fence", "postgres", r"CREATE EXTENSION fence.*sql_edition\(\)"),
     ("DROP EXTENSION fence; CREATE EXTENSION fence VERSION '0.1.0'", "postgres",
      "ALTER EXTENSION fence UPDATE"),
-    ("CREATE ROLE no_grant LOGIN", "no_grant", r"fence_grant_writer\('no_grant'")])
+    ("CREATE ROLE no_grant LOGIN", "no_grant", "fence_grant_writer")])
 def test_postgresql(place, database, change, user, advice):
     database.connection.execute(change)
     with pytest.raises(fencedb.SetupError, match=advice) as raised:
