@@ -27,7 +27,7 @@ $(STATIC)/fence: packaging/static_nss.c $(BUILD)/obj/folder/client/cli.o \
   $(CLIENT)/libfence_client.a $(STATIC)/sqlite3.o $(STATIC)/libpq.a
 	$(CXX) -static-pie -s -o $@ -x c $< -x none $(filter-out $<,$^) -ljansson -lssl -lcrypto -pthread
 
-# What is linked in asks for its notice to go with every copy. SQLite is in the public domain.
+# These licenses must go with every copy of the linked code. SQLite is in the public domain.
 LICENSES = LICENSE $(STATIC)/postgresql/COPYRIGHT \
   $(patsubst %,/usr/share/doc/%/copyright,libjansson-dev libssl-dev libc6-dev libstdc++6) \
   $(addprefix /usr/share/common-licenses/,Apache-2.0 LGPL-2.1 GPL-3)

@@ -62,7 +62,7 @@ package-pgxn:
 	rm -f $(PACKAGES)/fence-$(VERSION).zip
 	cd $(STAGE) && zip -qrX $(PACKAGES)/fence-$(VERSION).zip fence-$(VERSION)
 
-check-packages: node-modules
+check-packages: node-modules sql-edition
 	@scripts/deps check-packages
 	@$(call pytest,packages) -n 0 --timeout=3600 regress/packages
 
