@@ -185,7 +185,7 @@ TEST(DoctorMemory, that_runs_out_is_an_error_and_never_fewer_rows) {
       "SELECT count(*) || ' ' || sum(length(problem) + length(repair)) FROM fence_doctor";
   const std::string sound = db.value(ask);
   bool failed = true;
-  for (int after = 0; failed && after < 40000; after += after < 200 ? 1 : 17) {
+  for (int after = 0; failed && after < 100000; after += after < 200 ? 1 : 17) {
     memory.fail_after(after);
     const std::string answer = db.value(ask);
     failed = memory.failed();

@@ -136,7 +136,7 @@ TEST(RepairMemory, that_runs_out_changes_nothing_and_leaves_no_transaction_open)
               "DROP VIEW oplog_status; DROP INDEX fence_meta_noblob");
     const Rows before = db.rows("SELECT name, sql FROM sqlite_schema");
     bool failed = true;
-    for (int after = 0; failed && after < 40000;
+    for (int after = 0; failed && after < 100000;
          after += after < 100 || after % 1000 < 30 ? 1 : 13) {
       memory.fail_after(after, forever);
       const Result result = db.exec(call);
