@@ -287,6 +287,8 @@ void end_writers(const RecordName& name, const Claimant& tenure, const Holding* 
                  int64_t deadline) {
   IdleWatch watch;
   for (;;) {
+    // Decided before the round, so that the last one comes after the holders are due.
+    const bool is_last = monotonic_ms() >= deadline;
     Holders all = find_holders(key_tag(name.hash), AccessExclusiveLock);
     const Holders own = find_holders(claimant_tag(name.hash, tenure), AccessExclusiveLock);
     remove_holders(&all, own);
@@ -295,7 +297,7 @@ void end_writers(const RecordName& name, const Claimant& tenure, const Holding* 
         by != nullptr && all.count > 0 && judge_stored_lock(name, *by).refusal.refused();
     const bool left =
         !lost && end_next(name, all, by == nullptr ? AtWork::leave : AtWork::wait_for, &watch);
-    const bool gives_up = left && monotonic_ms() >= deadline;
+    const bool gives_up = left && is_last;
     if (gives_up && by != nullptr) {
       watch_earlier_owners(name, all, TakeoverState::committed);
     }

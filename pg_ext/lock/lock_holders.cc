@@ -22,9 +22,12 @@ namespace {
 
 int64_t evictions = 0;
 
-bool in_client_wait(const PGPROC* process) {
+// An idle session has no wait event just after its reply, or when the server has woken it, such as
+// to update its caches. On a busy machine, it can then wait long for a processor.
+bool in_client_wait(const VirtualTransactionId& id, const PGPROC* process) {
   const uint32 event = *const_cast<const volatile uint32*>(&process->wait_event_info);
-  return event == WAIT_EVENT_CLIENT_READ || event == WAIT_EVENT_CLIENT_WRITE;
+  return event == WAIT_EVENT_CLIENT_READ || event == WAIT_EVENT_CLIENT_WRITE ||
+         compat::find_state(id).is_idle;
 }
 
 }  // namespace
@@ -150,7 +153,7 @@ bool IdleWatch::is_due(const VirtualTransactionId& id, const PGPROC* process) {
   if (terminated_ && VirtualTransactionIdEquals(id, id_)) {
     return true;
   }
-  if (process == nullptr || !in_client_wait(process)) {
+  if (process == nullptr || !in_client_wait(id, process)) {
     since_ = 0;
     return false;
   }
@@ -179,7 +182,7 @@ bool IdleWatch::end_holder(const RecordName& name) {
   }
   const int pid = process->pid;
   // The last look: what commits does not wait for its client.
-  if (find_process(id_) != process || !in_client_wait(process) || kill(pid, SIGTERM) != 0) {
+  if (find_process(id_) != process || !in_client_wait(id_, process) || kill(pid, SIGTERM) != 0) {
     return false;
   }
   terminated_ = true;

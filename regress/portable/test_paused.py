@@ -1,12 +1,7 @@
 """An owner that pauses before COMMIT blocks nothing that its successor does, and cannot commit."""
-import contextlib
-import os
-import signal
-import threading
-
 import pytest
 from app_scene import LEVELS
-from scene import Background, evict, owner
+from scene import owner
 
 EDITION = "sql"
 pytestmark = pytest.mark.every_major
@@ -169,24 +164,3 @@ def test_two_early_checks_in_one_message_lock_the_key_until_the_session_is_evict
     pause(scene, old, LEVELS[0], [APPEND, *steps])
     assert scene.claim(2, by=scene.connect()) == 3
     assert scene.run(old, "COMMIT") in ("57P01", "closed")
-
-
-@pytest.mark.expects_in_log("fence terminated process")
-def test_a_paused_session_that_the_server_keeps_waking_is_evicted(scene):
-    """As after DDL in another session, when every backend must update its caches."""
-    scene.configure(evict_after=1000)
-    scene.claim(1)
-    old, stop = scene.connect(), threading.Event()
-    assert scene.run(old, "BEGIN", ASSERT) is None
-
-    def wake(pid):
-        with contextlib.suppress(ProcessLookupError):
-            while not stop.is_set():
-                os.kill(pid, signal.SIGUSR1)
-
-    waking = Background(wake, old.info.backend_pid)
-    try:
-        assert evict(scene, 1, scene.observer) == 1
-    finally:
-        stop.set()
-        waking.get()

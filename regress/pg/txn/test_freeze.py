@@ -1,11 +1,15 @@
 """Clients that stop, as processes do: in the middle of a transaction, with SIGSTOP. Their
 successors wait for nobody, and when they wake up they have lost; nobody is killed for
 it, except where an owner asks."""
+import contextlib
+import os
+import signal
+import threading
 import time
 
 import psycopg
 import pytest
-from app_scene import EVICTS_ON_BOTH_EDITIONS
+from app_scene import EVICTS_ON_BOTH_EDITIONS, editions
 from pg.client_process import Client
 from scene import Background, code_of, evict, owner, wait_until
 
@@ -163,3 +167,25 @@ def test_zombie_that_loops_claims_does_not_block_the_owner(scene):  # P66
     scene.claim(2)
     by = scene.connect()
     scene.beside_refusals(scene.claim_sql(1), lambda: [scene.append(2, idx, by=by) for idx in range(400)])
+
+
+@editions(pytest.mark.evict_after(1000), pytest.mark.expects_in_log("fence terminated process"))
+def test_a_paused_session_that_the_server_keeps_waking_is_evicted(scene):
+    """As after DDL in another session, when every backend must update its caches."""
+    scene.claim(1)
+    old, stop = scene.connect(), threading.Event()
+    old.execute("BEGIN")
+    old.execute(scene.append_sql(1, 1, "'old'"))
+
+    def wake(pid):
+        with contextlib.suppress(ProcessLookupError):
+            while not stop.is_set():
+                os.kill(pid, signal.SIGUSR1)
+
+    waking = Background(wake, old.info.backend_pid)
+    try:
+        scene.ask("SELECT fence.fence_depose('n', %s)", scene.key)
+        assert scene.ask("SELECT evicted FROM fence.fence_history WHERE key = %s", scene.key) == 1
+    finally:
+        stop.set()
+        waking.get()
