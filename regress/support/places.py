@@ -7,6 +7,7 @@ import itertools
 
 import log_file
 import pytest
+import released_build
 import variant
 from databases import open_database
 from pgserver import Server, url_of
@@ -49,7 +50,8 @@ def make_place_of(engine, installed, tmp_path, request):
     with contextlib.ExitStack() as opened:
         def make(without=None, conf=None):
             if engine == "sqlite":
-                return sqlite_place(tmp_path, without)
+                mark = request.node.get_closest_marker("sqlite_file_of")
+                return sqlite_place(tmp_path, without, mark and mark.args[0])
             address = {"user": APP} if engine == "sql" else {}
             if without or conf is not None:
                 server = opened.enter_context(own_server(engine, without, conf or {}))
@@ -93,10 +95,10 @@ def start_programs(tmp_path):
         yield start
 
 
-def sqlite_place(folder, missing):
+def sqlite_place(folder, missing, release=None):
     extension = variant.build_unchecked(missing) if missing else variant.extension()
     path = str(folder / f"place{next(NUMBERS)}.db")
-    connection = log_file.connect(path, extension)
+    connection = log_file.connect(path, str(released_build.library(release)) if release else extension)
     connection.execute("PRAGMA journal_mode = WAL")
     connection.execute("SELECT fence_install()")
     connection.close()

@@ -141,6 +141,7 @@ def test_a_server_is_upgraded_during_a_run(place, database):
 
 @pytest.mark.long  # it builds that release
 @pytest.mark.parametrize("engine", ["sqlite"])
+@pytest.mark.sqlite_file_of("0.3.0")
 def test_the_application_may_have_loaded_the_library_of_0_3_0(place, bank, database):
     db = sqlite3.connect(place[1])
     db.enable_load_extension(True)

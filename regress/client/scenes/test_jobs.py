@@ -53,6 +53,7 @@ def test_a_deposed_run_does_not_count(stage):
 
 
 @plays(*ENGINES, group=pytest.mark.long)
+@pytest.mark.sqlite_file_of("0.3.0")
 def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
     clients, dice = [stage.client, f"{stage.client}@0.3.0"] * 2, random.Random(1)
     hosts = [stage.actor(label, 1000, client) for label, client in zip("abcd", clients)]
