@@ -164,7 +164,8 @@ std::string bar_of(const Lane& lane, const Scale& scale) {
 }
 
 // By the least of each column, so that no time without an owner is missed.
-std::string total_bar(const Lane& all, const Scale& scale, int64_t trimmed_until_ms) {
+std::string total_bar(const Lane& all, const Scale& scale, int64_t trimmed_until_ms,
+                      bool lacks_last_owners) {
   std::string bar(scale.columns, ' ');
   if (trimmed_until_ms > scale.from_ms) {
     std::fill_n(bar.begin(), scale.column_of(trimmed_until_ms - 1) + 1, '?');
@@ -172,6 +173,10 @@ std::string total_bar(const Lane& all, const Scale& scale, int64_t trimmed_until
   std::vector<int64_t> counts;
   for (const Range& range : ranges_of(all, scale, false)) {
     counts.push_back(range.least);
+  }
+  // After a clean shutdown the last owners have no rows yet, and their time was no outage.
+  for (size_t end = counts.size(); lacks_last_owners && end > 0 && counts[end - 1] == 0; --end) {
+    bar[end - 1] = '?';
   }
   put_counts(counts, true, &bar);
   return bar;
@@ -342,7 +347,8 @@ std::string draw(const Timeline& timeline) {
   for (const Lane& lane : lanes) {
     put(shortened(lane.name), bar_of(lane, scale), std::to_string(held_now(lane)));
   }
-  put(all.name, total_bar(all, scale, trimmed_until_ms), std::to_string(held_now(all)));
+  put(all.name, total_bar(all, scale, trimmed_until_ms, timeline.unrecorded_releases > 0),
+      std::to_string(held_now(all)));
   text += "\n" + legend_of(bars);
 
   const auto note = [&](size_t count, const char* noun, const std::string& rest) {

@@ -68,7 +68,7 @@ a               1=========================                                     0
 the-old-host:1            1==========                                          0
 b                                     1============================ F          0
 (no label)                                               1S                    0
-(total)         ??????????~2========1==2=1========================0            0
+(total)         ??????????~2========1==2=1========================??????????   0
 
 8== holds 8 keys   ~ brief change   S superseded   F failover   ? unknown
 incomplete: 1 key had rows trimmed before 2026-12-30T12:00:10Z
