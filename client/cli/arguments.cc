@@ -32,7 +32,7 @@ std::string fault_in(const std::string& word, bool lacks_value) {
   return without_value(word) + (known_letter ? " takes no value" : " is not a valid option");
 }
 
-// Adds up parts such as 1h and 30m. None if it is malformed or above the limit.
+// Adds up parts such as 1h and 0.5m. None if it is malformed or above the limit.
 std::optional<Duration> parse_duration(std::string_view text, Duration most) {
   static const std::map<std::string_view, int64_t> units = {
       {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", most_ms}};
@@ -43,17 +43,24 @@ std::optional<Duration> parse_duration(std::string_view text, Duration most) {
         std::isdigit(static_cast<unsigned char>(text[1])) != 0) {
       text.remove_prefix(1);  // `fence status` prints 2h03m
     }
-    const size_t unit_at = std::min(text.find_first_not_of(digits), text.size());
+    const size_t point = std::min(text.find_first_not_of(digits), text.size());
+    const size_t unit_at = text.substr(point, 1) == "."
+                               ? std::min(text.find_first_not_of(digits, point + 1), text.size())
+                               : point;
     const size_t end = std::min(text.find_first_of(digits, unit_at), text.size());
-    const ParsedNumber count = parse_decimal(text.substr(0, unit_at));
+    const ParsedNumber count = parse_decimal(text.substr(0, point));
     const auto unit = units.find(text.substr(unit_at, end - unit_at));
     if (!count.ok || unit == units.end() || count.value > (most - sum).count() / unit->second) {
       return std::nullopt;
     }
-    sum += Duration(count.value * unit->second);
+    int64_t fraction_ms = 0;
+    for (size_t digit = unit_at - 1; digit > point; --digit) {
+      fraction_ms = (fraction_ms + (text[digit] - '0') * unit->second) / 10;
+    }
+    sum += Duration(count.value * unit->second + fraction_ms);
     text.remove_prefix(end);
-  } while (!text.empty());
-  return sum;
+  } while (!text.empty() && sum <= most);
+  return sum <= most ? std::optional(sum) : std::nullopt;
 }
 
 }  // namespace

@@ -62,7 +62,8 @@ def test_exit_status(run):
 
 @ON_SQLITE
 @pytest.mark.usefixtures("run")
-@pytest.mark.parametrize("lease, minutes", [("1h05m", 65), ("1d", 1440), ("1m60s60000ms", 3)])
+@pytest.mark.parametrize("lease, minutes", [("1h05m", 65), ("1d", 1440), ("1m60s60000ms", 3),
+                                            ("1.25h", 75), ("0.05h", 3)])
 def test_a_duration_can_have_several_parts(lease, minutes):
     [shown] = json.loads(fence_run(f"run n k --lease {lease} -- {FENCE} status --json"))["leases"]
     assert minutes - 1 < shown["remaining_ms"] / 60000 <= minutes
@@ -309,8 +310,8 @@ def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe
     *((line, "run takes NAMESPACE KEY -- COMMAND")
       for line in ("n k", "n k --", "n k true", "n -- true", "n -- k true", "n k extra -- true")),
     *((f"n k --lease={text} -- true", "from 100ms to 24h")
-      for text in ("", "30", "0", "99ms", "25h", "1.5s", "-1s", "s", "1d1ms", "1h30", "1h,5m",
-                   "1hm", f"{2**63 - 1}h", f"1s{2**63 - 1}ms")),
+      for text in ("", "30", "0", "99ms", "25h", "0.099s", "-1s", "s", "1d1ms", "1h30", "1h,5m",
+                   "1hm", "1.5d", ".5s", "1.5.5s", "1.5", f"{2**63 - 1}h", f"1s{2**63 - 1}ms")),
     ("n k --max-hold 0 -- true", "from 1ms to 24h"),
     *((f"n k --min-interval {text} -- true", "from 1ms to 366d") for text in ("60", "0s", "367d")),
     *((f"n k --tick={text} -- true", "--tick must be an integer") for text in ("", "1.5", "1x")),

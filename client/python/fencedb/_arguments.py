@@ -19,8 +19,8 @@ UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
 
 
-def seconds(name: str, value: Duration | None) -> float:
-    """None is no limit."""
+def parse_duration(name: str, value: Duration | None) -> float:
+    """In seconds, of either sign. None is no limit."""
     if value is None:
         return math.inf
     if isinstance(value, str):
@@ -32,9 +32,14 @@ def seconds(name: str, value: Duration | None) -> float:
     elif isinstance(value, bool) or not hasattr(value, "__float__"):
         raise TypeError(f"{name} must be a number of seconds, a timedelta or text such as '30s',"
                         f" not {type(value).__name__}")
-    if not value >= 0:
-        raise ValueError(f"{name} must be at least 0 seconds, not {value}")
     return float(value)
+
+
+def seconds(name: str, value: Duration | None) -> float:
+    parsed = parse_duration(name, value)
+    if not parsed >= 0:
+        raise ValueError(f"{name} must be at least 0 seconds, not {value}")
+    return parsed
 
 
 def timeout_seconds(value: Duration | None) -> float:
@@ -43,7 +48,7 @@ def timeout_seconds(value: Duration | None) -> float:
 
 
 def lease_seconds(value: Duration) -> float:
-    lease = seconds("lease", value)
+    lease = parse_duration("lease", value)
     if not 0.1 <= lease <= UNITS["d"]:
         raise ValueError(f"lease must be 0.1 to {UNITS['d']} seconds, not {value}")
     if lease == value and lease % 1000 == 0:
@@ -110,7 +115,7 @@ def schedule(tick: Tick | None, min_interval: Duration | None) -> tuple[int | No
         if tick is None:
             raise TypeError("once needs a tick or a min_interval")
         return tick_number(tick), None
-    interval_ms = seconds("min_interval", min_interval) * 1000
+    interval_ms = parse_duration("min_interval", min_interval) * 1000
     if not 0 < interval_ms < 2**63:
         raise ValueError(f"min_interval must be positive and finite, not {min_interval}")
     return None if tick is None else tick_number(tick), max(round(interval_ms), 1)

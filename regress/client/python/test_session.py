@@ -172,6 +172,7 @@ def test_the_forms_of_a_duration(place, database, caplog, lease, seconds):
 
 @pytest.mark.parametrize("call, error, cause", [
     (lambda session: fencedb.Session(psycopg.connect, True), TypeError, "lease .* not bool"),
+    (lambda session: fencedb.Session(psycopg.connect, -1), ValueError, "0.1 to 86400"),
     (lambda session: fencedb.Session(psycopg.connect, "30"), ValueError, "such as '30s'"),
     (lambda session: fencedb.Session(psycopg.connect, None), ValueError, "0.1 to"),
     (lambda session: fencedb.Session(psycopg.connect, label="é" * 128), ValueError, "255 bytes"),
@@ -182,6 +183,7 @@ def test_the_forms_of_a_duration(place, database, caplog, lease, seconds):
     (lambda session: session.claim("n", "k", "3"), TypeError, "epoch"),
     (lambda session: session.once("n", "k").__enter__(), TypeError, "a tick or a min_interval"),
     (lambda session: session.once("n", "k", min_interval=0).__enter__(), ValueError, "positive"),
+    (lambda session: session.once("n", "k", min_interval=-1).__enter__(), ValueError, "positive"),
     (lambda session: session.once("n", "k", 1, on_overtaken=1).__enter__(), TypeError, "function"),
     (lambda session: session.once("n", "k", 1.5).__enter__(), TypeError, "int or a datetime"),
     (lambda session: session.once("n", "k", datetime.now()).__enter__(), ValueError, "time zone")])
