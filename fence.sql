@@ -462,8 +462,8 @@ BEGIN
     RAISE insufficient_privilege
         USING MESSAGE = format('permission denied for namespace "%s"',
             fence_internal.plain(me.ns, 64)),
-      HINT = 'ask the installer to call fence_grant_writer or fence_grant_reader for the role of'
-          ' this session';
+      HINT = format('ask the installer to call %sfence_grant_writer for the role of this session',
+          CASE WHEN NOT writes THEN 'fence_grant_reader or ' END);
   ELSIF me.epoch IS NULL AND purpose <> 'read' THEN
     PERFORM fence_internal.refuse(
       CASE
@@ -9257,8 +9257,8 @@ BEGIN
     RAISE insufficient_privilege
         USING MESSAGE = format('permission denied for namespace "%s"',
             fence_internal.plain(me.ns, 64)),
-      HINT = 'ask the installer to call fence_grant_writer or fence_grant_reader for the role of'
-          ' this session';
+      HINT = format('ask the installer to call %sfence_grant_writer for the role of this session',
+          CASE WHEN NOT writes THEN 'fence_grant_reader or ' END);
   ELSIF me.epoch IS NULL AND purpose <> 'read' THEN
     PERFORM fence_internal.refuse(
       CASE

@@ -55,7 +55,8 @@ func (s *Session) inspect(found server) error {
 // findCalls finds out which release of Fence the database has. Each added one of these functions.
 func (s *Session) findCalls() error {
 	catalog := "(SELECT proname FROM pg_proc WHERE pronamespace = to_regnamespace('fence')) f(name)"
-	advice := "run CREATE EXTENSION fence, or on a managed server the SQL of fencedb.SQLEdition()"
+	advice := "check the database's name; to add Fence, run CREATE EXTENSION fence," +
+		" or on a managed server the SQL of fencedb.SQLEdition()"
 	if s.sqlite {
 		catalog, advice = "pragma_function_list", "load its extension on every connection"
 	}

@@ -60,7 +60,7 @@ void require_ability(Pool* pool, const Terms& terms) {
     } else if (error.detail().state == "42501") {
       reason =
           "permission denied for this role; hint: ask an administrator to call "
-          "fence.fence_grant_writer(role)";
+          "fence.fence_grant_writer(role, namespace)";
     } else {
       throw;
     }

@@ -13,8 +13,8 @@ constexpr const char* find_edition =
     " WHERE schemaname = 'fence_internal' AND tablename = 'assertion') THEN 'sql' END";
 
 constexpr const char* how_to_install =
-    "run CREATE EXTENSION fence or `fence install` as a superuser; on a managed server, run "
-    "`fence install --edition sql`";
+    "check the database's name; to add Fence, run CREATE EXTENSION fence or `fence install` as a "
+    "superuser; on a managed server, run `fence install --edition sql`";
 
 }  // namespace client
 }  // namespace fence
