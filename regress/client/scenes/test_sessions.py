@@ -64,13 +64,14 @@ def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
 
 @plays(*ENGINES, group=pytest.mark.long)
 def test_ten_thousand_keys_for_five_minutes(stage):
-    a, count = stage.actor(lease=10000), 1000 if stage.sqlite else 10000
+    # The default lease. The fleets' scenes run beside this one, and can make it 20 times slower.
+    a, count = stage.actor(lease=30000), 1000 if stage.sqlite else 10000
     assert a.ask("hold warm 100") == "ok"
     before = int(a.ask("memory"))
     assert a.ask(f"hold k {count}", 400) == "ok"
     assert int(a.ask("memory")) - before <= 5000 * count
     stage.one("SELECT fence_depose('scene', 'k7')")
-    wait_until(a.losses, 10 / 3 + 3)  # the next renewal, and time for it to run
+    wait_until(a.losses, 30 / 3 + 9)  # the next renewal, and time for it to run
 
     end = time.monotonic() + 300
     while time.monotonic() < end:
