@@ -21,7 +21,7 @@ from sql_edition import INSTALLER, SqlServer
 
 PG, SQLITE, CLIENT, PORTABLE = (TOP / f"regress/{suite}/fixtures"
                                 for suite in ("pg", "sqlite", "client", "portable"))
-VERSIONS = ["0.1.0", "0.2.0", "0.3.0"]
+VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"]
 A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
 ROLES = "CREATE ROLE app; CREATE ROLE auditor"
 
@@ -30,7 +30,7 @@ QUERIES = [
     "SELECT namespace, key, epoch, writer FROM oplog_metadata",
     "SELECT namespace, key, epoch, writer, first_idx, last_idx, length, deleted FROM oplog_status",
     "SELECT namespace, key, idx, epoch, payload FROM oplog_entries",
-    "SELECT namespace, key, name, epoch, value FROM fenced_values",
+    "SELECT namespace, key, name, epoch, value FROM fenced_values WHERE name <> 'fence.finished'",
     "SELECT namespace, mode, identical_repeat, shard_space, floor FROM fence_namespaces",
     "SELECT relation, namespace, key_columns, key, by, subscriber FROM fence_protected",
     "SELECT space, shard, epoch, executor, writer, address FROM shard_assignments",
@@ -42,8 +42,12 @@ PG_QUERIES = [*QUERIES, "SELECT role, namespace, may_write FROM fence_grants"]
 PORTABLE_QUERIES = [
     *(query for query in PG_QUERIES if not re.search("shard_assign|executors|membership", query)),
     "SELECT namespace, key, epoch, writer FROM fence_leases"]
-SINCE_0_3_0 = ["SELECT namespace, key, label, epoch FROM fence_candidates WHERE position = 0",
-               "SELECT relation, columns, inserts, mode FROM fence_protected_settings"]
+# These are empty without the state of the later releases.
+LATER_QUERIES = [
+    "SELECT namespace, key, label, epoch FROM fence_candidates WHERE position = 0",
+    "SELECT relation, columns, inserts, mode FROM fence_protected_settings",
+    "SELECT namespace, key, seq, cause, epoch, label, next_epoch FROM fence_history"
+    " WHERE seq IS NOT NULL"]
 
 
 def answers(connection: Any, queries: Iterable[str]) -> dict[str, list[str]]:
@@ -102,7 +106,7 @@ def write_portable(version: str, build: Path, folder: Path = PORTABLE) -> None:
         server.sql("CREATE ROLE auditor")
         server.psql(INSTALLER, *state_files(PORTABLE, VERSIONS[-1]))
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
-            record(folder, version, answers(connection, PORTABLE_QUERIES + SINCE_0_3_0))
+            record(folder, version, answers(connection, PORTABLE_QUERIES + LATER_QUERIES))
         write_dump(server, folder, version)
 
 
@@ -111,7 +115,7 @@ def write_pg(version: str, build: Path) -> None:
         server.sql(ROLES)
         store_pg_state(server, "fence", version)
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
-            record(PG, version, answers(connection, PG_QUERIES + SINCE_0_3_0))
+            record(PG, version, answers(connection, PG_QUERIES + LATER_QUERIES))
         write_dump(server, PG, version)
         server.stop()
         with tarfile.open(PG / f"{version}-pg15.tar.xz", "w:xz") as archive:
@@ -123,7 +127,7 @@ def write_pg(version: str, build: Path) -> None:
 def write_sqlite(version: str, build: Path) -> None:
     library, path = build / "sqlite/fence.so", SQLITE / f"{version}.db"
     shell = ["sqlite3", "-bail", "-cmd", f".load {library}", "-cmd", ".timeout 10000", str(path)]
-    subprocess.check_output([*shell, f".read {SQLITE}/make-format-6.sql"], cwd=TOP)
+    subprocess.check_output([*shell, f".read {SQLITE}/make-format-7.sql"], cwd=TOP)
     with contextlib.closing(sqlite3.connect(path, timeout=10)) as connection:
         # Only a waiter that is killed leaves its row.
         with subprocess.Popen([*shell, f"SELECT delegation_grant('docs', 'd2', '{B}', 100, 30000)"]
@@ -138,7 +142,7 @@ def write_sqlite(version: str, build: Path) -> None:
         connection.load_extension(str(library))
         interface = {name for name in sqlite_interface(connection) - builtin
                      if not name.startswith("account_total.")}
-        record(SQLITE, version, {"answers": answers(connection, QUERIES + SINCE_0_3_0),
+        record(SQLITE, version, {"answers": answers(connection, QUERIES + LATER_QUERIES),
                                  "interface": sorted(interface)})
     (SQLITE / f"{version}.dump").write_bytes(subprocess.check_output([*shell, ".dump"]))
 

@@ -32,10 +32,8 @@ const char* const steps[] = {
 #include "migrations/sqlite/0.1.0--0.2.0.inc"
     ,
 #include "migrations/sqlite/0.2.0--0.3.0.inc"
-    , (
+    ,
 #include "migrations/sqlite/0.3.0--0.4.0.inc"
-#include "sql/sqlite/lease/history.inc"
-    )
 };
 // clang-format on
 
