@@ -1,4 +1,4 @@
--- Fence 0.4.0, SQL edition. Run this as a role that may create schemas in the database, and that
+-- Fence 0.5.0, SQL edition. Run this as a role that may create schemas in the database, and that
 -- the application does not use. See docs/operations/managed.md.
 --
 -- It installs, upgrades an earlier version, completes a schema-only copy, or leaves the same or a
@@ -31,7 +31,7 @@ BEGIN
           ' fence'
         USING ERRCODE = 'ZF012',
       HINT = 'keep using the extension, which has everything that the SQL edition has';
-  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.4.0', '.')::integer[]
+  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.5.0', '.')::integer[]
   THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
   ELSIF installed IS NOT NULL THEN
@@ -4780,7 +4780,7 @@ END $$;
 -- For the installer, and for the roles to which it grants EXECUTE.
 
 CREATE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql AS $$
-SELECT '0.4.0'$$;
+SELECT '0.5.0'$$;
 COMMENT ON FUNCTION fence.fence_version() IS 'Returns the version of the installed script.';
 
 CREATE FUNCTION fence.fence_capabilities()
@@ -14968,15 +14968,163 @@ EXECUTE coalesce((
   '');
   installed := '0.4.0';
 END IF;
-IF installed <> '0.4.0' THEN
-  RAISE 'configuration: this script of Fence 0.4.0 does not know version % of the SQL edition',
+IF installed = '0.4.0' THEN
+-- Notes Fence's objects and their row versions, so that the rest of a script can tell which it has
+-- created or replaced, and leaves the others with the privileges and settings that users gave them.
+-- A row's xmin would not tell, because several steps of an upgrade run in one transaction.
+DO $$
+BEGIN
+  IF to_regclass('fence_internal.access') IS NOT NULL THEN
+    -- As fence_grant_writer does; writers do not wait.
+    LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
+  END IF;
+  PERFORM set_config('fence_script.earlier',
+    coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.ctid), '{}')::text, true)
+  FROM (SELECT tableoid, oid, ctid, pronamespace FROM pg_proc
+    UNION ALL SELECT tableoid, oid, ctid, relnamespace FROM pg_class
+    UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
+  WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql
+  AS $$
+SELECT '0.5.0'$$;
+-- What follows from the definitions. An upgrade runs it again.
+
+-- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
+-- function that traits.sql marks gets an overload for every other type of its key and writer. The
+-- planner inlines it. An untyped argument still resolves to text, which is the preferred string
+-- type. An upgrade runs this again, and creates only the missing overloads.
+DO $$
+DECLARE
+  one pg_catalog.record;
+  quoting pg_catalog.text := current_setting('quote_all_identifiers');
+BEGIN
+  -- Or the patterns below would not match.
+  PERFORM set_config('quote_all_identifiers', 'off', true);
+  FOR one IN
+    SELECT p.proname, p.proretset, p.provolatile, p.oid::regprocedure AS base,
+      pg_get_function_result(p.oid) AS result, a.arguments,
+      (SELECT string_agg(format('$%s::%s', t.place, t.type::regtype), ', ' ORDER BY t.place)
+        FROM unnest(p.proargtypes::oid[]) WITH ORDINALITY AS t(type, place)) AS call
+    FROM fence_internal.traits() AS f
+    JOIN pg_proc AS p ON p.proname = f.name,
+      LATERAL (SELECT DISTINCT regexp_replace(
+          regexp_replace(regexp_replace(pg_get_function_arguments(p.oid), E'\\m(key|keys) text\\M',
+          E'\\1 ' || k.type),
+          E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
+          -- No array type is preferred, so an untyped array would be ambiguous. The namespace
+          -- decides.
+          '^namespace text(, keys (bigint|uuid))',
+          E'namespace character varying\\1')
+        FROM unnest('{text,bigint,uuid}'::text[]) AS k(type),
+          unnest('{text,uuid}'::text[]) AS w(type)) AS a(arguments)
+    WHERE f.overloaded AND p.pronamespace = 'fence'::regnamespace
+      AND a.arguments NOT IN (
+        SELECT pg_get_function_arguments(made.oid) FROM pg_proc AS made
+        WHERE (made.proname, made.pronamespace) = (p.proname, p.pronamespace))
+  LOOP
+    EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s'
+        ' fence.%1$I(%6$s); END',
+      one.proname, one.arguments, one.result,
+      CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE PARALLEL SAFE' WHEN 's' THEN 'STABLE' END,
+      CASE WHEN one.proretset THEN '* FROM' END, one.call);
+    EXECUTE format('COMMENT ON FUNCTION fence.%I(%s) IS %L', one.proname,
+      regexp_replace(one.arguments, ' DEFAULT [^,]*', '', 'g'), format('As %s', one.base));
+  END LOOP;
+  PERFORM set_config('quote_all_identifiers', quoting, true);
+END
+$$;
+
+-- A function whose body is parsed at run time must not resolve names by its caller's search_path.
+-- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
+-- Penalizing that scan would turn on JIT compilation where there is no other plan. An append and
+-- list_keys have no such query, and would notice the cost of each setting.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s',
+      p.oid::regprocedure,
+      CASE
+        WHEN p.proname IN ('fenced_append', 'check_entry', 'list_keys')
+          THEN 'SET enable_seqscan = off'
+        WHEN p.prosecdef
+          THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END),
+    ';')
+  FROM pg_proc AS p
+  WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
+    AND p.prosqlbody IS NULL
+    AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb
+        ->> format('%s/%s', p.tableoid, p.oid));
+
+-- Only functions that have set the search_path call these, and setting it again would cost more
+-- than their work.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
+  FROM unnest('{require, checked, identify, writer_hash, grantee, admit, read_record, check_write,'
+    ' admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit, next_holder_lock,'
+    ' last_idx, replace_assertion, take_key, lease_left_ms, extend_lease, check_home, judge_home,'
+    ' mirrored_subscription, missed_ms, lock_if_free, take_over, places_ahead, own_assertion,'
+    ' owners_label, free_ms, end_ownership, renew_one, latest_protection, caller_owns,'
+    ' evict_earlier_owners, is_takeover, history_rows, add_history, record_end, record_takeover,'
+    ' keep_release, lock_if_idle, await_key, elect, assert_at_once, end_brief_hold, is_run,'
+    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns}'::text[]) AS name);
+
+-- These qualify every name instead; see conditions.sql.
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
+  FROM unnest('{asserted_keys, exemptions, check_insert, check_delete,'
+    ' is_exempt_update}'::text[]) AS name);
+
+-- Takes from each object that is newer than note-objects.sql what PUBLIC and ALTER DEFAULT
+-- PRIVILEGES gave it, and grants it to the readers and writers that traits.sql names.
+DO $$
+DECLARE
+  earlier pg_catalog.jsonb := current_setting('fence_script.earlier');
+  one pg_catalog.record;
+  initial pg_catalog.aclitem[];
+BEGIN
+  FOR one IN
+    SELECT *
+    FROM (SELECT tableoid, oid, pronamespace, format('FUNCTION %s', oid::regprocedure), proacl,
+          proowner
+        FROM pg_proc
+      UNION ALL
+      SELECT tableoid, oid, relnamespace, format('TABLE %s', oid::regclass), relacl, relowner
+      FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'f', 'S')
+      UNION ALL
+      SELECT tableoid, oid, oid, format('SCHEMA %I', nspname), nspacl, nspowner
+      FROM pg_namespace) AS o(class, id, schema, object, acl, owner)
+    WHERE o.schema IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
+      AND earlier->format('%s/%s', o.class, o.id) IS NULL
+  LOOP
+    EXECUTE concat_ws(', ', format('REVOKE ALL ON %s FROM PUBLIC', one.object),
+      (SELECT string_agg(a.grantee::regrole::text, ', ') FROM aclexplode(one.acl) AS a
+        WHERE a.grantee NOT IN (0, one.owner)));
+    initial := (
+      SELECT initprivs FROM pg_init_privs
+      WHERE (classoid, objoid, objsubid) = (one.class, one.id, 0));
+    EXECUTE coalesce((
+        SELECT string_agg(DISTINCT format('GRANT %s ON %s TO %s', p.privilege, p.object, a.role),
+          ';')
+        FROM (SELECT may_write, array_agg(role) AS roles FROM fence_internal.access
+            WHERE role IN (SELECT oid FROM pg_roles) GROUP BY 1) AS g,
+          fence_internal.privileges(g.may_write) AS p, unnest(g.roles) AS a(role)
+        WHERE p.object = one.object),
+      '');
+    -- A GRANT in an extension's script counts as the extension's own, and pg_dump would leave it
+    -- out.
+    IF initial IS NOT NULL THEN
+      UPDATE pg_init_privs SET initprivs = initial
+      WHERE (classoid, objoid, objsubid) = (one.class, one.id, 0);
+    END IF;
+  END LOOP;
+END $$;
+  installed := '0.5.0';
+END IF;
+IF installed <> '0.5.0' THEN
+  RAISE 'configuration: this script of Fence 0.5.0 does not know version % of the SQL edition',
     installed USING ERRCODE = 'ZF012',
     HINT = 'use the script of that version or of a later one';
 END IF;
     PERFORM set_config('role', callers_role, true);
   END IF;
 
-  IF installed = '0.4.0' AND pg_has_role(installer, 'MEMBER') THEN
+  IF installed = '0.5.0' AND pg_has_role(installer, 'MEMBER') THEN
     PERFORM set_config('role', installer, true);
     IF NOT EXISTS (TABLE fence_internal.lineage) THEN
       PERFORM fence.fence_install(),

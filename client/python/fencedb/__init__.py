@@ -15,7 +15,7 @@ from ._owner import AsyncOwner, Entry, Owner
 from ._roster import shard_of
 from ._session import AsyncSession, Session
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 __all__ = ["AsyncFleet", "AsyncOwner", "AsyncSession", "AsyncShard", "Conflict", "ConnectionLost",
            "Contended", "Entry", "FenceError", "Fleet", "Owner", "Refused", "Session", "SetupError",
            "Shard", "UnknownOutcome", "lead", "lead_async", "load", "loadable_path", "shard_of",
