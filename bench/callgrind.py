@@ -9,7 +9,7 @@ import subprocess
 
 from work import CONSTANTS, PAYLOAD_BYTES, Work, key_of, parse
 
-MARK = "pg_backend_pid"
+MARK = "pg_conf_load_time"
 SETTINGS = {"autovacuum": "off", "jit": "off"}
 
 

@@ -3,7 +3,7 @@ import operator
 
 from bulk_cases import CASES
 from figure import Figure
-from parts import bulk_growth, bulk_ordinary
+from parts import bulk_growth, bulk_ordinary, released
 
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
@@ -94,6 +94,9 @@ TARGETS = [
       for title, engine in (("extension", "extension"), ("SQLite", "sqlite")) for name, case in CASES.items()),
     *((f"SQL edition, CPU vs 0.3.0: {title}", f"bulk.ordinary.{name}.over_released", "<= 1.2")
       for name, (title, _) in bulk_ordinary.CASES.items()),
+    *((f"SQL edition, instructions vs 0.4.0: {title}", f"released.{name}.instructions_ratio", target)
+      for cases, target in ((released.FREQUENT, "<= 1.03"), (released.OTHERS, "<= 1.1"))
+      for name, (title, _) in cases.items()),
     *((f"SQL edition, {what} at ten times the rows and keys: {case.title}", f"bulk.growth.{name}.{what.lower()}_ratio", "<= 15")
       for name, case in bulk_growth.GROWING.items() for what in ("CPU", "memory")),
     ("calls that grow unexpectedly: PostgreSQL", "scaling.pg.unexpected", "= 0"),

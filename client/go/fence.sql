@@ -65,6 +65,7 @@ BEGIN
     coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.ctid), '{}')::text, true)
   FROM (SELECT tableoid, oid, ctid, pronamespace FROM pg_proc
     UNION ALL SELECT tableoid, oid, ctid, relnamespace FROM pg_class
+    UNION ALL SELECT tableoid, oid, ctid, typnamespace FROM pg_type WHERE typtype = 'd'
     UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
   WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
 END $$;
@@ -426,8 +427,46 @@ RETURN fence_internal.identify(fence_internal.checked(ns, 255, ARRAY['ZF010',
   fence_internal.checked(key, 1024, ARRAY['ZF010', 'out_of_range: key %7$s',
     'pass UTF-8 text of 1 to 1024 bytes without NUL'], ns), epoch, writer);
 
--- Inside Fence's functions current_user is the installer, so privileges are those of the session's
--- role.
+CREATE FUNCTION fence_internal.lacks(feature text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.refuse(
+    ARRAY['ZF012', 'configuration: %7$s is not in the SQL edition and requires the extension fence',
+    'use a server that has the extension; fence_capabilities() lists what this edition lacks'],
+    facts => jsonb_build_object('f', feature));
+END $$;
+-- Whose privileges count. Inside a SECURITY DEFINER function current_user is the installer, so a
+-- call checks the session's role. In a security-restricted operation the code that calls may belong
+-- to any role, so there the session's role lends nothing, and only reads are allowed.
+
+-- ANALYZE, VACUUM, REINDEX, CLUSTER and REFRESH MATERIALIZED VIEW run an object's functions as its
+-- owner, but in the session of whoever maintains it. That session's role must lend them nothing.
+-- The server calls this a security-restricted operation, and shows it to SQL only by refusing a few
+-- statements. Of those, UNLISTEN has the least effect. The SQL edition includes this file.
+CREATE FUNCTION fence_internal.is_restricted() RETURNS boolean LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  UNLISTEN fence_is_restricted;
+  -- Without a rollback, a session that has ever listened could not prepare its transaction.
+  RAISE no_data_found;
+EXCEPTION
+  WHEN no_data_found THEN
+    RETURN false;
+  WHEN insufficient_privilege THEN
+    RETURN true;
+END $$;
+COMMENT ON FUNCTION fence_internal.is_restricted() IS
+'Returns whether this is a security-restricted operation, such as ANALYZE or REFRESH';
+
+CREATE FUNCTION fence_internal.check_unrestricted() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_restricted() THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = 'permission denied to use Fence within a security-restricted operation',
+      HINT = 'during ANALYZE, VACUUM, REINDEX, CLUSTER or REFRESH, a function can only read the'
+        ' namespaces that both its object''s owner and the session''s role may read';
+  END IF;
+END $$;
+
 CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
 RETURN coalesce(nullif(current_setting('role'), 'none')::name, session_user);
 
@@ -448,6 +487,9 @@ BEGIN
 END $$;
 
 -- purpose is 'read', 'check', 'write' (of a key's content) or 'own' (any other change).
+--
+-- An owner's calls skip this if the session has the role in the key's record. They leave a deferred
+-- trigger, which the server refuses in a security-restricted operation.
 CREATE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -458,6 +500,8 @@ BEGIN
   THEN
     RAISE read_only_sql_transaction
       USING MESSAGE = 'cannot use ownership in a read-only transaction or on a standby';
+  ELSIF fence_internal.is_restricted() THEN
+    PERFORM fence_internal.check_unrestricted();
   ELSIF fence_internal.grantee(me.ns, writes) IS NULL THEN
     RAISE insufficient_privilege
         USING MESSAGE = format('permission denied for namespace "%s"',
@@ -485,12 +529,50 @@ BEGIN
   END IF;
 END $$;
 
-CREATE FUNCTION fence_internal.lacks(feature text) RETURNS void LANGUAGE plpgsql AS $$
+-- Where the calling code's own role matters, the released function runs with its caller's
+-- privileges, and passes current_user to a SECURITY DEFINER body as this domain. The server checks
+-- a value only when it is made, so a stored one would stay valid. No other role therefore has USAGE
+-- on the domain, and the name only ever narrows what the session's role may do.
+CREATE DOMAIN fence_internal.invoker AS name CHECK (VALUE = current_user);
+
+-- PUBLIC may execute such a body, so it first checks what the server does for the released
+-- function. The domain admits NULL, for which this is false.
+CREATE FUNCTION fence_internal.may_call(invoker name, released regprocedure)
+RETURNS boolean STABLE LANGUAGE sql
+RETURN (has_function_privilege(invoker, released::oid, 'EXECUTE')
+  AND has_schema_privilege(invoker, 'fence'::regnamespace::oid, 'USAGE')) IS TRUE;
+
+CREATE FUNCTION fence_internal.refuse_call(released regprocedure)
+RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.refuse(
-    ARRAY['ZF012', 'configuration: %7$s is not in the SQL edition and requires the extension fence',
-    'use a server that has the extension; fence_capabilities() lists what this edition lacks'],
-    facts => jsonb_build_object('f', feature));
+  RAISE insufficient_privilege
+    USING MESSAGE = format('permission denied for function %s', released),
+    HINT = 'the current role needs EXECUTE on that function and USAGE on schema fence';
+END $$;
+
+-- The planner inlines this one, so a call that is allowed enters no function.
+CREATE FUNCTION fence_internal.require_call(invoker name, released regprocedure)
+RETURNS void LANGUAGE sql
+RETURN CASE WHEN NOT fence_internal.may_call(invoker, released)
+  THEN fence_internal.refuse_call(released) END;
+
+CREATE FUNCTION fence_internal.is_reader(reader name, ns text)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM FROM fence_internal.access AS a
+  WHERE coalesce(a.namespace, '') IN (ns COLLATE "C", '') AND pg_has_role(reader, a.role, 'USAGE');
+  RETURN FOUND OR pg_has_role(reader, current_user, 'USAGE');
+END $$;
+
+-- What both roles may read is allowed everywhere. Otherwise admit decides, by the session's role.
+CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT (fence_internal.is_reader(invoker, ns)
+    AND (invoker = fence_internal.caller() OR fence_internal.is_reader(fence_internal.caller(), ns)))
+  THEN
+    PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
+  END IF;
 END $$;
 -- Restores and promotions. A claim is valid only at the site where it was made, which is a database
 -- and a WAL timeline. What the server refuses to tell counts as 0, and fence_doctor reports it.
@@ -599,6 +681,7 @@ END $$;
 -- Begins a generation if this database is a copy or is declared to be one, and returns the latest.
 CREATE FUNCTION fence_internal.adopt(declared boolean) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();
   -- first, because a worker that copies a table has a lock on lineage.
   PERFORM fence_internal.check_subscription_complete();
   LOCK fence_internal.lineage IN EXCLUSIVE MODE;
@@ -634,7 +717,7 @@ END $$;
 -- A timeline whose number is one less is the parent, or a sibling whose claims never got here.
 CREATE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.check_home(NULL);
+  PERFORM fence_internal.check_unrestricted(), fence_internal.check_home(NULL);
   UPDATE fence_internal.record AS r SET site = fence_internal.site()
   WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1);
   PERFORM setval('fence_internal.wait_began', 0);
@@ -969,6 +1052,8 @@ BEGIN
         -- The server wakes an idle session now and then, such as to update its caches.
         WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
             AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+            -- A COPY leaves that view once a trigger rolls back a subtransaction, as admit does.
+            AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
           THEN fence_internal.ms_since(a.state_change) END AS idle_ms
     FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
     WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
@@ -1407,7 +1492,7 @@ DECLARE
 BEGIN
   PERFORM fence_internal.admit(me, 'check'),
     fence_internal.check_owner(me),
-    fence_internal.check_snapshot(me);
+    CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_snapshot(me) END;
   RETURN true;
 END $$;
 
@@ -1485,9 +1570,13 @@ END $$;
 -- confirm the owner at once, it adds the row. Code that needs the row earlier fires the trigger
 -- with SET CONSTRAINTS.
 CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  stack pg_catalog.text;
 BEGIN
-  -- No query runs at a driver's Sync.
-  IF (current_query() IS NULL OR fence_internal.is_commit())
+  -- No query runs at a driver's Sync. Nor does one in autovacuum, where an index's function could
+  -- fire this early, and so leave no deferred trigger to refuse; see admit.
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  IF (current_query() IS NULL AND strpos(stack, E'\n') = 0 OR fence_internal.is_commit())
     AND fence_internal.reads_latest()
     AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))
   THEN
@@ -2206,6 +2295,7 @@ END $$;
 CREATE FUNCTION fence_internal.await_claim(me fence_internal.claimant, began timestamptz)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();  -- the wait may evict, which no error takes back
   IF fence_internal.lock_key(me, 'commit', began) THEN
     RAISE no_data_found;  -- only a rollback releases the lock
   END IF;
@@ -3094,17 +3184,19 @@ DECLARE
 BEGIN
   PERFORM fence_internal.check_list(owners, 'owners', 100000, NULL, ARRAY['ZF010',
     'out_of_range: %7$s',
-    'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL),
-    fence_internal.require(
-      lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000,
-      ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
-        'pass the lease duration in milliseconds, or 0 to let the next caller take over'
-        ' immediately']);
-  IF current_setting('transaction_read_only')::boolean THEN
+    'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL);
+  IF (lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000) IS NOT TRUE THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF010',
+      'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
+      'pass the lease duration in milliseconds, or 0 to let the next caller take over'
+      ' immediately']);
+  -- These renewals leave no deferred trigger; see admit.
+  ELSIF current_setting('transaction_read_only') = 'on' OR fence_internal.is_restricted() THEN
     PERFORM fence_internal.admit(NULL, 'own');
+  ELSIF NOT fence_internal.reads_latest() THEN
+    PERFORM fence_internal.check_isolation(NULL, 'renew many leases');
   END IF;
-  PERFORM fence_internal.check_isolation(NULL, 'renew many leases'),
-    pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
+  PERFORM pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
     fence_internal.flush_at_commit();
   IF lease_ms > 0 THEN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
@@ -3276,6 +3368,9 @@ BEGIN
   ELSIF NOT first_write THEN
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
+    -- An earlier assertion leaves no new deferred trigger to refuse; see admit. This is the probe of
+    -- is_restricted without its rollback, which a transaction that cannot be prepared does not need.
+    UNLISTEN fence_is_restricted;
   END IF;
   RETURN idx;
 END $$;
@@ -3395,58 +3490,6 @@ END $$;
 CREATE TRIGGER append_row INSTEAD OF INSERT ON fence.fenced_append FOR EACH ROW
 EXECUTE FUNCTION fence_internal.append_row();
 
-CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
-  to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
-RETURNS TABLE(idx bigint, epoch bigint, payload bytea)
-STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  me fence_internal.claimant := fence_internal.arguments(namespace, key);
-  log pg_catalog.record;
-BEGIN
-  PERFORM fence_internal.require(least(from_idx, to_idx, max, 0) = 0, ARRAY['ZF010',
-    'out_of_range: from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807',
-    'pass an integer from 0 to 9223372036854775807, or NULL for the default'], me.ns, me.key),
-    fence_internal.admit(me, 'read');
-  SELECT l.buried, l.trimmed INTO log FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key);
-  RETURN QUERY
-  SELECT e.idx, e.epoch, e.payload FROM fence_internal.entry AS e
-  WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried
-    AND e.idx > greatest(log.trimmed, from_idx - 1)
-    AND e.idx <= coalesce(to_idx, 9223372036854775807)
-  ORDER BY e.idx LIMIT coalesce(max, 1000);
-END $$;
-
-CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL,
-  max bigint DEFAULT 1000)
-RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  ns pg_catalog.text COLLATE pg_catalog."C" :=
-    fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
-      'pass UTF-8 text of 1 to 255 bytes without NUL']);
-  first pg_catalog.text COLLATE pg_catalog."C" := CASE
-    WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, ARRAY['ZF010',
-      'out_of_range: prefix %7$s', 'pass UTF-8 text of at most 1024 bytes without NUL'], ns)
-    ELSE '' END;
-  passed pg_catalog.text COLLATE pg_catalog."C" := CASE
-    WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, ARRAY['ZF010',
-      'out_of_range: argument "after" %7$s',
-      'pass the last key of the previous result, or NULL to start at the first key'], ns)
-    ELSE '' END;
-BEGIN
-  PERFORM fence_internal.require(least(max, 0) = 0, ARRAY['ZF010',
-    'out_of_range: from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807',
-    'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns),
-    fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
-  -- The upper bound is above every key with this prefix, so that the index scan ends there.
-  RETURN QUERY
-  SELECT r.key FROM fence_internal.record AS r
-  WHERE r.namespace = ns
-    AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
-    AND r.key <> passed AND r.deleted_at IS NULL
-  ORDER BY r.key LIMIT coalesce(max, 1000);
-END $$;
-
 -- Removes what a trim through that idx has hidden, or without an idx all that a deleted key has
 -- left. It skips the rows that a paused predecessor has locked, and never locks a successor's.
 CREATE FUNCTION fence_internal.erase(me fence_internal.claimant, through_idx bigint DEFAULT NULL)
@@ -3559,6 +3602,78 @@ BEGIN
     fence_internal.checked(name, 255, ARRAY['ZF010', 'out_of_range: value name %7$s',
       'pass UTF-8 text of 1 to 255 bytes without NUL'], me.ns, me.key), NULL);
 END $$;
+-- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
+
+CREATE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text, key text,
+  from_idx bigint, to_idx bigint, max bigint)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea)
+STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+  log pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require_call(invoker,
+      'fence.oplog_read(text, text, bigint, bigint, bigint)'),
+    fence_internal.require(least(from_idx, to_idx, max, 0) = 0, ARRAY['ZF010',
+      'out_of_range: from_idx, to_idx and max must each be an integer from 0 to'
+      ' 9223372036854775807',
+      'pass an integer from 0 to 9223372036854775807, or NULL for the default'], me.ns, me.key),
+    fence_internal.admit_reader(invoker, me.ns);
+  SELECT l.buried, l.trimmed INTO log FROM fence_internal.log AS l
+  WHERE (l.namespace, l.key) = (me.ns, me.key);
+  RETURN QUERY
+  SELECT e.idx, e.epoch, e.payload FROM fence_internal.entry AS e
+  WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried
+    AND e.idx > greatest(log.trimmed, from_idx - 1)
+    AND e.idx <= coalesce(to_idx, 9223372036854775807)
+  ORDER BY e.idx LIMIT coalesce(max, 1000);
+END $$;
+
+CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
+  to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT * FROM fence_internal.read_log(current_user, namespace, key, from_idx, to_idx, max);
+END;
+
+CREATE FUNCTION fence_internal.read_keys(invoker fence_internal.invoker, namespace text,
+  prefix text, after text, max bigint)
+RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  ns pg_catalog.text COLLATE pg_catalog."C" :=
+    fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
+      'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  first pg_catalog.text COLLATE pg_catalog."C" := CASE
+    WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, ARRAY['ZF010',
+      'out_of_range: prefix %7$s', 'pass UTF-8 text of at most 1024 bytes without NUL'], ns)
+    ELSE '' END;
+  passed pg_catalog.text COLLATE pg_catalog."C" := CASE
+    WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, ARRAY['ZF010',
+      'out_of_range: argument "after" %7$s',
+      'pass the last key of the previous result, or NULL to start at the first key'], ns)
+    ELSE '' END;
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.oplog_keys(text, text, text, bigint)'),
+    fence_internal.require(least(max, 0) = 0, ARRAY['ZF010',
+      'out_of_range: from_idx, to_idx and max must each be an integer from 0 to'
+      ' 9223372036854775807',
+      'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns),
+    fence_internal.admit_reader(invoker, ns);
+  -- The upper bound is above every key with this prefix, so that the index scan ends there.
+  RETURN QUERY
+  SELECT r.key FROM fence_internal.record AS r
+  WHERE r.namespace = ns
+    AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
+    AND r.key <> passed AND r.deleted_at IS NULL
+  ORDER BY r.key LIMIT coalesce(max, 1000);
+END $$;
+
+CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL,
+  max bigint DEFAULT 1000)
+RETURNS TABLE(key text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);
+END;
 -- Scheduled jobs. These are the rules of core/lease/job.cc.
 
 -- NULL unless the text is a 64-bit decimal integer.
@@ -3864,12 +3979,12 @@ BEGIN
   END LOOP;
 END $$;
 
--- NULL if there is no such table.
+-- Whether the session's role owns the table, and may lend that. NULL if there is no such table.
 CREATE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c
-    WHERE c.oid = target);
+    WHERE c.oid = target) AND NOT fence_internal.is_restricted();
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
@@ -3967,6 +4082,7 @@ DECLARE
   declared fence_internal.protected;
 BEGIN
   IF NOT fence_internal.caller_owns(target) THEN
+    PERFORM fence_internal.check_unrestricted();
     RAISE insufficient_privilege
       USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
@@ -3978,22 +4094,43 @@ BEGIN
   p.key_columns := coalesce(declared.key_columns, p.key_columns);
 END $$;
 
--- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether
--- the table was on it.
-CREATE FUNCTION fence_internal.register(target regclass)
+-- Checks that a released function would let the invoker make the list agree with the table's
+-- triggers. Its owner can set those to anything, so they decide which function that is.
+CREATE FUNCTION fence_internal.admit_listing(invoker name, target regclass)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  released pg_catalog.regprocedure := 'fence.fence_protect_columns(regclass, jsonb, text)';
+  declared fence_internal.protected;
+  listed fence_internal.protected;
+  owner pg_catalog.oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target);
+BEGIN
+  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
+  SELECT * INTO listed FROM fence_internal.protected AS p WHERE p.relation = target;
+  IF declared.relation IS NULL THEN
+    released := 'fence.fence_unprotect(regclass)';
+  ELSIF NOT pg_has_role(invoker, owner, 'USAGE') THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
+  ELSIF listed.relation IS NULL OR NOT fence_internal.may_call(invoker, released)
+    AND (listed.columns, listed.inserts) IS NOT DISTINCT FROM (declared.columns, declared.inserts)
+  THEN
+    released := 'fence.fence_protect(regclass, text, jsonb, text, text, text)';
+  END IF;
+  PERFORM fence_internal.require_call(invoker, released);
+  -- A dropped table has no owner, and its row is how fence_doctor reports it.
+  IF owner IS NULL AND NOT has_function_privilege(fence_internal.caller(), released, 'EXECUTE') THEN
+    PERFORM fence_internal.refuse_call(released);
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.update_list(invoker fence_internal.invoker, target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   kept pg_catalog.text := (fence_internal.own_protection(target)).mode;
   listed boolean;
 BEGIN
-  -- A dropped table has no owner, and its row is how fence_doctor reports it.
-  IF fence_internal.caller_owns(target) IS NULL
-    AND NOT has_function_privilege(fence_internal.caller(), 'fence.fence_unprotect(regclass)',
-      'EXECUTE')
-  THEN
-    RAISE insufficient_privilege USING MESSAGE = 'permission denied for function fence_unprotect';
-  END IF;
-  PERFORM fence_internal.flush_at_commit(),
+  PERFORM fence_internal.admit_listing(invoker, target),
+    fence_internal.flush_at_commit(),
     set_config('fence_internal.exemptions', '', true);  -- see conditions.sql
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
@@ -4006,6 +4143,11 @@ BEGIN
   END IF;
   RETURN listed;
 END $$;
+
+-- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether
+-- the table was on it.
+CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
+RETURN fence_internal.update_list(current_user, target);
 
 -- Puts inserts and columns into the fourth and fifth argument of the root's fence_truncate, where a
 -- schema-only copy finds them. Unlike the other triggers, this one can be replaced without blocking
@@ -4379,13 +4521,26 @@ BEGIN
   RETURN p;
 END $$;
 
-CREATE FUNCTION fence_internal.store_mode(target regclass, mode text)
+CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
+  mode text)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require_protection(target), fence_internal.flush_at_commit(),
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_protect_mode(regclass, text)'),
+    fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), ARRAY['ZF010',
+      'out_of_range: unrecognized mode of a protected table', 'pass ''refuse'' or ''warn''']),
+    fence_internal.require_protection(target);
+  -- What the LOCK in fence_protect_mode requires.
+  IF NOT has_table_privilege(invoker, target, 'UPDATE, DELETE, TRUNCATE') THEN
+    RAISE insufficient_privilege USING MESSAGE =
+      format('permission denied for table %s', fence_internal.escaped(target::text));
+  END IF;
+  PERFORM fence_internal.flush_at_commit(),
     set_config('fence_internal.exemptions', '', true);  -- see conditions.sql
-  UPDATE fence_internal.protected AS p SET mode = store_mode.mode WHERE p.relation = target;
+  UPDATE fence_internal.protected AS p SET mode = update_mode.mode WHERE p.relation = target;
 END $$;
+
+CREATE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void LANGUAGE sql
+RETURN fence_internal.update_mode(current_user, target, mode);
 
 -- These two run as their caller, because the installer may not lock the table. The lock waits for
 -- open writers.
@@ -4804,6 +4959,7 @@ END $$;
 -- Completes a schema-only copy.
 CREATE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();
   INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
@@ -4815,6 +4971,7 @@ END $$;
 
 CREATE FUNCTION fence.fence_test_reset() RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();
   -- The rule of is_named_for_tests in core/protect/settings.cc.
   IF current_database() COLLATE "C" !~* E'(^|[^a-z\\u0080-\\U0010ffff])test' THEN
     PERFORM fence_internal.refuse(ARRAY['ZF012',
@@ -4859,6 +5016,7 @@ BEGIN
       facts => jsonb_build_object('f',
         format('%s must be an integer from %s to %s', name, rule.lowest, rule.highest)));
   ELSIF value IS NOT NULL THEN
+    PERFORM fence_internal.check_unrestricted();
     INSERT INTO fence_internal.setting VALUES (name, value)
     ON CONFLICT ON CONSTRAINT setting_pkey DO UPDATE SET value = excluded.value;
   END IF;
@@ -4883,6 +5041,7 @@ BEGIN
   PERFORM fence_internal.require(older_than_ms >= 0, ARRAY['ZF010',
     'out_of_range: older_than_ms must be an integer from 0 to 9223372036854775807',
     'pass the minimum time since deletion in milliseconds, or 0 to purge all deleted keys'], ns),
+    fence_internal.check_unrestricted(),
     fence_internal.check_home(ns);
   DELETE FROM fence_internal.campaign
   WHERE ctid = ANY (ARRAY(
@@ -4927,7 +5086,8 @@ BEGIN
   PERFORM fence_internal.require(role IS NOT NULL, ARRAY['ZF010', 'out_of_range: role is NULL',
     'pass the name of a role']), CASE WHEN namespace IS NOT NULL
     THEN fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
-      'pass UTF-8 text of 1 to 255 bytes without NUL']) END;
+      'pass UTF-8 text of 1 to 255 bytes without NUL']) END,
+    fence_internal.check_unrestricted();
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
   PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;
@@ -5244,8 +5404,9 @@ COMMENT ON VIEW fence.fence_grants IS
 -- Views, triggers and fence_protect call these functions as their user. With the installer's
 -- privileges, check_row, list_keys and pending_trim read only the caller's own assertions, passes
 -- at most reports a write, owned_columns and list_exemptions tell what a write would show,
--- may_replicate answers only a replication worker, not_in_future notes a stored time, and the
--- others require the table's owner.
+-- may_replicate answers only a replication worker, and not_in_future notes a stored time. Those
+-- that take an invoker check what their released function does; see callers.sql. The others require
+-- the table's owner.
 -- A CHECK calls fence_shard as whoever inserts the row.
 CREATE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
@@ -5262,7 +5423,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
         ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
         ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
         ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions}')
+        ' key_expression, conditions, read_log, read_keys, update_list, update_mode}')
     OR p.pronamespace = 'fence'::regnamespace AND p.proname = 'fence_shard'
 $$;
 
@@ -5270,6 +5431,7 @@ $$;
 CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  REVOKE ALL ON DOMAIN fence_internal.invoker FROM PUBLIC;
   EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
     FROM fence_internal.public_privileges() AS p);
   PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
@@ -5414,6 +5576,8 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('grant_usual', 'info',
     'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
   ('privileges_lost', 'error', 'privileges were not restored'),
+  ('public_lacks', 'error',
+    'lacks its privileges on %s, so calls, views or statements on protected tables can fail'),
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
   ('subscriber', 'error', 'database is a subscriber and has not been adopted');
 COMMENT ON VIEW fence_internal.shared_weakness IS
@@ -6059,6 +6223,10 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         WHERE t.attrelid = c.oid AND t.attacl IS NOT NULL AND NOT t.attisdropped) AS a(acl)
     WHERE c.relkind IN ('r', 'p', 'v', 'f', 'S')
     UNION ALL
+    SELECT t.tableoid, t.oid, t.typnamespace, 'DOMAIN', t.oid::regtype::text,
+      n.nspname || '.' || t.typname, t.typowner, coalesce(t.typacl, acldefault('T', t.typowner))
+    FROM pg_type AS t JOIN pg_namespace AS n ON n.oid = t.typnamespace WHERE t.typtype = 'd'
+    UNION ALL
     SELECT n.tableoid, n.oid, n.oid, 'SCHEMA', n.nspname::text, 'schema ' || n.nspname, n.nspowner,
       n.nspacl
     FROM pg_namespace AS n) AS o(class, id, schema, kind, identity, name, owner, acl)
@@ -6068,7 +6236,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
 $$;
 COMMENT ON FUNCTION fence_internal.own_objects() IS
-'Returns Fence''s schemas, functions and relations';
+'Returns Fence''s schemas, functions, domains and relations';
 
 CREATE FUNCTION fence_internal.owner_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -6082,6 +6250,12 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.owner_faults() IS
 'Returns fence_doctor findings about the owners of Fence''s objects';
+
+CREATE FUNCTION fence_internal.first_names(names text[]) RETURNS text STABLE LANGUAGE sql
+RETURN concat_ws(' and ', array_to_string(names[1:3], ', '),
+  nullif(greatest(cardinality(names) - 3, 0), 0) || ' more');
+COMMENT ON FUNCTION fence_internal.first_names(text[]) IS
+'Lists the first three names, and counts the others';
 
 -- One finding for each grantee that has more than Fence gives to PUBLIC or to a writer. The calls
 -- of readers and writers check fence_grants themselves, so a privilege on them opens nothing. A
@@ -6143,8 +6317,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         FROM held GROUP BY grantee, role, grantor, kind, identity) AS h
       GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges)
   SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
-    concat_ws(' and ', array_to_string(g.names[1:3], ', '),
-      nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    fence_internal.first_names(g.names),
     (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C") FROM revocation AS r
       WHERE r.grantee = g.grantee)
   FROM grantee AS g
@@ -6161,6 +6334,17 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     OR EXISTS (
       SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
       WHERE NOT has_schema_privilege(r.oid, 'fence', 'USAGE'))
+  UNION ALL
+  -- A schema's USAGE is the finding above, whose repair grants the rest too.
+  SELECT 'public_lacks', 'role PUBLIC', fence_internal.first_names(array_agg(DISTINCT m.name)),
+    string_agg(format('GRANT %s ON %s TO PUBLIC', m.privilege, m.object), '; '
+      ORDER BY m.object COLLATE "C")
+  FROM (SELECT p.privilege, p.object, o.name FROM fence_internal.public_privileges() AS p
+    JOIN fence_internal.own_objects() AS o ON p.object = o.kind || ' ' || o.identity
+    WHERE starts_with(o.name, 'fence_internal.') GROUP BY p.privilege, p.object, o.name
+    HAVING NOT coalesce(bool_or(o.acl @> makeaclitem(0, o.owner, p.privilege, false)), false)) AS m
+  WHERE fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE')
+  HAVING count(*) > 0
 $$;
 COMMENT ON FUNCTION fence_internal.grant_faults() IS
 'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal'
@@ -6934,7 +7118,8 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search
     ' owners_label, free_ms, end_ownership, renew_one, latest_protection, caller_owns,'
     ' evict_earlier_owners, is_takeover, history_rows, add_history, record_end, record_takeover,'
     ' keep_release, lock_if_idle, await_key, elect, assert_at_once, end_brief_hold, is_run,'
-    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns}'::text[]) AS name);
+    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns, is_restricted,'
+    ' check_unrestricted, is_reader, admit_reader}'::text[]) AS name);
 
 -- These qualify every name instead; see conditions.sql.
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
@@ -6957,6 +7142,9 @@ BEGIN
       UNION ALL
       SELECT tableoid, oid, relnamespace, format('TABLE %s', oid::regclass), relacl, relowner
       FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'f', 'S')
+      UNION ALL
+      SELECT tableoid, oid, typnamespace, format('DOMAIN %s', oid::regtype), typacl, typowner
+      FROM pg_type WHERE typtype = 'd'
       UNION ALL
       SELECT tableoid, oid, oid, format('SCHEMA %I', nspname), nspacl, nspowner
       FROM pg_namespace) AS o(class, id, schema, object, acl, owner)
@@ -14982,12 +15170,913 @@ BEGIN
     coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.ctid), '{}')::text, true)
   FROM (SELECT tableoid, oid, ctid, pronamespace FROM pg_proc
     UNION ALL SELECT tableoid, oid, ctid, relnamespace FROM pg_class
+    UNION ALL SELECT tableoid, oid, ctid, typnamespace FROM pg_type WHERE typtype = 'd'
     UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
   WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
 END $$;
+CREATE FUNCTION fence_internal.is_restricted() RETURNS boolean LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  UNLISTEN fence_is_restricted;
+  -- Without a rollback, a session that has ever listened could not prepare its transaction.
+  RAISE no_data_found;
+EXCEPTION
+  WHEN no_data_found THEN
+    RETURN false;
+  WHEN insufficient_privilege THEN
+    RETURN true;
+END $$;
+COMMENT ON FUNCTION fence_internal.is_restricted() IS
+'Returns whether this is a security-restricted operation, such as ANALYZE or REFRESH';
+CREATE FUNCTION fence_internal.check_unrestricted() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_restricted() THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = 'permission denied to use Fence within a security-restricted operation',
+      HINT = 'during ANALYZE, VACUUM, REINDEX, CLUSTER or REFRESH, a function can only read the'
+        ' namespaces that both its object''s owner and the session''s role may read';
+  END IF;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  writes boolean := purpose IN ('write', 'own');
+BEGIN
+  IF writes AND current_setting('transaction_read_only')::boolean
+    OR purpose = 'check' AND pg_is_in_recovery()
+  THEN
+    RAISE read_only_sql_transaction
+      USING MESSAGE = 'cannot use ownership in a read-only transaction or on a standby';
+  ELSIF fence_internal.is_restricted() THEN
+    PERFORM fence_internal.check_unrestricted();
+  ELSIF fence_internal.grantee(me.ns, writes) IS NULL THEN
+    RAISE insufficient_privilege
+        USING MESSAGE = format('permission denied for namespace "%s"',
+            fence_internal.plain(me.ns, 64)),
+      HINT = format('ask the installer to call %sfence_grant_writer for the role of this session',
+          CASE WHEN NOT writes THEN 'fence_grant_reader or ' END);
+  ELSIF me.epoch IS NULL AND purpose <> 'read' THEN
+    PERFORM fence_internal.refuse(
+      CASE
+        WHEN purpose = 'write'
+          THEN CASE WHEN me.writer IS NULL THEN ARRAY['ZF010',
+            'out_of_range: epoch is NULL and writer is not a valid UUID',
+            'pass the epoch and writer of your claim, or set the namespace to mode unfenced or'
+            ' optional to write without them'] ELSE ARRAY['ZF012',
+            'configuration: epoch is NULL, but %2$s is in mode required',
+            'pass the epoch of your claim, or set the namespace to mode unfenced or optional to'
+            ' write without one'] END
+        WHEN me.writer IS NULL THEN ARRAY['ZF010', 'out_of_range: writer is not a valid UUID',
+          'pass the writer that fence_acquire returned, or a random UUID generated once per'
+          ' process start, as text']
+        ELSE ARRAY['ZF012',
+          'configuration: epoch is NULL, but this function requires one in every namespace mode',
+          'pass the epoch of your claim'] END,
+      me.ns, me.key);
+  END IF;
+END $$;
+CREATE DOMAIN fence_internal.invoker AS name CHECK (VALUE = current_user);
+CREATE FUNCTION fence_internal.may_call(invoker name, released regprocedure)
+RETURNS boolean STABLE LANGUAGE sql
+RETURN (has_function_privilege(invoker, released::oid, 'EXECUTE')
+  AND has_schema_privilege(invoker, 'fence'::regnamespace::oid, 'USAGE')) IS TRUE;
+CREATE FUNCTION fence_internal.refuse_call(released regprocedure)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  RAISE insufficient_privilege
+    USING MESSAGE = format('permission denied for function %s', released),
+    HINT = 'the current role needs EXECUTE on that function and USAGE on schema fence';
+END $$;
+CREATE FUNCTION fence_internal.require_call(invoker name, released regprocedure)
+RETURNS void LANGUAGE sql
+RETURN CASE WHEN NOT fence_internal.may_call(invoker, released)
+  THEN fence_internal.refuse_call(released) END;
+CREATE FUNCTION fence_internal.is_reader(reader name, ns text)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM FROM fence_internal.access AS a
+  WHERE coalesce(a.namespace, '') IN (ns COLLATE "C", '') AND pg_has_role(reader, a.role, 'USAGE');
+  RETURN FOUND OR pg_has_role(reader, current_user, 'USAGE');
+END $$;
+CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT (fence_internal.is_reader(invoker, ns)
+    AND (invoker = fence_internal.caller() OR fence_internal.is_reader(fence_internal.caller(), ns)))
+  THEN
+    PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
+  END IF;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.adopt(declared boolean) RETURNS bigint LANGUAGE plpgsql
+  AS $$
+BEGIN
+  PERFORM fence_internal.check_unrestricted();
+  -- first, because a worker that copies a table has a lock on lineage.
+  PERFORM fence_internal.check_subscription_complete();
+  LOCK fence_internal.lineage IN EXCLUSIVE MODE;
+  IF declared OR fence_internal.judge_home() IS NOT NULL THEN
+    PERFORM fence_internal.begin_term(),
+      fence_internal.end_mirroring(),
+      fence_internal.flush_at_commit();
+    INSERT INTO fence_internal.lineage
+    SELECT coalesce(max(l.generation), 1) + 1, fence_internal.current_home()
+    FROM fence_internal.lineage AS l;
+    -- A declared restore keeps its site, so each claim must lose it, including those that
+    -- fence_lineage_accept would revive. The lock waits for open claims, whose records the UPDATE
+    -- would not see.
+    LOCK fence_internal.record IN SHARE ROW EXCLUSIVE MODE;
+    UPDATE fence_internal.record AS r SET site = 0
+    WHERE r.site IN (fence_internal.site(),
+      fence_internal.current_home() # (fence_internal.current_timeline() - 1));
+  END IF;
+  RETURN (SELECT coalesce(max(l.generation), 1) FROM fence_internal.lineage AS l);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE
+  plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_unrestricted(), fence_internal.check_home(NULL);
+  UPDATE fence_internal.record AS r SET site = fence_internal.site()
+  WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1);
+  PERFORM setval('fence_internal.wait_began', 0);
+  RETURN fence.fence_adopt();
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
+SET client_min_messages = error LANGUAGE plpgsql AS $$
+DECLARE
+  after_ms bigint := fence_internal.setting_ms('evict_after');
+  one pg_catalog.record;
+BEGIN
+  IF pids = '{}' THEN
+    RETURN;
+  END IF;
+  PERFORM pg_stat_clear_snapshot();
+  FOR one IN
+    SELECT a.pid,
+      CASE
+        -- The server wakes an idle session now and then, such as to update its caches.
+        WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
+            AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+            -- A COPY leaves that view once a trigger rolls back a subtransaction, as admit does.
+            AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
+          THEN fence_internal.ms_since(a.state_change) END AS idle_ms
+    FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
+    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
+      AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
+      AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
+  LOOP
+    IF one.idle_ms IS NULL OR one.idle_ms < after_ms THEN
+      spared := spared || one.pid;
+      due_ms := least(due_ms, after_ms - one.idle_ms);
+    ELSIF pg_terminate_backend(one.pid) THEN
+      evicted := evicted || one.pid;
+      RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms,'
+          ' so that process % can use key %',
+        one.pid,
+        one.idle_ms,
+        pg_backend_pid(),
+        fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
+    END IF;
+  END LOOP;
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  spared := NULL;
+  due_ms := NULL;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_check(namespace text, key text, epoch bigint, writer text)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+BEGIN
+  PERFORM fence_internal.admit(me, 'check'),
+    fence_internal.check_owner(me),
+    CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_snapshot(me) END;
+  RETURN true;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE
+  plpgsql AS $$
+DECLARE
+  stack pg_catalog.text;
+BEGIN
+  -- No query runs at a driver's Sync. Nor does one in autovacuum, where an index's function could
+  -- fire this early, and so leave no deferred trigger to refuse; see admit.
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  IF (current_query() IS NULL AND strpos(stack, E'\n') = 0 OR fence_internal.is_commit())
+    AND fence_internal.reads_latest()
+    AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))
+  THEN
+    PERFORM FROM fence_internal.record AS r
+    WHERE r.namespace = NEW.namespace AND r.key = NEW.key AND r.epoch = NEW.epoch
+      AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND r.site = fence_internal.site();
+    IF FOUND THEN
+      RETURN NULL;
+    END IF;
+  END IF;
+  -- The commit must check the earliest epoch that the transaction used.
+  INSERT INTO fence_internal.assertion AS a(namespace, key, epoch, writer)
+  VALUES (NEW.namespace, NEW.key, NEW.epoch, NEW.writer)
+  ON CONFLICT (xact, namespace, key)
+  DO UPDATE SET epoch = NEW.epoch, writer = NEW.writer, claimed = false WHERE a.epoch <> NEW.epoch;
+  RETURN NULL;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.await_claim(me fence_internal.claimant, began timestamptz)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.check_unrestricted();  -- the wait may evict, which no error takes back
+  IF fence_internal.lock_key(me, 'commit', began) THEN
+    RAISE no_data_found;  -- only a rollback releases the lock
+  END IF;
+  RETURN false;
+EXCEPTION WHEN no_data_found THEN
+  RETURN true;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000)
+RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  renewed bigint[] := '{}';
+  away pg_catalog.text[];
+  one pg_catalog.record;
+  fault pg_catalog.text;
+  me fence_internal.claimant;
+  places bigint[];
+  others fence_internal.claimant[];
+  codes pg_catalog.text[];
+BEGIN
+  PERFORM fence_internal.check_list(owners, 'owners', 100000, NULL, ARRAY['ZF010',
+    'out_of_range: %7$s',
+    'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL);
+  IF (lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000) IS NOT TRUE THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF010',
+      'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
+      'pass the lease duration in milliseconds, or 0 to let the next caller take over'
+      ' immediately']);
+  -- These renewals leave no deferred trigger; see admit.
+  ELSIF current_setting('transaction_read_only') = 'on' OR fence_internal.is_restricted() THEN
+    PERFORM fence_internal.admit(NULL, 'own');
+  ELSIF NOT fence_internal.reads_latest() THEN
+    PERFORM fence_internal.check_isolation(NULL, 'renew many leases');
+  END IF;
+  PERFORM pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
+    fence_internal.flush_at_commit();
+  IF lease_ms > 0 THEN
+    renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
+  END IF;
+  IF cardinality(renewed) = jsonb_array_length(owners) THEN
+    PERFORM fence_internal.evict_earlier_owners(owners);
+    RETURN '[]';
+  END IF;
+
+  away := fence_internal.judge_home();
+  FOR one IN
+    SELECT owners->(e.place::integer - 1) AS element, e.place
+    FROM (SELECT generate_series(1, jsonb_array_length(owners))
+      EXCEPT SELECT unnest(renewed)) AS e(place)
+    ORDER BY e.place
+  LOOP
+    fault := fence_internal.owner_fault(one.element);
+    IF fault IS NOT NULL THEN
+      PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: %7$s',
+        'pass a JSON array of objects with the members namespace, key, epoch and writer'],
+        facts => jsonb_build_object('f', format('element %s of owners %s', one.place, fault)));
+    END IF;
+    me := fence_internal.listed_owner(one.element);
+    places := array_append(places, one.place);
+    others := array_append(others, me);
+    codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
+  END LOOP;
+  PERFORM fence_internal.evict_earlier_owners(owners) WHERE lease_ms > 0;
+  RETURN (WITH other AS (
+        SELECT *
+        FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(
+          place, code, ns, key, epoch, writer)),
+      unstarted AS (
+        SELECT ns, key FROM other WHERE code = ''
+        EXCEPT SELECT *
+        FROM fence_internal.start_leases(
+          ARRAY(SELECT ROW(ns, key, epoch, writer)::fence_internal.claimant FROM other
+          WHERE code = ''),
+          lease_ms))
+    SELECT coalesce(jsonb_agg(
+        jsonb_build_object('index', place - 1, 'code', coalesce(nullif(code, ''), 'ZF016'))
+        ORDER BY place),
+      '[]')
+    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted));
+END $$;
+CREATE OR REPLACE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text,
+  idx bigint,
+  payload bytea)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+#variable_conflict use_variable
+DECLARE
+  first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
+BEGIN
+  IF octet_length(payload) > 536000000 THEN
+    PERFORM fence_internal.check_append(fence_internal.arguments(namespace, key, epoch, writer),
+      idx, 536000000 + 1);
+  END IF;
+  INSERT INTO fence_internal.entry
+  SELECT idx, epoch, namespace, key, payload, CASE WHEN first_write THEN now() END,
+    CASE WHEN first_write THEN r.writer END
+  FROM fence_internal.record AS r
+  WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C",
+        epoch, sha256(textsend(writer)), fence_internal.site())
+    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND payload IS NOT NULL
+    AND idx > greatest(r.tail, r.trimmed,
+        CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
+    AND CASE
+      WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE')
+          OR fence_internal.grantee(namespace, true) IS NOT NULL
+        THEN pg_try_advisory_xact_lock_shared(r.holder) END
+  ON CONFLICT DO NOTHING;
+  IF NOT FOUND THEN
+    PERFORM fence_internal.append_one(fence_internal.arguments(namespace, key, epoch, writer), idx,
+      payload);
+  ELSIF NOT first_write THEN
+    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
+      VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
+    -- An earlier assertion leaves no new deferred trigger to refuse; see admit. This is the probe of
+    -- is_restricted without its rollback, which a transaction that cannot be prepared does not need.
+    UNLISTEN fence_is_restricted;
+  END IF;
+  RETURN idx;
+END $$;
+CREATE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text, key text,
+  from_idx bigint, to_idx bigint, max bigint)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea)
+STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+  log pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require_call(invoker,
+      'fence.oplog_read(text, text, bigint, bigint, bigint)'),
+    fence_internal.require(least(from_idx, to_idx, max, 0) = 0, ARRAY['ZF010',
+      'out_of_range: from_idx, to_idx and max must each be an integer from 0 to'
+      ' 9223372036854775807',
+      'pass an integer from 0 to 9223372036854775807, or NULL for the default'], me.ns, me.key),
+    fence_internal.admit_reader(invoker, me.ns);
+  SELECT l.buried, l.trimmed INTO log FROM fence_internal.log AS l
+  WHERE (l.namespace, l.key) = (me.ns, me.key);
+  RETURN QUERY
+  SELECT e.idx, e.epoch, e.payload FROM fence_internal.entry AS e
+  WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried
+    AND e.idx > greatest(log.trimmed, from_idx - 1)
+    AND e.idx <= coalesce(to_idx, 9223372036854775807)
+  ORDER BY e.idx LIMIT coalesce(max, 1000);
+END $$;
+CREATE OR REPLACE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
+  to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT * FROM fence_internal.read_log(current_user, namespace, key, from_idx, to_idx, max);
+END;
+CREATE FUNCTION fence_internal.read_keys(invoker fence_internal.invoker, namespace text,
+  prefix text, after text, max bigint)
+RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  ns pg_catalog.text COLLATE pg_catalog."C" :=
+    fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
+      'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  first pg_catalog.text COLLATE pg_catalog."C" := CASE
+    WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, 1024, ARRAY['ZF010',
+      'out_of_range: prefix %7$s', 'pass UTF-8 text of at most 1024 bytes without NUL'], ns)
+    ELSE '' END;
+  passed pg_catalog.text COLLATE pg_catalog."C" := CASE
+    WHEN octet_length(after) > 0 THEN fence_internal.checked(after, 1024, ARRAY['ZF010',
+      'out_of_range: argument "after" %7$s',
+      'pass the last key of the previous result, or NULL to start at the first key'], ns)
+    ELSE '' END;
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.oplog_keys(text, text, text, bigint)'),
+    fence_internal.require(least(max, 0) = 0, ARRAY['ZF010',
+      'out_of_range: from_idx, to_idx and max must each be an integer from 0 to'
+      ' 9223372036854775807',
+      'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns),
+    fence_internal.admit_reader(invoker, ns);
+  -- The upper bound is above every key with this prefix, so that the index scan ends there.
+  RETURN QUERY
+  SELECT r.key FROM fence_internal.record AS r
+  WHERE r.namespace = ns
+    AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
+    AND r.key <> passed AND r.deleted_at IS NULL
+  ORDER BY r.key LIMIT coalesce(max, 1000);
+END $$;
+CREATE OR REPLACE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '',
+  after text DEFAULT NULL,
+  max bigint DEFAULT 1000)
+RETURNS TABLE(key text) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);
+END;
+CREATE OR REPLACE FUNCTION fence_internal.caller_owns(target regclass)
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c
+    WHERE c.oid = target) AND NOT fence_internal.is_restricted();
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.own_protection(target regclass,
+  OUT p fence_internal.protected)
+SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  declared fence_internal.protected;
+BEGIN
+  IF NOT fence_internal.caller_owns(target) THEN
+    PERFORM fence_internal.check_unrestricted();
+    RAISE insufficient_privilege
+      USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
+  END IF;
+  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
+  SELECT * INTO p FROM fence_internal.protected AS listed WHERE listed.relation = target;
+  IF NOT FOUND THEN
+    p := declared;
+  END IF;
+  p.key_columns := coalesce(declared.key_columns, p.key_columns);
+END $$;
+CREATE FUNCTION fence_internal.admit_listing(invoker name, target regclass)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  released pg_catalog.regprocedure := 'fence.fence_protect_columns(regclass, jsonb, text)';
+  declared fence_internal.protected;
+  listed fence_internal.protected;
+  owner pg_catalog.oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target);
+BEGIN
+  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
+  SELECT * INTO listed FROM fence_internal.protected AS p WHERE p.relation = target;
+  IF declared.relation IS NULL THEN
+    released := 'fence.fence_unprotect(regclass)';
+  ELSIF NOT pg_has_role(invoker, owner, 'USAGE') THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
+  ELSIF listed.relation IS NULL OR NOT fence_internal.may_call(invoker, released)
+    AND (listed.columns, listed.inserts) IS NOT DISTINCT FROM (declared.columns, declared.inserts)
+  THEN
+    released := 'fence.fence_protect(regclass, text, jsonb, text, text, text)';
+  END IF;
+  PERFORM fence_internal.require_call(invoker, released);
+  -- A dropped table has no owner, and its row is how fence_doctor reports it.
+  IF owner IS NULL AND NOT has_function_privilege(fence_internal.caller(), released, 'EXECUTE') THEN
+    PERFORM fence_internal.refuse_call(released);
+  END IF;
+END $$;
+CREATE FUNCTION fence_internal.update_list(invoker fence_internal.invoker, target regclass)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  kept pg_catalog.text := (fence_internal.own_protection(target)).mode;
+  listed boolean;
+BEGIN
+  PERFORM fence_internal.admit_listing(invoker, target),
+    fence_internal.flush_at_commit(),
+    set_config('fence_internal.exemptions', '', true);  -- see conditions.sql
+  DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
+  listed := FOUND;
+  INSERT INTO fence_internal.protected
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts,
+    kept
+  FROM fence_internal.declared AS d WHERE d.relation = target;
+  IF NOT FOUND THEN
+    DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
+  END IF;
+  RETURN listed;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
+RETURN fence_internal.update_list(current_user, target);
+CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
+  mode text)
+RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_protect_mode(regclass, text)'),
+    fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), ARRAY['ZF010',
+      'out_of_range: unrecognized mode of a protected table', 'pass ''refuse'' or ''warn''']),
+    fence_internal.require_protection(target);
+  -- What the LOCK in fence_protect_mode requires.
+  IF NOT has_table_privilege(invoker, target, 'UPDATE, DELETE, TRUNCATE') THEN
+    RAISE insufficient_privilege USING MESSAGE =
+      format('permission denied for table %s', fence_internal.escaped(target::text));
+  END IF;
+  PERFORM fence_internal.flush_at_commit(),
+    set_config('fence_internal.exemptions', '', true);  -- see conditions.sql
+  UPDATE fence_internal.protected AS p SET mode = update_mode.mode WHERE p.relation = target;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.store_mode(target regclass,
+  mode text) RETURNS void LANGUAGE sql
+RETURN fence_internal.update_mode(current_user, target, mode);
 CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql
   AS $$
 SELECT '0.5.0'$$;
+CREATE OR REPLACE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql
+  AS $$
+BEGIN
+  PERFORM fence_internal.check_unrestricted();
+  INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
+    WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
+  IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN
+    PERFORM setval('fence_internal.timeline', fence_internal.current_timeline());
+  END IF;
+  RETURN fence.fence_capabilities()->>'format';
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_test_reset() RETURNS void SECURITY DEFINER LANGUAGE plpgsql
+  AS $$
+BEGIN
+  PERFORM fence_internal.check_unrestricted();
+  -- The rule of is_named_for_tests in core/protect/settings.cc.
+  IF current_database() COLLATE "C" !~* E'(^|[^a-z\\u0080-\\U0010ffff])test' THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF012',
+      'configuration: cannot reset database "%7$s" because it is not named for tests',
+      'use a database with a word in its name that begins with test, such as test_app'],
+      facts => jsonb_build_object('f', current_database()));
+  END IF;
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+  PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'reset a database'),
+    fence_internal.require(
+      NOT EXISTS (SELECT FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id()),
+      ARRAY['ZF012',
+        'configuration: cannot reset the database in a transaction that has used a key',
+        'call fence_test_reset first, or in a transaction of its own']);
+  -- Waits for the open transactions that have written state. TRUNCATE would create and flush dozens
+  -- of files for each test, and block readers.
+  LOCK fence_internal.lineage, fence_internal.record, fence_internal.entry, fence_internal.value,
+    fence_internal.lease, fence_internal.handover, fence_internal.campaign IN EXCLUSIVE MODE;
+  -- The module safeupdate wants a WHERE.
+  EXECUTE (SELECT string_agg(format('DELETE FROM fence_internal.%s WHERE true', name), ';')
+    FROM unnest('{lineage, record, entry, value, lease, handover, campaign, history, released,'
+      ' namespace}'::text[]) AS name);
+  PERFORM fence.fence_install(),
+    fence_internal.check_home(NULL),
+    setval('fence_internal.term_began', 0),
+    setval('fence_internal.wait_began', 0),
+    CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
+      THEN fence_internal.set_privileges() END;
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_config(name text, value bigint DEFAULT NULL)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  rule fence_internal.setting_value;
+BEGIN
+  SELECT * INTO rule FROM fence_internal.setting_value AS s WHERE s.name = fence_config.name;
+  PERFORM fence_internal.require(FOUND, ARRAY['ZF010', 'out_of_range: unrecognized setting',
+    'use a setting listed in docs/reference/settings.md']);
+  IF value NOT BETWEEN rule.lowest AND rule.highest THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: setting %7$s',
+      'pass a value in that range'],
+      facts => jsonb_build_object('f',
+        format('%s must be an integer from %s to %s', name, rule.lowest, rule.highest)));
+  ELSIF value IS NOT NULL THEN
+    PERFORM fence_internal.check_unrestricted();
+    INSERT INTO fence_internal.setting VALUES (name, value)
+    ON CONFLICT ON CONSTRAINT setting_pkey DO UPDATE SET value = excluded.value;
+  END IF;
+  RETURN coalesce(value, rule.value);
+END $$;
+CREATE OR REPLACE FUNCTION fence.fence_purge(namespace text, older_than_ms bigint)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  ns pg_catalog.text COLLATE pg_catalog."C" :=
+    fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
+      'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  latest pg_catalog.timestamptz := clock_timestamp()
+    - least(greatest(older_than_ms, 0), 1e14) * interval '1 ms';
+  me fence_internal.claimant;
+  highest bigint;
+  purged bigint := 0;
+BEGIN
+  PERFORM fence_internal.require(older_than_ms >= 0, ARRAY['ZF010',
+    'out_of_range: older_than_ms must be an integer from 0 to 9223372036854775807',
+    'pass the minimum time since deletion in milliseconds, or 0 to purge all deleted keys'], ns),
+    fence_internal.check_unrestricted(),
+    fence_internal.check_home(ns);
+  DELETE FROM fence_internal.campaign
+  WHERE ctid = ANY (ARRAY(
+      SELECT c.ctid FROM fence_internal.campaign AS c
+      WHERE c.namespace = ns AND NOT fence_internal.place_counts(c.seen, NULL)
+      FOR UPDATE SKIP LOCKED));
+  -- Nothing changes a deleted or released key but a claim, which raises its epoch.
+  FOR me IN
+    SELECT r.namespace, r.key, r.epoch, r.writer FROM fence_internal.record AS r
+    WHERE r.namespace = ns AND r.deleted_at <= latest
+    UNION ALL
+    SELECT l.namespace, l.key, l.epoch, l.writer FROM fence_internal.handover AS h
+    JOIN fence_internal.log AS l USING (namespace, key, epoch)
+    WHERE h.namespace = ns AND h.released AND h.at <= latest AND l.last = -1
+      AND NOT EXISTS (
+        SELECT FROM fence_internal.value AS v
+        WHERE (v.namespace, v.key) = (l.namespace, l.key) AND v.epoch > l.buried)
+    LIMIT 1000
+  LOOP
+    CONTINUE WHEN NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key));
+    CONTINUE WHEN NOT (fence_internal.is_free(fence_internal.renewing_lock())
+      OR fence_internal.try_lock_lease(me, 1));
+    DELETE FROM fence_internal.record AS r
+    WHERE (r.namespace, r.key, r.epoch) = (me.ns, me.key, me.epoch);
+    CONTINUE WHEN NOT FOUND;
+    PERFORM fence_internal.erase(me);
+    DELETE FROM fence_internal.handover AS h WHERE (h.namespace, h.key) = (me.ns, me.key);
+    DELETE FROM fence_internal.released AS k WHERE (k.namespace, k.key) = (me.ns, me.key);
+    DELETE FROM fence_internal.history AS h WHERE (h.namespace, h.key) = (me.ns, me.key);
+    highest := greatest(highest, me.epoch);
+    purged := purged + 1;
+  END LOOP;
+  INSERT INTO fence_internal.namespace AS n SELECT ns, highest WHERE purged > 0
+  ON CONFLICT ON CONSTRAINT namespace_pkey DO UPDATE SET floor = greatest(n.floor, excluded.floor);
+  RETURN purged;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.begin_access(role name, namespace text)
+RETURNS regrole LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.require(role IS NOT NULL, ARRAY['ZF010', 'out_of_range: role is NULL',
+    'pass the name of a role']), CASE WHEN namespace IS NOT NULL
+    THEN fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
+      'pass UTF-8 text of 1 to 255 bytes without NUL']) END,
+    fence_internal.check_unrestricted();
+  LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
+  PERFORM fence_internal.flush_at_commit();
+  RETURN quote_ident(role)::regrole;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.public_privileges()
+RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
+  VALUES ('USAGE', 'SCHEMA fence_internal'),
+    ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  UNION ALL
+  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
+  WHERE p.pronamespace = 'fence_internal'::regnamespace
+    AND p.proname = ANY ('{check_row, register, refuse_write, drop_triggers, tree, table_fault,'
+        ' joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,'
+        ' check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left,'
+        ' sessions, may_replicate, places, place_counts, check_update, passes, own_protection,'
+        ' require_protection, store_mode, column_names, declare_settings, owned_columns,'
+        ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
+        ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
+        ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
+        ' key_expression, conditions, read_log, read_keys, update_list, update_mode}')
+    OR p.pronamespace = 'fence'::regnamespace AND p.proname = 'fence_shard'
+$$;
+CREATE OR REPLACE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  REVOKE ALL ON DOMAIN fence_internal.invoker FROM PUBLIC;
+  EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
+    FROM fence_internal.public_privileges() AS p);
+  PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
+  FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role;
+END $$;
+CREATE OR REPLACE VIEW fence_internal.shared_weakness(kind, severity, problem) AS
+VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not checked%s'),
+  ('own_trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
+  ('own_trigger_hollow', 'error', 'has been modified, so some writes are not checked%s'),
+  ('own_trigger_foreign', 'error', 'was not created by Fence'),
+  ('own_trigger_observer', 'info',
+    'was not created by Fence and fires on Fence''s writes (keep it while pg_repack'
+    ' or another tool needs it)'),
+  ('own_index', 'error', 'is invalid and must be rebuilt with REINDEX'),
+  ('own_rule', 'error', 'was not created by Fence'),
+  ('own_unlogged', 'error', 'is unlogged, so a crash empties it'),
+  ('gone', 'error',
+    'is registered as protected but no longer exists (if it was restored,'
+    ' protect the new table too)'),
+  ('renamed', 'warning',
+    'was named %s when it was protected, so a new table with that name would be unprotected'),
+  ('key_dropped', 'error',
+    'no longer has its key column %s, so writes are refused or use another column of that'
+    ' name (choose a key and protect the table again)'),
+  ('column_missing', 'error',
+    'has lost the owner''s column %s, so every UPDATE needs an assertion (the repair lists'
+    ' all columns; better, correct the list)'),
+  ('trigger_missing', 'error',
+    'is missing, so writes are not checked (review the rows written since)'),
+  ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
+  ('trigger_hollow', 'error',
+    'has been modified, so some writes are not checked (review the rows written since)'),
+  ('triggers_unseen', 'error',
+    'has pg_class.relhastriggers set to false, so its triggers do not fire'),
+  ('unlogged', 'error', 'is unlogged, so a crash empties it'),
+  ('child', 'error',
+    'inherits from protected table %s, so its unprotected rows appear in that table'),
+  ('parent', 'warning',
+    'inherits from %s, through which its rows can be read and its columns changed'),
+  ('attached', 'warning',
+    'is a partition of %s, which is not protected (protect the partitioned table after the'
+    ' repair)'),
+  ('foreign_partition', 'error',
+    'is a partition of protected table %s, but writes on the foreign server are not checked'),
+  ('rule', 'error', 'can redirect or discard writes to a protected table'),
+  ('foreign_trigger', 'info',
+    'is a user trigger on a protected table and can change or skip writes (changed rows'
+    ' are still checked)'),
+  ('detach_pending', 'warning', 'has an unfinished DETACH PARTITION CONCURRENTLY from %s'),
+  ('detached', 'warning',
+    'is no longer a partition of a protected table but still has the trigger that refuses'
+    ' TRUNCATE'),
+  ('unregistered', 'warning', 'has Fence triggers but is not registered as protected, so %s'),
+  ('index_left_over', 'warning',
+    'was left invalid by a concurrent rebuild, and writes may still maintain it'),
+  ('other_owner', 'error', 'is owned by %s instead of Fence''s owner'),
+  ('fsync', 'error',
+    'is off, so an operating system crash or power failure can lose or corrupt claims and entries'),
+  ('full_page_writes', 'error',
+    'is off, so an operating system crash or power failure can corrupt claims and entries'),
+  ('synchronous_commit', 'info',
+    'is off, so a crash can lose acknowledged entries (but not claims)'),
+  ('hot_standby_feedback', 'info',
+    'is on, so long queries on a standby keep dead versions of frequently claimed'
+    ' ownership records on the primary'),
+  ('vacuum_defer_cleanup_age', 'info',
+    'is set, so dead versions of frequently claimed ownership records are kept longer'),
+  ('old_snapshot_threshold', 'info',
+    'is set, which makes long reads fail and does not prevent bloat of ownership'
+    ' records (restart the server after the repair)'),
+  ('no_synchronous_standby', 'warning',
+    'is empty although a standby is connected, so a failover can lose'
+    ' acknowledged claims and entries (after the repair, commits wait for a standby)'),
+  ('mode_warn', 'warning',
+    'is in mode warn, so writes without an assertion are accepted (repair once warned_at in'
+    ' fence_protected_settings stops moving)'),
+  ('constant_key', 'info',
+    'has one constant key for all rows, which equals the name of its column %s (the repair'
+    ' takes each row''s key from that column)'),
+  ('subscription', 'warning',
+    'refuses replicated changes, so subscription %s stops at the first one (the repair'
+    ' accepts them unchecked)'),
+  ('long_acquire', 'warning',
+    'has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted'
+    ' after that'),
+  ('writer_superuser', 'warning',
+    'has write access to Fence and is a superuser, so it can bypass all privileges and triggers'),
+  ('writer_becomes_superuser', 'warning',
+    'has write access to Fence and is a member of superuser %s, so it can'
+    ' bypass all privileges and triggers'),
+  ('writer_leaves_database', 'warning',
+    'has write access to Fence and is a member of %s, so it can change the server''s files'),
+  ('writer_creates_roles', 'warning',
+    'has write access to Fence and CREATEROLE, so it can make itself a member of'
+    ' any non-superuser role'),
+  ('writer_owns_fence', 'warning',
+    'has write access to Fence and is Fence''s owner or a member of it, so it can disable Fence'),
+  ('writer_owns_table', 'warning',
+    'has write access to Fence and can disable the triggers of protected table %s, as'
+    ' its owner or a member of the owner (after the repair,'
+    ' grant it the privileges that it needs)'),
+  ('writer_owns_schema', 'warning',
+    'has write access to Fence and can drop the protected tables in schema %s, as'
+    ' its owner or a member of the owner (after the repair,'
+    ' grant it the privileges that it needs)'),
+  ('writer_privilege', 'warning',
+    'has write access to Fence and holds %s, which it does not need for fenced writes'),
+  ('trigger_privilege', 'warning',
+    'can create triggers on protected table %s, and they would run with the'
+    ' privileges of each role that writes to it'),
+  ('write_all_data', 'warning', 'is a member of pg_write_all_data, so it can %s'),
+  ('parameter', 'warning', 'can set %s, which disables triggers that are not set to ENABLE ALWAYS'),
+  ('idle_timeout', 'warning',
+    'has no idle_in_transaction_session_timeout, so a stalled transaction can block others'
+    ' with its row locks (choose a value above your longest pause between statements)'),
+  ('statement_timeout', 'warning',
+    'has no statement_timeout, so a stuck statement can block others with its locks'
+    ' (choose a value above your longest statement)'),
+  ('timeout_order', 'info',
+    'has a lock_timeout of %s ms, so it stops waiting before'
+    ' idle_in_transaction_session_timeout terminates a stalled lock holder'),
+  ('writer_asynchronous', 'info',
+    'has synchronous_commit off, so a crash can lose its acknowledged entries (but not'
+    ' its claims)'),
+  ('read_all_data', 'info',
+    'is a member of pg_read_all_data, so it can read the logs and values of every namespace'),
+  ('administrator', 'info',
+    'is a member of %s, which owns Fence, so it can call every administrative function and'
+    ' change Fence''s tables'),
+  ('grant_unsafe', 'warning',
+    'has privileges on %s, which only administrators should have (the repair revokes all'
+    ' but those that writers get; afterwards, grant again what it needs)'),
+  ('grant_usual', 'info',
+    'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
+  ('privileges_lost', 'error', 'privileges were not restored'),
+  ('public_lacks', 'error',
+    'lacks its privileges on %s, so calls, views or statements on protected tables can fail'),
+  ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
+  ('subscriber', 'error', 'database is a subscriber and has not been adopted');
+CREATE OR REPLACE FUNCTION fence_internal.own_objects()
+RETURNS TABLE(class oid, id oid, kind text, identity text, name text, owner oid, acl aclitem[])
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT o.class, o.id, o.kind, o.identity, o.name, o.owner, o.acl
+  FROM (SELECT p.tableoid, p.oid, p.pronamespace,
+        CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, p.oid::regprocedure::text,
+        n.nspname || '.' || p.proname, p.proowner, coalesce(p.proacl, acldefault('f', p.proowner))
+      FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = p.pronamespace
+    UNION ALL
+    SELECT c.tableoid, c.oid, c.relnamespace,
+      CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, c.oid::regclass::text,
+      n.nspname || '.' || c.relname, c.relowner, a.acl
+    FROM pg_class AS c
+    JOIN pg_namespace AS n ON n.oid = c.relnamespace,
+      LATERAL (SELECT c.relacl
+        UNION ALL
+        SELECT t.attacl FROM pg_attribute AS t
+        WHERE t.attrelid = c.oid AND t.attacl IS NOT NULL AND NOT t.attisdropped) AS a(acl)
+    WHERE c.relkind IN ('r', 'p', 'v', 'f', 'S')
+    UNION ALL
+    SELECT t.tableoid, t.oid, t.typnamespace, 'DOMAIN', t.oid::regtype::text,
+      n.nspname || '.' || t.typname, t.typowner, coalesce(t.typacl, acldefault('T', t.typowner))
+    FROM pg_type AS t JOIN pg_namespace AS n ON n.oid = t.typnamespace WHERE t.typtype = 'd'
+    UNION ALL
+    SELECT n.tableoid, n.oid, n.oid, 'SCHEMA', n.nspname::text, 'schema ' || n.nspname, n.nspowner,
+      n.nspacl
+    FROM pg_namespace AS n) AS o(class, id, schema, kind, identity, name, owner, acl)
+  WHERE o.schema IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
+    AND (NOT fence_internal.is_extension()
+      OR EXISTS (
+        SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
+$$;
+COMMENT ON FUNCTION fence_internal.own_objects() IS
+'Returns Fence''s schemas, functions, domains and relations';
+CREATE FUNCTION fence_internal.first_names(names text[]) RETURNS text STABLE LANGUAGE sql
+RETURN concat_ws(' and ', array_to_string(names[1:3], ', '),
+  nullif(greatest(cardinality(names) - 3, 0), 0) || ' more');
+COMMENT ON FUNCTION fence_internal.first_names(text[]) IS
+'Lists the first three names, and counts the others';
+CREATE OR REPLACE FUNCTION fence_internal.grant_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text)
+STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  WITH harmless AS MATERIALIZED (
+      SELECT p.privilege, p.object FROM fence_internal.privileges(true) AS p
+      UNION ALL SELECT p.privilege, p.object FROM fence_internal.public_privileges() AS p),
+    held AS (SELECT a.grantee, o.kind, o.identity, o.name, a.privilege_type AS privilege,
+        CASE a.grantee
+          WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(a.grantee)) END AS role,
+        nullif(a.grantor, o.owner)::regrole AS grantor,
+        -- The manual recommends these, or they only report.
+        o.name = ANY ('{fence.fence_protect, fence.fence_unprotect, fence.fence_protect_columns,'
+              ' fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset,'
+              ' fence.fence_doctor, fence.fence_verify}')
+          OR (o.name, a.privilege_type) = ('fence.fence_grants', 'SELECT')
+          OR (o.name, a.privilege_type) = ('fence_internal.entry', 'INSERT')
+            AND fence_internal.is_extension() AS is_usual,
+        -- fence-from-sql-edition.sql leaves all of these to the former installer, as a writer of
+        -- all namespaces.
+        o.name = ANY ('{fence.fence_purge, fence.fence_install, fence.fence_adopt,'
+            ' fence.fence_declare_restore, fence.fence_lineage_accept}') AS is_installers
+      FROM fence_internal.own_objects() AS o, aclexplode(o.acl) AS a
+      -- Most rows, before they are multiplied.
+      WHERE ('EXECUTE', o.kind || ' ' || o.identity) NOT IN (TABLE harmless)
+        AND (a.privilege_type, o.kind || ' ' || o.identity) NOT IN (TABLE harmless)
+        AND (o.kind, a.privilege_type) <> ('SCHEMA', 'USAGE')
+        AND a.grantee NOT IN (o.owner, fence_internal.fence_owner())),
+    grantee AS (
+      SELECT h.grantee, h.role,
+        h.grantee <> 0
+          AND (bool_and(h.is_usual)
+            OR bool_and(h.is_usual OR h.is_installers)
+              AND count(DISTINCT h.name) FILTER (WHERE h.is_installers) = 5
+              AND fence_internal.is_extension()
+              AND h.grantee IN (
+                SELECT a.role::oid FROM fence_internal.access AS a
+                WHERE a.may_write AND a.namespace IS NULL)) AS is_usual,
+        ARRAY(SELECT one.name FROM held AS one WHERE one.grantee = h.grantee
+          -- The tables first, because only three names are shown.
+          GROUP BY one.name
+          ORDER BY bool_and(one.is_usual),
+            bool_or(one.kind = 'TABLE' AND one.name LIKE 'fence_internal.%') DESC,
+            one.name COLLATE "C") AS names
+      FROM held AS h GROUP BY h.grantee, h.role),
+    revocation AS (
+      -- The owner cannot revoke what another role has granted, but can take that role's right to
+      -- grant it.
+      SELECT h.grantee,
+        format('REVOKE %s%s ON %s %s FROM %s CASCADE',
+          CASE WHEN h.grantor IS NOT NULL THEN 'GRANT OPTION FOR ' END, h.privileges, h.kind,
+          string_agg(h.identity, ', ' ORDER BY h.identity COLLATE "C"),
+          coalesce(h.grantor::text, h.role)) AS statement
+      FROM (SELECT grantee, role, grantor, kind, identity,
+          string_agg(DISTINCT privilege, ', ') AS privileges
+        FROM held GROUP BY grantee, role, grantor, kind, identity) AS h
+      GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges)
+  SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
+    fence_internal.first_names(g.names),
+    (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C") FROM revocation AS r
+      WHERE r.grantee = g.grantee)
+  FROM grantee AS g
+  UNION ALL
+  -- After a restore without privileges. Only the SQL edition gives PUBLIC a schema.
+  SELECT 'privileges_lost', 'schema fence', NULL,
+    CASE
+      WHEN fence_internal.is_extension()
+        THEN 'SELECT fence_internal.grant_access(r.rolname, a.namespace, a.may_write)'
+          ' FROM fence_internal.access AS a JOIN pg_catalog.pg_roles AS r ON r.oid = a.role'
+      ELSE 'SELECT fence_internal.set_privileges()' END
+  WHERE NOT (fence_internal.is_extension()
+      OR has_schema_privilege('public', 'fence_internal', 'USAGE'))
+    OR EXISTS (
+      SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
+      WHERE NOT has_schema_privilege(r.oid, 'fence', 'USAGE'))
+  UNION ALL
+  -- A schema's USAGE is the finding above, whose repair grants the rest too.
+  SELECT 'public_lacks', 'role PUBLIC', fence_internal.first_names(array_agg(DISTINCT m.name)),
+    string_agg(format('GRANT %s ON %s TO PUBLIC', m.privilege, m.object), '; '
+      ORDER BY m.object COLLATE "C")
+  FROM (SELECT p.privilege, p.object, o.name FROM fence_internal.public_privileges() AS p
+    JOIN fence_internal.own_objects() AS o ON p.object = o.kind || ' ' || o.identity
+    WHERE starts_with(o.name, 'fence_internal.') GROUP BY p.privilege, p.object, o.name
+    HAVING NOT coalesce(bool_or(o.acl @> makeaclitem(0, o.owner, p.privilege, false)), false)) AS m
+  WHERE fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE')
+  HAVING count(*) > 0
+$$;
 -- What follows from the definitions. An upgrade runs it again.
 
 -- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
@@ -15063,7 +16152,8 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search
     ' owners_label, free_ms, end_ownership, renew_one, latest_protection, caller_owns,'
     ' evict_earlier_owners, is_takeover, history_rows, add_history, record_end, record_takeover,'
     ' keep_release, lock_if_idle, await_key, elect, assert_at_once, end_brief_hold, is_run,'
-    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns}'::text[]) AS name);
+    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns, is_restricted,'
+    ' check_unrestricted, is_reader, admit_reader}'::text[]) AS name);
 
 -- These qualify every name instead; see conditions.sql.
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
@@ -15086,6 +16176,9 @@ BEGIN
       UNION ALL
       SELECT tableoid, oid, relnamespace, format('TABLE %s', oid::regclass), relacl, relowner
       FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'f', 'S')
+      UNION ALL
+      SELECT tableoid, oid, typnamespace, format('DOMAIN %s', oid::regtype), typacl, typowner
+      FROM pg_type WHERE typtype = 'd'
       UNION ALL
       SELECT tableoid, oid, oid, format('SCHEMA %I', nspname), nspacl, nspowner
       FROM pg_namespace) AS o(class, id, schema, object, acl, owner)
@@ -15114,6 +16207,8 @@ BEGIN
     END IF;
   END LOOP;
 END $$;
+GRANT EXECUTE ON FUNCTION fence_internal.read_log, fence_internal.read_keys,
+  fence_internal.update_list, fence_internal.update_mode TO PUBLIC;
   installed := '0.5.0';
 END IF;
 IF installed <> '0.5.0' THEN

@@ -133,7 +133,8 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
         ORDER BY 1""").fetchall() == [(name,) for name in (
             "check_row list_exemptions list_keys may_replicate not_in_future own_protection"
-            " owned_columns passes pending_trim register require_protection store_mode").split()]
+            " owned_columns passes pending_trim read_keys read_log require_protection update_list"
+            " update_mode").split()]
     for call in "register('job')", "store_mode('job', 'warn')", "own_protection('job')", \
             "declare_settings('job', 'n', '{}', 'anyone')":
         assert scene.run(scene.observer, "SELECT fence_internal." + call) == "42501", call

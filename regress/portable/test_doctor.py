@@ -87,6 +87,12 @@ OWN = [
     error("copy_incomplete", "DELETE FROM fence_internal.lineage;", "database", "schema-only copy"),
     Case("role_dropped", "INSERT INTO fence_internal.access VALUES (4000000000, NULL, true);",
          [("warning", "role 4000000000", "role was dropped")]),
+    error("public_lacks", "REVOKE ALL ON FUNCTION fence_internal.read_log FROM PUBLIC;",
+          "role PUBLIC", "on fence_internal.read_log, so", name="body"),
+    error("public_lacks", "REVOKE ALL ON fence_internal.readable_place FROM PUBLIC;",
+          "role PUBLIC", "on fence_internal.readable_place, so", name="view"),
+    Case("grant_unsafe", "GRANT USAGE ON DOMAIN fence_internal.invoker TO PUBLIC;",
+         [("warning", "role PUBLIC", "on fence_internal.invoker,")], name="domain"),
     Case("no_writer", f"SELECT fence.fence_revoke_writer(r) FROM unnest('{{{APP}, doc App}}'"
          "::name[]) AS r;", [("warning", f"role {INSTALLER}", "only the installer may write")],
          mends=f"SELECT fence.fence_grant_writer('{APP}')"),

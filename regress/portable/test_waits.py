@@ -372,12 +372,16 @@ def test_an_eviction_is_logged_without_the_writer(scene, sql_server, held, call)
     assert owner(1) not in logged and notices == []
 
 
-@pytest.mark.parametrize("before", ["", "/* a comment */", "SELECT;"])
-def test_a_copy_that_receives_rows_is_not_idle(scene, before):
+@pytest.mark.parametrize("before, then", [
+    ("", []), ("/* a comment */", []), ("SELECT;", []),
+    # This call rolls back a subtransaction, which ends the COPY's report of its progress.
+    ("SELECT; /* a comment */", ["ALTER TABLE sink ADD owned boolean"
+                                 " DEFAULT fence.fence_check({owner})"])])
+def test_a_copy_that_receives_rows_is_not_idle(scene, before, then):
     scene.configure(evict_after=200, commit_wait=800)
     scene.claim(1)
-    new = session(scene, "BEGIN", CLAIM, "CREATE TEMP TABLE sink(n int)", epoch=2).pgconn
-    new.send_query(f"{before} COPY sink FROM STDIN".encode())
+    new = session(scene, "BEGIN", CLAIM, "CREATE TEMP TABLE sink(n int)", *then, epoch=2).pgconn
+    new.send_query(f"{before} COPY sink(n) FROM STDIN".encode())
     while new.get_result().status != psycopg.pq.ExecStatus.COPY_IN:
         pass
     append = Background(scene.run, scene.connect(), APPEND)

@@ -13,6 +13,8 @@ LAYERS = {
     "acquirer_turn": {"= 0 AND (fence_internal.is_free(":
                       "= 0 AND (true OR fence_internal.is_free("},
     "awaits_renewer": {"OR fence_internal.lock_lease(me) THEN": "OR true THEN"},
+    "body_checks_call": {"CASE WHEN NOT fence_internal.may_call(invoker, released)":
+                         "CASE WHEN false"},
     "claim_rechecks": {"me.ns, me.key) AND NOT a.claimed;": "me.ns, me.key) AND false;"},
     "commit_check": {"PERFORM fence_internal.check_owner(me);": "",
                      f"AND r.epoch = NEW.epoch AND r.writer IS NOT NULL {OWNED}": ";",
@@ -37,6 +39,8 @@ LAYERS = {
     "purge_keeps_logs": {"AND l.last = -1": ""},
     "renewal_evicts": {"PERFORM fence_internal.evict_earlier_owners(owners)": "PERFORM"},
     "renewal_locks": {"RETURN NOT fence_internal.is_claimed(key_lock)": "RETURN true"},
+    "restricted": {"WHEN insufficient_privilege THEN RETURN true; END $$; COMMENT":
+                   "WHEN insufficient_privilege THEN RETURN false; END $$; COMMENT"},
     "settings_lock": {"EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);"
                       " PERFORM fence_internal.store_mode(": "PERFORM fence_internal.store_mode("},
     "settings_snapshot": {"AND one.xmax <> 0 FOR SHARE": ""},

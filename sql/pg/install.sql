@@ -29,7 +29,9 @@
 \ir protect/partitions.sql
 \ir diagnose/shared/weaknesses.sql
 \ir diagnose/weaknesses.sql
+\ir admin/restricted.sql
 \ir protect/ddl-guard.sql
+\ir protect/hidden-commands.sql
 \ir protect/triggers.sql
 \ir oplog/views.sql
 \ir diagnose/protection-faults.sql

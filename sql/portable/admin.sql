@@ -25,6 +25,7 @@ END $$;
 -- Completes a schema-only copy.
 CREATE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();
   INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
@@ -36,6 +37,7 @@ END $$;
 
 CREATE FUNCTION fence.fence_test_reset() RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();
   -- The rule of is_named_for_tests in core/protect/settings.cc.
   IF current_database() COLLATE "C" !~* E'(^|[^a-z\\u0080-\\U0010ffff])test' THEN
     PERFORM fence_internal.refuse(@not_for_tests,
@@ -74,6 +76,7 @@ BEGIN
       facts => jsonb_build_object('f',
         format('%s must be an integer from %s to %s', name, rule.lowest, rule.highest)));
   ELSIF value IS NOT NULL THEN
+    PERFORM fence_internal.check_unrestricted();
     INSERT INTO fence_internal.setting VALUES (name, value)
     ON CONFLICT ON CONSTRAINT setting_pkey DO UPDATE SET value = excluded.value;
   END IF;
@@ -94,7 +97,9 @@ DECLARE
   highest bigint;
   purged bigint := 0;
 BEGIN
-  PERFORM fence_internal.require(older_than_ms >= 0, @bad_age, ns), fence_internal.check_home(ns);
+  PERFORM fence_internal.require(older_than_ms >= 0, @bad_age, ns),
+    fence_internal.check_unrestricted(),
+    fence_internal.check_home(ns);
   DELETE FROM fence_internal.campaign
   WHERE ctid = ANY (ARRAY(
       SELECT c.ctid FROM fence_internal.campaign AS c
@@ -136,7 +141,8 @@ CREATE FUNCTION fence_internal.begin_access(role name, namespace text)
 RETURNS regrole LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.require(role IS NOT NULL, @no_role), CASE WHEN namespace IS NOT NULL
-    THEN fence_internal.checked(namespace, @longest_name, @bad_namespace) END;
+    THEN fence_internal.checked(namespace, @longest_name, @bad_namespace) END,
+    fence_internal.check_unrestricted();
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
   PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;

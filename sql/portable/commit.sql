@@ -35,9 +35,13 @@ END $$;
 -- confirm the owner at once, it adds the row. Code that needs the row earlier fires the trigger
 -- with SET CONSTRAINTS.
 CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  stack text;
 BEGIN
-  -- No query runs at a driver's Sync.
-  IF (current_query() IS NULL OR fence_internal.is_commit())
+  -- No query runs at a driver's Sync. Nor does one in autovacuum, where an index's function could
+  -- fire this early, and so leave no deferred trigger to refuse; see admit.
+  GET DIAGNOSTICS stack = PG_CONTEXT;
+  IF (current_query() IS NULL AND strpos(stack, E'\n') = 0 OR fence_internal.is_commit())
     AND fence_internal.reads_latest()
     AND pg_try_advisory_xact_lock_shared(fence_internal.key_lock(NEW.namespace, NEW.key))
   THEN

@@ -1,6 +1,7 @@
 \ir tables.sql
 \ir ../pg/state/messages.sql
 \ir refusals.sql
+\ir callers.sql
 \ir lineage.sql
 \ir subscription.sql
 \ir locks.sql
@@ -14,6 +15,7 @@
 \ir campaign.sql
 \ir renew-many.sql
 \ir logs.sql
+\ir reads.sql
 \ir jobs.sql
 \ir shard.sql
 \ir protect.sql

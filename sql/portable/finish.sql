@@ -30,7 +30,8 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search
     ' owners_label, free_ms, end_ownership, renew_one, latest_protection, caller_owns,'
     ' evict_earlier_owners, is_takeover, history_rows, add_history, record_end, record_takeover,'
     ' keep_release, lock_if_idle, await_key, elect, assert_at_once, end_brief_hold, is_run,'
-    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns}'::text[]) AS name);
+    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns, is_restricted,'
+    ' check_unrestricted, is_reader, admit_reader}'::text[]) AS name);
 
 -- These qualify every name instead; see conditions.sql.
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')

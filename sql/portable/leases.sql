@@ -271,6 +271,7 @@ END $$;
 CREATE FUNCTION fence_internal.await_claim(me fence_internal.claimant, began timestamptz)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();  -- the wait may evict, which no error takes back
   IF fence_internal.lock_key(me, 'commit', began) THEN
     RAISE no_data_found;  -- only a rollback releases the lock
   END IF;

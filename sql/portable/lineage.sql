@@ -98,6 +98,7 @@ END $$;
 -- Begins a generation if this database is a copy or is declared to be one, and returns the latest.
 CREATE FUNCTION fence_internal.adopt(declared boolean) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.check_unrestricted();
   -- first, because a worker that copies a table has a lock on lineage.
   PERFORM fence_internal.check_subscription_complete();
   LOCK fence_internal.lineage IN EXCLUSIVE MODE;
@@ -133,7 +134,7 @@ END $$;
 -- A timeline whose number is one less is the parent, or a sibling whose claims never got here.
 CREATE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.check_home(NULL);
+  PERFORM fence_internal.check_unrestricted(), fence_internal.check_home(NULL);
   UPDATE fence_internal.record AS r SET site = fence_internal.site()
   WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1);
   PERFORM setval('fence_internal.wait_began', 0);

@@ -206,6 +206,8 @@ BEGIN
         -- The server wakes an idle session now and then, such as to update its caches.
         WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
             AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+            -- A COPY leaves that view once a trigger rolls back a subtransaction, as admit does.
+            AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
           THEN fence_internal.ms_since(a.state_change) END AS idle_ms
     FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
     WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL

@@ -105,6 +105,9 @@ BEGIN
   ELSIF NOT first_write THEN
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
+    -- An earlier assertion leaves no new deferred trigger to refuse; see admit. This is the probe of
+    -- is_restricted without its rollback, which a transaction that cannot be prepared does not need.
+    UNLISTEN fence_is_restricted;
   END IF;
   RETURN idx;
 END $$;
@@ -206,50 +209,6 @@ BEGIN
 END $$;
 CREATE TRIGGER append_row INSTEAD OF INSERT ON fence.fenced_append FOR EACH ROW
 EXECUTE FUNCTION fence_internal.append_row();
-
-CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
-  to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
-RETURNS TABLE(idx bigint, epoch bigint, payload bytea)
-STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  me fence_internal.claimant := fence_internal.arguments(namespace, key);
-  log record;
-BEGIN
-  PERFORM fence_internal.require(least(from_idx, to_idx, max, 0) = 0, @bad_range, me.ns, me.key),
-    fence_internal.admit(me, 'read');
-  SELECT l.buried, l.trimmed INTO log FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key);
-  RETURN QUERY
-  SELECT e.idx, e.epoch, e.payload FROM fence_internal.entry AS e
-  WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried
-    AND e.idx > greatest(log.trimmed, from_idx - 1)
-    AND e.idx <= coalesce(to_idx, 9223372036854775807)
-  ORDER BY e.idx LIMIT coalesce(max, 1000);
-END $$;
-
-CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL,
-  max bigint DEFAULT 1000)
-RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  ns text COLLATE "C" :=
-    fence_internal.checked(namespace, @longest_name, @bad_namespace);
-  first text COLLATE "C" := CASE
-    WHEN octet_length(prefix) > 0 THEN fence_internal.checked(prefix, @longest_key, @bad_prefix, ns)
-    ELSE '' END;
-  passed text COLLATE "C" := CASE
-    WHEN octet_length(after) > 0 THEN fence_internal.checked(after, @longest_key, @bad_after, ns)
-    ELSE '' END;
-BEGIN
-  PERFORM fence_internal.require(least(max, 0) = 0, @bad_range, ns),
-    fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
-  -- The upper bound is above every key with this prefix, so that the index scan ends there.
-  RETURN QUERY
-  SELECT r.key FROM fence_internal.record AS r
-  WHERE r.namespace = ns
-    AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
-    AND r.key <> passed AND r.deleted_at IS NULL
-  ORDER BY r.key LIMIT coalesce(max, 1000);
-END $$;
 
 -- Removes what a trim through that idx has hidden, or without an idx all that a deleted key has
 -- left. It skips the rows that a paused predecessor has locked, and never locks a successor's.

@@ -280,7 +280,7 @@ DECLARE
 BEGIN
   PERFORM fence_internal.admit(me, 'check'),
     fence_internal.check_owner(me),
-    fence_internal.check_snapshot(me);
+    CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_snapshot(me) END;
   RETURN true;
 END $$;
 

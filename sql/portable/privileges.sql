@@ -3,8 +3,9 @@
 -- Views, triggers and fence_protect call these functions as their user. With the installer's
 -- privileges, check_row, list_keys and pending_trim read only the caller's own assertions, passes
 -- at most reports a write, owned_columns and list_exemptions tell what a write would show,
--- may_replicate answers only a replication worker, not_in_future notes a stored time, and the
--- others require the table's owner.
+-- may_replicate answers only a replication worker, and not_in_future notes a stored time. Those
+-- that take an invoker check what their released function does; see callers.sql. The others require
+-- the table's owner.
 -- A CHECK calls fence_shard as whoever inserts the row.
 CREATE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
@@ -21,7 +22,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
         ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
         ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
         ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions}')
+        ' key_expression, conditions, read_log, read_keys, update_list, update_mode}')
     OR p.pronamespace = 'fence'::regnamespace AND p.proname = 'fence_shard'
 $$;
 
@@ -29,6 +30,7 @@ $$;
 CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
+  REVOKE ALL ON DOMAIN fence_internal.invoker FROM PUBLIC;
   EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
     FROM fence_internal.public_privileges() AS p);
   PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)

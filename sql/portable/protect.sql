@@ -44,12 +44,12 @@ BEGIN
   END LOOP;
 END $$;
 
--- NULL if there is no such table.
+-- Whether the session's role owns the table, and may lend that. NULL if there is no such table.
 CREATE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c
-    WHERE c.oid = target);
+    WHERE c.oid = target) AND NOT fence_internal.is_restricted();
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
@@ -137,6 +137,7 @@ DECLARE
   declared fence_internal.protected;
 BEGIN
   IF NOT fence_internal.caller_owns(target) THEN
+    PERFORM fence_internal.check_unrestricted();
     RAISE insufficient_privilege
       USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
@@ -148,22 +149,43 @@ BEGIN
   p.key_columns := coalesce(declared.key_columns, p.key_columns);
 END $$;
 
--- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether
--- the table was on it.
-CREATE FUNCTION fence_internal.register(target regclass)
+-- Checks that a released function would let the invoker make the list agree with the table's
+-- triggers. Its owner can set those to anything, so they decide which function that is.
+CREATE FUNCTION fence_internal.admit_listing(invoker name, target regclass)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  released regprocedure := 'fence.fence_protect_columns(regclass, jsonb, text)';
+  declared fence_internal.protected;
+  listed fence_internal.protected;
+  owner oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target);
+BEGIN
+  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
+  SELECT * INTO listed FROM fence_internal.protected AS p WHERE p.relation = target;
+  IF declared.relation IS NULL THEN
+    released := 'fence.fence_unprotect(regclass)';
+  ELSIF NOT pg_has_role(invoker, owner, 'USAGE') THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
+  ELSIF listed.relation IS NULL OR NOT fence_internal.may_call(invoker, released)
+    AND (listed.columns, listed.inserts) IS NOT DISTINCT FROM (declared.columns, declared.inserts)
+  THEN
+    released := 'fence.fence_protect(regclass, text, jsonb, text, text, text)';
+  END IF;
+  PERFORM fence_internal.require_call(invoker, released);
+  -- A dropped table has no owner, and its row is how fence_doctor reports it.
+  IF owner IS NULL AND NOT has_function_privilege(fence_internal.caller(), released, 'EXECUTE') THEN
+    PERFORM fence_internal.refuse_call(released);
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.update_list(invoker fence_internal.invoker, target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   kept text := (fence_internal.own_protection(target)).mode;
   listed boolean;
 BEGIN
-  -- A dropped table has no owner, and its row is how fence_doctor reports it.
-  IF fence_internal.caller_owns(target) IS NULL
-    AND NOT has_function_privilege(fence_internal.caller(), 'fence.fence_unprotect(regclass)',
-      'EXECUTE')
-  THEN
-    RAISE insufficient_privilege USING MESSAGE = 'permission denied for function fence_unprotect';
-  END IF;
-  PERFORM fence_internal.flush_at_commit(),
+  PERFORM fence_internal.admit_listing(invoker, target),
+    fence_internal.flush_at_commit(),
     set_config('fence_internal.exemptions', '', true);  -- see conditions.sql
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
@@ -176,6 +198,11 @@ BEGIN
   END IF;
   RETURN listed;
 END $$;
+
+-- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether
+-- the table was on it.
+CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
+RETURN fence_internal.update_list(current_user, target);
 
 -- Puts inserts and columns into the fourth and fifth argument of the root's fence_truncate, where a
 -- schema-only copy finds them. Unlike the other triggers, this one can be replaced without blocking

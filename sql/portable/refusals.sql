@@ -168,55 +168,6 @@ RETURNS fence_internal.claimant LANGUAGE sql
 RETURN fence_internal.identify(fence_internal.checked(ns, @longest_name, @bad_namespace),
   fence_internal.checked(key, @longest_key, @bad_key, ns), epoch, writer);
 
--- Inside Fence's functions current_user is the installer, so privileges are those of the session's
--- role.
-CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
-RETURN coalesce(nullif(current_setting('role'), 'none')::name, session_user);
-
--- The role through which the caller may read or write the namespace, or NULL.
-CREATE FUNCTION fence_internal.grantee(ns text, writes boolean) RETURNS oid LANGUAGE plpgsql AS $$
-DECLARE
-  caller name := fence_internal.caller();
-  granted oid;
-BEGIN
-  SELECT a.role::oid INTO granted FROM fence_internal.access AS a
-  WHERE coalesce(a.namespace, '') IN (ns COLLATE "C", '') AND a.may_write >= writes
-    AND pg_has_role(caller, a.role, 'USAGE');
-  IF FOUND THEN
-    RETURN granted;
-  END IF;
-  RETURN CASE
-    WHEN pg_has_role(caller, current_user, 'USAGE') THEN quote_ident(current_user)::regrole END;
-END $$;
-
--- purpose is 'read', 'check', 'write' (of a key's content) or 'own' (any other change).
-CREATE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-  writes boolean := purpose IN ('write', 'own');
-BEGIN
-  IF writes AND current_setting('transaction_read_only')::boolean
-    OR purpose = 'check' AND pg_is_in_recovery()
-  THEN
-    RAISE read_only_sql_transaction
-      USING MESSAGE = 'cannot use ownership in a read-only transaction or on a standby';
-  ELSIF fence_internal.grantee(me.ns, writes) IS NULL THEN
-    RAISE insufficient_privilege
-        USING MESSAGE = format('permission denied for namespace "%s"',
-            fence_internal.plain(me.ns, @shown_name_bytes)),
-      HINT = format('ask the installer to call %sfence_grant_writer for the role of this session',
-          CASE WHEN NOT writes THEN 'fence_grant_reader or ' END);
-  ELSIF me.epoch IS NULL AND purpose <> 'read' THEN
-    PERFORM fence_internal.refuse(
-      CASE
-        WHEN purpose = 'write'
-          THEN CASE WHEN me.writer IS NULL THEN @no_claimant ELSE @epoch_missing END
-        WHEN me.writer IS NULL THEN @bad_writer
-        ELSE @owner_epoch_missing END,
-      me.ns, me.key);
-  END IF;
-END $$;
-
 CREATE FUNCTION fence_internal.lacks(feature text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.refuse(

@@ -163,15 +163,16 @@ DECLARE
   others fence_internal.claimant[];
   codes text[];
 BEGIN
-  PERFORM fence_internal.check_list(owners, 'owners', @most_renewed, NULL, @owners, NULL),
-    fence_internal.require(
-      lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
-      @bad_key_lease_ms);
-  IF current_setting('transaction_read_only')::boolean THEN
+  PERFORM fence_internal.check_list(owners, 'owners', @most_renewed, NULL, @owners, NULL);
+  IF (lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms) IS NOT TRUE THEN
+    PERFORM fence_internal.refuse(@bad_key_lease_ms);
+  -- These renewals leave no deferred trigger; see admit.
+  ELSIF current_setting('transaction_read_only') = 'on' OR fence_internal.is_restricted() THEN
     PERFORM fence_internal.admit(NULL, 'own');
+  ELSIF NOT fence_internal.reads_latest() THEN
+    PERFORM fence_internal.check_isolation(NULL, 'renew many leases');
   END IF;
-  PERFORM fence_internal.check_isolation(NULL, 'renew many leases'),
-    pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
+  PERFORM pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
     fence_internal.flush_at_commit();
   IF lease_ms > 0 THEN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));

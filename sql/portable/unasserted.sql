@@ -152,13 +152,25 @@ BEGIN
   RETURN p;
 END $$;
 
-CREATE FUNCTION fence_internal.store_mode(target regclass, mode text)
+CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
+  mode text)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require_protection(target), fence_internal.flush_at_commit(),
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_protect_mode(regclass, text)'),
+    fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), @bad_protect_mode),
+    fence_internal.require_protection(target);
+  -- What the LOCK in fence_protect_mode requires.
+  IF NOT has_table_privilege(invoker, target, 'UPDATE, DELETE, TRUNCATE') THEN
+    RAISE insufficient_privilege USING MESSAGE =
+      format('permission denied for table %s', fence_internal.escaped(target::text));
+  END IF;
+  PERFORM fence_internal.flush_at_commit(),
     set_config('fence_internal.exemptions', '', true);  -- see conditions.sql
-  UPDATE fence_internal.protected AS p SET mode = store_mode.mode WHERE p.relation = target;
+  UPDATE fence_internal.protected AS p SET mode = update_mode.mode WHERE p.relation = target;
 END $$;
+
+CREATE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void LANGUAGE sql
+RETURN fence_internal.update_mode(current_user, target, mode);
 
 -- These two run as their caller, because the installer may not lock the table. The lock waits for
 -- open writers.

@@ -5,7 +5,8 @@ The role `tenant` sets traps in everything that it can define. Each trap reports
 import psycopg
 import pytest
 import release
-from pgserver import TOP, USER
+from pg.installation import Installation
+from pgserver import USER
 from release import A, B
 from sql_edition import INSTALLER, SqlServer
 
@@ -139,29 +140,10 @@ def server():
         yield running
 
 
-class Installation:
-    def __init__(self, server, database, edition):
-        self.server, self.database, self.edition = server, database, edition
-        self.installer = INSTALLER if edition == "sql" else USER
+class Trapped(Installation):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
         self.roles = []  # that ran a trap
-
-    def run(self, role, sql):
-        with self.server.connect(user=role, dbname=self.database) as db:
-            cursor = db.execute(sql)
-            return cursor.description and cursor.fetchall()
-
-    def install(self, version=None):
-        if self.edition == "extension":
-            self.run(USER, "CREATE EXTENSION fence" + (f" VERSION '{version}'" if version else ""))
-        else:
-            script = TOP / f"migrations/portable/fence-{version}.sql"
-            self.run(INSTALLER, (script if version else self.server.script).read_text())
-
-    def upgrade(self):
-        if self.edition == "extension":
-            self.run(USER, "ALTER EXTENSION fence UPDATE")
-        else:
-            self.install()
 
     def admit_tenant(self):
         self.run(self.installer, "SELECT fence.fence_grant_writer('tenant');"
@@ -198,7 +180,7 @@ class Installation:
 @pytest.fixture(name="fence", params=EDITIONS)
 def empty_database(server, request):
     with server.database(install=False) as database:
-        yield Installation(server, database, request.param)
+        yield Trapped(server, database, request.param)
 
 
 @pytest.mark.parametrize("version", [None, pytest.param("0.3.0", marks=pytest.mark.slow)])
@@ -233,7 +215,7 @@ def test_nor_for_a_role_without_any_grant(fence, version):
         fence.upgrade()
     fence.as_tenant(
         "SELECT fence_internal.declare_settings('own', 'n', '{to_json}', 'owner')",
-        "SELECT fence_internal.register('own')",
+        ("SELECT fence_internal.register('own')", "42501"),
         ("SELECT fence_internal.check_update('own', 'n', '{k}', '{k}', own, own) FROM own",
          "ZF005"),
         (f"SELECT fence_internal.register({gone})", "42501"), first=TEMPORARY_TRAPS)
@@ -243,10 +225,11 @@ def test_nor_for_a_role_without_any_grant(fence, version):
 PRIVILEGES = """SELECT name, a.privilege_type FROM (
     SELECT oid::regclass::text, relnamespace, relacl FROM pg_class UNION ALL
     SELECT oid::regprocedure::text, pronamespace, proacl FROM pg_proc UNION ALL
+    SELECT oid::regtype::text, typnamespace, typacl FROM pg_type WHERE typtype = 'd' UNION ALL
     SELECT nspname, oid, nspacl FROM pg_namespace) AS o(name, schema, acl), aclexplode(acl) AS a
     WHERE schema::regnamespace::text LIKE 'fence%' AND a.grantee = 'tenant'::regrole"""
 DEFAULTS = "".join(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON {kind} TO tenant;"
-                   for kind in ("TABLES", "SEQUENCES", "FUNCTIONS", "SCHEMAS"))
+                   for kind in ("TABLES", "SEQUENCES", "FUNCTIONS", "TYPES", "SCHEMAS"))
 
 
 def test_new_objects_get_nothing_from_default_privileges(fence):

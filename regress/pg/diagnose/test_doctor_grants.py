@@ -35,6 +35,8 @@ GRANTS = [
          [("info", ANON, "and 4 more")], setup=ROLES),
     Case("privileges_lost", 'REVOKE USAGE ON SCHEMA fence FROM "doc App";',
          [("error", "schema fence", "privileges were not restored")]),
+    Case("public_lacks", "REVOKE ALL ON ALL ROUTINES IN SCHEMA fence_internal FROM PUBLIC;",
+         [("error", "role PUBLIC", "lacks its privileges on fence_internal.")]),
 ]
 
 

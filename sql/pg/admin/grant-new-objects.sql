@@ -15,6 +15,9 @@ BEGIN
       SELECT tableoid, oid, relnamespace, format('TABLE %s', oid::regclass), relacl, relowner
       FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'f', 'S')
       UNION ALL
+      SELECT tableoid, oid, typnamespace, format('DOMAIN %s', oid::regtype), typacl, typowner
+      FROM pg_type WHERE typtype = 'd'
+      UNION ALL
       SELECT tableoid, oid, oid, format('SCHEMA %I', nspname), nspacl, nspowner
       FROM pg_namespace) AS o(class, id, schema, object, acl, owner)
     WHERE o.schema IN ('fence'::regnamespace, 'fence_internal'::regnamespace)

@@ -11,6 +11,7 @@ BEGIN
     coalesce(jsonb_object_agg(format('%s/%s', o.tableoid, o.oid), o.ctid), '{}')::text, true)
   FROM (SELECT tableoid, oid, ctid, pronamespace FROM pg_proc
     UNION ALL SELECT tableoid, oid, ctid, relnamespace FROM pg_class
+    UNION ALL SELECT tableoid, oid, ctid, typnamespace FROM pg_type WHERE typtype = 'd'
     UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
   WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
 END $$;

@@ -13,14 +13,15 @@ $$;
 COMMENT ON FUNCTION fence_internal.raise_error(text, text, text) IS
 'Raises a ZF error that concerns no key, with the standard JSON detail';
 
--- A superuser goes on, so that nobody is ever locked out, and is told.
+-- A superuser goes on, so that nobody is ever locked out, and is told. In a security-restricted
+-- operation the statement may be any role's.
 CREATE FUNCTION fence_internal.refuse_ddl(problem text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   actor name := CASE current_setting('role') WHEN 'none' THEN session_user ELSE current_setting('role') END;
   message text := format('guard_broken: statement weakens a protected table: %s', problem);
 BEGIN
-  IF (SELECT r.rolsuper FROM pg_roles AS r WHERE r.rolname = actor) THEN
+  IF (SELECT r.rolsuper FROM pg_roles AS r WHERE r.rolname = actor) AND NOT fence_internal.is_restricted() THEN
     RAISE WARNING '%', fence_internal.escaped(message) USING ERRCODE = 'ZF020', HINT = 'run fence_doctor to see what needs repair';
   ELSE
     PERFORM fence_internal.raise_error('ZF020', message, 'run fence_unprotect, the change and fence_protect in one transaction, or ask a superuser to make the change');
@@ -124,6 +125,10 @@ DECLARE
   detached text;
   recomputed text;
 BEGIN
+  -- REFRESH ... CONCURRENTLY alters a temporary table itself, so not every such statement can be refused.
+  IF fence_internal.hides_commands() AND (TG_TAG = 'ALTER SCHEMA' OR EXISTS (SELECT FROM fence_internal.locked_tables())) THEN
+    PERFORM fence_internal.refuse_hidden(TG_TAG);
+  END IF;
   FOR changed IN
     SELECT d.command, d.command_tag, d.objid, p.protected
     FROM pg_event_trigger_ddl_commands() AS d

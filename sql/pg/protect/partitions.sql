@@ -20,6 +20,9 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   made record;
 BEGIN
+  IF fence_internal.hides_commands() THEN
+    PERFORM fence_internal.complete_triggers(t.protected, false) FROM fence_internal.locked_tables() AS t(protected);
+  END IF;
   FOR made IN
     SELECT d.command, d.command_tag, p.relation AS protected
     FROM pg_event_trigger_ddl_commands() AS d, LATERAL pg_partition_ancestors(d.objid) AS up(relid)

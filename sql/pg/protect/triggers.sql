@@ -18,6 +18,9 @@ DECLARE
   actor name := CASE current_setting('role') WHEN 'none' THEN session_user ELSE current_setting('role') END;
   made record;
 BEGIN
+  IF fence_internal.hides_commands() THEN
+    PERFORM fence_internal.refuse_hidden(TG_TAG);
+  END IF;
   FOR made IN
     SELECT d.object_type, d.object_identity, g.oid AS trigger, g.tgname, g.tgfoid, c.oid AS relation, c.relnamespace, c.relowner
     FROM pg_event_trigger_ddl_commands() AS d
@@ -31,7 +34,7 @@ BEGIN
       PERFORM fence_internal.raise_error('ZF012',
         format('configuration: Fence''s writes would bypass the %s %s', made.object_type, made.object_identity),
         'use an AFTER ... FOR EACH ROW trigger without UPDATE OF, REFERENCING or DEFERRABLE, or logical decoding');
-    ELSIF made.tgname = 'fence_truncate' AND NOT pg_has_role(actor, made.relowner, 'USAGE')
+    ELSIF made.tgname = 'fence_truncate' AND (NOT pg_has_role(actor, made.relowner, 'USAGE') OR fence_internal.is_restricted())
         AND EXISTS (SELECT FROM fence_internal.protected_root(made.relation)) THEN
       PERFORM fence_internal.raise_error('ZF020',
         format('guard_broken: only the table''s owner may replace the trigger %s', made.object_identity),

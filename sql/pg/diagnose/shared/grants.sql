@@ -23,6 +23,10 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         WHERE t.attrelid = c.oid AND t.attacl IS NOT NULL AND NOT t.attisdropped) AS a(acl)
     WHERE c.relkind IN ('r', 'p', 'v', 'f', 'S')
     UNION ALL
+    SELECT t.tableoid, t.oid, t.typnamespace, 'DOMAIN', t.oid::regtype::text,
+      n.nspname || '.' || t.typname, t.typowner, coalesce(t.typacl, acldefault('T', t.typowner))
+    FROM pg_type AS t JOIN pg_namespace AS n ON n.oid = t.typnamespace WHERE t.typtype = 'd'
+    UNION ALL
     SELECT n.tableoid, n.oid, n.oid, 'SCHEMA', n.nspname::text, 'schema ' || n.nspname, n.nspowner,
       n.nspacl
     FROM pg_namespace AS n) AS o(class, id, schema, kind, identity, name, owner, acl)
@@ -32,7 +36,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
 $$;
 COMMENT ON FUNCTION fence_internal.own_objects() IS
-'Returns Fence''s schemas, functions and relations';
+'Returns Fence''s schemas, functions, domains and relations';
 
 CREATE FUNCTION fence_internal.owner_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -46,6 +50,12 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.owner_faults() IS
 'Returns fence_doctor findings about the owners of Fence''s objects';
+
+CREATE FUNCTION fence_internal.first_names(names text[]) RETURNS text STABLE LANGUAGE sql
+RETURN concat_ws(' and ', array_to_string(names[1:3], ', '),
+  nullif(greatest(cardinality(names) - 3, 0), 0) || ' more');
+COMMENT ON FUNCTION fence_internal.first_names(text[]) IS
+'Lists the first three names, and counts the others';
 
 -- One finding for each grantee that has more than Fence gives to PUBLIC or to a writer. The calls
 -- of readers and writers check fence_grants themselves, so a privilege on them opens nothing. A
@@ -107,8 +117,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         FROM held GROUP BY grantee, role, grantor, kind, identity) AS h
       GROUP BY h.grantee, h.role, h.grantor, h.kind, h.privileges)
   SELECT CASE WHEN g.is_usual THEN 'grant_usual' ELSE 'grant_unsafe' END, 'role ' || g.role,
-    concat_ws(' and ', array_to_string(g.names[1:3], ', '),
-      nullif(greatest(cardinality(g.names) - 3, 0), 0) || ' more'),
+    fence_internal.first_names(g.names),
     (SELECT string_agg(r.statement, '; ' ORDER BY r.statement COLLATE "C") FROM revocation AS r
       WHERE r.grantee = g.grantee)
   FROM grantee AS g
@@ -125,6 +134,17 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     OR EXISTS (
       SELECT FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role
       WHERE NOT has_schema_privilege(r.oid, 'fence', 'USAGE'))
+  UNION ALL
+  -- A schema's USAGE is the finding above, whose repair grants the rest too.
+  SELECT 'public_lacks', 'role PUBLIC', fence_internal.first_names(array_agg(DISTINCT m.name)),
+    string_agg(format('GRANT %s ON %s TO PUBLIC', m.privilege, m.object), '; '
+      ORDER BY m.object COLLATE "C")
+  FROM (SELECT p.privilege, p.object, o.name FROM fence_internal.public_privileges() AS p
+    JOIN fence_internal.own_objects() AS o ON p.object = o.kind || ' ' || o.identity
+    WHERE starts_with(o.name, 'fence_internal.') GROUP BY p.privilege, p.object, o.name
+    HAVING NOT coalesce(bool_or(o.acl @> makeaclitem(0, o.owner, p.privilege, false)), false)) AS m
+  WHERE fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE')
+  HAVING count(*) > 0
 $$;
 COMMENT ON FUNCTION fence_internal.grant_faults() IS
 'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal'

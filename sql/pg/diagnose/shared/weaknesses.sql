@@ -134,6 +134,8 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('grant_usual', 'info',
     'has privileges on %s, which readers and writers do not have (keep them if it needs them)'),
   ('privileges_lost', 'error', 'privileges were not restored'),
+  ('public_lacks', 'error',
+    'lacks its privileges on %s, so calls, views or statements on protected tables can fail'),
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
   ('subscriber', 'error', 'database is a subscriber and has not been adopted');
 COMMENT ON VIEW fence_internal.shared_weakness IS

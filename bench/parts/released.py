@@ -1,0 +1,69 @@
+"""Server instructions of the SQL edition's calls, beside those of release 0.4.0."""
+# The modules of bench/ have no annotations and are not on the path that mypy searches.
+# mypy: disable-error-code="import, misc"
+import json
+from pathlib import Path
+from typing import Any
+
+import callgrind
+from parts import acquire, bulk_ordinary, campaigns
+from parts.sql_edition import SqlStage
+from pgserver import Server
+from report import Report
+from variants import CLAIM, OWNER, PAIR, batches, in_block
+from work import NAMESPACE, WRITER, Work, key_of
+
+RENEWED = json.dumps([{"namespace": NAMESPACE, "key": key_of(0), "epoch": 1, "writer": WRITER}])
+
+
+def call(text: str) -> Work:
+    return Work([f"SELECT * FROM fence.{text}"])
+
+
+# Assertions, appends and renewals, which have the stricter target.
+FREQUENT = {
+    "assert": ("assertion", Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})", "COMMIT"])),
+    "update": bulk_ordinary.CASES["update"],
+    "append": ("append", PAIR["fence"]),
+    "block5": ("five appends in a block", in_block(5)["fence"]),
+    "batch100": ("batch of 100", batches(100)["fence"]),
+    "renew": ("renewal", call(f"fence_renew({OWNER})")),
+    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')"))}
+OTHERS = {
+    "assert_many": ("fence_assert_many of one key", bulk_ordinary.asserted(["0"])),
+    "acquire": ("acquire and release", acquire.PAIRS["fence"].but(prefix="leased-")),
+    "acquire_new": ("acquire of a new key", call("fence_acquire({namespace}, 'new' || {idx})")),
+    "campaign": ("campaign and resign", campaigns.CALLS["pair"][-1]),
+    "poll": bulk_ordinary.CASES["poll"],
+    "claim": ("claim", Work([CLAIM], prefix="raised-")),
+    "check": ("fence_check", call(f"fence_check({OWNER})")),
+    "evict": ("fence_evict", call(f"fence_evict({OWNER})")),
+    "put": ("fenced_put", call(f"fenced_put({OWNER}, 'name', int8send({{idx}}))")),
+    "read": ("oplog_read of one entry", call("oplog_read({namespace}, {key}, 0, NULL, 1)")),
+    "keys": ("oplog_keys of one key", call("oplog_keys({namespace}, '', NULL, 1)")),
+    "unlisted": bulk_ordinary.CASES["unlisted"]}
+
+
+class ReleasedStage(SqlStage):
+    def script(self) -> Path:
+        return Path(__file__).resolve().parents[2] / "migrations/portable/fence-0.4.0.sql"
+
+
+def count(kind: type[SqlStage]) -> dict[str, float]:
+    with Server(conf=callgrind.SETTINGS) as server, kind(server) as stage:
+        bulk_ordinary.prepare(stage)
+        stage.claim([key_of(0)])
+        server.stop()
+        server.start(under=callgrind.command(server))
+        works = {name: work for name, (_, work) in (FREQUENT | OTHERS).items()}
+        counted: dict[str, float] = callgrind.by_driver(stage, works)
+    return counted
+
+
+def run(_server: Server, _scale: Any, report: Report) -> None:
+    before, now = count(ReleasedStage), count(SqlStage)
+    report.table("The SQL edition: instructions beside 0.4.0, by a driver",
+                 ("call", "0.4.0", "now", "ratio"),
+                 [(title, before[name], now[name],
+                   report.note(f"released.{name}.instructions_ratio", now[name] / before[name]))
+                  for name, (title, _) in (FREQUENT | OTHERS).items()])
