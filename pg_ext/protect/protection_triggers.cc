@@ -3,6 +3,7 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/server.h"
 #include "pg_ext/protect/protected_table.h"
+#include "pg_ext/state/subscription.h"
 #include "pg_ext/table/owner_rights.h"
 #include "pg_ext/table/relations.h"
 
@@ -53,7 +54,7 @@ Oid function_of(const TriggerShape& shape) {
 bool is_constraint(const TriggerShape& shape) { return TRIGGER_FOR_ROW(shape.type); }
 
 // The argument of fence_rows. It is not read when the trigger fires: it lets fence_install()
-// rebuild the registry in a schema-only copy.
+// rebuild the registry in a schema-only copy, and fence_doctor see what a migration has asked for.
 char* definition_of(const Protection& protection) {
   JsonResult json;
   json.put("{\"namespace\":");
@@ -118,7 +119,7 @@ Found find(Oid oid, const TriggerShape& shape) {
       found.trigger = one.tgoid;
       found.is_ours = one.tgfoid == function_of(shape);
       found.as_made = found.is_ours && one.tgtype == shape.type && one.tgqual == nullptr &&
-                      one.tgnattr == 0 && !one.tgdeferrable &&
+                      one.tgnattr == 0 && one.tgnargs <= 1 && !one.tgdeferrable &&
                       OidIsValid(one.tgconstraint) == is_constraint(shape);
       found.always = one.tgenabled == TRIGGER_FIRES_ALWAYS;
       found.disabled = one.tgenabled == TRIGGER_DISABLED;
@@ -225,9 +226,9 @@ void make_rows(const List* tree, const Protection& protection) {
   }
 }
 
-void make_truncate(Oid table) {
+void make_truncate(Oid table, bool is_root) {
   const Found found = find(table, truncates);
-  if (!found.as_made) {
+  if (!found.as_made || (!is_root && *found.definition != '\0')) {
     drop_if_there(table, truncates);
     create(table, truncates);
   } else if (!found.always) {
@@ -290,7 +291,7 @@ void make_protection_triggers(const List* tree, const Protection& protection) {
     make_rows(tree, protection);
     for (int i = 0; i < list_length(tree); ++i) {
       CHECK_FOR_INTERRUPTS();
-      make_truncate(list_nth_oid(tree, i));
+      make_truncate(list_nth_oid(tree, i), i == 0);
     }
   });
   declare_settings(list_nth_oid(tree, 0), protection.settings);
@@ -305,8 +306,14 @@ int mend_protection_triggers(Oid table) {
   const int weak = count_weak(tree, rows) + count_weak(tree, truncates);
   Protection protection;
   read_protection(table, &protection);
-  if (weak > 0 || !is_defined_as(table, protection)) {
+  // A subscriber's registry is the publisher's, and newer than its triggers. Elsewhere, other
+  // arguments are a migration's, which fence_doctor reports. The triggers of 0.1.0 have none.
+  const bool subscribed = is_subscribed(relations().protected_table.table);
+  if (weak > 0 ||
+      (subscribed ? !is_defined_as(table, protection) : *find(table, rows).definition == '\0')) {
     make_protection_triggers(lock_tree(table, AccessExclusiveLock), protection);
+  } else if (subscribed) {
+    declare_settings(table, protection.settings);
   }
   return weak;
 }
@@ -314,6 +321,8 @@ int mend_protection_triggers(Oid table) {
 void complete_protection_triggers(Oid table, bool restore) {
   LockRelationOid(table, AccessShareLock);
   const List* tree = find_all_inheritors(table, AccessShareLock, nullptr);
+  // Only a new trigger gets the settings. Overwriting others would silently undo a migration.
+  const bool was_missing = !OidIsValid(find(table, truncates).trigger);
   as_owner_of_fence_on(tree, [&] {
     for (int i = 0; i < list_length(tree); ++i) {
       CHECK_FOR_INTERRUPTS();
@@ -322,7 +331,7 @@ void complete_protection_triggers(Oid table, bool restore) {
   });
   Protection protection;
   read_protection(table, &protection);
-  if (restore && protection.exists) {
+  if (was_missing && protection.exists) {
     declare_settings(table, protection.settings);
   }
 }

@@ -23,16 +23,15 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
 CREATE VIEW fence_internal.protected_settings AS
 SELECT relation, columns, inserts, mode FROM fence_internal.protected;
 
--- With the table's settings, or these instead. The triggers know the present names of the key
--- columns, unless modified.
+\ir declarations.sql
+
+-- With the table's settings, or these instead.
 CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL,
   subscriber text DEFAULT NULL, name text DEFAULT NULL) RETURNS text STABLE LANGUAGE sql AS $$
   SELECT format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)',
-    coalesce($4, p.relation::text), p.namespace,
-    to_jsonb(coalesce($2, nullif(d.key_columns, '{}'), p.key_columns)),
-    CASE WHEN $2 IS NULL THEN p.key END, coalesce($3, p.subscriber))
-  FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation)
-  WHERE p.relation = $1
+    coalesce($4, $1::regclass::text), s ->> 'namespace', coalesce(to_jsonb($2), s -> 'key_columns'),
+    CASE WHEN $2 IS NULL THEN s ->> 'key' END, coalesce($3, s ->> 'subscriber'))
+  FROM fence_internal.repaired_settings($1) AS s
 $$;
 
 \ir ../pg/diagnose/shared/tables.sql
@@ -94,12 +93,13 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
         WHERE other.relname = (parse_ident(p.name))[2] AND other.relkind IN ('r', 'p')
           AND other.oid::regclass::text = p.name) AS namesake,
       -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
-      (SELECT string_agg(quote_ident(k.name), ', ') FROM unnest(now.key_columns) AS k(name)
+      (SELECT string_agg(quote_ident(k.name), ', ')
+        FROM jsonb_array_elements_text(
+          fence_internal.repaired_settings(p.relation) -> 'key_columns') AS k(name)
         WHERE NOT EXISTS (
           SELECT FROM pg_attribute AS a
           WHERE a.attrelid = p.relation AND a.attname = k.name)) AS lost_key
-    FROM fence_internal.protected AS p JOIN fence_internal.protection AS now USING (relation)
-    LEFT JOIN pg_class AS c ON c.oid = p.relation)
+    FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
   FROM protected AS p WHERE p.is_gone
@@ -142,7 +142,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
           WHEN 34 THEN g.tgqual IS NULL
           ELSE fence_internal.calls(g.tgqual, 'fence_internal.check_row')
             OR fence_internal.calls(g.tgqual, replace(w.name, '_', '_internal.check_')::regproc)
-          END,
+          END
+        AND (g.tgparentid <> 0 OR fence_internal.declaration(g.oid) IS NOT NULL),
       false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
   UNION ALL
@@ -168,6 +169,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   SELECT kind, object, detail, repair
   FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
   UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.declaration_faults()
   UNION ALL SELECT * FROM fence_internal.protection_choices()
 $$;
 

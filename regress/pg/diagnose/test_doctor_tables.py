@@ -77,6 +77,11 @@ TABLES = [
     Case("trigger_hollow", remade(f"{ALL} FOR EACH ROW", kind="TRIGGER"), [("error", ROWS, HOLLOW)], name="replaceable"),
     Case("trigger_hollow", doctor.remade("shop.events_us", "fence_truncate", "AFTER TRUNCATE ON shop.events_us", "refuse_truncate"),
          [("error", "trigger fence_truncate on shop.events_us", HOLLOW)], name="truncate"),
+    Case("trigger_differs", "DO $$BEGIN EXECUTE (SELECT replace(replace(pg_get_triggerdef(oid), 'anyone', 'owner'), 'CREATE', 'CREATE OR REPLACE')"
+         " FROM pg_trigger WHERE (tgrelid, tgname) = ('shop.orders'::regclass, 'fence_truncate')); END$$;"
+         "ALTER TABLE shop.orders ENABLE ALWAYS TRIGGER fence_truncate;",
+         [("error", "table shop.orders", 'inserts is "owner" in fence_truncate but registered as "anyone"')],
+         setup="SELECT fence.fence_protect_columns('shop.orders', NULL, 'anyone');"),
     Case("triggers_unseen", "UPDATE pg_class SET relhastriggers = false WHERE oid = 'shop.events_eu'::regclass;",
          [("error", "table shop.events_eu", "its triggers do not fire")], name="P34"),
     Case("function", "CREATE OR REPLACE FUNCTION fence_internal.check_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';",

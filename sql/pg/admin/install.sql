@@ -10,13 +10,14 @@ BEGIN ATOMIC
     i.install
   FROM fence_internal.install AS i, pg_catalog.pg_trigger AS g JOIN pg_catalog.pg_class AS c ON c.oid = g.tgrelid
   JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace,
-    jsonb_to_record(convert_from(rtrim(g.tgargs, E'\\x00'), 'UTF8')::jsonb) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
-  WHERE g.tgfoid = 'fence_internal.check_row()'::regprocedure AND g.tgparentid = 0 AND g.tgnargs = 1
+    jsonb_to_record(fence_internal.declaration(g.oid)) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
+  WHERE g.tgname = 'fence_rows' AND g.tgparentid = 0 AND d.namespace IS NOT NULL
   ON CONFLICT DO NOTHING RETURNING relation, protected_as)
   INSERT INTO fence_internal.protected_setting
   SELECT r.relation, r.protected_as, d.columns, d.inserts, 'refuse'
-  FROM registered AS r JOIN pg_catalog.pg_trigger AS g ON (g.tgrelid, g.tgname, g.tgnargs) = (r.relation::oid, 'fence_truncate', 1),
-    jsonb_to_record(nullif(convert_from(rtrim(g.tgargs, E'\\x00'), 'UTF8'), '')::jsonb) AS d(columns text[], inserts text)
+  FROM registered AS r JOIN pg_catalog.pg_trigger AS g ON (g.tgrelid, g.tgname) = (r.relation::oid, 'fence_truncate'),
+    jsonb_to_record(fence_internal.declaration(g.oid)) AS d(columns text[], inserts text)
+  WHERE d.inserts IS NOT NULL
   ON CONFLICT DO NOTHING;
   SELECT (fence.fence_capabilities()->>'format')::integer;
 END;

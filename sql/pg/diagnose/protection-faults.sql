@@ -17,21 +17,55 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.function_faults() IS 'Returns the Fence trigger functions that have been replaced';
 
--- With the settings that are registered, or these instead.
+-- definition_of in protection_triggers.cc writes the argument.
+CREATE FUNCTION fence_internal.declaration(trigger oid) RETURNS jsonb
+STABLE LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  g record;
+BEGIN
+  SELECT t.tgname, t.tgnargs, nullif(convert_from(rtrim(t.tgargs, E'\\x00'), 'UTF8'), '')::jsonb AS argument INTO g
+  FROM pg_trigger AS t WHERE t.oid = trigger AND t.tgnargs <= 1 AND (t.tgname, t.tgfoid) IN (
+    ('fence_rows', 'fence_internal.check_row()'::regprocedure), ('fence_truncate', 'fence_internal.refuse_truncate()'::regprocedure));
+  IF NOT FOUND THEN
+    RETURN NULL;
+  ELSIF g.argument IS NULL THEN
+    RETURN CASE g.tgname WHEN 'fence_truncate' THEN '{}' END;
+  ELSIF g.tgname = 'fence_truncate' THEN
+    RETURN to_jsonb(d) FROM jsonb_to_record(g.argument) AS d(columns text[], inserts text);
+  END IF;
+  RETURN to_jsonb(d) FROM jsonb_to_record(g.argument) AS d(namespace text, key_columns text[], key text, by text, subscriber text);
+EXCEPTION WHEN data_exception THEN
+  RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION fence_internal.declaration(oid) IS
+'Returns the settings in the argument of a trigger, or NULL if it is not one that Fence would write';
+
+CREATE FUNCTION fence_internal.registration(protected oid) RETURNS jsonb STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT jsonb_build_object('namespace', p.namespace, 'key_columns', p.key_columns, 'key', p.key, 'by', p.authority,
+    'subscriber', p.subscriber, 'columns', s.columns, 'inserts', s.inserts)
+  FROM fence_internal.protected AS p JOIN fence_internal.protected_settings AS s ON s.relation = p.relation WHERE p.relation = $1;
+END;
+COMMENT ON FUNCTION fence_internal.registration(oid) IS 'Returns the registered settings of a protected table';
+
+\ir shared/declarations.sql
+
+-- With the table's settings, or these instead.
 CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL, subscriber text DEFAULT NULL, authority text DEFAULT NULL)
 RETURNS text STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT format('SELECT fence.fence_protect(%L, %L', format('%I.%I', n.nspname, c.relname), p.namespace)
     || CASE WHEN p.key IS NULL OR $2 IS NOT NULL THEN format(', %L', to_jsonb(coalesce($2, p.key_columns))) ELSE format(', key => %L', p.key) END
-    || CASE WHEN coalesce($4, p.authority) <> 'epoch' THEN format(', by => %L', coalesce($4, p.authority)) ELSE '' END
+    || CASE WHEN coalesce($4, p.by) <> 'epoch' THEN format(', by => %L', coalesce($4, p.by)) ELSE '' END
     || CASE WHEN coalesce($3, p.subscriber) <> 'refuse' THEN format(', subscriber => %L', coalesce($3, p.subscriber)) ELSE '' END
     || ')'
-  FROM fence_internal.protected AS p JOIN pg_catalog.pg_class AS c ON c.oid = p.relation
-  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-  WHERE p.relation = $1;
+  FROM jsonb_to_record(fence_internal.repaired_settings($1)) AS p(namespace text, key_columns text[], key text, by text, subscriber text),
+    pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+  WHERE c.oid = $1;
 END;
 COMMENT ON FUNCTION fence_internal.protect_call(oid, text[], text, text) IS
-'Returns the fence_protect call that protects a table again, with its registered settings or the given ones';
+'Returns the fence_protect call that protects a table again, with its settings or the given ones';
 
 \ir shared/tables.sql
 
@@ -73,7 +107,8 @@ BEGIN ATOMIC
     SELECT 'key_dropped' AS kind, quote_ident(k.name) AS detail,
       CASE WHEN k.name_is_there THEN fence_internal.protect_call(k.protected)
         ELSE format('SELECT fence.fence_unprotect(%L)', k.table_name) END AS repair
-    WHERE k.attname IS NULL
+    -- Unless the triggers have a new key, which the repair of trigger_differs applies.
+    WHERE CASE WHEN k.attname IS NULL THEN fence_internal.repaired_settings(k.protected) -> 'key_columns' ? k.name END
     UNION ALL
     SELECT 'key_renamed', format('%I is now named %I', k.name, k.attname), fence_internal.protect_call(k.protected, k.present_names)
     WHERE k.attname <> k.name
@@ -103,7 +138,11 @@ BEGIN ATOMIC
     ('fence_truncate', 34, 'fence_internal.refuse_truncate()'::regprocedure, false)) AS wanted(name, type, function, is_constraint)
   LEFT JOIN pg_catalog.pg_trigger AS g ON g.tgrelid = t.part AND g.tgname = wanted.name
   CROSS JOIN LATERAL (SELECT coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgqual IS NULL, g.tgdeferrable, g.tgconstraint <> 0) =
-    (wanted.type::smallint, wanted.function::oid, '', true, false, wanted.is_constraint), false)) AS as_made(yes)
+    (wanted.type::smallint, wanted.function::oid, '', true, false, wanted.is_constraint)
+    -- A dump of 0.1.0 has no arguments, and fence_adopt adds them.
+    AND (g.tgparentid <> 0 OR fence_internal.declaration(g.oid) IS NOT NULL OR g.tgnargs = 0 AND t.protected IN (
+      SELECT p.relation FROM fence_internal.protected AS p WHERE p.install <> ALL (SELECT i.install FROM fence_internal.install AS i))),
+    false)) AS as_made(yes)
   WHERE t.relkind <> 'f' AND NOT (as_made.yes AND g.tgenabled = 'A')
   UNION ALL
   SELECT NULL, s.part, CASE WHEN s.has_rows THEN 'unregistered' ELSE 'detached' END, format('table %s', s.name),
@@ -133,6 +172,7 @@ BEGIN ATOMIC
     SELECT * FROM fence_internal.protected_table_faults()
     UNION ALL SELECT * FROM fence_internal.key_faults()
     UNION ALL SELECT * FROM fence_internal.column_faults()
+    UNION ALL SELECT * FROM fence_internal.declaration_faults()
     UNION ALL SELECT * FROM fence_internal.protection_trigger_faults()
     UNION ALL SELECT NULL, NULL, 'function', format('function fence_internal.%s()', p.name), NULL, p.repair
     FROM fence_internal.function_faults() AS p WHERE p.name IN ('check_row', 'refuse_truncate')

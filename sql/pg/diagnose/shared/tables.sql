@@ -1,5 +1,5 @@
 -- What fence_doctor finds of protected tables and Fence's own. Each edition has defined
--- protect_call and protected_settings.
+-- protect_call and protected_settings, and included declarations.sql.
 
 -- The tables that are protected, and their partitions at any depth.
 -- Reads pg_inherits, because pg_partition_tree would lock every partition.
@@ -92,10 +92,48 @@ BEGIN ATOMIC
   CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
   LEFT JOIN pg_catalog.pg_attribute AS a
     ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
-  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts;
+  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts
+  -- Otherwise the triggers have a new list, and this repair would undo that of trigger_differs.
+  HAVING fence_internal.repaired_settings(t.protected) -> 'columns' @> jsonb_agg(c.name);
 END;
 COMMENT ON FUNCTION fence_internal.column_faults() IS
 'Returns findings about the columns that fence_protect_columns has listed';
+
+CREATE FUNCTION fence_internal.declaration_faults()
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
+STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT d.protected, d.protected, 'trigger_differs', format('table %s', d.name),
+    format('%s (the repair %s)', d.words,
+      CASE WHEN s = d.registered THEN 'restores the triggers' ELSE 'follows the triggers' END),
+    concat_ws('; ',
+      -- fence_protect blocks readers, so it is left out if the other call is enough.
+      CASE WHEN NOT (lists AND d.only_lists) THEN fence_internal.protect_call(d.protected) END,
+      CASE WHEN lists THEN format('SELECT fence.fence_protect_columns(%L, %L, %L)', d.name,
+        s ->> 'columns', s ->> 'inserts') END)
+  FROM (
+    SELECT d.protected, d.name, d.registered, bool_and(d.only_lists) AS only_lists,
+      string_agg(format('%s is %s in %s but registered as %s', d.setting, d.value, d.triggers[1],
+          d.registered -> d.setting), '; ' ORDER BY d.setting, d.value) AS words
+    FROM (
+      SELECT t.protected, t.protected_name AS name, r AS registered, d.setting, d.value,
+        bool_and(d.decides AND d.trigger = 'fence_truncate') AS only_lists,
+        array_agg(concat_ws(' on ', d.trigger, CASE WHEN t.part <> t.protected THEN t.name END)
+          ORDER BY t.part <> t.protected, t.name, d.trigger) AS triggers
+      FROM fence_internal.protected_part AS t, fence_internal.registration(t.protected) AS r,
+        fence_internal.declared_settings(t.protected, t.part) AS d
+      WHERE d.value <> r -> d.setting
+        -- The order of the listed columns means nothing.
+        AND NOT (d.setting = 'columns' AND d.value @> (r -> 'columns')
+          AND d.value <@ (r -> 'columns'))
+      GROUP BY 1, 2, 3, 4, 5) AS d
+    GROUP BY 1, 2, 3) AS d,
+    fence_internal.repaired_settings(d.protected) AS s,
+    LATERAL (SELECT (s -> 'columns', s -> 'inserts')
+      <> (d.registered -> 'columns', d.registered -> 'inserts')) AS changed(lists);
+END;
+COMMENT ON FUNCTION fence_internal.declaration_faults() IS
+'Returns a finding for each protected table whose triggers and registration disagree';
 
 -- Not among the protection_faults, because the DDL guard refuses every statement on a table that
 -- has one of those.

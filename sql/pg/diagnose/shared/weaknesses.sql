@@ -31,6 +31,9 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
   ('trigger_hollow', 'error',
     'has been modified, so some writes are not checked (review the rows written since)'),
+  ('trigger_differs', 'error',
+    'has triggers that disagree with its registration, so a change of its protection is'
+    ' incomplete: %s'),
   ('triggers_unseen', 'error',
     'has pg_class.relhastriggers set to false, so its triggers do not fire'),
   ('unlogged', 'error', 'is unlogged, so a crash empties it'),
