@@ -3,13 +3,13 @@
 -- Whether a WHEN clause has this text as a constant. Deparsing the clause would lock the table. Its
 -- stored form lists the bytes after a header of four, and they are signed on some platforms.
 CREATE FUNCTION fence_internal.has_constant(condition pg_node_tree, constant text)
-RETURNS boolean STABLE LANGUAGE sql
-RETURN EXISTS (
-  SELECT FROM regexp_matches(condition,
-      format(':constvalue %s [[] ([-0-9 ]*) []]', octet_length(constant) + 4), 'g') AS m
-  WHERE convert_to(constant, 'UTF8') = (
-    SELECT string_agg(set_byte(' ', 0, b.byte::integer & 255), '' ORDER BY b.place)
-    FROM string_to_table(m[1], ' ') WITH ORDINALITY AS b(byte, place) WHERE b.place > 4));
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN condition ~ format(':constvalue %s [[]( -?[0-9]+){4}%s []]', octet_length(constant) + 4, (
+    SELECT string_agg(format(' (%s|%s)', byte, byte - 256), '' ORDER BY place)
+    FROM generate_series(0, octet_length(constant) - 1) AS place,
+      get_byte(convert_to(constant, 'UTF8'), place) AS byte));
+END $$;
 
 -- The settings in one trigger, or NULL if it is not one that Fence would write. The view `declared`
 -- describes the arguments.

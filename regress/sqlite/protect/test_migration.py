@@ -66,3 +66,28 @@ def test_a_protection_is_not_changed_beside_a_running_select(db, call, begin):
     assert ("work",) in rows.fetchall()
     db.execute(call)
     db.commit()
+
+
+@pytest.mark.parametrize("change", [
+    """SELECT fence_protect('work', 'other', '["step"]')""",
+    """SELECT fence_protect('work', 'n', '["note"]')""",
+    "SELECT fence_protect('work', 'n', '[]', 'k')",
+    """SELECT fence_protect_columns('work', '["state", "note"]')""",
+    "SELECT fence_protect_columns('work', NULL)",
+    """SELECT fence_protect_columns('work', '["state"]', 'anyone')"""])
+def test_the_doctor_notices_triggers_that_a_schema_diff_has_replaced(db, change):
+    triggers = "SELECT name, sql FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = 'work'"
+    errors = "SELECT repair FROM fence_doctor WHERE severity = 'error'"
+    db.executescript("""ALTER TABLE work ADD state; ALTER TABLE work ADD note;
+                        SELECT fence_protect_columns('work', '["state"]')""")
+    before = dict(db.execute(triggers))
+    db.executescript(f"BEGIN; {change}")
+    wanted = dict(db.execute(triggers))
+    db.rollback()
+    assert wanted != before
+    db.executescript(";".join([*(f"DROP TRIGGER {name}" for name in before), *wanted.values()]))
+    repairs = db.execute(errors).fetchall()
+    assert repairs != []
+    for repair, in repairs:
+        db.executescript(repair)
+    assert (db.execute(errors).fetchall(), dict(db.execute(triggers))) == ([], before)
