@@ -9,6 +9,7 @@ extern "C" {
 #include "utils/array.h"
 #include "utils/inval.h"
 #include "utils/uuid.h"
+#include "utils/varlena.h"
 }
 
 namespace fence {
@@ -114,6 +115,16 @@ Datum renumber_key(TupleTableSlot* row) {
   return PointerGetDatum(make_array(numbers, found.columns, INT2OID, 2, true, TYPALIGN_SHORT));
 }
 
+// A publisher of another version may have put quotes elsewhere.
+bool is_name_of(std::string_view stored, Oid table) {
+  List* parts = NIL;
+  return SplitIdentifierString(pnstrdup(stored.data(), stored.size()), '.', &parts) &&
+         list_length(parts) == 2 &&
+         strcmp(static_cast<const char*>(linitial(parts)),
+                get_namespace_name(get_rel_namespace(table))) == 0 &&
+         strcmp(static_cast<const char*>(lsecond(parts)), get_rel_name(table)) == 0;
+}
+
 }  // namespace
 
 bool is_of_dropped_table(const OwnTable& own, TupleTableSlot* row) {
@@ -123,8 +134,8 @@ bool is_of_dropped_table(const OwnTable& own, TupleTableSlot* row) {
     return true;
   }
   const bool of_settings = &own == &relations().protected_setting;
-  if (bytes_at(row, of_settings ? settings_protected_as_column : int{column_protected_as}) ==
-      qualified_name(table)) {
+  const int column = of_settings ? settings_protected_as_column : int{column_protected_as};
+  if (is_name_of(bytes_at(row, column), table)) {
     return false;
   }
   const bool known = find_current_row(

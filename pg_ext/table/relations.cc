@@ -8,6 +8,7 @@ extern "C" {
 #include "access/sysattr.h"
 #include "catalog/namespace.h"
 #include "storage/lmgr.h"
+#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/rls.h"
 #include "utils/syscache.h"
@@ -262,9 +263,15 @@ Datum bytes_datum(const unsigned char (&bytes)[16]) {
   return text_datum({reinterpret_cast<const char*>(bytes), sizeof bytes});
 }
 
+// The name may be stored, so it must not follow the session's quote_all_identifiers.
 char* qualified_name(Oid relation) {
   char* schema = get_namespace_name(get_rel_namespace(relation));
-  return quote_qualified_identifier(schema, get_rel_name(relation));
+  const int level = NewGUCNestLevel();
+  set_config_option("quote_all_identifiers", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+                    true, 0, false);
+  char* name = quote_qualified_identifier(schema, get_rel_name(relation));
+  AtEOXact_GUC(true, level);
+  return name;
 }
 
 bool is_own_row(TupleTableSlot* row) {

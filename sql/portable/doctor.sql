@@ -89,16 +89,16 @@ CREATE FUNCTION fence_internal.protection_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
   WITH protected AS (
     SELECT p.*, c.oid IS NULL AS is_gone,
-      (SELECT other.oid FROM pg_class AS other
-        WHERE other.relname = (parse_ident(p.name))[2] AND other.relkind IN ('r', 'p')
-          AND other.oid::regclass::text = p.name) AS namesake,
+      (SELECT other.oid FROM fence_internal.name_parts(p.name) AS parts
+        JOIN pg_class AS other ON other.relname = parts[2] AND other.relkind IN ('r', 'p')
+        JOIN pg_namespace AS n ON (n.oid, n.nspname) = (other.relnamespace, parts[1])) AS namesake,
       -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
       (SELECT string_agg(quote_ident(k.name), ', ')
-        FROM jsonb_array_elements_text(
-          fence_internal.repaired_settings(p.relation) -> 'key_columns') AS k(name)
-        WHERE NOT EXISTS (
-          SELECT FROM pg_attribute AS a
-          WHERE a.attrelid = p.relation AND a.attname = k.name)) AS lost_key
+        FROM unnest(p.key_columns) AS k(name)
+        WHERE CASE WHEN NOT EXISTS (
+            SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)
+          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' ? k.name END)
+      AS lost_key
     FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
@@ -106,8 +106,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   UNION ALL
   SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
   FROM protected AS p
-  WHERE p.namesake IS NULL
-    AND CASE WHEN NOT p.is_gone THEN parse_ident(p.name) <> parse_ident(p.relation::text) END
+  WHERE p.namesake IS NULL AND NOT p.is_gone AND p.name IS NOT NULL
   UNION ALL
   SELECT 'impostor', 'table ' || p.name, NULL,
     fence_internal.protect_call(p.relation, name => p.name)
@@ -169,7 +168,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   SELECT kind, object, detail, repair
   FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
   UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
-  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.declaration_faults()
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.declaration_faults(NULL)
   UNION ALL SELECT * FROM fence_internal.protection_choices()
 $$;
 

@@ -92,6 +92,18 @@ def test_an_adopted_subscriber_refuses_what_the_old_owner_still_writes(pair):
     assert new.sql("TABLE fence_internal.entry") == ""
 
 
+def test_a_name_that_0_4_0_has_stored_with_quotes_is_the_same_table(pair):
+    old, new = pair
+    migrate(old, new)
+    old.sql("SELECT fence.fence_protect_columns('sections', NULL, 'anyone')")
+    for table in ("protected", "protected_setting"):
+        old.sql(f"""ALTER TABLE fence_internal.{table} DISABLE TRIGGER guard_rows;
+            UPDATE fence_internal.{table} SET protected_as = '"public"."sections"';""")
+    subscribe(old, new)
+    catch_up(old, new)
+    assert new.sql("SELECT inserts FROM fence.fence_protected_settings") == "anyone"
+
+
 @pytest.mark.parametrize("publication, options, cause", [
     ("everything", "enabled = false", "has not finished copying"),
     ("some", "copy_data", "some of Fence's tables, but not fence_internal.entry")])

@@ -4,12 +4,11 @@ CREATE FUNCTION fence.fence_install() RETURNS integer
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 BEGIN ATOMIC
   WITH registered AS (INSERT INTO fence_internal.protected
-  SELECT g.tgrelid, d.namespace, d.key_columns, d.key, d.by, d.subscriber, format('%I.%I', n.nspname, c.relname),
+  SELECT g.tgrelid, d.namespace, d.key_columns, d.key, d.by, d.subscriber, fence_internal.name_to_store(g.tgrelid),
     ARRAY(SELECT coalesce(a.attnum, 0::smallint) FROM unnest(d.key_columns) WITH ORDINALITY AS k(name, place)
       LEFT JOIN pg_catalog.pg_attribute AS a ON a.attrelid = g.tgrelid AND a.attname = k.name ORDER BY k.place),
     i.install
-  FROM fence_internal.install AS i, pg_catalog.pg_trigger AS g JOIN pg_catalog.pg_class AS c ON c.oid = g.tgrelid
-  JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace,
+  FROM fence_internal.install AS i, pg_catalog.pg_trigger AS g,
     jsonb_to_record(fence_internal.declaration(g.oid)) AS d(namespace text, key_columns text[], key text, by text, subscriber text)
   WHERE g.tgname = 'fence_rows' AND g.tgparentid = 0 AND d.namespace IS NOT NULL
   ON CONFLICT DO NOTHING RETURNING relation, protected_as)

@@ -79,7 +79,7 @@ BEGIN ATOMIC
   SELECT t.protected, t.part, CASE WHEN to_regclass(p.protected_as) IS NULL THEN 'renamed' ELSE 'impostor' END,
     format('table %s', t.name), p.protected_as, fence_internal.protect_call(t.protected)
   FROM fence_internal.protected_part AS t JOIN fence_internal.protected AS p ON p.relation = t.protected
-  WHERE t.part = t.protected AND t.name <> p.protected_as
+  WHERE t.part = t.protected AND parse_ident(t.name) <> fence_internal.name_parts(p.protected_as)
   UNION ALL
   SELECT * FROM fence_internal.shape_faults('{fence_rows, fence_truncate}');
 END;
@@ -172,7 +172,7 @@ BEGIN ATOMIC
     SELECT * FROM fence_internal.protected_table_faults()
     UNION ALL SELECT * FROM fence_internal.key_faults()
     UNION ALL SELECT * FROM fence_internal.column_faults()
-    UNION ALL SELECT * FROM fence_internal.declaration_faults()
+    UNION ALL SELECT * FROM fence_internal.declaration_faults($1)
     UNION ALL SELECT * FROM fence_internal.protection_trigger_faults()
     UNION ALL SELECT NULL, NULL, 'function', format('function fence_internal.%s()', p.name), NULL, p.repair
     FROM fence_internal.function_faults() AS p WHERE p.name IN ('check_row', 'refuse_truncate')

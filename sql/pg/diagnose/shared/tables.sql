@@ -1,6 +1,19 @@
 -- What fence_doctor finds of protected tables and Fence's own. Each edition has defined
 -- protect_call and protected_settings, and included declarations.sql.
 
+CREATE FUNCTION fence_internal.name_to_store(relation oid) RETURNS text
+STABLE LANGUAGE sql SET quote_all_identifiers = off
+RETURN (pg_identify_object('pg_catalog.pg_class'::regclass, relation, 0)).identity;
+COMMENT ON FUNCTION fence_internal.name_to_store(oid) IS
+'Returns the qualified name of a table, whatever the session''s settings';
+
+-- Quotes do not count: releases before 0.5.0 followed quote_all_identifiers, and each major version
+-- has its own keywords. They also stored a number for a table that had been dropped.
+CREATE FUNCTION fence_internal.name_parts(stored text) RETURNS text[] IMMUTABLE LANGUAGE sql
+RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
+COMMENT ON FUNCTION fence_internal.name_parts(text) IS
+'Returns the schema and the name in the stored name of a table';
+
 -- The tables that are protected, and their partitions at any depth.
 -- Reads pg_inherits, because pg_partition_tree would lock every partition.
 CREATE VIEW fence_internal.protected_part AS
@@ -99,9 +112,10 @@ END;
 COMMENT ON FUNCTION fence_internal.column_faults() IS
 'Returns findings about the columns that fence_protect_columns has listed';
 
-CREATE FUNCTION fence_internal.declaration_faults()
+-- The planner expects so many settings that it would compile the query, which takes seconds.
+CREATE FUNCTION fence_internal.declaration_faults(of oid)
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
-STABLE LANGUAGE sql
+STABLE ROWS 1 LANGUAGE sql SET jit = off
 BEGIN ATOMIC
   SELECT d.protected, d.protected, 'trigger_differs', format('table %s', d.name),
     format('%s (the repair %s)', d.words,
@@ -122,7 +136,7 @@ BEGIN ATOMIC
           ORDER BY t.part <> t.protected, t.name, d.trigger) AS triggers
       FROM fence_internal.protected_part AS t, fence_internal.registration(t.protected) AS r,
         fence_internal.declared_settings(t.protected, t.part) AS d
-      WHERE d.value <> r -> d.setting
+      WHERE ($1 IS NULL OR t.protected = $1) AND d.value <> r -> d.setting
         -- The order of the listed columns means nothing.
         AND NOT (d.setting = 'columns' AND d.value @> (r -> 'columns')
           AND d.value <@ (r -> 'columns'))
@@ -132,8 +146,9 @@ BEGIN ATOMIC
     LATERAL (SELECT (s -> 'columns', s -> 'inserts')
       <> (d.registered -> 'columns', d.registered -> 'inserts')) AS changed(lists);
 END;
-COMMENT ON FUNCTION fence_internal.declaration_faults() IS
-'Returns a finding for each protected table whose triggers and registration disagree';
+COMMENT ON FUNCTION fence_internal.declaration_faults(oid) IS
+'Returns a finding if the triggers and the registration of a protected table disagree, for all'
+' tables if NULL';
 
 -- Not among the protection_faults, because the DDL guard refuses every statement on a table that
 -- has one of those.
