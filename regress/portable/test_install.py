@@ -132,6 +132,12 @@ def test_the_triggers_of_a_release_follow_the_new_settings(old):
     assert_fenced(old)
 
 
+def test_the_doctor_reports_a_table_that_was_dropped_before_the_upgrade(old):
+    old.execute(INSTALLER, "DROP TABLE job")
+    assert install(old) == ""
+    assert "no longer exists" in str(old.findings())
+
+
 def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
     own = f"""
         CREATE VIEW report AS SELECT *, fence_version(), fence_fingerprint('{A}') FROM oplog_status;

@@ -26,7 +26,12 @@ END $$;
 CREATE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_unrestricted();
-  INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.protected
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
+    fence_internal.name_to_store(d.relation), d.columns, d.inserts, d.mode
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT p.relation FROM fence_internal.protected AS p)
+  ON CONFLICT DO NOTHING;
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN

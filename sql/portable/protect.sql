@@ -133,20 +133,20 @@ FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING 
 -- or all NULL.
 CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_internal.protected)
 SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  declared fence_internal.protected;
 BEGIN
   IF NOT fence_internal.caller_owns(target) THEN
     PERFORM fence_internal.check_unrestricted();
     RAISE insufficient_privilege
       USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
-  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
   SELECT * INTO p FROM fence_internal.protected AS listed WHERE listed.relation = target;
+  -- Only then, because a malformed argument raises, and fence_protect must be able to replace it.
   IF NOT FOUND THEN
-    p := declared;
+    SELECT * INTO p FROM fence_internal.declared AS d WHERE d.relation = target;
   END IF;
-  p.key_columns := coalesce(declared.key_columns, p.key_columns);
+  p.key_columns := coalesce(
+    (SELECT d.key_columns FROM fence_internal.declared AS d WHERE d.relation = target),
+    p.key_columns);
 END $$;
 
 -- Checks that a released function would let the invoker make the list agree with the table's
@@ -190,8 +190,8 @@ BEGIN
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
   INSERT INTO fence_internal.protected
-  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts,
-    kept
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
+    fence_internal.name_to_store(d.relation), d.columns, d.inserts, kept
   FROM fence_internal.declared AS d WHERE d.relation = target;
   IF NOT FOUND THEN
     DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
