@@ -102,6 +102,8 @@ def test_a_name_that_0_4_0_has_stored_with_quotes_is_the_same_table(pair):
     subscribe(old, new)
     catch_up(old, new)
     assert new.sql("SELECT inserts FROM fence.fence_protected_settings") == "anyone"
+    # The subscriber's own triggers are older, so they do not decide.
+    assert "restores the triggers" in new.sql("SELECT problem FROM fence.fence_doctor()")
 
 
 @pytest.mark.parametrize("publication, options, cause", [
