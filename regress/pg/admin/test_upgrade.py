@@ -15,6 +15,7 @@ from release import A, B
 
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
+OF_TABLES = "SELECT * FROM fence_doctor() WHERE severity = 'error' AND object ~ '^(table|trigger)'"
 
 
 class Released(Server):
@@ -142,6 +143,7 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
         if updated:
             old.sql(UPDATE)  # beside a session that has used the old objects
             assert_whole(db, version)
+            assert db.execute(OF_TABLES).fetchall() == []
         expected = db.execute("SELECT fence_version()").fetchone()[0] if updated else version
         assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == expected
         assert_fenced(db, 7, A)
@@ -271,7 +273,9 @@ def test_the_dump_restores_whole_and_is_fenced(version):
             assert_same_answers(db, version)
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
             assert outcome(db, claim) == "ZF007"
+            assert db.execute(OF_TABLES).fetchall() == []
             db.execute("SELECT fence_adopt()")
+            assert db.execute(OF_TABLES).fetchall() == []
             assert outcome(db, claim) == 12
             assert_fenced(db, 8, B)
             errors = "SELECT * FROM fence_verify() WHERE severity = 'error'"
