@@ -54,7 +54,7 @@ Oid function_of(const TriggerShape& shape) {
 bool is_constraint(const TriggerShape& shape) { return TRIGGER_FOR_ROW(shape.type); }
 
 // The argument of fence_rows. It is not read when the trigger fires: it lets fence_install()
-// rebuild the registry in a schema-only copy, and fence_doctor see what a migration has asked for.
+// rebuild the registry in a schema-only copy, and fence_doctor see what a migration asked for.
 char* definition_of(const Protection& protection) {
   JsonResult json;
   json.put("{\"namespace\":");

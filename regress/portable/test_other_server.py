@@ -83,8 +83,12 @@ def test_a_cutover_loses_nothing_and_ends_the_publishers_writes(pair, prepare):
     assert new.ask(APP, "SELECT v FROM job") == 2
     assert new.ask(INSTALLER, "SELECT fence_config('evict_after')") == 700
     assert new.ask(APP, "SELECT fence_capabilities()")["fencing"] is False
-    assert new.findings() == [("error", "database",
-                               "database is a subscriber and has not been adopted")]
+    # A subscription does not bring the trigger that fence_protect_columns has replaced.
+    database, table = new.findings()
+    assert database == ("error", "database", "database is a subscriber and has not been adopted")
+    assert table[:2] == ("error", "table public.job") and "restores the triggers" in table[2]
+    new.repair()
+    assert (new.findings(), new.settings()) == ([database], old.settings())
 
     assert new.ask(INSTALLER, "SELECT fence_adopt()") == 2
     assert after_cutover(new) == []
