@@ -267,8 +267,10 @@ Datum bytes_datum(const unsigned char (&bytes)[16]) {
 char* qualified_name(Oid relation) {
   char* schema = get_namespace_name(get_rel_namespace(relation));
   const int level = NewGUCNestLevel();
-  set_config_option("quote_all_identifiers", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
-                    true, 0, false);
+  if (quote_all_identifiers) {
+    set_config_option("quote_all_identifiers", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
+                      true, 0, false);
+  }
   char* name = quote_qualified_identifier(schema, get_rel_name(relation));
   AtEOXact_GUC(true, level);
   return name;

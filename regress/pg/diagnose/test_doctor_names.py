@@ -35,7 +35,7 @@ def findings(db):
 
 
 @pytest.mark.parametrize("copied", [False, True], ids=["fence_protect", "fence_install"])
-def test_nothing_stored_or_found_depends_on_a_setting(db, copied):
+def test_nothing_stored_or_found_depends_on_a_setting(db, edition, copied):
     stored = []
     for settings in ("RESET ALL", UNUSUAL):
         with db.transaction(force_rollback=True):
@@ -45,6 +45,8 @@ def test_nothing_stored_or_found_depends_on_a_setting(db, copied):
                 db.execute(UNGUARDED.format("DELETE FROM fence_internal.protected"))
                 db.execute("SELECT fence.fence_install()")
             assert findings(db) == []
+            if edition == "extension":
+                assert db.execute("SELECT * FROM fence.fence_verify()").fetchall() == []
             db.execute("RESET ALL")
             assert findings(db) == []
             stored.append(db.execute(STORED).fetchall())
