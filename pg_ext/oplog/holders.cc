@@ -66,26 +66,37 @@ Holders joined(const Holders& left, const Holders& right) {
   return all;
 }
 
-// Holders of the tag that make_tag(hash) gives for each of both names.
-template <typename MakeTag>
-Holders find_for_both(const Asserted& asserted, MakeTag make_tag) {
-  const Holders of_key = find_holders(make_tag(mark_hash(asserted.key)), AccessExclusiveLock);
-  return asserted.has_shard ? joined(of_key, find_holders(make_tag(mark_hash(asserted.shard)),
-                                                          AccessExclusiveLock))
-                            : of_key;
+Holders find_asserting(const RecordName& name) {
+  return find_holders(key_tag(mark_hash(name)), AccessExclusiveLock);
 }
 
-// The other transactions that have asserted the key, or its shard.
-Holders find_asserting(const Asserted& asserted) { return find_for_both(asserted, key_tag); }
+Holders without_owner(Holders holders, const RecordName& name, const Claimant& owner) {
+  remove_holders(&holders, find_holders(claimant_tag(mark_hash(name), owner), AccessExclusiveLock));
+  return holders;
+}
 
-// The same, and those that may have asserted it among very many, but not those of the current
-// owner.
+// An assertion of the shard at its current epoch says nothing about this key: the owner makes one
+// for each of its keys, and so does an open claim.
+Holders with_earlier_shard_owners(const Holders& holders, const Asserted& asserted,
+                                  const Claimant& owner) {
+  return asserted.has_shard
+             ? joined(holders, without_owner(find_asserting(asserted.shard), asserted.shard, owner))
+             : holders;
+}
+
+Holders find_evictable(const Asserted& asserted, const Claimant& owner) {
+  return with_earlier_shard_owners(find_asserting(asserted.key), asserted, owner);
+}
+
+// Also those that may have asserted the key among very many.
 Holders find_superseded(const Asserted& asserted, const Claimant& owner) {
-  Holders all = joined(find_asserting(asserted), find_holders(many_tag(), AccessExclusiveLock));
-  const Holders own =
-      find_for_both(asserted, [&](uint64_t hash) { return claimant_tag(hash, owner); });
-  remove_holders(&all, own);
-  return all;
+  Holders many = find_holders(many_tag(), AccessExclusiveLock);
+  if (asserted.has_shard) {
+    many = without_owner(many, asserted.shard, owner);
+  }
+  return with_earlier_shard_owners(
+      without_owner(joined(find_asserting(asserted.key), many), asserted.key, owner), asserted,
+      owner);
 }
 
 void drop_gone(Holders* holders) {
@@ -124,12 +135,13 @@ bool is_honoured_claimant(const RecordName& name, const VirtualTransactionId& id
          monotonic_ms() < honoured_until(id);
 }
 
-// The caller may have been superseded during its wait, and the transaction may have claimed the
-// key.
+// During the wait, the caller may have lost the key or the shard, and the transaction may have
+// claimed the key.
 bool may_evict(const OwnerCall& call, const VirtualTransactionId& id) {
   const StoredRecord record = read_record(call.name, Reading::glance);
-  return (judge_owner(record.ownership(), call.claimant) == nullptr ||
-          asserted_for(call, namespace_rule(call.name.ns).in_space).has_shard) &&
+  const Asserted asserted = asserted_for(call, namespace_rule(call.name.ns).in_space);
+  return (judge_owner(record.ownership(), call.claimant) == nullptr || asserted.has_shard) &&
+         contains(find_evictable(asserted, call.claimant), id) &&
          !is_honoured_claimant(call.name, id);
 }
 
@@ -175,7 +187,7 @@ FENCE_FUNCTION(fence_pg_evict) {
   const OwnerCall call = Arguments(fcinfo).owner_call();
   const Asserted asserted = check_owner(call);
   const int64_t deadline = monotonic_ms() + settings.evict_after;
-  Holders holders = find_asserting(asserted);
+  Holders holders = find_evictable(asserted, call.claimant);
   keep_holders(&holders, [&](const VirtualTransactionId& id) {
     return !is_honoured_claimant(call.name, id);
   });

@@ -193,6 +193,17 @@ def test_drain_does_not_wait_for_the_owners_own_shards(scene, space):
     assert scene.ask("SELECT fence.fence_drain(%s, 'a', %s, %s, 0)", space.name, epoch, writer) is True
 
 
+def test_drain_waits_for_an_earlier_epoch_of_the_key_beside_the_current_shard(scene, space):
+    space.bind()
+    make_table(space, "mixes")
+    first, earlier = space.register()
+    assert scene.ask(space.claim_sql("a", earlier, first)) is None
+    writer, epoch = space.register()
+    mixed = begin_by_shard(space, writer, epoch, "mixes")
+    mixed.execute("SELECT fence.fence_assert(%s, 'a', %s, %s)", [space.name, earlier, first])
+    assert not scene.ask("SELECT fence.fence_drain(%s, 'a', %s, %s, 0)", space.name, epoch, writer)
+
+
 @pytest.mark.parametrize("moves", [False, True])
 def test_a_commit_of_very_many_keys_judges_its_shard_as_well(scene, space, moves):
     space.bind()

@@ -100,3 +100,24 @@ def test_the_present_owner_is_spared_however_long_it_idles(scene):
     fleet.space.rebalance(by=by)
     assert fleet.frozen.execute("COMMIT").statusmessage == "COMMIT"
     assert fleet.value() == "epoch 0"
+
+
+@pytest.mark.parametrize("call, evicted", [
+    ("fence_assert_shard('{space}', 0, {of})", 0),
+    ("oplog_metadata_upsert('{table}', 'other', {of})", 0),
+    ("fence_assert_shard('{space}', 0, {of}), fence.fence_assert('{table}', 'k', {of})", 1)],
+    ids=["shard", "other key", "that key"])
+def test_an_executor_evicts_its_own_session_only_for_a_key_that_it_used(scene, call, evicted):
+    fleet, by = Fleet(scene), session(scene)
+    of = fleet.of(fleet.first, 0)
+    claim = f"SELECT fence.oplog_metadata_upsert('{fleet.table}', 'k', {of})"
+    by.execute(claim)
+    fleet.frozen.execute(
+        "BEGIN; SELECT fence." + call.format(space=fleet.space.name, table=fleet.table, of=of))
+    fleet.wait_until_due()
+    by.execute(claim)
+    assert scene.ask(f"SELECT fence.fence_evict('{fleet.table}', 'k', {of})", by=by) == evicted
+    if evicted:
+        scene.wait_for_exit(fleet.pid)
+    else:
+        assert fleet.frozen.execute("COMMIT").statusmessage == "COMMIT"
