@@ -5,6 +5,7 @@
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
+#include "executor/spi.h"
 #include "optimizer/optimizer.h"
 #include "tcop/dest.h"
 #include "tcop/pquery.h"
@@ -77,17 +78,28 @@ bool may_declare_cursor(FunctionCallInfo call) {
   return false;
 }
 
+// A procedure's COMMIT or ROLLBACK takes both from its portal, and the next statement brings a
+// snapshot back. A commit callback does not: to work in ordinary commits, it pushes its own.
+bool is_in_transaction(const PortalData* portal) {
+  return PortalIsValid(portal) &&
+         (portal->resowner != nullptr || portal->portalSnapshot != nullptr);
+}
+
+// The query of a cursor needs no snapshot of the procedure. A commit callback's SQL is atomic.
+bool runs_cursor_of_procedure() {
+  return is_in_transaction(ActivePortal) && SPI_inside_nonatomic_context();
+}
+
 }  // namespace
 
 bool runs_a_client_statement() {
-  const PortalData* unnamed = GetPortalByName("");
-  if (PortalIsValid(unnamed) && unnamed->resowner != nullptr) {
+  if (is_in_transaction(GetPortalByName("")) || runs_cursor_of_procedure()) {
     return true;
   }
   if (debug_query_string == nullptr) {
     return IsTransactionBlock();  // the fast path: COMMIT has a text
   }
-  return ActivePortal != nullptr && ActivePortal->resowner != nullptr &&
+  return is_in_transaction(ActivePortal) &&
          strcmp(ActivePortal->sourceText, debug_query_string) == 0;
 }
 

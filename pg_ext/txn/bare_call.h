@@ -14,8 +14,8 @@ namespace fence {
 bool is_bare_call(FunctionCallInfo call);
 
 // Whether a statement of the client is at work, rather than a commit: by then the portals
-// of the client are closed, or, around a COMMIT in a procedure, have no owner any more.
-// Those that functions open say nothing.
+// of the client are closed, or, during a COMMIT in a procedure, have neither owner nor snapshot.
+// Those that functions open say nothing. When in doubt, false: the caller then checks at once.
 bool runs_a_client_statement();
 
 // No transaction is open but the one of this statement.

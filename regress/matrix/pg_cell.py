@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from matrix import calls
 from matrix import pg_contexts
-from matrix.calls import ALONE, BLOCK, REPETITIONS, WARM_UP
+from matrix.calls import ALONE, BLOCK, PROBED, REPETITIONS, WARM_UP
 from matrix.cell import Cell
 from pgserver import USER
 from program import wait_until
@@ -151,7 +151,8 @@ class PgCell(Cell):
         assert not errors, f"after {len(results)} results: {errors[0]}"
         self.check_results(numbers, results)
         for probe in probes:
-            assert not probe.locks & SHORT_TERM_LOCKS, f"locks after the call: {probe.locks}"
+            kinds = {lock.partition(":")[0] for lock in probe.locks}
+            assert not kinds & SHORT_TERM_LOCKS, f"locks after the call: {probe.locks}"
         shared = self.context.scope != ALONE
         if numbers[0] == 1 or not (probes or shared):
             return 0
@@ -182,6 +183,36 @@ class BriefCell(PgCell):
             self.refuse([1])
         else:
             self.succeed(range(1, self.warm_up + 1))
+        self.session.leaves_no_lock()
+
+
+class NewSessionCell(PgCell):
+    """In a routine that commits before its session has used Fence, a call must do what it does in
+    any other. A call that took the routine for a commit in progress would hold more locks."""
+
+    def locks_after(self, numbers):
+        self.prepare(numbers)
+        results, errors, probes = self.session.run(self.context.messages(self.call, numbers))
+        assert not errors, errors[0]
+        self.check_results(numbers, results)
+        return [{lock for lock in probe.locks if ":" in lock} for probe in probes]
+
+    def connect_again(self):
+        self.session.close()
+        self.session.succeed(f"SET {pg_contexts.COMMITS_FIRST} = on")
+
+    def repeat(self):
+        if self.error:
+            self.connect_again()
+            self.refuse([1])
+            return
+        early, late = PROBED
+        self.locks_after(range(1, early))
+        usual = self.locks_after([early])
+        self.locks_after(range(early + 1, late))
+        self.connect_again()
+        locks = self.locks_after([late])
+        assert usual and locks == usual, f"locks in a new session: {locks}, not {usual}"
         self.session.leaves_no_lock()
 
 

@@ -14,7 +14,8 @@ SCHEMA = f"""
 CREATE TABLE fires(i int);
 CREATE PROCEDURE probe() LANGUAGE plpgsql AS $$ BEGIN
   RAISE NOTICE 'probe % %', (SELECT sum(used_bytes) FROM pg_backend_memory_contexts), (
-    SELECT coalesce(string_agg(DISTINCT coalesce(to_hex(objsubid::int), locktype), ' '), '')
+    SELECT coalesce(string_agg(DISTINCT coalesce(to_hex(objsubid::int) || ':' || mode, locktype),
+                               ' '), '')
     FROM pg_locks WHERE pid = pg_backend_pid() AND locktype <> 'virtualxid'
       AND relation IN ('pg_locks'::regclass, 'pg_backend_memory_contexts'::regclass) IS NOT TRUE);
 END $$;
@@ -26,6 +27,8 @@ CREATE FUNCTION in_worker(leader int) RETURNS boolean PARALLEL SAFE LANGUAGE plp
   ASSERT pg_backend_pid() <> leader, 'the plan is not parallel';
   RETURN true;
 END $$"""
+
+COMMITS_FIRST = "matrix.commits_first"
 
 
 class Context(NamedTuple):
@@ -65,6 +68,12 @@ def plpgsql(body):
     return f"$$ DECLARE result text; BEGIN {body} END $$ LANGUAGE plpgsql"
 
 
+def routine(body):
+    """A DO block or procedure, which a cell can tell to begin with a COMMIT."""
+    return plpgsql(f"IF current_setting('{COMMITS_FIRST}', true) = 'on' THEN COMMIT; END IF;"
+                   f" {body}")
+
+
 def sent(call, number, send=query):
     """As the client's own statement."""
     if call.line:
@@ -92,7 +101,7 @@ def trigger(kind, options=""):
 
 def procedure(call):
     body = f"FOR i IN low..high LOOP {noticed(call)} COMMIT; END LOOP;"
-    return f"CREATE OR REPLACE PROCEDURE commits(low int, high int) AS {plpgsql(body)}"
+    return f"CREATE OR REPLACE PROCEDURE commits(low int, high int) AS {routine(body)}"
 
 
 # ---- a transaction for each repetition -----------------------------------------------------------
@@ -126,7 +135,7 @@ def once(template):
 
 
 def do(body):
-    return once(f"DO {plpgsql(body)}")
+    return once(f"DO {routine(body)}")
 
 
 def loop(body):
@@ -215,3 +224,6 @@ CONTEXTS = {
                                    " FETCH c; COMMIT; FETCH ALL c; CLOSE c"), BLOCK, keeps=40),
     "in_portal": Context(in_portal, BLOCK),
 }
+# Those that are a routine().
+ROUTINES = [name for name, context in CONTEXTS.items()
+            if context.in_routine or name == "exception_block"]

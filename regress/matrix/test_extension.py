@@ -54,6 +54,19 @@ def test_every_call(host, failures, name):
         pytest.fail(failed, pytrace=False)
 
 
+@pytest.mark.every_major
+@pytest.mark.with_asserts
+@LOGICAL
+@pytest.mark.parametrize("name", [
+    pytest.param(name, marks=() if name == "procedure" else pytest.mark.long)
+    for name in pg_contexts.ROUTINES])
+def test_every_call_in_a_new_session(failures, name):
+    # That row is a PL/pgSQL function: see docs/limits.md.
+    table = {row: CALLS[row] for row in CALLS if (name, row) != ("in_query_of_loop", "copy")}
+    if failed := failures(CONTEXTS[name], table, cell=pg_cell.NewSessionCell):
+        pytest.fail(failed, pytrace=False)
+
+
 @pytest.mark.asserts
 @LOGICAL
 def test_the_doctor_in_each_repetition(failures):

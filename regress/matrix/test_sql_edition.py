@@ -62,18 +62,18 @@ def own_server():
 
 @pytest.fixture(name="failures")
 def run_in_new_database(host):
-    def run_as(role, rows, context, from_workers):
+    def run_as(role, rows, context, from_workers, cell):
         if not from_workers:
-            return pg_cell.failures(host, context, rows, role, INSTALLER)
+            return pg_cell.failures(host, context, rows, role, INSTALLER, cell)
         with pg_jobs.Jobs(host, len(rows), host.restart, role) as jobs:
             return pg_cell.failures(host, context, rows, role, INSTALLER, pg_cell.BriefCell, jobs)
 
-    def run(context, table, from_workers=False):
+    def run(context, table, from_workers=False, cell=pg_cell.PgCell):
         administrative = set(host.sql(ADMINISTRATIVE).split())
         tables = {APP: {}, INSTALLER: {}}  # a declared restore changes the later epochs
         for name, call in table.items():
             tables[INSTALLER if calls.words(call.sql) & administrative else APP][name] = call
-        return "\n".join(filter(None, (run_as(role, rows, context, from_workers)
+        return "\n".join(filter(None, (run_as(role, rows, context, from_workers, cell)
                                        for role, rows in tables.items())))
 
     host.sql_as(INSTALLER, SCHEMA)
@@ -88,6 +88,13 @@ def run_in_new_database(host):
     for name in CONTEXTS])
 def test_every_call(failures, name):
     if failed := failures(CONTEXTS[name], CALLS):
+        pytest.fail(failed, pytrace=False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", pg_contexts.ROUTINES)
+def test_every_call_in_a_new_session(failures, name):
+    if failed := failures(CONTEXTS[name], CALLS, cell=pg_cell.NewSessionCell):
         pytest.fail(failed, pytrace=False)
 
 

@@ -238,8 +238,12 @@ def test_the_doctor_points_out_a_constant_key_that_names_a_column(table):
     "fence_override('batches')", f"fence_assert('n', 'b', 1, '{owner(1)}')"
 ], ids=["override", "assertion"])
 @pytest.mark.parametrize("form", ["DO $$ {} $$", "CALL backfill()"], ids=["do", "procedure"])
-def test_a_backfill_commits_in_batches(scene, opens, form):
+@pytest.mark.parametrize("new_session", [False, True])
+def test_a_backfill_commits_in_batches(scene, opens, form, new_session):
     def run(body):
+        if new_session:
+            scene.observer = scene.connect(user=scene.observer.info.user)
+            body = f"BEGIN COMMIT; {body}; END"
         scene.observer.execute(
             f"CREATE OR REPLACE PROCEDURE backfill() LANGUAGE plpgsql AS $$ {body} $$")
         scene.observer.execute(form.format(body))

@@ -81,6 +81,14 @@ SELECT step FROM plpgsql_work;
 CALL two_parts(5, 5);
 SELECT step FROM plpgsql_work ORDER BY step;
 DELETE FROM plpgsql_work;
+-- The same in a new session that commits first.
+\c
+SET search_path = fence, public;
+\set VERBOSITY sqlstate
+DO $$ BEGIN COMMIT; CALL two_parts(5, 4); END $$;
+\set VERBOSITY default
+SELECT step FROM plpgsql_work;
+DELETE FROM plpgsql_work;
 -- The swallowed refusal of one part is not forgotten by the COMMIT: that fails.
 DO $$
 BEGIN

@@ -199,6 +199,10 @@ END
 $$;
 CALL in_parts(false);
 SELECT v FROM job WHERE id = 'mine';
+-- The same in a new session that commits first.
+\c
+SET search_path = public, fence;
+DO $$ BEGIN COMMIT; CALL in_parts(false); END $$;
 CALL in_parts(true);
 SELECT v FROM job WHERE id = 'mine';
 DO $$

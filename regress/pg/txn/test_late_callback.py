@@ -6,6 +6,8 @@ import pytest
 from pgserver import TOP
 from scene import Background, Scene, wait_until
 
+pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts]
+
 SOURCE = Path(__file__).parent / "late_callback/late_callback.c"
 WAIT = "SELECT pg_advisory_xact_lock_shared(1)"
 
@@ -39,10 +41,11 @@ LOAD = "SELECT fence.fence_version()"
 # The append as a statement, and as the query of a cursor, which has a portal.
 FORMS = ["{append}",
          "DO $do$ DECLARE r record; BEGIN FOR r IN {append} LOOP NULL; END LOOP; END $do$"]
-# A block, a statement in autocommit, and a procedure that commits.
+# A block, a statement in autocommit, and a procedure's first and second transaction.
 COMMITS = [["BEGIN", "SELECT at_commit($late${sql}$late$)", "COMMIT"],
            ["SELECT at_commit($late${sql}$late$)"],
-           ["DO $all$ BEGIN PERFORM at_commit($late${sql}$late$); COMMIT; END $all$"]]
+           ["DO $all$ BEGIN PERFORM at_commit($late${sql}$late$); COMMIT; END $all$"],
+           ["DO $all$ BEGIN COMMIT; PERFORM at_commit($late${sql}$late$); COMMIT; END $all$"]]
 
 
 @pytest.mark.parametrize("form", FORMS)

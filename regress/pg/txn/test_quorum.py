@@ -155,7 +155,8 @@ def test_a_wait_that_is_cut_short_shows_no_success(pair, scene):
     # The server stops this timer before the commit of a statement, but not of a procedure.
     procedure = (f"DO $$ BEGIN {scene.claim_sql(3).replace('SELECT', 'PERFORM')}; COMMIT;"
                  f" {scene.append_sql(3, 1).replace('SELECT', 'PERFORM')}; END $$")
-    assert cut_short(pair, query(procedure), how="timeout", statement_timeout="500") == IN_DOUBT
+    for sql in procedure, procedure.replace("BEGIN", "BEGIN COMMIT;"):
+        assert cut_short(pair, query(sql), how="timeout", statement_timeout="500") == IN_DOUBT
     assert cut_short(pair, query(scene.claim_sql(4)), how="unset") == IN_DOUBT
     assert scene.log() == []
     assert "PANIC" not in pair.primary.log()

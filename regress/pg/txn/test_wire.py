@@ -162,6 +162,7 @@ def test_call_beside_something_that_waits_does_not_hold_up_a_claim(gate, wire, p
                                  "DO $$ BEGIN PERFORM {perform}; PERFORM {wait}; END $$",
                                  # P8: the first transaction of two
                                  "DO $$ BEGIN PERFORM {perform}; PERFORM {wait}; COMMIT; PERFORM 1; END $$",
+                                 "DO $$ BEGIN COMMIT; PERFORM {perform}; PERFORM {wait}; COMMIT; END $$",
                                  "EXPLAIN (ANALYZE) {call}, {wait}"])
 def test_forms_that_wait_after_a_call_are_refused_when_they_commit(gate, wire, sql):
     gate.claim(1)
