@@ -30,9 +30,9 @@ const Reason not_registered = {Code::configuration,
 
 const Reason unchecked_replace = {
     Code::configuration,
-    "REPLACE cannot be checked on this protected table, because a BEFORE UPDATE trigger changes a "
-    "column of a multi-column unique index",
-    "make it an AFTER trigger, or use ON CONFLICT DO UPDATE instead of REPLACE"};
+    "REPLACE cannot be checked on this protected table, because the statement can fire a BEFORE "
+    "UPDATE trigger that changes a column of a multi-column unique index",
+    "make it an AFTER trigger, or remove REPLACE from the statement, the table and its triggers"};
 
 constexpr const char* row_broken =
     "protection settings of table \"%.*s\" were modified outside Fence";
@@ -161,7 +161,6 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
   file_ = identity_of(control.seal_key);
   seal_key_ = control.seal_key;
   SchemaRows schema;
-  SideEffects effects;
   if (rows != nullptr && !schema.read(connection, failure)) {
     return false;
   }
@@ -181,7 +180,7 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
             ? nullptr
             : arena_.adopt(sqlite3_mprintf(row->sound() ? table_changed : row_broken,
                                            static_cast<int>(name.size()), name.data(), found));
-    if (found == nullptr && !effects.find(connection, state.sql(), &entry->late, failure)) {
+    if (found == nullptr && !effects_.find(connection, state.sql(), &entry->late, failure)) {
       return false;
     }
     entry->next = entries_;
@@ -197,7 +196,7 @@ bool ProtectedTables::read_all(Connection* connection, Failure* failure) noexcep
   if (arena_.failed()) {
     failure->out_of_memory();
   }
-  temp_version_.known = effects.was_read();
+  temp_version_.known = effects_.was_read();
   return !arena_.failed() &&
          (!temp_version_.known ||
           read_version(connection, Sql::temp_schema_version, &temp_version_.value, failure));
@@ -329,6 +328,27 @@ bool ProtectedTables::find_rule(Connection* connection, std::string_view relatio
   return true;
 }
 
+// The whole text of a statement is read, which may list as many rows as are checked. So a harmless
+// one is remembered, if Fence hears of the next.
+bool ProtectedTables::check_replace(Connection* connection, Entry* entry,
+                                    Failure* failure) noexcept {
+  const Transaction& transaction = connection->transaction;
+  Maybe<uint64_t>* harmless = &entry->harmless_statement;
+  if (entry->mode != ProtectMode::refuse ||
+      transaction.overrides.find({}, entry->relation) != nullptr ||
+      (harmless->known && harmless->value == transaction.statement_number)) {
+    return true;
+  }
+  if (entry->late.may_replace(connection->db) &&
+      effects_.may_change_own_row(connection->db, entry->relation, failure)) {
+    return !failure->failed() && refuse(unchecked_replace, "", failure);
+  }
+  if (transaction.enlisted()) {
+    *harmless = transaction.statement_number;
+  }
+  return true;
+}
+
 bool ProtectedTables::check_table(Connection* connection, std::string_view relation,
                                   std::string_view file, Authority* authority,
                                   Failure* failure) noexcept {
@@ -360,10 +380,8 @@ bool ProtectedTables::check_table(Connection* connection, std::string_view relat
     return refuse(not_registered, "", failure);
   }
   *authority = last_->authority;
-  if (last_->late.by_own_row && last_->mode == ProtectMode::refuse &&
-      connection->transaction.overrides.find({}, last_->relation) == nullptr &&
-      last_->late.may_replace(connection->db)) {
-    return refuse(unchecked_replace, "", failure);
+  if (last_->late.by_own_row && !check_replace(connection, last_, failure)) {
+    return false;
   }
   return last_->fault == nullptr || refuse(reasons::table_unsound, last_->fault, failure);
 }
@@ -384,6 +402,7 @@ void ProtectedTables::forget() noexcept {
   last_ = nullptr;
   version_ = temp_version_ = Maybe<int64_t>();
   in_transaction_ = false;
+  effects_.forget();
   arena_.clear();
 }
 

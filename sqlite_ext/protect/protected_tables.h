@@ -136,6 +136,7 @@ class ProtectedTables {
     ProtectMode mode;
     bool compares_columns;
     LateConflicts late;
+    Maybe<uint64_t> harmless_statement;  // see check_replace()
     // Read anew in each transaction: a namespace can be bound without any change of the schema.
     bool space_known;
     int shards;
@@ -144,6 +145,7 @@ class ProtectedTables {
 
   bool read_all(Connection* connection, Failure* failure) noexcept;
   Entry* find(std::string_view relation) const noexcept;
+  bool check_replace(Connection* connection, Entry* entry, Failure* failure) noexcept;
   const Entry* first_fault(std::string_view ns) const noexcept;
   bool find_fault_in(Connection* connection, std::string_view space, const Entry** found,
                      Failure* failure) noexcept;
@@ -152,6 +154,7 @@ class ProtectedTables {
   Arena arena_;
   Entry* entries_ = nullptr;
   Entry* last_ = nullptr;  // that was asked for
+  SideEffects effects_;
   FileIdentity file_;
   SealKey seal_key_;
   AttachedCopies copies_;        // that the transaction writes to

@@ -10,18 +10,34 @@ namespace {
 
 constexpr const char* tables_and_triggers =
     "SELECT type, tbl_name, sql FROM \"%.*w\".sqlite_schema WHERE type IN ('table', 'trigger')"
-    " AND name NOT GLOB 'fence_p_*' AND tbl_name NOT GLOB 'fence_*_v1'";
+    " AND name NOT GLOB 'fence_p_*' AND NOT (name GLOB 'fence_*' AND tbl_name GLOB 'fence_*_v1')";
 
 // The keyword, and not the function.
 bool is_replace(const SqlWords& words) noexcept {
   return words.is("REPLACE") && !words.precedes("(");
 }
 
-bool statement_replaces(sqlite3_stmt* statement) noexcept {
-  const char* sql = sqlite3_sql(statement);
-  if (sql == nullptr) {
-    return true;
+// Does the text of a running statement that writes pass the test, or is one unknown?
+template <typename Test>
+bool any_running(sqlite3* db, Test test) noexcept {
+  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr;
+       one = sqlite3_next_stmt(db, one)) {
+    if (sqlite3_stmt_busy(one) != 0 && sqlite3_stmt_readonly(one) == 0 &&
+        (sqlite3_sql(one) == nullptr || test(sqlite3_sql(one)))) {
+      return true;
+    }
   }
+  return false;
+}
+
+// DROP TABLE, for one, deletes rows without saying so.
+bool states_its_writes(const char* sql) noexcept {
+  SqlWords words(sql);
+  return words.next() && (words.is("INSERT") || words.is("REPLACE") || words.is("UPDATE") ||
+                          words.is("DELETE") || words.is("WITH"));
+}
+
+bool statement_replaces(const char* sql) noexcept {
   for (SqlWords words(sql); words.next() && !words.is("INTO") && !words.is("SET");) {
     if (is_replace(words)) {
       return true;
@@ -33,13 +49,13 @@ bool statement_replaces(sqlite3_stmt* statement) noexcept {
 }  // namespace
 
 bool LateConflicts::may_replace(sqlite3* db) const noexcept {
-  bool found = schema_replaces;
-  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr && !found;
-       one = sqlite3_next_stmt(db, one)) {
-    found =
-        sqlite3_stmt_busy(one) != 0 && sqlite3_stmt_readonly(one) == 0 && statement_replaces(one);
-  }
-  return found;
+  return schema_replaces || any_running(db, statement_replaces);
+}
+
+void SideEffects::forget() noexcept {
+  effects_ = nullptr;
+  read_ = false;
+  arena_.clear();
 }
 
 void SideEffects::add(const Effect& effect) noexcept {
@@ -96,7 +112,7 @@ void SideEffects::read_assignments(Effect effect, SqlWords* words) noexcept {
       words->next();
     } else if (words->is("FROM")) {
       listing &= depth > 0;
-    } else if (names) {
+    } else if (names && (depth > 0 || words->precedes("="))) {  // RETURNING has a list too
       effect.column = words->name(&arena_);
       add(effect);
     }
@@ -114,6 +130,18 @@ void SideEffects::read_write(Effect* effect, SqlWords* words) noexcept {
   add(*effect);
 }
 
+// At UPDATE.
+const SideEffects::Column* SideEffects::read_update_of(SqlWords* words) noexcept {
+  const Column* columns = nullptr;
+  while ((words->precedes("OF") || words->precedes(",")) && words->next() && words->next()) {
+    if (auto* added = arena_.make<Column>()) {
+      *added = {columns, words->name(&arena_)};
+      columns = added;
+    }
+  }
+  return columns;
+}
+
 // SQLite stores CREATE TRIGGER name [time] event, whatever else the statement began with.
 void SideEffects::read_trigger(std::string_view table, SqlWords* words) noexcept {
   Effect effect = {};
@@ -126,6 +154,11 @@ void SideEffects::read_trigger(std::string_view table, SqlWords* words) noexcept
   }
   effect.on = words->is("UPDATE") ? Event::update : Event::remove;
   effect.on = words->is("INSERT") ? Event::insert : effect.on;
+  effect.update_of = read_update_of(words);
+  read_statements(effect, words);
+}
+
+void SideEffects::read_statements(Effect effect, SqlWords* words) noexcept {
   while (words->next()) {
     if (words->is("INTO") || words->is("DELETE")) {
       effect.does = words->is("INTO") ? Event::insert : Event::remove;
@@ -191,8 +224,19 @@ bool SideEffects::follows(const Effect& effect, const Effect& cause) noexcept {
   return concerns && effect.on == cause.does;
 }
 
-template <typename Starts, typename Matters>
-bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matters) noexcept {
+// As SQLite does, it compares UPDATE OF with the names that are set. Any UPDATE can run the action
+// of a foreign key, which may reference a generated column.
+bool SideEffects::may_fire(const Effect& effect, const Effect& cause) noexcept {
+  bool named = effect.update_of == nullptr || cause.cause == Cause::foreign_key;
+  for (const Column* one = effect.update_of; one != nullptr; one = one->next) {
+    named |= same_name(one->name, cause.column);
+  }
+  return same_name(effect.source, cause.target) &&
+         (effect.on == Event::remove || (effect.on == cause.does && named));
+}
+
+template <typename Starts, typename Follows, typename Matters>
+bool SideEffects::reaches(Starts starts, Follows comes_next, Matters matters) noexcept {
   Effect* pending = nullptr;
   const auto reach = [&](Effect* effect) {
     effect->reached = true;
@@ -208,16 +252,45 @@ bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matter
   while (pending != nullptr) {
     const Effect& cause = *pending;
     pending = cause.next_reached;
-    if (same_name(cause.target, table) && matters(cause)) {
+    if (matters(cause)) {
       return true;
     }
     for (Effect* one = effects_; one != nullptr; one = one->next) {
-      if (!one->reached && follows(*one, cause)) {
+      if (!one->reached && comes_next(*one, cause)) {
         reach(one);
       }
     }
   }
   return false;
+}
+
+template <typename Starts, typename Matters>
+bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matters) noexcept {
+  return reaches(starts, follows,
+                 [&](const Effect& one) { return same_name(one.target, table) && matters(one); });
+}
+
+bool SideEffects::may_change_own_row(sqlite3* db, std::string_view table,
+                                     Failure* failure) noexcept {
+  return any_running(db, [&](const char* sql) {
+    SideEffects statement;
+    SqlWords words(sql);
+    statement.read_statements({}, &words);
+    if (statement.arena_.failed()) {
+      failure->out_of_memory();
+      return true;
+    }
+    const auto fired = [&](const Effect& one) {
+      const Effect* write = statement.effects_;
+      while (write != nullptr && !may_fire(one, *write)) {
+        write = write->next;
+      }
+      return write != nullptr;
+    };
+    return !states_its_writes(sql) || reaches(fired, may_fire, [&](const Effect& one) {
+      return one.changes_own_row && same_name(one.source, table);
+    });
+  });
 }
 
 bool SideEffects::find(Connection* connection, const ProtectionSql& table, LateConflicts* found,
@@ -243,9 +316,14 @@ bool SideEffects::find(Connection* connection, const ProtectionSql& table, LateC
   found->by_insert = table.has_open_inserts() && leads_to(name, in_gap, [](const Effect& one) {
                        return one.does == Event::insert;
                      });
-  found->by_own_row = leads_to(
-      name, [&](const Effect& one) { return one.on == Event::update && in_gap(one); },
-      [&](const Effect& one) { return sets(one) && table.is_unique_with_others(one.column); });
+  for (Effect* first = effects_; first != nullptr; first = first->next) {
+    if (first->on == Event::update && in_gap(*first)) {
+      first->changes_own_row = leads_to(
+          name, [&](const Effect& one) { return &one == first; },
+          [&](const Effect& one) { return sets(one) && table.is_unique_with_others(one.column); });
+      found->by_own_row |= first->changes_own_row;
+    }
+  }
   found->swaps_rows = leads_to(
       name,
       [&](const Effect& one) {

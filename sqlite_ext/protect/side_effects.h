@@ -35,10 +35,20 @@ class SideEffects {
   bool find(Connection* connection, const ProtectionSql& table, LateConflicts* found,
             Failure* failure) noexcept;
   bool was_read() const noexcept { return read_; }
+  void forget() noexcept;
+
+  // Can a running statement fire a trigger for which find() has set the table's by_own_row?
+  // True also if memory runs out, which is then the failure.
+  bool may_change_own_row(sqlite3* db, std::string_view table, Failure* failure) noexcept;
 
  private:
   enum class Event : unsigned char { insert, update, remove };
   enum class Cause : unsigned char { before_trigger, after_trigger, foreign_key, constraint };
+
+  struct Column {
+    const Column* next;
+    std::string_view name;
+  };
 
   // The event `on` in table `source` leads to the event `does` in table `target`.
   struct Effect {
@@ -51,21 +61,28 @@ class SideEffects {
     std::string_view column;      // that an update sets to something other than NULL
     bool any_column;              // foreign keys are not read that closely
     std::string_view referenced;  // the one column of `source` that a foreign key names
+    const Column* update_of;      // of a trigger; nullptr: every UPDATE fires it
     bool replaces;
+    bool changes_own_row;  // it is a reason for by_own_row of `source`
     bool reached;
     Effect* next_reached;
   };
 
   bool read(Connection* connection, Failure* failure) noexcept;
   static bool follows(const Effect& effect, const Effect& cause) noexcept;
+  static bool may_fire(const Effect& effect, const Effect& cause) noexcept;
   void read_table(std::string_view table, SqlWords* words) noexcept;
   void read_trigger(std::string_view table, SqlWords* words) noexcept;
+  const Column* read_update_of(SqlWords* words) noexcept;
+  void read_statements(Effect effect, SqlWords* words) noexcept;
   void read_write(Effect* effect, SqlWords* words) noexcept;
   void read_assignments(Effect effect, SqlWords* words) noexcept;
   void add(const Effect& effect) noexcept;
 
-  // Does an effect that `starts`, or one that follows from it, write the table in a way that
-  // `matters`?
+  // Is there an effect that `matters` among those that `starts` chooses and those that follow?
+  template <typename Starts, typename Follows, typename Matters>
+  bool reaches(Starts starts, Follows comes_next, Matters matters) noexcept;
+  // The same for effects that write the table.
   template <typename Starts, typename Matters>
   bool leads_to(std::string_view table, Starts starts, Matters matters) noexcept;
 

@@ -21,6 +21,8 @@ class SqlWords {
       do {
         rest_ = behind(std::strchr(rest_ + 1, quote), 1);
       } while (*rest_ == quote && quote != ']');
+    } else if (*begin == ':' || *begin == '@' || *begin == '#' || *begin == '$') {
+      skip_parameter();
     } else if (is_letter(*begin)) {
       while (is_letter(*rest_)) {
         ++rest_;
@@ -66,6 +68,16 @@ class SqlWords {
 
   const char* behind(const char* found, size_t size) const noexcept {
     return found == nullptr ? rest_ + std::strlen(rest_) : found + size;
+  }
+
+  // Its name may be a keyword, and may end in any text in parentheses.
+  void skip_parameter() noexcept {
+    do {
+      ++rest_;
+    } while (is_letter(*rest_) || *rest_ == ':');
+    if (*rest_ == '(') {
+      rest_ = behind(std::strchr(rest_, ')'), 1);
+    }
   }
 
   void skip_blanks() noexcept {

@@ -156,6 +156,7 @@ struct TransactionTable : VirtualTable {
     Transaction& transaction = connection_of(table)->transaction;
     transaction.level = number + 1;
     transaction.statement_compared = false;  // a statement that fires triggers opens a savepoint
+    ++transaction.statement_number;
     return SQLITE_OK;
   }
 
@@ -238,6 +239,7 @@ void Transaction::clear() noexcept {
   journal_settled = false;
   tables_compared = false;
   statement_compared = false;
+  ++statement_number;
   reported.clear();
   doomed_claim = 0;
   durable = false;

@@ -43,6 +43,8 @@ struct Transaction {
   bool tables_compared = false;
   // The same, in the current statement. Only writes without an assertion need that.
   bool statement_compared = false;
+  // Changes at least with each statement that fires triggers, and is never used again.
+  uint64_t statement_number = 0;
   // It changes ownership, so its COMMIT is flushed.
   bool durable = false;
   // It has begun a new incarnation, which a ROLLBACK would undo.

@@ -1,6 +1,8 @@
 """REPLACE, where triggers and foreign keys create a conflict after Fence has looked for one."""
+import collections
 import contextlib
 import shutil
+import sqlite3
 
 import pytest
 import release
@@ -101,6 +103,96 @@ def test_a_trigger_does_not_complete_the_conflict_of_the_updated_row(open_file, 
     db.execute("UPDATE job SET a = 3 WHERE id = 'k'")
     db.execute("SELECT fence_override('job')")
     db.execute(replaces)
+
+
+@pytest.fixture(name="ordered")
+def table_whose_constraint_replaces(open_file):
+    """A change of `pos` first moves the row to list 2, where 'other' has place 2."""
+    db = open_file(isolation_level=None)
+    db.executescript(f"""PRAGMA foreign_keys = ON; CREATE TABLE place(id PRIMARY KEY);
+        CREATE TABLE job(id, list, pos REFERENCES place ON UPDATE CASCADE ON DELETE SET NULL,
+          note UNIQUE, UNIQUE (list, pos) ON CONFLICT REPLACE);
+        INSERT INTO place VALUES (1), (2), (3);
+        INSERT INTO job VALUES ('k', 1, 1, 'k'), ('other', 2, 2, 'other');
+        CREATE TRIGGER mine BEFORE UPDATE OF id, "POS" ON job
+          BEGIN UPDATE job SET list = 2 WHERE id = OLD.id; END; {PROTECT}""")
+    return db
+
+
+@pytest.mark.parametrize("sql", [
+    "INSERT INTO job VALUES ('k', 1, 3, 'UPDATE job SET pos = 2')",
+    "REPLACE INTO job VALUES ('k', 1, 1, 'new')",
+    "WITH x AS (SELECT 3) INSERT INTO job SELECT 'k', 1, *, 0 FROM x WHERE 1"
+    " ON CONFLICT DO NOTHING",
+    "INSERT INTO job VALUES ('k', 1, 3, 'k') ON CONFLICT (note) DO UPDATE SET note = 'new'",
+    "DELETE FROM job WHERE id = 'k'",
+    "UPDATE job SET note = pos WHERE id = 'k' RETURNING id, pos",
+])
+def test_a_statement_that_cannot_fire_the_trigger_needs_only_its_keys(ordered, sql):
+    before = rows(ordered)
+    refused(ordered, sql)
+    ordered.executescript(f"BEGIN; {ASSERT}; {sql}; COMMIT")
+    assert before[1] in rows(ordered) and rows(ordered) != before
+
+
+def test_such_a_statement_replaces_no_row_of_another_key(ordered):
+    ordered.executescript(f"BEGIN; {ASSERT}")
+    refused(ordered, "INSERT INTO job VALUES ('k', 2, 2, 'new')", 'ZF005.*"n/other"')
+
+
+FIRES = "UPDATE job SET pos = 2 WHERE id = 'k'"
+
+
+@pytest.mark.parametrize("triggers, sql", [
+    ("", FIRES),
+    ("", "WITH x AS (SELECT 1) UPDATE main.[JOB] AS j SET note = 0, (list, `pos`) = (list, 2)"
+         " WHERE id = 'k'"),
+    ("", "UPDATE job SET note = :from, pos = 2 WHERE id = 'k'"),
+    ("", "UPDATE job SET note = $a('), pos = 2 WHERE id = 'k'"),
+    ("", "INSERT INTO job VALUES ('k', 1, 3, 'k') ON CONFLICT (note) DO UPDATE SET pos = 2"),
+    ("", "UPDATE place SET id = 4 WHERE id = 1"),
+    ("", "DELETE FROM place WHERE id = 1"),
+    ("", "DROP TABLE place"),
+    (f"CREATE TRIGGER via AFTER INSERT ON job BEGIN {FIRES} AND pos = 1; END",
+     "INSERT INTO job VALUES ('k', 3, 3, 'new')"),
+    (f"CREATE TEMP TRIGGER via AFTER INSERT ON work BEGIN {FIRES}; END",
+     "INSERT INTO work VALUES (1)"),
+    (f"""CREATE VIEW v AS SELECT 1 AS a; CREATE TRIGGER via INSTEAD OF UPDATE OF a ON v
+         BEGIN INSERT INTO work VALUES (1); END;
+         CREATE TRIGGER next BEFORE INSERT ON work BEGIN {FIRES}; END""", "UPDATE v SET a = 2"),
+    (f"""PRAGMA recursive_triggers = ON; CREATE UNIQUE INDEX step ON work(step);
+         INSERT INTO work VALUES (1); CREATE TRIGGER via AFTER DELETE ON work BEGIN {FIRES}; END""",
+     "REPLACE INTO work VALUES (1)"),
+])
+def test_a_statement_that_can_fire_it_is_refused(ordered, triggers, sql):
+    ordered.executescript(f"{triggers}; BEGIN; {ASSERT}")
+    ordered.execute("UPDATE job SET note = note WHERE id = 'k'")  # its verdict is not kept
+    before = rows(ordered)
+    with pytest.raises(sqlite3.Error, match="ZF012.*BEFORE UPDATE trigger"):
+        ordered.execute(sql, collections.defaultdict(int))
+    assert rows(ordered) == before
+
+
+def test_so_is_one_that_a_function_runs_inside_a_harmless_statement(ordered):
+    ordered.create_function("nested", 0, lambda: refused(ordered, FIRES, "ZF012.*BEFORE UPDATE"))
+    ordered.executescript(f"""CREATE TEMP TRIGGER via AFTER INSERT ON job
+          BEGIN SELECT nested(); END;
+        BEGIN; {ASSERT}; INSERT INTO job VALUES ('k', 3, 3, 'new'), ('k', 4, 3, 'next'); COMMIT""")
+    assert len(rows(ordered)) == 4
+
+
+def test_so_is_one_of_fence_itself(ordered):
+    before = rows(ordered)
+    ordered.executescript(f"""CREATE TEMP TRIGGER via AFTER INSERT ON fence_oplog_v1
+        BEGIN {FIRES}; END; BEGIN; {ASSERT}""")
+    refused(ordered, f"SELECT fenced_append('n', 'k', {EPOCH}, '{OWNER}', 100, 'p')", "ZF020")
+    assert rows(ordered) == before
+
+
+def test_a_parameter_does_not_hide_a_replace(db):
+    db.executescript(f"{before_insert(MOVES)}; {COLUMNS}")
+    with pytest.raises(sqlite3.Error, match="^ZF005"):
+        db.execute(f"WITH x AS (SELECT :set) {TAKES}", {"set": 1})
 
 
 @pytest.mark.parametrize("shape", ["(place INTEGER PRIMARY KEY, id)",
