@@ -11,6 +11,7 @@ namespace fence {
 
 struct Connection;
 struct NamespaceState;
+class SideEffects;
 class TableState;
 
 // The rows of the answer.
@@ -80,6 +81,9 @@ Finder find_writer;
 // Of one protected table that exists.
 bool find_settings_faults(Connection* connection, const StoredProtection& stored,
                           const TableState& state, Diagnosis* diagnosis, Failure* failure) noexcept;
+bool find_unchecked_replace(Connection* connection, const StoredProtection& stored,
+                            const TableState& state, SideEffects* effects, Diagnosis* diagnosis,
+                            Failure* failure) noexcept;
 
 // Reads the control row; sound: it is one that this build can work with.
 bool read_sound_control(Connection* connection, Control* control, bool* sound,

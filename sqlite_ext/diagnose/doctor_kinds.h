@@ -39,6 +39,7 @@ enum class Weakness : unsigned char {
   protected_warns,
   protected_column_missing,
   protected_key_constant,
+  protected_replaces,
   protection_columns,
   protection_elsewhere,
   protection_missing,
@@ -153,6 +154,9 @@ inline constexpr WeaknessRule weakness_rules[] = {
     {Weakness::protected_key_constant, "info",
      "has one constant key for all rows, which equals the name of its column %s (the repair takes "
      "each row's key from that column)"},
+    {Weakness::protected_replaces, "warning",
+     "has a REPLACE in its definition or in a trigger, and a BEFORE UPDATE trigger that changes a "
+     "column of a multi-column unique index, so statements that can fire that trigger are refused"},
     {Weakness::protection_columns, "error",
      "is missing or out of date, so every UPDATE needs an assertion"},
     {Weakness::protection_elsewhere, "error",

@@ -73,6 +73,7 @@ class ProtectionDoctor {
   Arena arena_;
   ProtectionRow* rows_ = nullptr;
   SchemaRows schema_;
+  SideEffects effects_;
   FileIdentity file_;
   bool nameless_ = false;  // nobody knows which table a protection is of
 };
@@ -133,7 +134,8 @@ bool ProtectionDoctor::look_at(const ProtectionRow& row) noexcept {
   }
   return look_at_parts(stored, state, true) && look_at_parts(stored, state, false) &&
          look_at_namespace(stored) &&
-         find_settings_faults(connection_, stored, state, diagnosis_, failure_);
+         find_settings_faults(connection_, stored, state, diagnosis_, failure_) &&
+         find_unchecked_replace(connection_, stored, state, &effects_, diagnosis_, failure_);
 }
 
 // Protected by what stands there now, where fence_protect takes that; else the protection is

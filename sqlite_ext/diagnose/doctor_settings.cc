@@ -60,4 +60,19 @@ bool find_settings_faults(Connection* connection, const StoredProtection& stored
          add_constant_key(connection, stored, state.shape(), diagnosis, failure);
 }
 
+// A REPLACE that only a statement has is that statement's to correct.
+bool find_unchecked_replace(Connection* connection, const StoredProtection& stored,
+                            const TableState& state, SideEffects* effects, Diagnosis* diagnosis,
+                            Failure* failure) noexcept {
+  LateConflicts late;
+  if (!effects->find(connection, state.sql(), &late, failure)) {
+    return false;
+  }
+  if (late.by_own_row && late.schema_replaces) {
+    add(Weakness::protected_replaces, stored, diagnosis);
+    diagnosis->repair("%s", "-- make it an AFTER trigger, or remove the REPLACE");
+  }
+  return true;
+}
+
 }  // namespace fence

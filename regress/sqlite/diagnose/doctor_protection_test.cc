@@ -154,6 +154,18 @@ const DoctorCases settings = {
       "(the repair takes each row's key from that column)|" +
       protect_jobs},
      {}},
+    {Weakness::protected_replaces,
+     "protected_with_a_replace_that_cannot_be_checked",
+     sql("CREATE TABLE item(id, list, pos, UNIQUE (list, pos) ON CONFLICT REPLACE);"
+         "CREATE TRIGGER moves BEFORE UPDATE ON item BEGIN UPDATE item SET pos = pos + 1; END;"
+         "SELECT fence_protect('item'" +
+         by_id),
+     {"warning|table item|has a REPLACE in its definition or in a trigger, and a BEFORE UPDATE "
+      "trigger that changes a column of a multi-column unique index, so statements that can fire "
+      "that trigger are refused|-- make it an AFTER trigger, or remove the REPLACE",
+      "info|trigger moves on item" + foreign + "DROP TRIGGER main.\"moves\""},
+     sql("DROP TRIGGER moves;"
+         "CREATE TRIGGER moves AFTER UPDATE ON item BEGIN UPDATE item SET pos = pos + 1; END")},
     {Weakness::protection_columns,
      "protection_of_columns_missing",
      after_protecting(sql(own_columns + "DROP TRIGGER fence_p_accounts_columns")),
