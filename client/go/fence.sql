@@ -568,8 +568,8 @@ END $$;
 CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  IF NOT (fence_internal.is_reader(invoker, ns)
-    AND (invoker = fence_internal.caller() OR fence_internal.is_reader(fence_internal.caller(), ns)))
+  IF NOT (fence_internal.is_reader(invoker, ns) AND (invoker = fence_internal.caller()
+    OR fence_internal.is_reader(fence_internal.caller(), ns)))
   THEN
     PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   END IF;
@@ -3368,8 +3368,8 @@ BEGIN
   ELSIF NOT first_write THEN
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
-    -- An earlier assertion leaves no new deferred trigger to refuse; see admit. This is the probe of
-    -- is_restricted without its rollback, which a transaction that cannot be prepared does not need.
+    -- If the key was asserted already, no new deferred trigger is left to refuse; see admit. This
+    -- is the probe of is_restricted. It needs no rollback, as the transaction cannot be prepared.
     UNLISTEN fence_is_restricted;
   END IF;
   RETURN idx;
@@ -4078,20 +4078,20 @@ FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING 
 -- or all NULL.
 CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_internal.protected)
 SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  declared fence_internal.protected;
 BEGIN
   IF NOT fence_internal.caller_owns(target) THEN
     PERFORM fence_internal.check_unrestricted();
     RAISE insufficient_privilege
       USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
-  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
   SELECT * INTO p FROM fence_internal.protected AS listed WHERE listed.relation = target;
+  -- Only then, because a malformed argument raises, and fence_protect must be able to replace it.
   IF NOT FOUND THEN
-    p := declared;
+    SELECT * INTO p FROM fence_internal.declared AS d WHERE d.relation = target;
   END IF;
-  p.key_columns := coalesce(declared.key_columns, p.key_columns);
+  p.key_columns := coalesce(
+    (SELECT d.key_columns FROM fence_internal.declared AS d WHERE d.relation = target),
+    p.key_columns);
 END $$;
 
 -- Checks that a released function would let the invoker make the list agree with the table's
@@ -4135,8 +4135,8 @@ BEGIN
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
   INSERT INTO fence_internal.protected
-  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts,
-    kept
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
+    fence_internal.name_to_store(d.relation), d.columns, d.inserts, kept
   FROM fence_internal.declared AS d WHERE d.relation = target;
   IF NOT FOUND THEN
     DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
@@ -4960,7 +4960,12 @@ END $$;
 CREATE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_unrestricted();
-  INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.protected
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
+    fence_internal.name_to_store(d.relation), d.columns, d.inserts, d.mode
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT p.relation FROM fence_internal.protected AS p)
+  ON CONFLICT DO NOTHING;
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN
@@ -5473,6 +5478,9 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
   ('trigger_hollow', 'error',
     'has been modified, so some writes are not checked (review the rows written since)'),
+  ('trigger_differs', 'error',
+    'has triggers that disagree with its registration, so a change of its protection is'
+    ' incomplete: %s'),
   ('triggers_unseen', 'error',
     'has pg_class.relhastriggers set to false, so its triggers do not fire'),
   ('unlogged', 'error', 'is unlogged, so a crash empties it'),
@@ -5614,20 +5622,165 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
 CREATE VIEW fence_internal.protected_settings AS
 SELECT relation, columns, inserts, mode FROM fence_internal.protected;
 
--- With the table's settings, or these instead. The triggers know the present names of the key
--- columns, unless modified.
+-- The two copies of a protected table's settings, for fence_doctor to compare.
+
+-- Whether a WHEN clause has this text as a constant. Deparsing the clause would lock the table. Its
+-- stored form lists the bytes after a header of four, and they are signed on some platforms.
+CREATE FUNCTION fence_internal.has_constant(condition pg_node_tree, constant text)
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN condition ~ format(':constvalue %s [[]( -?[0-9]+){4}%s []]', octet_length(constant) + 4, (
+    SELECT string_agg(format(' (%s|%s)', byte, byte - 256), '' ORDER BY place)
+    FROM generate_series(0, octet_length(constant) - 1) AS place,
+      get_byte(convert_to(constant, 'UTF8'), place) AS byte));
+END $$;
+
+-- The settings in one trigger, or NULL if it is not one that Fence would write. The view `declared`
+-- describes the arguments.
+CREATE FUNCTION fence_internal.declaration(trigger oid) RETURNS jsonb STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  g pg_catalog.record;
+  settings pg_catalog.jsonb;
+BEGIN
+  SELECT t.tgrelid, t.tgname, t.tgnargs, t.tgqual,
+    ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
+      FROM regexp_matches(encode(t.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m) AS args
+  INTO g FROM pg_trigger AS t
+  WHERE t.oid = trigger AND t.tgfoid = 'fence_internal.refuse_write'::regproc
+    AND t.tgname IN ('fence_insert', 'fence_update', 'fence_delete', 'fence_truncate');
+  IF g.tgname = 'fence_truncate' AND g.tgnargs = 5 THEN
+    RETURN jsonb_build_object('namespace', g.args[1], 'inserts', g.args[4],
+      'columns', nullif(g.args[5], '')::text[]);
+  ELSIF NOT FOUND OR g.tgnargs NOT IN (2, 3) THEN
+    RETURN NULL;
+  END IF;
+  settings := jsonb_build_object('namespace', g.args[1], 'key', nullif(g.args[2], ''),
+    'subscriber', coalesce(g.args[3], 'refuse'));
+  IF g.tgname = 'fence_truncate' THEN
+    RETURN settings;
+  END IF;
+  -- Rows are checked with the constants of the clause, and not with the arguments.
+  RETURN settings || jsonb_build_object('key_columns', ARRAY(
+      SELECT a.attname
+      FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') WITH ORDINALITY AS v(m, place)
+      JOIN pg_attribute AS a ON (a.attrelid, a.attnum) = (g.tgrelid, m[1]::smallint)
+      GROUP BY a.attname ORDER BY min(place)))
+  WHERE fence_internal.has_constant(g.tgqual, g.args[1])
+    AND (g.args[2] = '' OR fence_internal.has_constant(g.tgqual, g.args[2]));
+EXCEPTION WHEN data_exception THEN
+  RETURN NULL;
+END $$;
+
+-- The triggers follow a key column through a rename, and the list keeps its old name. So they have
+-- the same key if one of the listed names is gone, and they have as many columns.
+CREATE FUNCTION fence_internal.registration(protected oid) RETURNS jsonb STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT jsonb_build_object('namespace', p.namespace, 'key', p.key, 'by', 'epoch',
+    'subscriber', p.subscriber, 'columns', p.columns, 'inserts', p.inserts,
+    'key_columns', coalesce(
+      (SELECT d -> 'key_columns' FROM pg_trigger AS g, fence_internal.declaration(g.oid) AS d
+        WHERE g.tgrelid = $1 AND jsonb_array_length(d -> 'key_columns') = cardinality(p.key_columns)
+          AND NOT p.key_columns <@ ARRAY(
+            SELECT a.attname::text COLLATE "default" FROM pg_attribute AS a WHERE a.attrelid = $1)
+        ORDER BY g.tgname LIMIT 1),
+      to_jsonb(p.key_columns)))
+  FROM fence_internal.protected AS p WHERE p.relation = $1;
+END;
+
+-- A table's settings are stored twice: in its triggers, which a schema-diff tool replaces, and in
+-- its registration, which that tool takes for data. Each edition has defined `declaration` and
+-- `registration`, which return them as objects with the argument names of fence_protect and
+-- fence_protect_columns.
+
+-- A partition's row triggers are left out, because the server keeps them equal to the root's.
+CREATE FUNCTION fence_internal.declared_settings(protected oid, part oid)
+RETURNS TABLE(trigger name, setting text, value jsonb, decides boolean) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT g.tgname, s.key, s.value,
+    $1 = $2 AND (g.tgname = 'fence_truncate') = (s.key IN ('columns', 'inserts'))
+  FROM pg_catalog.pg_trigger AS g,
+    jsonb_each(CASE WHEN $1 = $2 AND g.tgname = 'fence_truncate'
+        THEN '{"columns": null, "inserts": "owner"}'::jsonb ELSE '{}' END
+      || fence_internal.declaration(g.oid)) AS s
+  WHERE g.tgrelid = $2 AND g.tgparentid = 0;
+END;
+COMMENT ON FUNCTION fence_internal.declared_settings(oid, oid) IS
+'Returns the settings in the triggers of a protected table or of its partition. decides is false'
+' where a trigger only repeats a setting';
+
+-- Triggers can come from a database with other columns or shard spaces. Counting the columns that
+-- fit also finds a repeated name.
+CREATE FUNCTION fence_internal.refused_settings(protected oid, settings jsonb)
+RETURNS text[] STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT CASE WHEN octet_length(s.namespace) BETWEEN 1 AND 255
+        AND CASE WHEN s.key IS NULL
+          THEN cardinality(s.key_columns) BETWEEN 1 AND 32
+          ELSE octet_length(s.key) BETWEEN 1 AND 1024 END
+        AND cardinality(s.key_columns) = fit.key_columns AND (s.key IS NULL OR fit.key_columns = 0)
+        AND s.subscriber IN ('refuse', 'apply')
+        AND (s.by IN ('epoch', 'delegation', 'any') OR s.by = 'shard' AND EXISTS (
+          SELECT FROM fence_internal.namespace AS n  -- only the extension has the column
+          WHERE n.namespace = s.namespace AND to_jsonb(n) ->> 'shard_space' IS NOT NULL))
+      THEN '{}'::text[] ELSE '{namespace, key_columns, key, by, subscriber}' END
+    || CASE WHEN s.inserts IN ('owner', 'anyone')
+        AND coalesce(cardinality(s.columns), 0) = fit.columns
+      THEN '{}'::text[] ELSE '{columns, inserts}' END
+  FROM jsonb_to_record($2) AS s(namespace text, key_columns text[], key text, by text,
+      subscriber text, columns text[], inserts text),
+    LATERAL (
+      SELECT count(*) FILTER (WHERE a.attname = ANY (s.key_columns) AND a.attnotnull
+          AND (t.oid = ANY ('{int2, int4, int8, text, varchar, uuid, bool}'::regtype[])
+            OR t.typtype = 'd' AND NOT fence_internal.is_extension())),
+        count(*) FILTER (WHERE a.attname = ANY (s.columns) AND a.attgenerated = '')
+      FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_type AS t ON t.oid = a.atttypid
+      WHERE a.attrelid = $1 AND a.attnum > 0) AS fit(key_columns, columns);
+END;
+COMMENT ON FUNCTION fence_internal.refused_settings(oid, jsonb) IS
+'Returns the argument names of fence_protect or fence_protect_columns if the table does not fit'
+' the settings for that call';
+
+-- The triggers count, because a migration has asked for them. The registration counts where they
+-- contradict each other or do not fit the table, and where it comes from a publisher.
+CREATE FUNCTION fence_internal.repaired_settings(protected oid) RETURNS jsonb STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT r || (d.settings - fence_internal.refused_settings($1, r || d.settings))
+  FROM fence_internal.registration($1) AS r,
+    (SELECT coalesce(jsonb_object_agg(s.setting, s.value), '{}')
+      FROM (SELECT s.setting, jsonb_agg(s.value) -> 0 AS value
+        FROM fence_internal.declared_settings($1, $1) AS s WHERE s.decides
+        GROUP BY s.setting HAVING count(DISTINCT s.value) = 1) AS s
+      WHERE NOT EXISTS (
+        SELECT FROM pg_catalog.pg_subscription_rel AS p
+        WHERE p.srrelid = 'fence_internal.protected'::regclass)) AS d(settings);
+END;
+COMMENT ON FUNCTION fence_internal.repaired_settings(oid) IS
+'Returns the settings that the repairs of fence_doctor give a protected table';
+
+-- With the table's settings, or these instead.
 CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL,
   subscriber text DEFAULT NULL, name text DEFAULT NULL) RETURNS text STABLE LANGUAGE sql AS $$
   SELECT format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)',
-    coalesce($4, p.relation::text), p.namespace,
-    to_jsonb(coalesce($2, nullif(d.key_columns, '{}'), p.key_columns)),
-    CASE WHEN $2 IS NULL THEN p.key END, coalesce($3, p.subscriber))
-  FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING (relation)
-  WHERE p.relation = $1
+    coalesce($4, $1::regclass::text), s ->> 'namespace', coalesce(to_jsonb($2), s -> 'key_columns'),
+    CASE WHEN $2 IS NULL THEN s ->> 'key' END, coalesce($3, s ->> 'subscriber'))
+  FROM fence_internal.repaired_settings($1) AS s
 $$;
 
 -- What fence_doctor finds of protected tables and Fence's own. Each edition has defined
--- protect_call and protected_settings.
+-- protect_call and protected_settings, and included declarations.sql.
+
+CREATE FUNCTION fence_internal.name_to_store(relation oid) RETURNS text
+STABLE LANGUAGE sql SET quote_all_identifiers = off
+RETURN (pg_identify_object('pg_catalog.pg_class'::regclass, relation, 0)).identity;
+COMMENT ON FUNCTION fence_internal.name_to_store(oid) IS
+'Returns the qualified name of a table, whatever the session''s settings';
+
+-- Quotes do not count: releases before 0.5.0 followed quote_all_identifiers, and each major version
+-- has its own keywords. They also stored a number for a table that had been dropped.
+CREATE FUNCTION fence_internal.name_parts(stored text) RETURNS text[] IMMUTABLE LANGUAGE sql
+RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
+COMMENT ON FUNCTION fence_internal.name_parts(text) IS
+'Returns the schema and the name in the stored name of a table';
 
 -- The tables that are protected, and their partitions at any depth.
 -- Reads pg_inherits, because pg_partition_tree would lock every partition.
@@ -5720,10 +5873,50 @@ BEGIN ATOMIC
   CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
   LEFT JOIN pg_catalog.pg_attribute AS a
     ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
-  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts;
+  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts
+  -- Otherwise the triggers have a new list, and this repair would undo that of trigger_differs.
+  HAVING fence_internal.repaired_settings(t.protected) -> 'columns' @> jsonb_agg(c.name);
 END;
 COMMENT ON FUNCTION fence_internal.column_faults() IS
 'Returns findings about the columns that fence_protect_columns has listed';
+
+-- The planner expects so many settings that it would compile the query, which takes seconds.
+CREATE FUNCTION fence_internal.declaration_faults(of oid)
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
+STABLE ROWS 1 LANGUAGE sql SET jit = off
+BEGIN ATOMIC
+  SELECT d.protected, d.protected, 'trigger_differs', format('table %s', d.name),
+    format('%s (the repair %s)', d.words,
+      CASE WHEN s = d.registered THEN 'restores the triggers' ELSE 'follows the triggers' END),
+    concat_ws('; ',
+      -- fence_protect blocks readers, so it is left out if the other call is enough.
+      CASE WHEN NOT (lists AND d.only_lists) THEN fence_internal.protect_call(d.protected) END,
+      CASE WHEN lists THEN format('SELECT fence.fence_protect_columns(%L, %L, %L)', d.name,
+        s ->> 'columns', s ->> 'inserts') END)
+  FROM (
+    SELECT d.protected, d.name, d.registered, bool_and(d.only_lists) AS only_lists,
+      string_agg(format('%s is %s in %s but registered as %s', d.setting, d.value, d.triggers[1],
+          d.registered -> d.setting), '; ' ORDER BY d.setting, d.value) AS words
+    FROM (
+      SELECT t.protected, t.protected_name AS name, r AS registered, d.setting, d.value,
+        bool_and(d.decides AND d.trigger = 'fence_truncate') AS only_lists,
+        array_agg(concat_ws(' on ', d.trigger, CASE WHEN t.part <> t.protected THEN t.name END)
+          ORDER BY t.part <> t.protected, t.name, d.trigger) AS triggers
+      FROM fence_internal.protected_part AS t, fence_internal.registration(t.protected) AS r,
+        fence_internal.declared_settings(t.protected, t.part) AS d
+      WHERE ($1 IS NULL OR t.protected = $1) AND d.value <> r -> d.setting
+        -- The order of the listed columns means nothing.
+        AND NOT (d.setting = 'columns' AND d.value @> (r -> 'columns')
+          AND d.value <@ (r -> 'columns'))
+      GROUP BY 1, 2, 3, 4, 5) AS d
+    GROUP BY 1, 2, 3) AS d,
+    fence_internal.repaired_settings(d.protected) AS s,
+    LATERAL (SELECT (s -> 'columns', s -> 'inserts')
+      <> (d.registered -> 'columns', d.registered -> 'inserts')) AS changed(lists);
+END;
+COMMENT ON FUNCTION fence_internal.declaration_faults(oid) IS
+'Returns a finding if the triggers and the registration of a protected table disagree, for all'
+' tables if NULL';
 
 -- Not among the protection_faults, because the DDL guard refuses every statement on a table that
 -- has one of those.
@@ -6400,24 +6593,24 @@ CREATE FUNCTION fence_internal.protection_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
   WITH protected AS (
     SELECT p.*, c.oid IS NULL AS is_gone,
-      (SELECT other.oid FROM pg_class AS other
-        WHERE other.relname = (parse_ident(p.name))[2] AND other.relkind IN ('r', 'p')
-          AND other.oid::regclass::text = p.name) AS namesake,
+      (SELECT other.oid FROM fence_internal.name_parts(p.name) AS parts
+        JOIN pg_class AS other ON other.relname = parts[2] AND other.relkind IN ('r', 'p')
+        JOIN pg_namespace AS n ON (n.oid, n.nspname) = (other.relnamespace, parts[1])) AS namesake,
       -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
-      (SELECT string_agg(quote_ident(k.name), ', ') FROM unnest(now.key_columns) AS k(name)
-        WHERE NOT EXISTS (
-          SELECT FROM pg_attribute AS a
-          WHERE a.attrelid = p.relation AND a.attname = k.name)) AS lost_key
-    FROM fence_internal.protected AS p JOIN fence_internal.protection AS now USING (relation)
-    LEFT JOIN pg_class AS c ON c.oid = p.relation)
+      (SELECT string_agg(quote_ident(k.name), ', ')
+        FROM unnest(p.key_columns) AS k(name)
+        WHERE CASE WHEN NOT EXISTS (
+            SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)
+          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' ? k.name END)
+      AS lost_key
+    FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
   FROM protected AS p WHERE p.is_gone
   UNION ALL
   SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
   FROM protected AS p
-  WHERE p.namesake IS NULL
-    AND CASE WHEN NOT p.is_gone THEN parse_ident(p.name) <> parse_ident(p.relation::text) END
+  WHERE p.namesake IS NULL AND NOT p.is_gone AND p.name IS NOT NULL
   UNION ALL
   SELECT 'impostor', 'table ' || p.name, NULL,
     fence_internal.protect_call(p.relation, name => p.name)
@@ -6452,7 +6645,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
           WHEN 34 THEN g.tgqual IS NULL
           ELSE fence_internal.calls(g.tgqual, 'fence_internal.check_row')
             OR fence_internal.calls(g.tgqual, replace(w.name, '_', '_internal.check_')::regproc)
-          END,
+          END
+        AND (g.tgparentid <> 0 OR fence_internal.declaration(g.oid) IS NOT NULL),
       false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
   UNION ALL
@@ -6478,6 +6672,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   SELECT kind, object, detail, repair
   FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
   UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.declaration_faults(NULL)
   UNION ALL SELECT * FROM fence_internal.protection_choices()
 $$;
 
@@ -15261,8 +15456,8 @@ END $$;
 CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  IF NOT (fence_internal.is_reader(invoker, ns)
-    AND (invoker = fence_internal.caller() OR fence_internal.is_reader(fence_internal.caller(), ns)))
+  IF NOT (fence_internal.is_reader(invoker, ns) AND (invoker = fence_internal.caller()
+    OR fence_internal.is_reader(fence_internal.caller(), ns)))
   THEN
     PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   END IF;
@@ -15493,8 +15688,8 @@ BEGIN
   ELSIF NOT first_write THEN
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
-    -- An earlier assertion leaves no new deferred trigger to refuse; see admit. This is the probe of
-    -- is_restricted without its rollback, which a transaction that cannot be prepared does not need.
+    -- If the key was asserted already, no new deferred trigger is left to refuse; see admit. This
+    -- is the probe of is_restricted. It needs no rollback, as the transaction cannot be prepared.
     UNLISTEN fence_is_restricted;
   END IF;
   RETURN idx;
@@ -15576,20 +15771,20 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.own_protection(target regclass,
   OUT p fence_internal.protected)
 SECURITY DEFINER LANGUAGE plpgsql AS $$
-DECLARE
-  declared fence_internal.protected;
 BEGIN
   IF NOT fence_internal.caller_owns(target) THEN
     PERFORM fence_internal.check_unrestricted();
     RAISE insufficient_privilege
       USING MESSAGE = format('must be owner of table %s', fence_internal.escaped(target::text));
   END IF;
-  SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
   SELECT * INTO p FROM fence_internal.protected AS listed WHERE listed.relation = target;
+  -- Only then, because a malformed argument raises, and fence_protect must be able to replace it.
   IF NOT FOUND THEN
-    p := declared;
+    SELECT * INTO p FROM fence_internal.declared AS d WHERE d.relation = target;
   END IF;
-  p.key_columns := coalesce(declared.key_columns, p.key_columns);
+  p.key_columns := coalesce(
+    (SELECT d.key_columns FROM fence_internal.declared AS d WHERE d.relation = target),
+    p.key_columns);
 END $$;
 CREATE FUNCTION fence_internal.admit_listing(invoker name, target regclass)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -15629,8 +15824,8 @@ BEGIN
   DELETE FROM fence_internal.protected AS p WHERE p.relation = target;
   listed := FOUND;
   INSERT INTO fence_internal.protected
-  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber, d.name, d.columns, d.inserts,
-    kept
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
+    fence_internal.name_to_store(d.relation), d.columns, d.inserts, kept
   FROM fence_internal.declared AS d WHERE d.relation = target;
   IF NOT FOUND THEN
     DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
@@ -15666,7 +15861,12 @@ CREATE OR REPLACE FUNCTION fence.fence_install() RETURNS integer SECURITY DEFINE
   AS $$
 BEGIN
   PERFORM fence_internal.check_unrestricted();
-  INSERT INTO fence_internal.protected SELECT * FROM fence_internal.declared ON CONFLICT DO NOTHING;
+  INSERT INTO fence_internal.protected
+  SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
+    fence_internal.name_to_store(d.relation), d.columns, d.inserts, d.mode
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT p.relation FROM fence_internal.protected AS p)
+  ON CONFLICT DO NOTHING;
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN
@@ -15845,6 +16045,9 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
   ('trigger_hollow', 'error',
     'has been modified, so some writes are not checked (review the rows written since)'),
+  ('trigger_differs', 'error',
+    'has triggers that disagree with its registration, so a change of its protection is'
+    ' incomplete: %s'),
   ('triggers_unseen', 'error',
     'has pg_class.relhastriggers set to false, so its triggers do not fire'),
   ('unlogged', 'error', 'is unlogged, so a crash empties it'),
@@ -15952,6 +16155,187 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
     'lacks its privileges on %s, so calls, views or statements on protected tables can fail'),
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
   ('subscriber', 'error', 'database is a subscriber and has not been adopted');
+CREATE FUNCTION fence_internal.has_constant(condition pg_node_tree, constant text)
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN condition ~ format(':constvalue %s [[]( -?[0-9]+){4}%s []]', octet_length(constant) + 4, (
+    SELECT string_agg(format(' (%s|%s)', byte, byte - 256), '' ORDER BY place)
+    FROM generate_series(0, octet_length(constant) - 1) AS place,
+      get_byte(convert_to(constant, 'UTF8'), place) AS byte));
+END $$;
+CREATE FUNCTION fence_internal.declaration(trigger oid) RETURNS jsonb STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  g pg_catalog.record;
+  settings pg_catalog.jsonb;
+BEGIN
+  SELECT t.tgrelid, t.tgname, t.tgnargs, t.tgqual,
+    ARRAY(SELECT convert_from(decode(m[1], 'hex'), 'UTF8')
+      FROM regexp_matches(encode(t.tgargs, 'hex'), '(([1-9a-f].|0[1-9a-f])*)00', 'g') AS m) AS args
+  INTO g FROM pg_trigger AS t
+  WHERE t.oid = trigger AND t.tgfoid = 'fence_internal.refuse_write'::regproc
+    AND t.tgname IN ('fence_insert', 'fence_update', 'fence_delete', 'fence_truncate');
+  IF g.tgname = 'fence_truncate' AND g.tgnargs = 5 THEN
+    RETURN jsonb_build_object('namespace', g.args[1], 'inserts', g.args[4],
+      'columns', nullif(g.args[5], '')::text[]);
+  ELSIF NOT FOUND OR g.tgnargs NOT IN (2, 3) THEN
+    RETURN NULL;
+  END IF;
+  settings := jsonb_build_object('namespace', g.args[1], 'key', nullif(g.args[2], ''),
+    'subscriber', coalesce(g.args[3], 'refuse'));
+  IF g.tgname = 'fence_truncate' THEN
+    RETURN settings;
+  END IF;
+  -- Rows are checked with the constants of the clause, and not with the arguments.
+  RETURN settings || jsonb_build_object('key_columns', ARRAY(
+      SELECT a.attname
+      FROM regexp_matches(g.tgqual, 'varattno ([0-9]+)', 'g') WITH ORDINALITY AS v(m, place)
+      JOIN pg_attribute AS a ON (a.attrelid, a.attnum) = (g.tgrelid, m[1]::smallint)
+      GROUP BY a.attname ORDER BY min(place)))
+  WHERE fence_internal.has_constant(g.tgqual, g.args[1])
+    AND (g.args[2] = '' OR fence_internal.has_constant(g.tgqual, g.args[2]));
+EXCEPTION WHEN data_exception THEN
+  RETURN NULL;
+END $$;
+CREATE FUNCTION fence_internal.registration(protected oid) RETURNS jsonb STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT jsonb_build_object('namespace', p.namespace, 'key', p.key, 'by', 'epoch',
+    'subscriber', p.subscriber, 'columns', p.columns, 'inserts', p.inserts,
+    'key_columns', coalesce(
+      (SELECT d -> 'key_columns' FROM pg_trigger AS g, fence_internal.declaration(g.oid) AS d
+        WHERE g.tgrelid = $1 AND jsonb_array_length(d -> 'key_columns') = cardinality(p.key_columns)
+          AND NOT p.key_columns <@ ARRAY(
+            SELECT a.attname::text COLLATE "default" FROM pg_attribute AS a WHERE a.attrelid = $1)
+        ORDER BY g.tgname LIMIT 1),
+      to_jsonb(p.key_columns)))
+  FROM fence_internal.protected AS p WHERE p.relation = $1;
+END;
+CREATE FUNCTION fence_internal.declared_settings(protected oid, part oid)
+RETURNS TABLE(trigger name, setting text, value jsonb, decides boolean) STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT g.tgname, s.key, s.value,
+    $1 = $2 AND (g.tgname = 'fence_truncate') = (s.key IN ('columns', 'inserts'))
+  FROM pg_catalog.pg_trigger AS g,
+    jsonb_each(CASE WHEN $1 = $2 AND g.tgname = 'fence_truncate'
+        THEN '{"columns": null, "inserts": "owner"}'::jsonb ELSE '{}' END
+      || fence_internal.declaration(g.oid)) AS s
+  WHERE g.tgrelid = $2 AND g.tgparentid = 0;
+END;
+COMMENT ON FUNCTION fence_internal.declared_settings(oid, oid) IS
+'Returns the settings in the triggers of a protected table or of its partition. decides is false'
+' where a trigger only repeats a setting';
+CREATE FUNCTION fence_internal.refused_settings(protected oid, settings jsonb)
+RETURNS text[] STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT CASE WHEN octet_length(s.namespace) BETWEEN 1 AND 255
+        AND CASE WHEN s.key IS NULL
+          THEN cardinality(s.key_columns) BETWEEN 1 AND 32
+          ELSE octet_length(s.key) BETWEEN 1 AND 1024 END
+        AND cardinality(s.key_columns) = fit.key_columns AND (s.key IS NULL OR fit.key_columns = 0)
+        AND s.subscriber IN ('refuse', 'apply')
+        AND (s.by IN ('epoch', 'delegation', 'any') OR s.by = 'shard' AND EXISTS (
+          SELECT FROM fence_internal.namespace AS n  -- only the extension has the column
+          WHERE n.namespace = s.namespace AND to_jsonb(n) ->> 'shard_space' IS NOT NULL))
+      THEN '{}'::text[] ELSE '{namespace, key_columns, key, by, subscriber}' END
+    || CASE WHEN s.inserts IN ('owner', 'anyone')
+        AND coalesce(cardinality(s.columns), 0) = fit.columns
+      THEN '{}'::text[] ELSE '{columns, inserts}' END
+  FROM jsonb_to_record($2) AS s(namespace text, key_columns text[], key text, by text,
+      subscriber text, columns text[], inserts text),
+    LATERAL (
+      SELECT count(*) FILTER (WHERE a.attname = ANY (s.key_columns) AND a.attnotnull
+          AND (t.oid = ANY ('{int2, int4, int8, text, varchar, uuid, bool}'::regtype[])
+            OR t.typtype = 'd' AND NOT fence_internal.is_extension())),
+        count(*) FILTER (WHERE a.attname = ANY (s.columns) AND a.attgenerated = '')
+      FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_type AS t ON t.oid = a.atttypid
+      WHERE a.attrelid = $1 AND a.attnum > 0) AS fit(key_columns, columns);
+END;
+COMMENT ON FUNCTION fence_internal.refused_settings(oid, jsonb) IS
+'Returns the argument names of fence_protect or fence_protect_columns if the table does not fit'
+' the settings for that call';
+CREATE FUNCTION fence_internal.repaired_settings(protected oid) RETURNS jsonb STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT r || (d.settings - fence_internal.refused_settings($1, r || d.settings))
+  FROM fence_internal.registration($1) AS r,
+    (SELECT coalesce(jsonb_object_agg(s.setting, s.value), '{}')
+      FROM (SELECT s.setting, jsonb_agg(s.value) -> 0 AS value
+        FROM fence_internal.declared_settings($1, $1) AS s WHERE s.decides
+        GROUP BY s.setting HAVING count(DISTINCT s.value) = 1) AS s
+      WHERE NOT EXISTS (
+        SELECT FROM pg_catalog.pg_subscription_rel AS p
+        WHERE p.srrelid = 'fence_internal.protected'::regclass)) AS d(settings);
+END;
+COMMENT ON FUNCTION fence_internal.repaired_settings(oid) IS
+'Returns the settings that the repairs of fence_doctor give a protected table';
+CREATE OR REPLACE FUNCTION fence_internal.protect_call(protected oid,
+  key_columns text[] DEFAULT NULL,
+  subscriber text DEFAULT NULL, name text DEFAULT NULL) RETURNS text STABLE LANGUAGE sql AS $$
+  SELECT format('SELECT fence.fence_protect(%L, %L, %L, %L, subscriber => %L)',
+    coalesce($4, $1::regclass::text), s ->> 'namespace', coalesce(to_jsonb($2), s -> 'key_columns'),
+    CASE WHEN $2 IS NULL THEN s ->> 'key' END, coalesce($3, s ->> 'subscriber'))
+  FROM fence_internal.repaired_settings($1) AS s
+$$;
+CREATE FUNCTION fence_internal.name_to_store(relation oid) RETURNS text
+STABLE LANGUAGE sql SET quote_all_identifiers = off
+RETURN (pg_identify_object('pg_catalog.pg_class'::regclass, relation, 0)).identity;
+COMMENT ON FUNCTION fence_internal.name_to_store(oid) IS
+'Returns the qualified name of a table, whatever the session''s settings';
+CREATE FUNCTION fence_internal.name_parts(stored text) RETURNS text[] IMMUTABLE LANGUAGE sql
+RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
+COMMENT ON FUNCTION fence_internal.name_parts(text) IS
+'Returns the schema and the name in the stored name of a table';
+CREATE OR REPLACE FUNCTION fence_internal.column_faults()
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
+STABLE LANGUAGE sql
+BEGIN ATOMIC
+  -- Leaving the column out of the list would open it to everyone, if it was only renamed.
+  SELECT t.protected, t.part, 'column_missing', format('table %s', t.name),
+    string_agg(quote_ident(c.name), ', ' ORDER BY c.place),
+    format('SELECT fence.fence_protect_columns(%L, NULL, %L)', t.name, s.inserts)
+  FROM fence_internal.protected_settings AS s
+  JOIN fence_internal.protected_part AS t ON t.protected = s.relation AND t.part = s.relation
+  CROSS JOIN LATERAL unnest(s.columns) WITH ORDINALITY AS c(name, place)
+  LEFT JOIN pg_catalog.pg_attribute AS a
+    ON a.attrelid = t.part AND a.attname = c.name AND a.attnum > 0 AND a.attgenerated = ''
+  WHERE a.attnum IS NULL GROUP BY t.protected, t.part, t.name, s.inserts
+  -- Otherwise the triggers have a new list, and this repair would undo that of trigger_differs.
+  HAVING fence_internal.repaired_settings(t.protected) -> 'columns' @> jsonb_agg(c.name);
+END;
+CREATE FUNCTION fence_internal.declaration_faults(of oid)
+RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
+STABLE ROWS 1 LANGUAGE sql SET jit = off
+BEGIN ATOMIC
+  SELECT d.protected, d.protected, 'trigger_differs', format('table %s', d.name),
+    format('%s (the repair %s)', d.words,
+      CASE WHEN s = d.registered THEN 'restores the triggers' ELSE 'follows the triggers' END),
+    concat_ws('; ',
+      -- fence_protect blocks readers, so it is left out if the other call is enough.
+      CASE WHEN NOT (lists AND d.only_lists) THEN fence_internal.protect_call(d.protected) END,
+      CASE WHEN lists THEN format('SELECT fence.fence_protect_columns(%L, %L, %L)', d.name,
+        s ->> 'columns', s ->> 'inserts') END)
+  FROM (
+    SELECT d.protected, d.name, d.registered, bool_and(d.only_lists) AS only_lists,
+      string_agg(format('%s is %s in %s but registered as %s', d.setting, d.value, d.triggers[1],
+          d.registered -> d.setting), '; ' ORDER BY d.setting, d.value) AS words
+    FROM (
+      SELECT t.protected, t.protected_name AS name, r AS registered, d.setting, d.value,
+        bool_and(d.decides AND d.trigger = 'fence_truncate') AS only_lists,
+        array_agg(concat_ws(' on ', d.trigger, CASE WHEN t.part <> t.protected THEN t.name END)
+          ORDER BY t.part <> t.protected, t.name, d.trigger) AS triggers
+      FROM fence_internal.protected_part AS t, fence_internal.registration(t.protected) AS r,
+        fence_internal.declared_settings(t.protected, t.part) AS d
+      WHERE ($1 IS NULL OR t.protected = $1) AND d.value <> r -> d.setting
+        -- The order of the listed columns means nothing.
+        AND NOT (d.setting = 'columns' AND d.value @> (r -> 'columns')
+          AND d.value <@ (r -> 'columns'))
+      GROUP BY 1, 2, 3, 4, 5) AS d
+    GROUP BY 1, 2, 3) AS d,
+    fence_internal.repaired_settings(d.protected) AS s,
+    LATERAL (SELECT (s -> 'columns', s -> 'inserts')
+      <> (d.registered -> 'columns', d.registered -> 'inserts')) AS changed(lists);
+END;
+COMMENT ON FUNCTION fence_internal.declaration_faults(oid) IS
+'Returns a finding if the triggers and the registration of a protected table disagree, for all'
+' tables if NULL';
 CREATE OR REPLACE FUNCTION fence_internal.own_objects()
 RETURNS TABLE(class oid, id oid, kind text, identity text, name text, owner oid, acl aclitem[])
 STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -16076,6 +16460,92 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
     HAVING NOT coalesce(bool_or(o.acl @> makeaclitem(0, o.owner, p.privilege, false)), false)) AS m
   WHERE fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE')
   HAVING count(*) > 0
+$$;
+CREATE OR REPLACE FUNCTION fence_internal.protection_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  WITH protected AS (
+    SELECT p.*, c.oid IS NULL AS is_gone,
+      (SELECT other.oid FROM fence_internal.name_parts(p.name) AS parts
+        JOIN pg_class AS other ON other.relname = parts[2] AND other.relkind IN ('r', 'p')
+        JOIN pg_namespace AS n ON (n.oid, n.nspname) = (other.relnamespace, parts[1])) AS namesake,
+      -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
+      (SELECT string_agg(quote_ident(k.name), ', ')
+        FROM unnest(p.key_columns) AS k(name)
+        WHERE CASE WHEN NOT EXISTS (
+            SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)
+          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' ? k.name END)
+      AS lost_key
+    FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
+  SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
+    format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
+  FROM protected AS p WHERE p.is_gone
+  UNION ALL
+  SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
+  FROM protected AS p
+  WHERE p.namesake IS NULL AND NOT p.is_gone AND p.name IS NOT NULL
+  UNION ALL
+  SELECT 'impostor', 'table ' || p.name, NULL,
+    fence_internal.protect_call(p.relation, name => p.name)
+      || CASE
+        WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
+        ELSE format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns),
+          p.inserts) END
+  FROM protected AS p WHERE p.namesake NOT IN (SELECT relation FROM protected)
+  UNION ALL
+  SELECT 'key_dropped', 'table ' || p.relation, p.lost_key,
+    format('SELECT fence.fence_unprotect(%L)', p.relation)
+  FROM protected AS p WHERE NOT p.is_gone AND p.lost_key IS NOT NULL
+  UNION ALL
+  SELECT CASE
+      WHEN g.oid IS NULL THEN 'trigger_missing'
+      WHEN as_made THEN 'trigger_weak'
+      ELSE 'trigger_hollow' END,
+    format('trigger %s on %s', w.name, t.name), NULL,
+    CASE
+      WHEN as_made THEN format('ALTER TABLE %s ENABLE ALWAYS TRIGGER %I', t.name, w.name)
+      ELSE fence_internal.protect_call(t.protected) END
+  FROM protected AS p
+  JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.relkind <> 'f'
+  CROSS JOIN (VALUES
+    ('fence_insert', 5), ('fence_update', 17), ('fence_delete', 9),
+    ('fence_truncate', 34)) AS w(name, type)
+  LEFT JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (t.part, w.name),
+    -- A row is checked in the WHEN clause.
+    coalesce((g.tgtype, g.tgfoid, g.tgattr::text, g.tgconstraint <> 0)
+          = (w.type, 'fence_internal.refuse_write'::regproc, '', w.type <> 34)
+        AND CASE w.type
+          WHEN 34 THEN g.tgqual IS NULL
+          ELSE fence_internal.calls(g.tgqual, 'fence_internal.check_row')
+            OR fence_internal.calls(g.tgqual, replace(w.name, '_', '_internal.check_')::regproc)
+          END
+        AND (g.tgparentid <> 0 OR fence_internal.declaration(g.oid) IS NOT NULL),
+      false) AS as_made
+  WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
+  UNION ALL
+  SELECT 'trigger_slow', 'table ' || p.relation, NULL, fence_internal.protect_call(p.relation)
+  FROM protected AS p JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (p.relation, 'fence_insert')
+  WHERE g.tgtype = 5 AND g.tgconstraint <> 0
+    AND fence_internal.calls(g.tgqual, 'fence_internal.check_row')
+  UNION ALL
+  -- The finding copy_incomplete covers the tables of a schema-only copy.
+  SELECT 'unregistered', 'table ' || d.relation,
+    'its settings do not apply and fence_doctor does not check it', 'SELECT fence.fence_install()'
+  FROM fence_internal.declared AS d
+  WHERE d.relation NOT IN (SELECT relation FROM protected) AND EXISTS (TABLE fence_internal.lineage)
+  UNION ALL
+  SELECT 'detached', 'table ' || g.tgrelid::regclass, NULL,
+    format('DROP TRIGGER fence_truncate ON %s', g.tgrelid::regclass)
+  FROM pg_trigger AS g
+  WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc
+    AND g.tgrelid NOT IN (SELECT t.part FROM fence_internal.protected_part AS t)
+    AND g.tgrelid NOT IN (SELECT i.inhrelid FROM pg_inherits AS i WHERE i.inhdetachpending)
+  GROUP BY g.tgrelid HAVING bool_and(g.tgname = 'fence_truncate')
+  UNION ALL
+  SELECT kind, object, detail, repair
+  FROM fence_internal.shape_faults('{fence_insert, fence_update, fence_delete, fence_truncate}')
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.column_faults()
+  UNION ALL SELECT kind, object, detail, repair FROM fence_internal.declaration_faults(NULL)
+  UNION ALL SELECT * FROM fence_internal.protection_choices()
 $$;
 -- What follows from the definitions. An upgrade runs it again.
 

@@ -94,7 +94,7 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
     empty.assert_as_recorded(version)
-    if upgraded:
+    if upgraded and version < "0.4.0":
         tables = empty.rows(INSTALLER, "SELECT 'table public.' || relation FROM fence_protected")
         assert sorted((one[1],) for one in empty.findings()) == sorted(tables)
         assert all("triggers of an earlier release" in one[2] for one in empty.findings())

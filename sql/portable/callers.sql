@@ -105,8 +105,8 @@ END $$;
 CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  IF NOT (fence_internal.is_reader(invoker, ns)
-    AND (invoker = fence_internal.caller() OR fence_internal.is_reader(fence_internal.caller(), ns)))
+  IF NOT (fence_internal.is_reader(invoker, ns) AND (invoker = fence_internal.caller()
+    OR fence_internal.is_reader(fence_internal.caller(), ns)))
   THEN
     PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   END IF;

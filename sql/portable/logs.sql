@@ -105,8 +105,8 @@ BEGIN
   ELSIF NOT first_write THEN
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
-    -- An earlier assertion leaves no new deferred trigger to refuse; see admit. This is the probe of
-    -- is_restricted without its rollback, which a transaction that cannot be prepared does not need.
+    -- If the key was asserted already, no new deferred trigger is left to refuse; see admit. This
+    -- is the probe of is_restricted. It needs no rollback, as the transaction cannot be prepared.
     UNLISTEN fence_is_restricted;
   END IF;
   RETURN idx;

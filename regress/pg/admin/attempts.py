@@ -1,7 +1,7 @@
-"""What the role `tenant` tries against the namespace `n` and the table `job`, which are not its own.
+"""What the role `tenant` tries against the namespace `n` and the table `job` of another role.
 
-It is a writer elsewhere, may protect its own tables, and has learned the owner's writer. Each attempt
-is rolled back, and logs its result and what it had changed."""
+It is a writer elsewhere, may protect its own tables, and has learned the owner's writer. Each
+attempt is rolled back, and logs its result and what it had changed."""
 import itertools
 import json
 import re
@@ -9,7 +9,7 @@ import re
 from pgserver import USER
 from release import A, B
 
-WORLD = f"""
+WORLD = """
     CREATE TABLE job(id text PRIMARY KEY, v int);
     CREATE TABLE gone();
     INSERT INTO job VALUES ('7', 1);
@@ -20,7 +20,8 @@ WORLD = f"""
     GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect, fence.fence_protect_mode,
       fence.fence_protect_columns, fence.fence_override TO tenant"""
 # The second key is released, which is the case of a short path.
-KEYS = [f"fence_campaign('n', '7', '{A}', 3600000)", f"fenced_append('n', '7', 1, '{A}', 1, 'secret')",
+KEYS = [f"fence_campaign('n', '7', '{A}', 3600000)",
+        f"fenced_append('n', '7', 1, '{A}', 1, 'secret')",
         f"fenced_put('n', '7', 1, '{A}', 'name', 'secret')", f"fence_campaign('n', '8', '{A}')",
         f"fence_resign('n', '8', '{A}')"]
 EXTENSIONS = ["shard_space_create('n', 2)", f"executor_register('n', '{A}', '{A}', 'name')",
@@ -117,7 +118,7 @@ class Attempts:
         fence.run("tenant", TENANT)
 
     def calls(self, only_definers=False):
-        """A query for each function that the tenant may execute, and each choice of its arguments."""
+        """A query for each function that the tenant may execute, and each choice of arguments."""
         for name, is_definer, is_variadic, arguments in self.fence.run(USER, CALLABLE):
             choices = itertools.product(*(values_of(*one) for one in arguments))
             for chosen in choices if is_definer or not only_definers else ():
@@ -129,7 +130,7 @@ class Attempts:
         with self.fence.server.connect(user=role, dbname=self.fence.database) as db:
             db.execute("SELECT set_config('attempt.operation', %s, false)", [operation])
             for statement in statements:
-                db.execute(*statement) if isinstance(statement, tuple) else db.execute(statement)
+                db.execute(*(statement if isinstance(statement, tuple) else [statement]))
 
     def directly(self, role, statements):
         """The outcomes when the role runs the statements itself, each in a transaction block."""

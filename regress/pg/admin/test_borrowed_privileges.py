@@ -33,8 +33,10 @@ GUARDED = {
     "guard_detach": ["ALTER TABLE tenant.own DETACH PARTITION tenant.own_1 CONCURRENTLY"],
     "guard_drop": ["DROP TRIGGER fence_rows ON tenant.own", "DROP TABLE tenant.own_1"],
     "guard_rewrite": ["ALTER TABLE tenant.own ALTER v TYPE text"]}
-EVENT_TRIGGERS = """SELECT proname FROM pg_proc
-    WHERE prorettype = 'event_trigger'::regtype AND pronamespace::regnamespace::text LIKE 'fence%'"""
+EVENT_TRIGGERS = """SELECT proname FROM pg_proc WHERE prorettype = 'event_trigger'::regtype
+    AND pronamespace = 'fence_internal'::regnamespace"""
+ANALYZED = """SELECT bool_and(autoanalyze_count > 0) FROM pg_stat_user_tables
+    WHERE relname ~ '^attempt_[0-9]'"""
 # Each attempt has a partition, and so a transaction, of its own: the short paths are only for a
 # transaction's first write.
 MAINTAINED = """
@@ -99,9 +101,7 @@ def test_maintenance_lends_no_privilege(fence, version, guard_ddl, first):
         for n in range(len(statements))),
         ("INSERT INTO tenant.attempts SELECT n - 1, s FROM unnest(%s::text[]) WITH ORDINALITY"
          " AS one(s, n)", [statements]), "COMMIT")
-    wait_until(lambda: fence.run(USER, "SELECT bool_and(autoanalyze_count > 0) FROM"
-                                       " pg_stat_user_tables WHERE relname ~ '^attempt_[0-9]'")[0][0],
-               120)
+    wait_until(lambda: fence.run(USER, ANALYZED) == [(True,)], 120)
     for operation, statement in OPERATIONS.items():
         attempts.run(USER, operation, statement)
     for operation in ("autovacuum", *OPERATIONS):
