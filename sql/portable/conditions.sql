@@ -149,17 +149,22 @@ END $$;
 
 -- For an UPDATE that keeps the row's key. Passing a row reads its TOASTed values. As the function
 -- is STRICT, the server removes the call from a statement without exemptions.
+--
+-- The comparison must be a query, which starts anew for each row. PL/pgSQL keeps the state of a
+-- simple expression until the transaction ends, and jsonb_populate_record keeps the row's layout in
+-- that state. After an ALTER TABLE it would blank the wrong column, or take a number for a pointer.
 CREATE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
 DECLARE
   blank jsonb := fence_internal.to_blank(exemptions);
 BEGIN
-  IF blank IS NOT NULL AND pg_catalog.record_image_eq(
-    pg_catalog.jsonb_populate_record(old_row, blank),
-    pg_catalog.jsonb_populate_record(new_row, blank))
-  THEN
-    RETURN true;
+  IF blank IS NOT NULL THEN
+    PERFORM WHERE pg_catalog.record_image_eq(pg_catalog.jsonb_populate_record(old_row, blank),
+      pg_catalog.jsonb_populate_record(new_row, blank));
+    IF FOUND THEN
+      RETURN true;
+    END IF;
   END IF;
   RETURN fence_internal.is_exempt(exemptions, NULL);
 END $$;
