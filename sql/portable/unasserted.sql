@@ -120,7 +120,8 @@ BEGIN
       FETCH versions INTO old_values;
       FETCH versions INTO new_values;
       CLOSE versions;
-      unchanged := record_image_eq(old_values, new_values);
+      PERFORM WHERE record_image_eq(old_values, new_values);  -- see is_exempt_update
+      unchanged := FOUND;
     EXCEPTION WHEN undefined_column THEN
       NULL;
     END;
