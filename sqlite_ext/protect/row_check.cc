@@ -201,6 +201,19 @@ bool check_authority(Connection* connection, CheckedRow* row, Failure* failure) 
           check_asserted(connection, row, failure));
 }
 
+// A transaction can change the schema after its first write. REPLACE would delete rows unchecked
+// through a unique index that it has added since.
+void follow_schema(Connection* connection) noexcept {
+  Transaction& transaction = connection->transaction;
+  if (transaction.statement_compared || !transaction.enlisted()) {
+    return;
+  }
+  Failure unread;  // check_table tries again, and reports it
+  transaction.tables_compared =
+      transaction.tables_compared && connection->protected_tables.refresh(connection, &unread);
+  transaction.statement_compared = true;
+}
+
 // Most rows are of the same table as the one before and have their key asserted. False says
 // nothing.
 bool is_plainly_open(const Connection& connection, sqlite3_value** values) noexcept {
@@ -222,6 +235,7 @@ void check_row(sqlite3_context* context, int count, sqlite3_value** values) noex
     ++connection->probe.functions;
     return;
   }
+  follow_schema(connection);
   if (count == arg_rowid && is_plainly_open(*connection, values)) {
     sqlite3_result_int(context, 1);
     return;

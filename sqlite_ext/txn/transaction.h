@@ -41,7 +41,7 @@ struct Transaction {
   bool journal_settled = false;
   // The schema was compared with what is remembered of protected tables.
   bool tables_compared = false;
-  // The same, in the current statement. Only writes without an assertion need that.
+  // The same, in the current statement.
   bool statement_compared = false;
   // Changes at least with each statement that fires triggers, and is never used again.
   uint64_t statement_number = 0;

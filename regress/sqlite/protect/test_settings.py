@@ -132,6 +132,17 @@ def test_ddl_in_the_middle_of_a_transaction_opens_nothing(db, ddl, code):
     refused(db, "UPDATE OR REPLACE job SET note = 2", code)
 
 
+@pytest.mark.parametrize("columns", [COLUMNS, "SELECT fence_protect_columns('job', NULL)"],
+                         ids=["listed", "all"])
+@pytest.mark.parametrize("replaces", ["REPLACE INTO job(id, note) VALUES ('mine', 1)",
+                                      "UPDATE OR REPLACE job SET note = 1 WHERE id = 'mine'"])
+def test_an_index_that_an_owner_adds_after_a_write_opens_no_other_row(db, columns, replaces):
+    db.executescript(f"""UPDATE job SET note = 1; {columns}; BEGIN IMMEDIATE;
+        SELECT fence_acquire('n', 'mine'); INSERT INTO job(id) VALUES ('mine');
+        CREATE UNIQUE INDEX later ON job(note)""")
+    refused(db, replaces, "ZF020")
+
+
 def test_other_ways_to_write_stay_closed(db, path, tmp_path):
     refused(db, "ALTER TABLE job DROP v", "error in trigger fence_p_job_columns")
     with pytest.raises(sqlite3.Error, match="cannot open indexed column"):
