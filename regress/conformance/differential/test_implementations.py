@@ -1,15 +1,18 @@
 """Two implementations answer alike where the model does not reach: shards and record locks, and
-transactions that overlap. FENCE_FUZZ_SEEDS=FIRST-LAST runs other rounds."""
+transactions that overlap. All three follow DDL between statements.
+
+FENCE_FUZZ_SEEDS=FIRST-LAST runs other rounds."""
 import collections
 import contextlib
 import os
 import re
 
 import pytest
-from conformance.differential import fleet, overlap
+from conformance.differential import fleet, migrations, overlap
 from conformance.differential.sessions import BLOCKED, EVICT_AFTER_MS, TERMINATED, Sessions
 from conformance.differential.sides import in_memory
 from conformance.engines import Postgresql, Sqlite
+from databases import open_database
 from pgserver import TOP, USER
 from sql_edition import APP, WITHOUT_SHORT_PATHS
 from templates import new_database
@@ -88,6 +91,24 @@ def test_both_editions_agree_on_overlapping_transactions(sides, seeds):
 @rounds(slow=3, long=50)
 def test_they_agree_without_the_short_paths_of_the_sql_edition(sides, seeds):
     overlaps(sides, seeds)
+
+
+@pytest.mark.parametrize("engine", [
+    "sqlite", pytest.param("postgresql", marks=pytest.mark.with_asserts), "sql"], indirect=True)
+@rounds(slow=8, long=60)
+def test_no_migration_opens_or_closes_a_column(engine, place, database, seeds):
+    if not database.is_sqlite:
+        place.server.sql(f"ALTER DATABASE {database.connection.info.dbname}"
+                         " SET track_functions = 'all'")
+    coverage = collections.Counter()
+    with contextlib.closing(open_database(place, administrator=True)) as writer:
+        for seed in seeds:
+            print("-- seed", seed)
+            one = migrations.Round(engine, writer, database, seed)
+            one.run(300)
+            coverage.update(one.coverage)
+    report(coverage)
+    assert one.wanted() - set(+coverage) == set()
 
 
 def test_each_allowed_difference_is_a_row_of_the_manual():
