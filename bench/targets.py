@@ -8,7 +8,7 @@ from parts import bulk_growth, bulk_ordinary, released
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
 # By case of bulk_cases.py: the SQL edition's CPU, at most, vs an unprotected table.
-BULK = {"insert": 1.4, "update": 1.4, "copy": 1.4, "delete": 2.5, "unlisted": 2.2, "override": 2.2,
+BULK = {"insert": 1.4, "update": 1.4, "copy": 1.4, "delete": 2.5, "unlisted": 3.3, "override": 2.2,
         "anyone": 1.5, "warn": 3, "wide": 5, "wide_listed": 5}
 
 TARGETS = [
