@@ -4484,7 +4484,8 @@ BEGIN
       FETCH versions INTO old_values;
       FETCH versions INTO new_values;
       CLOSE versions;
-      unchanged := record_image_eq(old_values, new_values);
+      PERFORM WHERE record_image_eq(old_values, new_values);  -- see is_exempt_update
+      unchanged := FOUND;
     EXCEPTION WHEN undefined_column THEN
       NULL;
     END;
@@ -4767,17 +4768,22 @@ END $$;
 
 -- For an UPDATE that keeps the row's key. Passing a row reads its TOASTed values. As the function
 -- is STRICT, the server removes the call from a statement without exemptions.
+--
+-- The comparison must be a query, which starts anew for each row. PL/pgSQL keeps the state of a
+-- simple expression until the transaction ends, and jsonb_populate_record keeps the row's layout in
+-- that state. After an ALTER TABLE it would blank the wrong column, or take a number for a pointer.
 CREATE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
 DECLARE
   blank pg_catalog.jsonb := fence_internal.to_blank(exemptions);
 BEGIN
-  IF blank IS NOT NULL AND pg_catalog.record_image_eq(
-    pg_catalog.jsonb_populate_record(old_row, blank),
-    pg_catalog.jsonb_populate_record(new_row, blank))
-  THEN
-    RETURN true;
+  IF blank IS NOT NULL THEN
+    PERFORM WHERE pg_catalog.record_image_eq(pg_catalog.jsonb_populate_record(old_row, blank),
+      pg_catalog.jsonb_populate_record(new_row, blank));
+    IF FOUND THEN
+      RETURN true;
+    END IF;
   END IF;
   RETURN fence_internal.is_exempt(exemptions, NULL);
 END $$;
@@ -15834,6 +15840,40 @@ BEGIN
 END $$;
 CREATE OR REPLACE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
 RETURN fence_internal.update_list(current_user, target);
+CREATE OR REPLACE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[],
+  new_key text[], old_row record, new_row record)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  owned pg_catalog.text;
+  versions pg_catalog.refcursor;
+  old_values pg_catalog.record;
+  new_values pg_catalog.record;
+  unchanged boolean := false;
+BEGIN
+  IF old_key IS DISTINCT FROM new_key THEN
+    RETURN fence_internal.check_row(relation, ns, old_key)
+      OR fence_internal.check_row(relation, ns, new_key);
+  END IF;
+  owned := fence_internal.owned_columns(relation);
+  IF owned IS NOT NULL THEN
+    BEGIN
+      -- The names are bare, because the server takes r.name for a function call if the column is
+      -- missing. It takes a bare name for the whole row if that is the alias, so the alias is a
+      -- name that no column can have.
+      OPEN versions FOR EXECUTE format('SELECT %s FROM unnest(ARRAY[$1, $2]) AS ctid', owned)
+          USING old_row,
+        new_row;
+      FETCH versions INTO old_values;
+      FETCH versions INTO new_values;
+      CLOSE versions;
+      PERFORM WHERE record_image_eq(old_values, new_values);  -- see is_exempt_update
+      unchanged := FOUND;
+    EXCEPTION WHEN undefined_column THEN
+      NULL;
+    END;
+  END IF;
+  RETURN CASE WHEN unchanged THEN false ELSE fence_internal.check_row(relation, ns, old_key) END;
+END $$;
 CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
   mode text)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -15854,6 +15894,21 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.store_mode(target regclass,
   mode text) RETURNS void LANGUAGE sql
 RETURN fence_internal.update_mode(current_user, target, mode);
+CREATE OR REPLACE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
+  new_row anyelement)
+RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
+DECLARE
+  blank pg_catalog.jsonb := fence_internal.to_blank(exemptions);
+BEGIN
+  IF blank IS NOT NULL THEN
+    PERFORM WHERE pg_catalog.record_image_eq(pg_catalog.jsonb_populate_record(old_row, blank),
+      pg_catalog.jsonb_populate_record(new_row, blank));
+    IF FOUND THEN
+      RETURN true;
+    END IF;
+  END IF;
+  RETURN fence_internal.is_exempt(exemptions, NULL);
+END $$;
 CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql
   AS $$
 SELECT '0.5.0'$$;
