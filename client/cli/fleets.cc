@@ -41,7 +41,7 @@ std::map<std::string, std::set<int64_t>> recorded_sizes(const Database& database
                           without_slot + " <> key AND length(" + without_slot + ") <= 12 AND " +
                           without_slot + " LIKE 'member/%/' AND last_idx IS NULL AND NOT deleted";
   std::map<std::string, std::set<int64_t>> sizes;
-  for (const Values& row : database.read(sql, only_namespace).rows) {
+  for (const Values& row : read_primary(database, sql, only_namespace).rows) {
     if (const int64_t size = size_in(row[1].text() + "0")) {
       sizes[row[0].text()].insert(size);
     }
@@ -64,10 +64,11 @@ struct Fleet {
 
 Fleet read_fleet(const Database& database, const std::string& ns, const std::set<int64_t>& sizes) {
   const Result leases =
-      database.read("SELECT key, label FROM " + database.qualified("fence_candidates") +
-                        " WHERE namespace = $1 AND position = 0 AND (" + member_keys + " OR " +
-                        shard_keys + " AND length(key) <= 4) ORDER BY since, key",
-                    {ns});
+      read_primary(database,
+                   "SELECT key, label FROM " + database.qualified("fence_candidates") +
+                       " WHERE namespace = $1 AND position = 0 AND (" + member_keys + " OR " +
+                       shard_keys + " AND length(key) <= 4) ORDER BY since, key",
+                   {ns});
   Fleet fleet;
   const auto oldest = std::find_if(leases.rows.begin(), leases.rows.end(),
                                    [](const Values& row) { return size_in(row[0].text()) > 0; });

@@ -196,7 +196,7 @@ std::string timeline_of(const Views& views, Timeline timeline) {
   if (timeline.tenures.empty() && timeline.unrecorded_releases == 0) {
     return "history: " + rows.if_empty + "\n";
   }
-  timeline.now_ms = database.read("SELECT " + now_in_ms(database)).value().integer();
+  timeline.now_ms = read_primary(database, "SELECT " + now_in_ms(database)).value().integer();
   return draw(timeline);
 }
 

@@ -14,7 +14,8 @@ constexpr const char* edition_script =
 
 Database install_extension(const Arguments& arguments, Engine engine) {
   // Options::install accepts either edition.
-  if (engine == Engine::postgresql && arguments.open().read(find_edition).value().text() == "sql") {
+  if (engine == Engine::postgresql &&
+      read_primary(arguments.open(), find_edition).value().text() == "sql") {
     local_error(Code::configuration,
                 "cannot install the extension, because this database has the SQL edition; hint: "
                 "pass --edition sql to keep it, or move its data to the extension as the manual "

@@ -111,9 +111,10 @@ Exit tail(const Arguments& arguments) {
   const Database& database = views.database();
   read_log(database, ns, key, 0, 0);  // says so where the role may not see it; the view does not
   const Result last =
-      database.read("SELECT coalesce(last_idx, -1) FROM " + database.qualified("oplog_status") +
-                        " WHERE namespace = $1 AND key = $2",
-                    {ns, key});
+      read_primary(database,
+                   "SELECT coalesce(last_idx, -1) FROM " + database.qualified("oplog_status") +
+                       " WHERE namespace = $1 AND key = $2",
+                   {ns, key});
   if (last.rows.empty() && !arguments.has("follow")) {
     throw ProgrammingError(
         "key does not exist; hint: run `fence status` to list the keys, or pass --follow to wait "
@@ -122,11 +123,12 @@ Exit tail(const Arguments& arguments) {
   const int64_t end = last.rows.empty() ? -1 : last.value().integer();
   // Counts entries, because idx can have gaps. No payload is read.
   const Value first =
-      database
-          .read("SELECT min(idx) FROM (SELECT idx FROM " + database.qualified("oplog_entries") +
-                    " WHERE namespace = $1 AND key = $2 AND idx <= $3 ORDER BY idx DESC LIMIT $4)"
-                    " AS newest",
-                {ns, key, end, limit})
+      read_primary(
+          database,
+          "SELECT min(idx) FROM (SELECT idx FROM " + database.qualified("oplog_entries") +
+              " WHERE namespace = $1 AND key = $2 AND idx <= $3 ORDER BY idx DESC LIMIT $4)"
+              " AS newest",
+          {ns, key, end, limit})
           .value();
   int64_t shown = first.is_null() ? end : first.integer() - 1;
   const bool follow = arguments.has("follow");

@@ -6,7 +6,7 @@
 #include <mutex>
 
 #include "client/cli/process_group.h"
-#include "client/cli/report.h"
+#include "client/cli/views.h"
 #include "client/src/attempts.h"
 #include "client/src/failure.h"
 #include "core/base/writer.h"
@@ -92,7 +92,7 @@ void require_not_nested(const Database& database, const Arguments& arguments, co
   const std::string sql = "SELECT writer FROM " + database.qualified("fence_leases") +
                           " WHERE namespace = $1 AND key = $2";
   const Values key = {arguments.operands()[0], arguments.operands()[1]};
-  if (is_outer_run(database.read(sql, key).value().text())) {
+  if (is_outer_run(read_primary(database, sql, key).value().text())) {
     throw ProgrammingError(nested_run);
   }
 }

@@ -42,7 +42,8 @@ std::shared_ptr<FILE> temporary_file() {
 }  // namespace
 
 Result Spool::read(const Database& database, const std::string& sql, const Values& values) {
-  Statement statement{sql, values};
+  Pool& pool = *Access::pool(database);
+  Statement statement = pool.on_primary({sql, values});
   statement.after_row = [this](std::vector<Values>* rows) {
     if (!file_ && rows->size() == rows_in_memory + 1) {
       file_ = temporary_file();
@@ -53,7 +54,7 @@ Result Spool::read(const Database& database, const std::string& sql, const Value
     }
     return true;
   };
-  Result first = Access::pool(database)->run(statement, Effect::none);
+  Result first = pool.run(statement, Effect::none);
   require(!file_ || std::fflush(file_.get()) == 0);
   return first;
 }

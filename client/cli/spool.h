@@ -14,7 +14,7 @@ namespace fence::cli {
 
 class Spool {
  public:
-  // As Database::read, but returns only the first rows and keeps the others. Without a writable
+  // As read_primary, but returns only the first rows and keeps the others. Without a writable
   // temporary directory it returns them all.
   Result read(const Database& database, const std::string& sql, const Values& values);
 

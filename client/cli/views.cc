@@ -1,5 +1,6 @@
 #include "client/cli/views.h"
 
+#include "client/src/access.h"
 #include "client/src/edition.h"
 #include "core/base/name.h"
 #include "core/hash/ring_hash.h"
@@ -46,11 +47,16 @@ std::string ms_since(const Database& database) {
                " greatest(pg_catalog.statement_timestamp(), since) - since) AS bigint)";
 }
 
+Result read_primary(const Database& database, const std::string& sql, const Values& values) {
+  Pool& pool = *Access::pool(database);
+  return pool.run(pool.on_primary({sql, values}), Effect::none);
+}
+
 bool has_view(const Database& database, const std::string& name) {
   const char* find = database.engine() == Engine::postgresql
                          ? "SELECT pg_catalog.to_regclass($1)"
                          : "SELECT name FROM sqlite_schema WHERE name = $1";
-  return !database.read(find, {database.qualified(name)}).value().is_null();
+  return !read_primary(database, find, {database.qualified(name)}).value().is_null();
 }
 
 void require_view(const Database& database, const std::string& name, const std::string& command,
@@ -70,13 +76,16 @@ bool has_campaigns(const Database& database) { return has_view(database, "fence_
 Json capabilities(const Database& database) {
   const bool sqlite = database.engine() == Engine::sqlite;
   Json able;
-  if (sqlite || !database.read(find_edition).value().is_null()) {
-    able = Json::parse(
-        database.read("SELECT " + database.qualified("fence_capabilities()")).value().text());
+  if (sqlite || !read_primary(database, find_edition).value().is_null()) {
+    able =
+        Json::parse(read_primary(database, "SELECT " + database.qualified("fence_capabilities()"))
+                        .value()
+                        .text());
   }
   if (able.is_null() ||
       (sqlite &&
-       database.read("SELECT 1 FROM sqlite_schema WHERE name = 'fence_control_v1'").rows.empty())) {
+       read_primary(database, "SELECT 1 FROM sqlite_schema WHERE name = 'fence_control_v1'")
+           .rows.empty())) {
     throw ProgrammingError(std::string("Fence is not installed in this database; hint: ") +
                            (sqlite ? "run `fence install`" : how_to_install));
   }
@@ -153,7 +162,7 @@ Section Views::keys_with_shards() const {
   const std::string bound = "SELECT namespace, shard_space FROM " +
                             database_.qualified("fence_namespaces") +
                             " WHERE shard_space IS NOT NULL";
-  for (const Values& row : database_.read(bound).rows) {
+  for (const Values& row : read_primary(database_, bound).rows) {
     spaces[row[0].text()] = row[1].text();
   }
   std::map<std::string, Values> addresses;  // by space and shard
@@ -162,7 +171,7 @@ Section Views::keys_with_shards() const {
   section.each_row([&](const Values& key) {
     const auto space = spaces.find(key[0].text());
     if (space != spaces.end() && addresses.try_emplace(space->second).second) {
-      for (const Values& row : database_.read(owners, {space->second}).rows) {
+      for (const Values& row : read_primary(database_, owners, {space->second}).rows) {
         addresses[space->second].push_back(row[0]);
       }
     }

@@ -6,6 +6,9 @@
 
 namespace fence::cli {
 
+// Database::read for a query that a router must not send to a standby, as is every one here.
+Result read_primary(const Database& database, const std::string& sql, const Values& values = {});
+
 // fence_capabilities(). ProgrammingError where Fence is not installed.
 Json capabilities(const Database& database);
 Section describe(const Database& database);

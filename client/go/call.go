@@ -35,6 +35,16 @@ func (s *Session) dialect(query string) string {
 	return query
 }
 
+// onPrimary is for a query that calls no volatile function of Fence, so pgpool-II would send it to
+// a standby. A router must give a locking clause to the primary. This one does not reach into the
+// WITH query, so it locks nothing, needs no privilege, and runs in a read-only transaction.
+func (s server) onPrimary(query string) string {
+	if s.sqlite {
+		return query
+	}
+	return "WITH on_primary AS (" + query + ") SELECT * FROM on_primary FOR SHARE"
+}
+
 // rows runs a statement, and calls scan for each row. It reads to the end, because an autocommit
 // statement can still fail after its last row.
 func (s *Session) rows(ctx context.Context, on querier, scan func(*sql.Rows) error, query string,

@@ -16,9 +16,9 @@ type server struct {
 // askServer uses PostgreSQL's form, because only PostgreSQL would log the other one's failure.
 func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 	var readOnly, isolation string
-	err = conn.QueryRowContext(ctx, "SELECT current_setting('transaction_read_only'),"+
-		" current_setting('default_transaction_isolation')").Scan(&readOnly, &isolation)
-	if err != nil && strings.Contains(err.Error(), "no such function") {
+	err = conn.QueryRowContext(ctx, found.onPrimary("SELECT current_setting('transaction_read_only'),"+
+		" current_setting('default_transaction_isolation')")).Scan(&readOnly, &isolation)
+	if err != nil && strings.Contains(err.Error(), `near "SHARE": syntax error`) {
 		return server{sqlite: true, readCommitted: true}, nil
 	} else if readOnly == "on" {
 		err = errReadOnly
@@ -30,7 +30,7 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 func lookUp[T any](s *Session, query string) (T, error) {
 	return timed(context.Background(), s.timeout(), nil, func(ctx context.Context) (T, error) {
 		var result T
-		err := s.db.QueryRowContext(ctx, query).Scan(&result)
+		err := s.db.QueryRowContext(ctx, s.onPrimary(query)).Scan(&result)
 		return result, err
 	})
 }

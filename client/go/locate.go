@@ -108,7 +108,7 @@ func (p space) read(ctx context.Context, condition string, values ...any) (censu
 					" number, stop every member", quoted(p.namespace), parts[1], size)
 			}
 			return nil
-		}, query, append([]any{p.namespace}, values...)...)
+		}, s.onPrimary(query), append([]any{p.namespace}, values...)...)
 		return found, err
 	})
 	found.at = now()

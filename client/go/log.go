@@ -30,7 +30,8 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	} else if payload == nil {
 		payload = []byte{} // not NULL
 	}
-	s, values := o.name.session, o.with(o.last+1, payload)
+	next := o.last.Load() + 1
+	s, values := o.name.session, o.with(next, payload)
 	var attempts atomic.Int32 // that may have stored it
 	_, err := repeated(ctx, s, o.calls.Done(), func(ctx context.Context) (int64, error) {
 		attempts.Add(1)
@@ -43,8 +44,8 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 		return idx, err
 	})
 	if err == nil {
-		o.last++
-		return o.last, nil
+		o.last.Store(next)
+		return next, nil
 	}
 	answered := int32(1) // the attempt whose error this is
 	if isReadOnly(err) || is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
@@ -55,31 +56,33 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	if attempts.Load() == 0 && o.Err() != nil {
 		return 0, o.Err()
 	} else if attempts.Load() > answered && !neverStored {
-		err = failure(ErrUnknownOutcome, "entry %d may or may not have been stored: %v", o.last+1,
-			err)
+		err = failure(ErrUnknownOutcome, "entry %d may or may not have been stored: %v", next, err)
 		o.lose(err)
 	}
 	return 0, err
 }
 
 // Read calls visit for each entry of the key's log from idx from on, until visit returns an error.
-// It fetches 100 entries at a time, and holds no connection while visit runs.
+// It fetches 100 entries at a time, and holds no connection while visit runs. It fails if it ends
+// before an entry that this owner knows of, unless that was trimmed.
 func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) error {
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()
 	for s := o.name.session; o.Err() == nil; {
-		values := []any{o.name.namespace, o.name.key, from}
+		values, last := []any{o.name.namespace, o.name.key, from}, o.last.Load()
 		page, err := repeated(ctx, s, o.calls.Done(), func(ctx context.Context) ([]Entry, error) {
 			var page []Entry
 			err := s.rows(ctx, s.db, func(rows *sql.Rows) error {
 				page = append(page, Entry{})
 				entry := &page[len(page)-1]
 				return rows.Scan(&entry.Idx, &entry.Epoch, &entry.Payload)
-			}, "SELECT idx, coalesce(epoch, 0), payload"+
-				" FROM fence.oplog_read($1, $2, $3, NULL, 100)", values...)
+			}, s.onPrimary("SELECT idx, coalesce(epoch, 0), payload"+
+				" FROM fence.oplog_read($1, $2, $3, NULL, 100)"), values...)
 			return page, err
 		})
-		if err != nil || len(page) == 0 {
+		if err == nil && len(page) == 0 && from <= last && last > 0 {
+			return o.requireTrimmed(ctx, last)
+		} else if err != nil || len(page) == 0 {
 			return err
 		}
 		for _, entry := range page {
@@ -90,4 +93,19 @@ func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) e
 		}
 	}
 	return o.Err()
+}
+
+// requireTrimmed is for a read that has ended before an idx that was stored.
+func (o *Owner) requireTrimmed(ctx context.Context, idx int64) error {
+	s, lost := o.name.session, o.calls.Done()
+	trimmed, err := ask[bool](ctx, s, lost, s.onPrimary("SELECT count(*) > 0 FROM fence.oplog_status"+
+		" WHERE namespace = $1 AND key = $2 AND last_idx >= $3 AND coalesce(first_idx > $3, true)"),
+		o.name.namespace, o.name.key, idx)
+	if trimmed || err != nil {
+		return err
+	} else if _, err = ask[any](ctx, s, lost, check, o.with()...); err != nil {
+		return o.noted(err) // the key may have been deleted
+	}
+	return failure(nil, "the log of %v was not read up to idx %d, which was stored; send reads to"+
+		" the primary, and run fence_doctor there", o.name, idx)
 }

@@ -48,7 +48,7 @@ func (c *olderCalls) once(ctx context.Context, r request, writer string,
 }
 
 func (*olderCalls) readTick(ctx context.Context, r request) (found standing, err error) {
-	text, err := ask[string](ctx, r.session, nil, "SELECT value"+ofValue,
+	text, err := ask[string](ctx, r.session, nil, r.session.onPrimary("SELECT value"+ofValue),
 		r.namespace, r.key, tickName)
 	if err != nil && strings.Contains(err.Error(), "no such table") {
 		return found, nil // the campaign says what is missing
@@ -74,13 +74,13 @@ func (*olderCalls) step(ctx context.Context, o *Owner, tx *sql.Tx, steps string)
 		_, err = value[any](ctx, s, tx, put, o.with(stepName, step)...)
 		return step, err
 	}
-	return value[string](ctx, s, tx, "SELECT concat_ws(' ', pg_current_xact_id(),"+
-		" string_agg(step, ' '))"+otherSteps+" AND status = 'in progress'", steps)
+	return value[string](ctx, s, tx, s.onPrimary("SELECT concat_ws(' ', pg_current_xact_id(),"+
+		" string_agg(step, ' '))"+otherSteps+" AND status = 'in progress'"), steps)
 }
 
 func (c *olderCalls) finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error) {
 	s, n := o.name.session, o.name
-	stands, err := value[bool](ctx, s, on, "SELECT count(*) > 0"+ofValue+" AND epoch = $4",
+	stands, err := value[bool](ctx, s, on, s.onPrimary("SELECT count(*) > 0"+ofValue+" AND epoch = $4"),
 		n.namespace, n.key, tickName, o.epoch)
 	if stands || err != nil {
 		return stands, err
@@ -90,8 +90,8 @@ func (c *olderCalls) finish(ctx context.Context, o *Owner, on querier, steps str
 		stands, err = value[bool](ctx, s, on, "SELECT count(*) > 0"+ofValue+
 			" AND CAST(value AS TEXT) = $4", n.namespace, n.key, stepName, steps)
 	} else {
-		stands, err = value[bool](ctx, s, on,
-			"SELECT count(*) = 0"+otherSteps+" AND status IS DISTINCT FROM 'committed'", steps)
+		stands, err = value[bool](ctx, s, on, s.onPrimary(
+			"SELECT count(*) = 0"+otherSteps+" AND status IS DISTINCT FROM 'committed'"), steps)
 	}
 	if stands = stands || steps == ""; stands && err == nil {
 		query, values := c.mark(o)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,7 +28,7 @@ type Owner struct {
 	stopCalls context.CancelFunc
 
 	appending sync.Mutex
-	last      int64 // the log's highest idx
+	last      atomic.Int64 // the log's highest idx
 
 	mu        sync.Mutex
 	stopWork  func(cause error) // cancels the context of Work
@@ -44,8 +45,9 @@ var errReleased = failure(ErrRefused, "the key was released")
 // newOwner derives the owner's two contexts from the given ones.
 func newOwner(ctx, calls context.Context, r request, epoch int64, writer string,
 	last int64) *Owner {
-	o := &Owner{name: r.name, epoch: epoch, writer: func() string { return writer }, last: last,
+	o := &Owner{name: r.name, epoch: epoch, writer: func() string { return writer },
 		maxHold: r.maxHold, job: r.job, shard: r.shard, parent: r.parent, stopWork: func(error) {}}
+	o.last.Store(last)
 	o.calls, o.stopCalls = context.WithCancel(calls)
 	o.ctx, o.cancel = withCancelCause(context.WithValue(ctx, r.name, o))
 	return o

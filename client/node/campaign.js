@@ -124,7 +124,7 @@ class Campaign {
       [this.#won, this.#sent] = [{ answer, sent }, true];
       lease.epoch = BigInt(answer.epoch);
       lease.writer = answer.writer ?? lease.writer;  // Fence 0.2 chooses it
-      lease.last = BigInt(answer.last ?? 0);
+      lease.endsAt(answer.last);
     } else if (answer.state && answer.state !== 'busy') {
       this.#sent = false;  // fence_once has resigned
     }
@@ -151,7 +151,7 @@ class Campaign {
     [lease.epoch, lease.writer, this.#sent] = [epoch, writer, true];
     const { rows } = await this.#link.call(SQL.claim, lease.me, this.#limits);
     this.#link.proven = true;
-    lease.last = BigInt(rows[0][0] ?? 0);
+    lease.endsAt(rows[0][0]);
     await this.#start(-Infinity, true);
     return true;
   }

@@ -61,7 +61,7 @@ function foreign(lease, db) {
     if (!(error instanceof Error)) throw error;
     // Knex puts the statement before the message, and on SQLite its values too.
     if (error.message.startsWith(sql.slice(0, sql.indexOf('(')))) {
-      error.message = error.message.replace(/^[^]*?( AS xid| answer|\)) - /, '');
+      error.message = error.message.replace(/^[^]*?( AS xid| answer| FOR SHARE|\)) - /, '');
     }
     Reflect.deleteProperty(error, 'where');  // it can quote a part of the writer
     if (/^no such function/.test(error.message)) {

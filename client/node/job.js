@@ -5,7 +5,7 @@ const { ConnectionLost, FenceError, Refused, SetupError, driverError, hide, inDo
   require('./errors');
 const { isBreak } = require('./connection');
 const { foreign } = require('./foreign');
-const { SQL, XID, asQuery, numbered, portable } = require('./sql');
+const { SQL, asQuery, numbered, portable } = require('./sql');
 const { after, now } = require('./time');
 
 /** @import { Lease } from './lease' */
@@ -75,7 +75,7 @@ class Job {
     return (async () => {
       lease.limits.guard();
       // Only the extension refuses an assertion outside a transaction block.
-      const [xid] = await query(`SELECT ${XID}`, []);
+      const [xid] = await query(SQL.xid.pg, []);
       if (await this.assert(query) === xid) return remember(xid);
       this.run?.attempt();
       throw new SetupError('ZF012 configuration: an assertion needs an open transaction',

@@ -21,6 +21,8 @@ class Lease {
   epoch = 0n;
   /** The log's last idx, or null if it must be read again. @type {bigint | null} */
   last = 0n;
+  /** An idx that is surely stored. An append in a transaction may be undone with its savepoint. */
+  stored = 0n;
   renewAt = Infinity;
   lostAt = Infinity;
   /** When `maxHold` ends the renewals. */
@@ -46,6 +48,9 @@ class Lease {
   get me() { return [this.namespace, this.key, this.epoch, this.writer]; }
   get ended() { return this.#loss !== null; }
   toString() { return `key ${quoted(this.key)} of ${quoted(this.namespace)}`; }
+
+  /** Notes that the log is committed up to this idx. @param {bigint | string | null} idx */
+  endsAt(idx) { return this.last = this.stored = BigInt(idx ?? 0); }
 
   get loss() {
     if (!this.#loss && now() >= this.lostAt) {

@@ -3,7 +3,7 @@
 // interval, and on PostgreSQL no savepoints.
 const { randomUUID } = require('node:crypto');
 const { FenceError } = require('./errors');
-const { asQuery, portable } = require('./sql');
+const { asQuery, onPrimary, portable } = require('./sql');
 const { after } = require('./time');
 
 /** @import { Calls, Run } from './once' */
@@ -14,14 +14,17 @@ const TICK = 'fence.tick', STEP = 'fence.step';
 const except = (/** @type {string} */ states) => "SELECT coalesce(string_agg(x, ' '), '') FROM"
   + " unnest(string_to_array(?::text, ' ')) x WHERE pg_catalog.pg_xact_status(x::xid8) NOT IN"
   + ` (${states}) AND x IS DISTINCT FROM pg_catalog.pg_current_xact_id_if_assigned()::text`;
-const OPEN_ELSEWHERE = except("'committed', 'aborted'"), UNCOMMITTED = except("'committed'");
+const OPEN_ELSEWHERE = onPrimary(except("'committed', 'aborted'"));
+const UNCOMMITTED = onPrimary(except("'committed'"));
 
 /** A value of the key, or null. @type {(run: Run, query: Query, name: string) => any} */
 function valueOf({ lease: { link, namespace, key } }, query, name) {
   const from = link.sqlite ? 'CAST(value AS TEXT) FROM '
     : "pg_catalog.encode(value, 'escape') FROM fence.";
-  return after(query(`SELECT (SELECT ${from}fenced_values WHERE namespace = ? AND key = ?`
-    + ' AND name = ?) AS value', [namespace, key, name]), ([value]) => value);
+  const sql = `SELECT (SELECT ${from}fenced_values WHERE namespace = ? AND key = ?`
+    + ' AND name = ?) AS value';
+  return after(query(link.sqlite ? sql : onPrimary(sql), [namespace, key, name]),
+    ([value]) => value);
 }
 
 /** The answer for a run that is not due. @type {(run: Run, stored: string | null) => any} */

@@ -90,7 +90,8 @@ class OpenedKeys {
       const { rows } = await transaction.call(SQL.acquire, [lease.namespace, lease.key, 0]);
       await transaction.commit();
       const { epoch, writer, last } = JSON.parse(rows[0][0]);
-      [lease.epoch, lease.writer, lease.last] = [BigInt(epoch), writer, BigInt(last ?? 0)];
+      [lease.epoch, lease.writer] = [BigInt(epoch), writer];
+      lease.endsAt(last);
     } catch (error) {
       throw await transaction.abort(error);
     }

@@ -2,7 +2,7 @@
 // Ownership of one key. index.d.ts documents the public members.
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { ConnectionLost, UnknownOutcome, escape, inDoubt } = require('./errors');
+const { ConnectionLost, FenceError, UnknownOutcome, escape, inDoubt } = require('./errors');
 const { Job, notDone } = require('./job');
 const { Lease } = require('./lease');
 const { Link } = require('./link');
@@ -187,8 +187,7 @@ class Owner {
 
   async *read(fromIdx = /** @type {bigint | number} */ (0n)) {
     for (let from = BigInt(fromIdx); from < 2n ** 63n;) {
-      const values = [this.namespace, this.key, from];
-      const { rows } = await this.#turn((via) => via.call(SQL.read, values));
+      const rows = await this.#turn((via) => this.#page(via, from));
       if (rows.length === 0) return;
       for (const [idx, epoch, payload] of rows) {
         if (payload === null) break;
@@ -197,6 +196,20 @@ class Owner {
         from = BigInt(idx) + 1n;
       }
     }
+  }
+
+  /**
+   * Only a trim may end the log before an idx that is known to be stored.
+   * @param {Lease | Transaction} via @param {bigint} from
+   */
+  async #page(via, from) {
+    const lease = this.#lease, { namespace, key, stored } = lease;
+    const { rows } = await via.call(SQL.read, [namespace, key, from]);
+    if (rows.length > 0 || from > stored || stored === 0n) return rows;
+    if ((await via.call(SQL.trimmed, [namespace, key, stored, stored])).rows.length > 0) return [];
+    await via.call(SQL.check, lease.me);  // the key may have been deleted
+    throw new FenceError(`the log of ${lease} was not read up to idx ${stored}, which was stored;`
+      + ' send reads to the primary, and run fence_doctor there');
   }
 
   /** @param {string | Uint8Array} payload */
@@ -212,7 +225,7 @@ class Owner {
       try {
         calls.runOnSqlite(SQL.append,
           [lease.namespace, lease.key, lease.epoch, lease.writer, lease.last + 1n, bytes]);
-        return Promise.resolve(++lease.last);
+        return Promise.resolve(lease.endsAt(lease.last + 1n));
       } catch {
         // The general path repeats the call, and waits or reports the error.
       }
@@ -235,7 +248,7 @@ class Owner {
       if (!calls.ready) await calls.prepare();
       sent = true;
       await calls.call(SQL.append, values, lease.limits);
-      return lease.last = idx;
+      return lease.endsAt(idx);
     } catch (error) {
       if (!sent || !(error instanceof ConnectionLost)) throw lease.note(error);
     } finally {
@@ -243,7 +256,7 @@ class Owner {
     }
     // The database stores a repeat only once.
     await lease.call(SQL.append, values).catch((next) => { throw this.#doubt(inDoubt(next)); });
-    return lease.last = idx;
+    return lease.endsAt(idx);
   }
 
   /** The log's end is unknown, so the next append could pass for a repeat. @param {any} error */

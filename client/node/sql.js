@@ -27,6 +27,15 @@ const action = (name, count) =>
  */
 const answer = (name, count) => each(`SELECT answer::text FROM fence.${call(name, count)} answer`,
   `SELECT CAST(${call(name, count)} AS TEXT)`);
+/**
+ * For a query that calls no volatile function of Fence, so pgpool-II would send it to a standby. A
+ * router must give a locking clause to the primary. This one does not reach into the WITH query, so
+ * it locks nothing, needs no privilege, and runs in a read-only transaction.
+ * @type {(query: string) => string}
+ */
+const onPrimary = (query) => `WITH on_primary AS (${query}) SELECT * FROM on_primary FOR SHARE`;
+/** @type {(pg: string, sqlite?: string) => Sql} */
+const read = (pg, sqlite = pg.replaceAll('fence.', '')) => each(onPrimary(pg), sqlite);
 
 // A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
 const PAGE_BYTES = 4 << 20;
@@ -37,15 +46,13 @@ const has = (name) => `EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '$
 // Looking the view up by its name would need a privilege on its schema.
 const DISTRIBUTED = "EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
   + " AND relnamespace = pg_catalog.to_regnamespace('fence_internal'))::text";
-/** @type {(text: string) => Sql} */
-const view = (text) => each(text, text.replaceAll('fence.', ''));
 const OWNERS = 'FROM fence.fence_candidates WHERE namespace = ? AND position = 0';
 /** @type {(text: unknown) => boolean} */
 const isTrue = (text) => text === 'true' || `${text}` === '1';
 
 const SQL = {
   // Campaigns came with fence_depose, and on SQLite with format 6.
-  probe: each(`SELECT ${has('fence_depose')}, ${has('fence_once')},`
+  probe: read(`SELECT ${has('fence_depose')}, ${has('fence_once')},`
     + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}`,
   "SELECT json_extract(fence_capabilities(), '$.format') + 0 >= 6,"
     + " EXISTS (SELECT 1 FROM pragma_function_list WHERE name = 'fence_once')"),
@@ -60,21 +67,23 @@ const SQL = {
   release: action('fence_release', 4),
   check: action('fence_check', 4),
   append: action('fenced_append', 6),
-  last: each(`SELECT last_idx::text FROM fence.oplog_status ${OF_KEY}`,
-    `SELECT CAST(last_idx AS TEXT) FROM oplog_status ${OF_KEY}`),
+  last: read(`SELECT CAST(last_idx AS text) FROM fence.oplog_status ${OF_KEY}`),
+  // Gives a row if the log has reached an idx, and has been trimmed through it.
+  trimmed: read(`SELECT key FROM fence.oplog_status ${OF_KEY} AND last_idx >= ?`
+    + ' AND coalesce(first_idx > ?, true)'),
   // The server measures a large payload without fetching it. Beyond the page it is null.
-  read: each('SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
+  read: read('SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
     + ` OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < ${PAGE_BYTES}`
     + " THEN pg_catalog.encode(payload, 'base64') END FROM fence.oplog_read(?, ?, ?)",
   'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)'),
-  members: view(`SELECT key, CAST(epoch AS text) ${OWNERS} AND key >= 'member'`
+  members: read(`SELECT key, CAST(epoch AS text) ${OWNERS} AND key >= 'member'`
     + ' ORDER BY since, key'),
-  takenShards: view(`SELECT key ${OWNERS} AND key < 'member'`),
+  takenShards: read(`SELECT key ${OWNERS} AND key < 'member'`),
   // With OR in place of the union, it would read every shard.
-  locate: view(`SELECT key, label, since ${OWNERS} AND key >= 'member'`
+  locate: read(`SELECT key, label, since ${OWNERS} AND key >= 'member'`
     + ` UNION ALL SELECT key, label, since ${OWNERS} AND key = ? ORDER BY since, key`),
-  xid: each(`SELECT ${XID}`),
-  status: each('SELECT pg_catalog.pg_xact_status(?::xid8)'),
+  xid: read(`SELECT ${XID}`),
+  status: read('SELECT pg_catalog.pg_xact_status(?::xid8)'),
   begin: each('BEGIN', 'BEGIN IMMEDIATE'),
   beginReadCommitted: each('BEGIN ISOLATION LEVEL READ COMMITTED', 'BEGIN IMMEDIATE'),
   savepoint: each('SAVEPOINT fence_owner'),
@@ -103,4 +112,4 @@ function portable({ link, me }, name, ...rest) {
 const asQuery = (call) => async (sql, values) =>
   (await call(each(sql.replace('::text::bigint', ''), sql), values)).rows[0];
 
-module.exports = { PAGE_BYTES, SQL, XID, asQuery, isTrue, numbered, portable };
+module.exports = { PAGE_BYTES, SQL, asQuery, isTrue, numbered, onPrimary, portable };

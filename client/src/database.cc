@@ -27,7 +27,7 @@ void install(Pool* pool) {
     if (state != "0A000" && state != "58P01" && state != "42501") {
       throw;
     }
-    if (pool->run({find_edition, {}}, Effect::none).value().is_null()) {
+    if (pool->run(pool->on_primary({find_edition, {}}), Effect::none).value().is_null()) {
       Error(error.kind(),
             problem_of(error) +
                 "; hint: the extension needs its files on the server and a superuser; without "
@@ -41,7 +41,7 @@ void install(Pool* pool) {
 void require_ability(Pool* pool, const Terms& terms) {
   std::string reason;
   try {
-    const Statement asking = pool->call("fence_capabilities", {});
+    const Statement asking = pool->on_primary(pool->call("fence_capabilities", {}));
     const Json able = Json::parse(pool->run_all({asking}, Effect::none, terms)[0].value().text());
     if (able["fencing"].is_true()) {
       return;

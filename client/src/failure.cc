@@ -165,6 +165,10 @@ bool Error::passing() const noexcept {
 std::string escaped(std::string_view text) { return written_by(put_escaped, text); }
 std::string in_quotes(std::string_view text) { return written_by(put_quoted, text); }
 
+std::string name_of(const std::string& ns, const std::string& key) {
+  return in_quotes(key) + " of namespace " + in_quotes(ns);
+}
+
 Error local_error(Code code, const std::string& message) {
   const CodeRule& rule = rule_of(code);
   return fence_error(rule.sqlstate, std::string(rule.sqlstate) + " " + rule.name + ": " + message,

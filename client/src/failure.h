@@ -24,6 +24,7 @@ Error connection_error(const std::string& state, const std::string& message);
 // For messages: with control characters and marks of direction as \u001b. The second adds quotes.
 std::string escaped(std::string_view text);
 std::string in_quotes(std::string_view text);
+std::string name_of(const std::string& ns, const std::string& key);
 
 // What the database would say with that code, said without asking it.
 Error local_error(Code code, const std::string& message);

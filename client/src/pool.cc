@@ -140,8 +140,9 @@ class Pool::Loan {
   // False if it is worth another attempt.
   bool terminate(const ServerTransaction& transaction) {
     try {
+      const Values identity = {transaction.first, transaction.second};
       const Result found =
-          send({{terminate_transaction, {transaction.first, transaction.second}}}, Effect::none)[0];
+          send({pool_->on_primary({terminate_transaction, identity})}, Effect::none)[0];
       return found.rows.empty() || !found.value().is_null();
     } catch (const ConnectionError&) {
       throw;
@@ -215,7 +216,7 @@ class Pool::OpenTransaction final : public Transaction {
     // Without an assertion, this query's snapshot would forbid the caller's SET TRANSACTION.
     const bool watch = assertion && pool->engine == Engine::postgresql;
     if (watch) {
-      begin.push_back({identify_transaction, {}});
+      begin.push_back(pool->on_primary({identify_transaction, {}}));
     }
     const std::vector<Result> begun = loan_.run(begin, Effect::none);
     if (terms.on_asserted) {
@@ -310,6 +311,15 @@ Statement Pool::call(const char* function, Values values) const {
 Statement Pool::rows_of(const char* function, Values values) const {
   std::string sql = "SELECT * FROM " + qualified(function) + placeholders(values.size());
   return {std::move(sql), std::move(values), true};
+}
+
+// A router must give a locking clause to the primary. This one does not reach into the WITH query,
+// so it locks nothing, needs no privilege, and runs in a read-only transaction and on a standby.
+Statement Pool::on_primary(Statement query) const {
+  if (engine == Engine::postgresql) {
+    query.sql = "WITH on_primary AS (" + query.sql + ") SELECT * FROM on_primary FOR SHARE";
+  }
+  return query;
 }
 
 std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effect effect,

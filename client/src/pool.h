@@ -57,6 +57,9 @@ class Pool : public ProcessLocal {
   // SELECT function(values), and SELECT * FROM function(values), of one of Fence's.
   Statement call(const char* function, Values values) const;
   Statement rows_of(const char* function, Values values) const;
+  // A query that calls no volatile function of Fence, in a form that a router such as pgpool-II
+  // does not send to a standby.
+  Statement on_primary(Statement query) const;
 
   // In autocommit, once. timeout: instead of that of the options.
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,

@@ -100,7 +100,8 @@ class Log {
 
   // Up to max entries from an idx on, ascending: the committed ones, then the buffered ones.
   // Reading committed ones also asks who owns the key, and may latch. What is buffered stays
-  // readable after the latch.
+  // readable after the latch. DatabaseError if the committed ones end before last_idx(), unless
+  // that entry was trimmed.
   std::vector<Entry> read(int64_t from_idx = 0, size_t max = 1000) const;
   // Calls visit for each entry from an idx on, as read() gives them. It fetches about 4 MiB at a
   // time, whatever the entries' sizes. No statement is open during visit, which may throw to stop.

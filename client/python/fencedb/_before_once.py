@@ -9,7 +9,7 @@ from uuid import uuid4
 from . import _sql as sql
 from ._errors import SetupError
 from ._job import FAILED, Answer, Calls
-from ._sql import Run, Sql
+from ._sql import Read, Run, Sql
 
 TICK, STEP = "fence.tick", "fence.step"
 PUT = Sql("SELECT fenced_put_text(?, ?, ?, ?, ?, ?)")
@@ -17,8 +17,8 @@ REMOVE = Sql("SELECT fenced_remove(?, ?, ?, ?, ?)")
 XIDS = "pg_catalog.unnest(pg_catalog.string_to_array(?, ' ')::bigint[]) AS xid"
 JOIN = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current(), (SELECT"
            f" string_agg(xid::text, ' ') FROM {XIDS} WHERE txid_status(xid) = 'in progress')")
-STAND = Sql("", f"SELECT count(*) = 0 FROM {XIDS} WHERE txid_status(xid) <> 'committed'"
-            " AND xid IS DISTINCT FROM txid_current_if_assigned()")
+STAND = Read("", f"SELECT count(*) = 0 FROM {XIDS} WHERE txid_status(xid) <> 'committed'"
+             " AND xid IS DISTINCT FROM txid_current_if_assigned()")
 
 
 async def value(run: Run, who: tuple[Any, ...], name: str) -> str:

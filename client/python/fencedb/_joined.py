@@ -56,7 +56,7 @@ class Joined:
                 cursor.execute(text, values)
                 return first(cursor.fetchall())
         import psycopg  # plain cursors, whatever factories the connection has
-        rows_as, selects = psycopg.rows.tuple_row, text.startswith("SELECT")
+        rows_as, selects = psycopg.rows.tuple_row, text.startswith(("SELECT", "WITH"))
         if isinstance(db, psycopg.AsyncConnection):
             waiting = psycopg.AsyncCursor(db, row_factory=rows_as)
             await waiting.execute(text, values, prepare=False)

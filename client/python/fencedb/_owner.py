@@ -101,6 +101,8 @@ class Base:
         if from_idx > LAST_IDX:
             return []
         rows = await self._ownership.call(sql.READ, *self._lease.name, from_idx)
+        if not rows:
+            await self._ownership.require_end(from_idx)
         return list(map(Entry._make, rows))
 
 
@@ -180,7 +182,7 @@ class Owner(Base, Generic[Connection]):
             try:
                 own.busy = True
                 own.cursor.execute(sql.APPEND.sqlite, lease.me + (idx, payload)).fetchall()
-                ownership.last = idx
+                ownership.last = ownership.stored = idx
             except Exception as error:
                 raise ownership.noted(refusal_in(error) or core.pool.advised(error)) from None
             except BaseException as error:
@@ -190,7 +192,8 @@ class Owner(Base, Generic[Connection]):
             return idx
 
     def read(self, from_idx: int = 0) -> Iterator[Entry]:
-        """Yields the log's entries from `from_idx` on, fetching about 4 MiB at a time."""
+        """Yields the log's entries from `from_idx` on, fetching about 4 MiB at a time. Raises
+        FenceError if it ends before an entry that this owner knows of, unless that was trimmed."""
         while True:
             with self._turn:
                 page = finish(self._page(from_idx))

@@ -12,6 +12,7 @@ from ._errors import (Conflict, ConnectionLost, FenceError, Refused, UnknownOutc
 from ._job import Job
 from ._joined import Joined
 from ._lease import Lease, State
+from ._log import describe
 from ._pool import twice
 from ._resigner import Cancel
 from ._runtime import now
@@ -40,6 +41,8 @@ class Ownership:
         self.max_hold = seconds("max_hold", max_hold)
         self.job = job  # under `once`, until the run is done
         self.last = 0  # the idx at which the key's log ends
+        # An idx that is surely stored. An append in a transaction may be undone with its savepoint.
+        self.stored = 0
         self.connection: Connection | None = None  # of its own open transaction
         self.joined: list[Joined] = []  # the application's last transaction, and any still open
         self.wrapped = False
@@ -54,7 +57,7 @@ class Ownership:
             await core.pool.ask(sql.RENEW, *me, core.keeper.lease_ms)
         core.require_open()
         assert core.terms
-        self.last = int(str(last or 0))
+        self.last = self.stored = int(str(last or 0))
         # Through this reference, a held key also keeps a session alive that nothing else refers to.
         self.lease.on_cut = self.cut
         self.lease.begin(me, core.terms, core.runtime.me(), self.max_hold, sent)
@@ -146,8 +149,16 @@ class Ownership:
             raise self.noted(error)
         except BaseException as error:
             raise self.in_doubt(error, appended=True)
-        self.last = idx
+        self.last = self.stored = idx
         return idx
+
+    async def require_end(self, from_idx: int) -> None:
+        """Call when the log has no entry from `from_idx` on. Only a trim may have removed any."""
+        stored, name = self.stored, self.lease.name
+        if max(from_idx, 1) <= stored and not await self.ask(sql.TRIMMED, *name, stored, stored):
+            await self.check()  # the key may have been deleted
+            raise FenceError(f"the log of {describe(*name)} was not read up to idx {stored}, which"
+                             " was stored; send reads to the primary, and run fence_doctor there")
 
     def noted(self, error: Exception) -> Exception:
         return self.lease.lose(error) if isinstance(error, (Refused, Conflict)) else error

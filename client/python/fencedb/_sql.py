@@ -5,13 +5,28 @@ import re
 from typing import Any, Awaitable, Callable
 
 
+def qualified(sqlite: str) -> str:
+    return re.sub(r" (?=fence|try_|oplog)", " fence.", sqlite)
+
+
 class Sql:
     def __init__(self, sqlite: str, postgresql: str = "", writes: bool = True) -> None:
         self.sqlite, self.writes = sqlite, writes
-        self.marked = postgresql or re.sub(r" (?=fence|try_|oplog)", " fence.", sqlite)
+        self.marked = postgresql or qualified(sqlite)
         self.numbered = self.marked
         for number in range(self.marked.count("?")):
             self.numbered = self.numbered.replace("?", f"${number + 1}", 1)
+
+
+class Read(Sql):
+    """A query that calls no volatile function of Fence, so pgpool-II would send it to a standby.
+
+    A router must give a locking clause to the primary. This one does not reach into the WITH query,
+    so it locks nothing, needs no privilege, and runs in a read-only transaction."""
+
+    def __init__(self, sqlite: str, postgresql: str = "") -> None:
+        super().__init__(sqlite, f"WITH on_primary AS ({postgresql or qualified(sqlite)})"
+                                 " SELECT * FROM on_primary FOR SHARE", writes=False)
 
 
 # Takes a statement and its values, and gives the first row or None.
@@ -33,27 +48,29 @@ ONCE = Sql("SELECT fence_once(?, ?, ?, ?, ?, ?, ?, ?)")
 STEP = Sql("SELECT fence_step(?, ?, ?, ?, ?), 0",
            "SELECT fence.fence_step(?, ?, ?, ?, ?), txid_current()")
 FINISH = Sql("SELECT fence_finish(?, ?, ?, ?, ?, ?)")
-VALUE = Sql("SELECT value FROM fenced_values WHERE namespace = ? AND key = ? AND name = ?",
-            writes=False)
-RECORD = Sql("SELECT CAST(epoch AS text), CAST(writer AS text) FROM oplog_metadata"
-             " WHERE namespace = ? AND key = ?", writes=False)
-REMAINING = Sql("SELECT remaining_ms FROM fence_leases WHERE namespace = ? AND key = ?"
-                " AND epoch = ?", writes=False)
+VALUE = Read("SELECT value FROM fenced_values WHERE namespace = ? AND key = ? AND name = ?")
+RECORD = Read("SELECT CAST(epoch AS text), CAST(writer AS text) FROM oplog_metadata"
+              " WHERE namespace = ? AND key = ?")
+REMAINING = Read("SELECT remaining_ms FROM fence_leases WHERE namespace = ? AND key = ?"
+                 " AND epoch = ?")
 OPEN = Sql("SELECT fence_acquire(?, ?, 0)")
 
 # A fleet's keys, the oldest first. Those of its members sort after those of its shards.
 OWNERS, MEMBERS, LOCATE = (
-    Sql("SELECT key, epoch, label FROM fence_candidates WHERE namespace = ? AND position = 0"
-        f"{condition} ORDER BY since, key", writes=False)
+    Read("SELECT key, epoch, label FROM fence_candidates WHERE namespace = ? AND position = 0"
+         f"{condition} ORDER BY since, key")
     for condition in ("", " AND key >= 'member'", " AND (key = ? OR key >= 'member')"))
 
 # A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
 PAGE_BYTES = 4 << 20
 # The server knows the length of a large payload without fetching it. Beyond the page it is NULL.
-READ = Sql("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)",
-           "SELECT idx, epoch, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))"
-           f" OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < {PAGE_BYTES}"
-           " THEN payload END FROM fence.oplog_read(?, ?, ?)", writes=False)
+READ = Read("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)",
+            "SELECT idx, epoch, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))"
+            f" OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < {PAGE_BYTES}"
+            " THEN payload END FROM fence.oplog_read(?, ?, ?)")
+# Gives a row if the log has reached an idx, and has been trimmed through it.
+TRIMMED = Read("SELECT key FROM oplog_status WHERE namespace = ? AND key = ? AND last_idx >= ?"
+               " AND coalesce(first_idx > ?, true)")
 
 BEGIN = Sql("BEGIN IMMEDIATE", "BEGIN")
 BEGIN_READ_COMMITTED = Sql("BEGIN IMMEDIATE", "BEGIN ISOLATION LEVEL READ COMMITTED")
@@ -68,18 +85,18 @@ def begin(db: Any) -> Sql:
 
 
 # The rest is for PostgreSQL only.
-GREET = Sql("SELECT current_setting('transaction_isolation') = 'read committed',"
-            " current_setting('transaction_read_only') = 'on', to_regnamespace('fence') IS NULL,"
-            " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL,"
-            " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL,"
-            " EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
-            " AND pronamespace = to_regnamespace('fence'))")
-DISTRIBUTED = Sql("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
-                  " AND relnamespace = to_regnamespace('fence_internal'))")
+GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed',"
+             " current_setting('transaction_read_only') = 'on', to_regnamespace('fence') IS NULL,"
+             " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL,"
+             " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL,"
+             " EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
+             " AND pronamespace = to_regnamespace('fence'))")
+DISTRIBUTED = Read("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
+                   " AND relnamespace = to_regnamespace('fence_internal'))")
 JOIN = Sql("", "SELECT txid_current(), fence.fence_assert(?, ?, ?, ?)::text")
 ASSERT_IN_FLEET = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
                           " fence.fence_assert(?, ?, ?, ?)::text")
 # Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
-CANCEL = Sql("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
-             " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")
-STATUS = Sql("SELECT txid_status(?)")
+CANCEL = Read("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
+              " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")
+STATUS = Read("SELECT txid_status(?)")

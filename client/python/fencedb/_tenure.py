@@ -99,7 +99,7 @@ class Tenure:
             try:
                 if not self.opened(ownership):
                     answer = await acquire_under(opener, ownership.lease.name)
-                    ownership.last = int(answer["last"] or 0)
+                    ownership.last = ownership.stored = int(answer["last"] or 0)
                     ownership.lease.begin_under(self.lease, int(answer["epoch"]), answer["writer"],
                                                 owner_of(ownership))
             finally:

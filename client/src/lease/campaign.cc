@@ -321,7 +321,7 @@ void Campaign::run_out() {
   const auto read_owner = [&] {
     const std::string sql = "SELECT epoch, writer FROM " + pool_->qualified("fence_leases") +
                             " WHERE namespace = $1 AND key = $2";
-    for (const Values& row : run({sql, {ns_, key_}}, Effect::none).rows) {
+    for (const Values& row : run(pool_->on_primary({sql, {ns_, key_}}), Effect::none).rows) {
       detail.stored_epoch = row[0].integer();
       detail.stored_writer = row[1].text();
     }

@@ -22,7 +22,7 @@ Values read_marks(const Pool& pool, const Values& ns_key_and_names, const std::s
                           : "(extract(epoch FROM pg_catalog.clock_timestamp()) * 1000)::bigint";
   const std::string sql =
       "SELECT (SELECT value" + from + "$3), (SELECT " + column + from + "$4), " + clock;
-  return send({{sql, ns_key_and_names}}, Effect::none).at(0).rows.at(0);
+  return send({pool.on_primary({sql, ns_key_and_names})}, Effect::none).at(0).rows.at(0);
 }
 
 std::optional<int64_t> number_in(const Value& mark, const std::string& name) {
@@ -41,7 +41,8 @@ bool has_job_calls(Pool* pool, const Send& send) {
                         ? "SELECT 1 FROM pragma_function_list WHERE name = 'fence_once'"
                         : "SELECT 1 FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
                           " AND pronamespace = pg_catalog.to_regnamespace('fence')";
-  if (!pool->has_job_calls && !send({{sql, {}}}, Effect::none).at(0).rows.empty()) {
+  if (!pool->has_job_calls &&
+      !send({pool->on_primary({sql, {}})}, Effect::none).at(0).rows.empty()) {
     pool->has_job_calls = true;
   }
   return pool->has_job_calls;

@@ -247,9 +247,5 @@ void SessionState::report_outage(const std::exception& error) {
   report(error);
 }
 
-std::string name_of(const std::string& ns, const std::string& key) {
-  return in_quotes(key) + " of namespace " + in_quotes(ns);
-}
-
 }  // namespace client
 }  // namespace fence

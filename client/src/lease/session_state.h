@@ -14,9 +14,6 @@ inline namespace client {
 // Whether the database lacks this function, as one of 0.2.0 does. If so, the pool remembers it.
 bool found_missing(Pool* pool, const Error& error, const char* function);
 
-// For messages: quoted, and on one line.
-std::string name_of(const std::string& ns, const std::string& key);
-
 class SessionState : public ProcessLocal, public std::enable_shared_from_this<SessionState> {
  public:
   // for_one_key: it belongs to one Owner, and ends with that owner's release.

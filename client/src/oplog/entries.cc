@@ -14,6 +14,14 @@ void put_int32(size_t number, std::string* out) {
   }
 }
 
+Statement call_read(const Pool& pool, const std::string& ns, const std::string& key,
+                    int64_t from_idx, int64_t to_idx, size_t max) {
+  Statement statement =
+      pool.rows_of("oplog_read", {ns, key, from_idx, to_idx, std::min<uint64_t>(max, INT64_MAX)});
+  statement.binary_rows = true;
+  return statement;
+}
+
 }  // namespace
 
 // Both engines take each payload behind its length. PostgreSQL's binary form of an array has a
@@ -37,15 +45,12 @@ std::pair<Value, Value> encode_entries(Engine engine, const std::vector<Entry>& 
 
 Statement read_entries(const Pool& pool, const std::string& ns, const std::string& key,
                        int64_t from_idx, int64_t to_idx, size_t max) {
-  Statement statement =
-      pool.rows_of("oplog_read", {ns, key, from_idx, to_idx, std::min<uint64_t>(max, INT64_MAX)});
-  statement.binary_rows = true;
-  return statement;
+  return pool.on_primary(call_read(pool, ns, key, from_idx, to_idx, max));
 }
 
 Statement read_page(const Pool& pool, const std::string& ns, const std::string& key,
                     int64_t from_idx, int64_t to_idx) {
-  Statement statement = read_entries(pool, ns, key, from_idx, to_idx, page_entries);
+  Statement statement = call_read(pool, ns, key, from_idx, to_idx, page_entries);
   if (pool.engine == Engine::postgresql) {
     // The server knows the length of a large payload without fetching it.
     statement.sql =
@@ -61,7 +66,7 @@ Statement read_page(const Pool& pool, const std::string& ns, const std::string& 
       return total < page_bytes;
     };
   }
-  return statement;
+  return pool.on_primary(std::move(statement));
 }
 
 void replay_pages(const std::function<std::vector<Entry>(int64_t)>& page, int64_t from_idx,

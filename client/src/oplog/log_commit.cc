@@ -100,7 +100,7 @@ bool LogState::is_stored() {
   const Statement has_standbys = {
       "SELECT pg_catalog.current_setting('synchronous_standby_names') <> ''", {}};
   if (pool->engine == Engine::postgresql &&
-      run(has_standbys, Effect::none).value().integer() != 0) {
+      run(pool->on_primary(has_standbys), Effect::none).value().integer() != 0) {
     return false;
   }
   const std::vector<Entry> stored = decode_entries(

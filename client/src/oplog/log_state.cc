@@ -45,9 +45,9 @@ void LogState::claim() {
   }
   const Statement statement =
       is_fenced() ? call("oplog_metadata_upsert")
-                  : Statement{"SELECT last_idx FROM " + pool->qualified("oplog_status") +
-                                  " WHERE namespace = $1 AND key = $2",
-                              {ns, key}};
+                  : pool->on_primary({"SELECT last_idx FROM " + pool->qualified("oplog_status") +
+                                          " WHERE namespace = $1 AND key = $2",
+                                      {ns, key}});
   try {
     insist([&] {
       const Value last = pool->run(statement, Effect::commits).value();
@@ -206,6 +206,19 @@ Result LogState::read_as_owner(const Statement& reading) {
   return result;
 }
 
+// For a read that has ended before the last committed entry.
+void LogState::require_trimmed() {
+  const std::string sql = "SELECT key FROM " + pool->qualified("oplog_status") +
+                          " WHERE namespace = $1 AND key = $2 AND last_idx >= $3"
+                          " AND coalesce(first_idx > $3, true)";
+  if (read_as_owner(pool->on_primary({sql, {ns, key, committed()}})).rows.empty()) {
+    throw DatabaseError("the log of the key " + name_of(ns, key) + " was not read up to idx " +
+                        std::to_string(committed()) +
+                        ", which was stored; hint: send reads to the primary, and run `fence "
+                        "doctor` there");
+  }
+}
+
 std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
   const Turn turn = take_turn();
   std::vector<Entry> entries;
@@ -215,6 +228,11 @@ std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
                                          : read_page(*pool, ns, key, from_idx, committed())));
     if (!max && !entries.empty()) {
       return entries;  // more committed ones may lie between these and the buffer
+    }
+    const bool ended_early = entries.size() < max.value_or(SIZE_MAX) &&
+                             (entries.empty() || entries.back().idx < committed_);
+    if (ended_early && is_fenced() && committed_ >= 0) {
+      require_trimmed();
     }
   }
   for (const Entry& entry : buffer_) {

@@ -87,6 +87,7 @@ class LogState : public ProcessLocal {
 
   // With the turn.
   void claim();
+  void require_trimmed();
   int64_t buffer(std::string payload);
   void flush();
   void flush_earlier();

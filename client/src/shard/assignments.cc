@@ -8,7 +8,7 @@ std::vector<std::optional<Route>> read_assignments(Pool* pool, const std::string
       "SELECT epoch, CASE remaining_ms WHEN 0 THEN NULL ELSE address END FROM " +
       pool->qualified("shard_assignments") + " WHERE space = $1 ORDER BY shard";
   std::vector<std::optional<Route>> routes;
-  for (const Values& row : pool->run({sql, {space}}, Effect::none).rows) {
+  for (const Values& row : pool->run(pool->on_primary({sql, {space}}), Effect::none).rows) {
     const int shard = static_cast<int>(routes.size());
     routes.push_back(row[1].is_null()
                          ? std::nullopt
