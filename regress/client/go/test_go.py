@@ -52,10 +52,12 @@ def test_api(run_tests, driver):
     assert run_tests(under_race_detector("api", "test", "-c"), driver).count("--- PASS") >= 10
 
 
-@pytest.mark.parametrize("engine, installed", [("postgresql", "0.3.0"), ("sql", "0.3.0")])
-def test_a_program_for_0_3_0_on_its_server(run_tests):
+@pytest.mark.parametrize("engine", ["postgresql", "sql"])
+@pytest.mark.parametrize("installed", ["0.3.0", "0.4.0"])
+def test_a_program_for_a_release_on_its_server(run_tests, installed):
     program = under_race_detector("api", "test", "-c")
-    assert "--- PASS" in run_tests(program, "pgx", "-test.run=WrittenFor")
+    test = f"TestWrittenFor{installed.replace('.', '')}"
+    assert f"--- PASS: {test}" in run_tests(program, "pgx", f"-test.run={test}")
 
 
 @pytest.mark.long  # it compiles that Go's standard library

@@ -29,7 +29,8 @@ def passes(database, variables, names=()):
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
     shared = "both", "sessions", "jobs", "outages"
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
-    for name in names or ["written_for_0_2_0", "written_for_0_3_0", *shared, *own]:
+    frozen = "written_for_0_2_0", "written_for_0_3_0", "written_for_0_4_0"
+    for name in names or [*frozen, *shared, *own]:
         status, output = node("--expose-gc", "--test-reporter=tap", HERE / f"{name}.js",
                               **variables)
         assert status == 0 and re.search(r"^# pass [1-9]\d*\n# fail 0\n", output, re.M), output
@@ -66,7 +67,8 @@ def test_fleets(place, database):
 
 
 @pytest.mark.parametrize("engine, installed", [
-    ("postgresql", "0.2.0"), ("postgresql", "0.3.0"), ("sql", "0.3.0")])
+    ("postgresql", "0.2.0"), ("postgresql", "0.3.0"), ("sql", "0.3.0"),
+    ("postgresql", "0.4.0"), ("sql", "0.4.0")])
 def test_a_program_for_a_release_on_its_server(place, database, installed):
     address = conninfo_to_dict(place[1])
     passes(database, {**place.server.variables(), "PGUSER": address["user"],
