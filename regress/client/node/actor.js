@@ -152,6 +152,11 @@ const verbs = {
   nested: (id, key) => session.acquire('scene', key, () => session.acquire('scene', key, () => {})),
   cancel: (id, other) => cancels.get(other)?.abort(),
   append: (id, key, text) => owners.get(key).append(text),
+  async read(id, key, from) {
+    const payloads = [];
+    for await (const { payload } of owners.get(key).read(BigInt(from))) payloads.push(payload);
+    return payloads.join() || '-';
+  },
   write: (id, key, note, pause) => write(id, owners.get(key), note, pause),
   once: async (id, key, tick, wait, pause) =>
     await session.once('scene', key, BigInt(tick), { wait: limit(wait) },

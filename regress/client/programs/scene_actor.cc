@@ -79,6 +79,12 @@ void pause_if_asked(const Order& order) {
   }
 }
 
+std::string read(const fence::Log& log, int64_t from_idx) {
+  std::string payloads;
+  log.replay([&](const fence::Entry& entry) { payloads += "," + entry.payload; }, from_idx);
+  return payloads.empty() ? "-" : payloads.substr(1);
+}
+
 // The steps of the order `job`.
 class Job {
  public:
@@ -216,6 +222,12 @@ class Actor {
     }
     if (verb == "append") {
       return std::to_string(owner_of(key)->log().append(words.at(1)).idx());
+    }
+    if (verb == "read") {
+      return read(owner_of(key)->log(), std::stoll(words.at(1)));
+    }
+    if (verb == "get") {
+      return owner_of(key)->log().get(words.at(1)).value_or("-");
     }
     if (verb == "once") {
       return once(order) ? "ran" : "skipped";

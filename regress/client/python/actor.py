@@ -211,6 +211,11 @@ class Order:
     async def append(self, key, text):
         return await do(owners[key].append(text))
 
+    async def read(self, key, from_idx):
+        read = owners[key].read(int(from_idx))
+        entries = [entry async for entry in read] if AWAITS else read
+        return ",".join(entry.payload.decode() for entry in entries) or "-"
+
     async def write(self, key, note, pause=None):
         async with inside(owners[key].transaction()) as db:
             await self.insert(db, owners[key], note, pause)

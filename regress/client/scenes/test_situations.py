@@ -6,6 +6,7 @@ import uuid
 import pytest
 import released_build
 import variant
+from client.scenes.router_stage import stage_behind
 from client.scenes.scene_stage import ENGINES, Stage, plays, stage_of_release
 from databases import open_database
 from program import wait_until
@@ -99,6 +100,13 @@ def test_a_tick_is_done_if_and_only_if_its_work_has_committed(stage):
 def test_on_a_server_that_was_not_upgraded(client, place_server, start, version):
     with stage_of_release(version, place_server, client, start) as stage:
         play(stage, NEED_STEPS)
+
+
+@pytest.mark.parametrize("version", [None, "0.3.0"])
+@plays("postgresql", "sql")
+def test_behind_a_router(client, router, start, version):
+    with stage_behind(router, client, start, version) as stage:
+        play(stage, NEED_STEPS if version else ())
 
 
 @plays("sqlite")

@@ -128,6 +128,16 @@ func (o *order) obey() (any, error) {
 		close(other.(*order).resume)
 	case "append":
 		return owner.Append(ctx, []byte(words[2]))
+	case "read":
+		var payloads []string
+		err := owner.Read(ctx, number(words[2]), func(entry fencedb.Entry) error {
+			payloads = append(payloads, string(entry.Payload))
+			return nil
+		})
+		if payloads == nil {
+			return "-", err
+		}
+		return strings.Join(payloads, ","), err
 	case "write":
 		return "", o.write(ctx, owner, words[2], false)
 	case "once":

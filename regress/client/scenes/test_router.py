@@ -1,0 +1,150 @@
+"""Behind pgpool-II, which sends reads to a standby that has seen nothing of the scene."""
+import re
+import uuid
+
+import pytest
+import variant
+from client.command import answer, fence, fence_run
+from client.scenes.fleet_stage import Fleet
+from client.scenes.router_stage import stage_behind
+from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, plays
+from places import NOT_ON_SQLITE
+from router import Router
+
+RELEASES = pytest.mark.parametrize("version", [None, "0.4.0"])
+
+
+@pytest.fixture(name="version")
+def current_version():
+    return None
+
+
+@pytest.fixture(name="stage")
+def stage_behind_router(router, client, start, version):
+    with stage_behind(router, client, start, version) as stage:
+        yield stage
+
+
+@RELEASES
+@ON_POSTGRESQL
+def test_two_owners_that_count_through_a_log_lose_no_increment(stage):
+    actors = stage.actor("a", 60000), stage.actor("b", 60000)
+    for actor in actors * 10:
+        assert actor.ask("acquire k 0").isdigit()
+        count = max(map(int, re.findall(r"\d+", actor.ask("read k 0"))), default=0)
+        assert actor.ask(f"append k {count + 1}").isdigit()
+        assert actor.ask("release k") == "ok"
+
+    assert stage.log() == [str(count) for count in range(1, 21)]
+
+
+@pytest.mark.parametrize("version", [None, "0.3.0"])  # there the clients read the tick themselves
+@ON_POSTGRESQL
+def test_a_tick_runs_once(stage):
+    a, b = stage.actor("a"), stage.actor("b")
+
+    assert [a.ask("once k 9 0"), b.ask("once k 9 0"), b.ask("job k 8 - 0")] == [
+        "ran", "skipped", "overtaken:9"]
+    assert stage.notes() == ["9"]
+
+
+@RELEASES
+@plays("postgresql", "sql", without={"python", "python_async", "node", "go", "go_pq"})
+def test_a_new_owner_gets_the_last_value(stage):
+    a, b = stage.actor("a"), stage.actor("b")
+
+    assert [a.ask("once k 9 0"), b.ask("acquire k 0"), b.ask("get k fence.tick")] == [
+        "ran", "2", "9"]
+
+
+@RELEASES
+@plays("postgresql", "sql", without={"cpp"})
+def test_the_members_of_a_fleet_see_each_other(stage):
+    fleet = Fleet(stage, 2)
+    a = fleet.alone()
+    fleet.grow("b")
+    owners = fleet.settle(a=1, b=1)
+
+    for shard, (label, _) in owners.items():
+        assert a.ask(f"locate 2 {next(fleet.keys_of(shard))}") == label
+    assert stage.actor("c").ask("join 3 0 0 idle") == "setup"
+
+
+@ON_POSTGRESQL
+def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
+    a, b = stage.actor("a", SHORT), stage.actor("b", 60000)
+    assert a.ask("acquire k 0") == "1"
+    late = a.send("write k late pause").paused()
+    a.program.freeze()
+    assert [b.ask("acquire k -"), b.ask("write k new")] == ["2", "ok"]
+    a.program.thaw()
+
+    assert (late.go(), stage.notes()) == ("refused", ["new"])
+
+
+@NOT_ON_SQLITE
+@RELEASES
+@pytest.mark.parametrize("client", ["cpp"])
+def test_the_command_shows_the_primary(stage, router, monkeypatch):
+    monkeypatch.setenv("FENCE_URL", stage.url())
+    assert [fence_run("run --tick 1 scene j -- echo ran").count("ran\n") for _ in "12"] == [1, 0]
+    a = stage.actor("holder", 60000)
+    assert [a.ask("acquire k 0"), a.ask("append k first")] == ["1", "1"]
+
+    assert "holder" in fence("status scene k") and "first" in fence("tail scene k")
+    assert "released" in fence("history scene j")
+    assert answer("doctor")["database"]["fencing"]
+    # Opening a database without fencing sends this, and ignores the answer.
+    assert set(router.reads_of_standby(stage.address["dbname"])) == {"SELECT 1"}
+
+
+@NOT_ON_SQLITE
+@pytest.mark.parametrize("client", ["cpp"])
+def test_a_reader_can_still_use_the_standby_itself(stage, router):
+    a, name, reader = stage.actor(), stage.address["dbname"], f"reader_{uuid.uuid4().hex}"
+    assert [a.ask("acquire k 0"), a.ask("append k first")] == ["1", "1"]
+    router.server.sql(f"CREATE ROLE {reader} LOGIN;"
+                      f" SELECT fence.fence_grant_reader('{reader}', 'scene')", name)
+    router.lag()
+    url = stage.url(port=router.standby.port, user=reader)
+
+    assert "first" in fence(f"tail --url {url} scene k")
+    assert answer(f"status --url {url} scene k")["keys"][0]["key"] == "k"
+    assert router.reads_of_standby(name)
+
+
+def forms_in_manual():
+    page = (variant.TOP / "docs/guide/drivers.md").read_text()
+    return re.findall(r"^WITH on_primary .*?;", page, re.M | re.S)
+
+
+@pytest.mark.parametrize("engine", ["sql"])
+@pytest.mark.parametrize("settings, after_assertion", [
+    ({}, [(1,)]),
+    ({"disable_load_balance_on_write": "off", "write_function_list": r"fence\..*"}, [])])
+def test_the_manual_s_advice(own, start, settings, after_assertion):
+    """psycopg uses the extended protocol for a binary result."""
+    me = f"'orders', 'o-17', 1, '{uuid.uuid4()}'"
+    with Router(own, **settings) as router, stage_behind(router, None, start) as stage, \
+            own.connect(**stage.address, prepare_threshold=None) as db:
+        db.execute(f"SELECT fence.oplog_metadata_upsert({me})")
+        db.execute(f"SELECT fence.fenced_append_text({me}, 1, 'created')")
+        log, = forms_in_manual()
+        table = re.sub(r"\(.*\)", "(SELECT * FROM lag)", log, flags=re.S)
+
+        def rows(query):
+            simple, extended = (db.execute(query, binary=one).fetchall() for one in (False, True))
+            assert simple == extended
+            return simple
+
+        assert rows("SELECT * FROM fence.oplog_read('orders', 'o-17')") == []
+        assert (rows(log), rows(table)) == ([(1, 1, b"created")], [(1,)])
+        for binary in False, True:
+            db.execute("BEGIN READ ONLY")
+            assert rows("SELECT * FROM lag") == []
+            assert db.execute(table, binary=binary).fetchall() == [(1,)]
+            db.execute("COMMIT")
+            with db.transaction():
+                db.execute(f"SELECT fence.fence_assert({me})", binary=binary)
+                assert rows("SELECT * FROM lag") == after_assertion
+        assert router.reads_of_standby(stage.address["dbname"])
