@@ -75,7 +75,7 @@ void prepare_database(Pool* pool, const Terms& terms) {
   if (pool->fencing == Fencing::required) {
     require_ability(pool, terms);
   } else {
-    pool->run_all({{"SELECT 1", {}}}, Effect::none, terms);
+    pool->run_all({pool->on_primary({"SELECT 1", {}})}, Effect::none, terms);
   }
 }
 

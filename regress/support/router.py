@@ -7,6 +7,7 @@
 import contextlib
 import re
 import shutil
+import signal
 import subprocess
 from typing import Any
 
@@ -35,16 +36,18 @@ class Router:
         with contextlib.ExitStack() as started:
             self.standby: Any = Replica(self.server, "standby", 5433)
             with (self.standby.folder / "postgresql.auto.conf").open("a") as conf:
-                conf.write("log_statement = all\n")
+                # After a pause, replay would otherwise cancel the query that resumes it.
+                conf.write("log_statement = all\nmax_standby_streaming_delay = -1\n")
             started.callback(self.standby.start().stop)
             log = self.server.folder / "pgpool.log"
             with log.open("wb") as output:
                 process = subprocess.Popen(
-                    [PROGRAM, "-n", *self.configure()], stdin=subprocess.DEVNULL, stdout=output,
-                    stderr=output, cwd=self.server.folder, start_new_session=True,
-                    **self.server.identity)
+                    ["setpriv", "--pdeathsig=INT", PROGRAM, "-n", *self.configure()],
+                    stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd=self.server.folder,
+                    start_new_session=True, **self.server.identity)
             started.callback(process.wait, LONGEST)
-            started.callback(process.terminate)  # SIGKILL would leave its children and memory
+            # SIGTERM would wait for its clients, and SIGKILL would leave its children and memory.
+            started.callback(process.send_signal, signal.SIGINT)
             wait_until(lambda: process.poll() is not None or self.answers())
             assert process.poll() is None, log.read_text()
             self.started = started.pop_all()
@@ -65,6 +68,7 @@ class Router:
             "backend_hostname1": folder, "backend_port1": self.standby.port, "backend_weight1": 1,
             "sr_check_user": USER, "num_init_children": 16,
             "connection_cache": "off",  # the tests drop their databases
+            "failover_on_backend_shutdown": "off",  # or an eviction detaches the primary
             **self.settings}
         (folder / "pgpool.conf").write_text(
             "".join(f"{name} = {quoted(value)}\n" for name, value in settings.items()))

@@ -21,6 +21,6 @@ def stage_behind(router, client, start, version=None):
                 assert db.execute(query, values).fetchall() == []
         assert len(router.reads_of_standby(name)) == 2
         yield stage
-        assert router.reads_of_standby(name) == []
+        assert not (reads := router.reads_of_standby(name)), reads
         for actor in stage.actors:
             actor.program.kill()

@@ -8,6 +8,7 @@ from client.command import answer, fence, fence_run
 from client.scenes.fleet_stage import Fleet
 from client.scenes.router_stage import stage_behind
 from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, plays
+from pgserver import USER
 from places import NOT_ON_SQLITE
 from router import Router
 
@@ -85,17 +86,15 @@ def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
 @NOT_ON_SQLITE
 @RELEASES
 @pytest.mark.parametrize("client", ["cpp"])
-def test_the_command_shows_the_primary(stage, router, monkeypatch):
+def test_the_command_shows_the_primary(stage, monkeypatch):
     monkeypatch.setenv("FENCE_URL", stage.url())
     assert [fence_run("run --tick 1 scene j -- echo ran").count("ran\n") for _ in "12"] == [1, 0]
     a = stage.actor("holder", 60000)
     assert [a.ask("acquire k 0"), a.ask("append k first")] == ["1", "1"]
 
     assert "holder" in fence("status scene k") and "first" in fence("tail scene k")
-    assert "released" in fence("history scene j")
-    assert answer("doctor")["database"]["fencing"]
-    # Opening a database without fencing sends this, and ignores the answer.
-    assert set(router.reads_of_standby(stage.address["dbname"])) == {"SELECT 1"}
+    assert "holder" in fence("history scene k")
+    assert "fsync" in fence(f"doctor --url {stage.url(user=USER)}", status=1)  # off in tests
 
 
 @NOT_ON_SQLITE
@@ -103,8 +102,8 @@ def test_the_command_shows_the_primary(stage, router, monkeypatch):
 def test_a_reader_can_still_use_the_standby_itself(stage, router):
     a, name, reader = stage.actor(), stage.address["dbname"], f"reader_{uuid.uuid4().hex}"
     assert [a.ask("acquire k 0"), a.ask("append k first")] == ["1", "1"]
-    router.server.sql(f"CREATE ROLE {reader} LOGIN;"
-                      f" SELECT fence.fence_grant_reader('{reader}', 'scene')", name)
+    router.server.sql(f"CREATE ROLE {reader} LOGIN; SELECT fence.fence_grant_reader('{reader}')",
+                      name)
     router.lag()
     url = stage.url(port=router.standby.port, user=reader)
 
@@ -113,31 +112,28 @@ def test_a_reader_can_still_use_the_standby_itself(stage, router):
     assert router.reads_of_standby(name)
 
 
-def forms_in_manual():
-    page = (variant.TOP / "docs/guide/drivers.md").read_text()
-    return re.findall(r"^WITH on_primary .*?;", page, re.M | re.S)
-
-
 @pytest.mark.parametrize("engine", ["sql"])
 @pytest.mark.parametrize("settings, after_assertion", [
     ({}, [(1,)]),
-    ({"disable_load_balance_on_write": "off", "write_function_list": r"fence\..*"}, [])])
+    ({"disable_load_balance_on_write": "off", "write_function_list": "fence[.].*"}, [])])
 def test_the_manual_s_advice(own, start, settings, after_assertion):
     """psycopg uses the extended protocol for a binary result."""
+    page = (variant.TOP / "docs/guide/drivers.md").read_text()
+    log, = re.findall(r"^WITH on_primary .*?;", page, re.M | re.S)
+    table = re.sub(r"\(.*\)", "(SELECT * FROM lag)", log)
     me = f"'orders', 'o-17', 1, '{uuid.uuid4()}'"
     with Router(own, **settings) as router, stage_behind(router, None, start) as stage, \
             own.connect(**stage.address, prepare_threshold=None) as db:
         db.execute(f"SELECT fence.oplog_metadata_upsert({me})")
         db.execute(f"SELECT fence.fenced_append_text({me}, 1, 'created')")
-        log, = forms_in_manual()
-        table = re.sub(r"\(.*\)", "(SELECT * FROM lag)", log, flags=re.S)
 
         def rows(query):
             simple, extended = (db.execute(query, binary=one).fetchall() for one in (False, True))
             assert simple == extended
             return simple
 
-        assert rows("SELECT * FROM fence.oplog_read('orders', 'o-17')") == []
+        assert rows("SELECT * FROM fence.oplog_entries") == []
+        assert settings or rows("SELECT * FROM fence.oplog_read('orders', 'o-17')") == []
         assert (rows(log), rows(table)) == ([(1, 1, b"created")], [(1,)])
         for binary in False, True:
             db.execute("BEGIN READ ONLY")
