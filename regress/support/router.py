@@ -27,7 +27,8 @@ class Router:
     port = "9999"
 
     def __init__(self, server: Server, **settings: object) -> None:
-        self.server, self.settings = server, settings
+        assert server.folder
+        self.server, self.folder, self.settings = server, server.folder, settings
         self.started, self.read_up_to = contextlib.ExitStack(), 0
 
     def __enter__(self) -> "Router":
@@ -39,11 +40,11 @@ class Router:
                 # After a pause, replay would otherwise cancel the query that resumes it.
                 conf.write("log_statement = all\nmax_standby_streaming_delay = -1\n")
             started.callback(self.standby.start().stop)
-            log = self.server.folder / "pgpool.log"
+            log = self.folder / "pgpool.log"
             with log.open("wb") as output:
                 process = subprocess.Popen(
                     ["setpriv", "--pdeathsig=INT", PROGRAM, "-n", *self.configure()],
-                    stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd=self.server.folder,
+                    stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd=self.folder,
                     start_new_session=True, **self.server.identity)
             started.callback(process.wait, LONGEST)
             # SIGTERM would wait for its clients, and SIGKILL would leave its children and memory.
@@ -58,7 +59,7 @@ class Router:
 
     def configure(self) -> list[str]:
         """Returns the options that name its files."""
-        folder = self.server.folder
+        folder = self.folder
         settings = {
             "backend_clustering_mode": "streaming_replication", "load_balance_mode": "on",
             "listen_addresses": "", "socket_dir": folder, "port": self.port,
@@ -91,5 +92,5 @@ class Router:
         """The queries that the standby has run in that database since the last call."""
         log = self.standby.folder.with_suffix(".log").read_text()
         new, self.read_up_to = log[self.read_up_to:], len(log)
-        return re.findall(
-            rf"@{database} (?:LOG: +(?:statement|execute \S+)|STATEMENT): +((?:SELECT|WITH).*)", new)
+        ran = r"(?:LOG: +statement|LOG: +execute \S+|STATEMENT)"
+        return re.findall(rf"@{database} {ran}: +((?:SELECT|WITH).*)", new)
