@@ -3655,8 +3655,7 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require_call(invoker, 'fence.oplog_keys(text, text, text, bigint)'),
     fence_internal.require(least(max, 0) = 0, ARRAY['ZF010',
-      'out_of_range: from_idx, to_idx and max must each be an integer from 0 to'
-      ' 9223372036854775807',
+      'out_of_range: max must be an integer from 0 to 9223372036854775807',
       'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns),
     fence_internal.admit_reader(invoker, ns);
   -- The upper bound is above every key with this prefix, so that the index scan ends there.
@@ -3927,9 +3926,7 @@ BEGIN
   END LOOP;
   RETURN (((high % shards) << 32) | (low # (high >> 1))) % shards;
 END $$;
--- Protected tables. The check of a row is in the WHEN clause of its trigger, which reads the key
--- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
--- are in conditions.sql.
+-- fence_key, and the key of a row with several key columns.
 
 CREATE FUNCTION fence_internal.joined(columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -3938,14 +3935,18 @@ BEGIN
     FROM unnest(columns) WITH ORDINALITY AS c(part, place));
 END $$;
 
+-- SECURITY DEFINER, because a restore builds an index as the table's owner, before it restores the
+-- privileges on fence_internal.
 CREATE FUNCTION fence.fence_key(VARIADIC columns text[])
-RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS $$
+RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.require(columns IS NOT NULL AND coalesce(array_ndims(columns), 1) = 1,
-      ARRAY['ZF010', 'out_of_range: array of key columns is NULL or has more than one dimension',
-        'pass a one-dimensional array, or each column as a separate argument']),
-    fence_internal.require(cardinality(columns) > 0, ARRAY['ZF010',
-      'out_of_range: key has no columns', 'pass one or more key columns, in order']);
+  IF array_ndims(columns) IS DISTINCT FROM 1 THEN
+    PERFORM fence_internal.refuse(
+      CASE cardinality(columns) WHEN 0 THEN ARRAY['ZF010', 'out_of_range: key has no columns',
+        'pass one or more key columns, in order'] ELSE ARRAY['ZF010',
+        'out_of_range: array of key columns is NULL or has more than one dimension',
+        'pass a one-dimensional array, or each column as a separate argument'] END);
+  END IF;
   PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: key column %6$s %7$s',
     'pass a non-NULL integer or UTF-8 text without NUL (on PostgreSQL also a uuid or boolean)'],
     facts => jsonb_build_object('n', c.place, 'f', fence_internal.name_fault(c.part, 1024)))
@@ -3977,6 +3978,17 @@ BEGIN
       (SELECT string_agg(format('$%s::text', place), ', ')
         FROM generate_subscripts(types, 1) AS place));
   END LOOP;
+END $$;
+-- Protected tables. The check of a row is in the WHEN clause of its trigger, which reads the key
+-- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
+-- are in conditions.sql.
+
+CREATE FUNCTION fence_internal.require_relation(target regclass) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target) THEN
+    RAISE undefined_table
+      USING MESSAGE = format('relation with OID %s does not exist', target::oid);
+  END IF;
 END $$;
 
 -- Whether the session's role owns the table, and may lend that. NULL if there is no such table.
@@ -4275,6 +4287,7 @@ BEGIN
     PERFORM fence_internal.lacks(format('fence_protect with by => %L', $5));
   END IF;
 
+  PERFORM fence_internal.require_relation(relation);
   -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
   -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
@@ -4503,11 +4516,9 @@ BEGIN
   PERFORM fence_internal.require(target IS NOT NULL, ARRAY['ZF010',
     'out_of_range: table name is NULL', 'pass the name of a table']);
   p := fence_internal.own_protection(target);
+  PERFORM fence_internal.require_relation(target);
   SELECT * INTO c FROM pg_class AS one WHERE one.oid = target;
-  IF NOT FOUND THEN
-    RAISE undefined_table
-      USING MESSAGE = format('relation with OID %s does not exist', target::oid);
-  ELSIF NOT EXISTS (
+  IF NOT EXISTS (
     SELECT FROM fence_internal.protected JOIN fence_internal.declared USING (relation)
     WHERE relation = target)
   THEN
@@ -5418,7 +5429,7 @@ COMMENT ON VIEW fence.fence_grants IS
 -- may_replicate answers only a replication worker, and not_in_future notes a stored time. Those
 -- that take an invoker check what their released function does; see callers.sql. The others require
 -- the table's owner.
--- A CHECK calls fence_shard as whoever inserts the row.
+-- A CHECK calls fence_key or fence_shard as whoever inserts the row, and ANALYZE as its owner.
 CREATE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   VALUES ('USAGE', 'SCHEMA fence_internal'),
@@ -5434,8 +5445,9 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
         ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
         ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
         ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions, read_log, read_keys, update_list, update_mode}')
-    OR p.pronamespace = 'fence'::regnamespace AND p.proname = 'fence_shard'
+        ' key_expression, conditions, read_log, read_keys, update_list, update_mode,'
+        ' require_relation}')
+    OR p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_shard')
 $$;
 
 -- Also the repair after a restore without privileges.
@@ -5635,7 +5647,7 @@ SELECT relation, columns, inserts, mode FROM fence_internal.protected;
 CREATE FUNCTION fence_internal.has_constant(condition pg_node_tree, constant text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN condition ~ format(':constvalue %s [[]( -?[0-9]+){4}%s []]', octet_length(constant) + 4, (
+  RETURN condition ~ format('constvalue %s [[]( [-0-9]+){4}%s []]', octet_length(constant) + 4, (
     SELECT string_agg(format(' (%s|%s)', byte, byte - 256), '' ORDER BY place)
     FROM generate_series(0, octet_length(constant) - 1) AS place,
       get_byte(convert_to(constant, 'UTF8'), place) AS byte));
@@ -6607,8 +6619,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
         FROM unnest(p.key_columns) AS k(name)
         WHERE CASE WHEN NOT EXISTS (
             SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)
-          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' ? k.name END)
-      AS lost_key
+          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' @> to_jsonb(k.name)
+          END) AS lost_key
     FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
@@ -15749,8 +15761,7 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require_call(invoker, 'fence.oplog_keys(text, text, text, bigint)'),
     fence_internal.require(least(max, 0) = 0, ARRAY['ZF010',
-      'out_of_range: from_idx, to_idx and max must each be an integer from 0 to'
-      ' 9223372036854775807',
+      'out_of_range: max must be an integer from 0 to 9223372036854775807',
       'pass an integer from 0 to 9223372036854775807, or NULL for the default'], ns),
     fence_internal.admit_reader(invoker, ns);
   -- The upper bound is above every key with this prefix, so that the index scan ends there.
@@ -15768,6 +15779,33 @@ RETURNS TABLE(key text) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);
 END;
+CREATE OR REPLACE FUNCTION fence.fence_key(VARIADIC columns text[])
+RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  IF array_ndims(columns) IS DISTINCT FROM 1 THEN
+    PERFORM fence_internal.refuse(
+      CASE cardinality(columns) WHEN 0 THEN ARRAY['ZF010', 'out_of_range: key has no columns',
+        'pass one or more key columns, in order'] ELSE ARRAY['ZF010',
+        'out_of_range: array of key columns is NULL or has more than one dimension',
+        'pass a one-dimensional array, or each column as a separate argument'] END);
+  END IF;
+  PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: key column %6$s %7$s',
+    'pass a non-NULL integer or UTF-8 text without NUL (on PostgreSQL also a uuid or boolean)'],
+    facts => jsonb_build_object('n', c.place, 'f', fence_internal.name_fault(c.part, 1024)))
+  FROM unnest(columns) WITH ORDINALITY AS c(part, place)
+  WHERE c.part IS NULL OR octet_length(c.part) > 1024;
+  RETURN fence_internal.checked(fence_internal.joined(columns), 1024, ARRAY['ZF010',
+    'out_of_range: composite key %7$s',
+    'keep the key between 1 and 1024 bytes, counting the slashes between columns and the'
+    ' backslashes that escape characters in them']);
+END $$;
+CREATE FUNCTION fence_internal.require_relation(target regclass) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target) THEN
+    RAISE undefined_table
+      USING MESSAGE = format('relation with OID %s does not exist', target::oid);
+  END IF;
+END $$;
 CREATE OR REPLACE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -15840,6 +15878,111 @@ BEGIN
 END $$;
 CREATE OR REPLACE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
 RETURN fence_internal.update_list(current_user, target);
+CREATE OR REPLACE FUNCTION fence.fence_protect(relation regclass, namespace text,
+  key_columns jsonb DEFAULT '[]', key text DEFAULT NULL, by text DEFAULT 'epoch',
+  subscriber text DEFAULT 'refuse')
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  fault pg_catalog.text;
+  names pg_catalog.text[];
+  earlier pg_catalog.record;
+  one pg_catalog.record;
+BEGIN
+  PERFORM fence_internal.require(relation IS NOT NULL, ARRAY['ZF010',
+    'out_of_range: table name is NULL', 'pass the name of a table']),
+    fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
+      'pass UTF-8 text of 1 to 255 bytes without NUL']);
+  names := fence_internal.column_names(relation, key_columns, 'key_columns', 32, 63,
+    ARRAY['ZF010', 'out_of_range: %7$s',
+      'pass an array of distinct names such as ["id"], or [] together with a constant key'],
+      namespace);
+  PERFORM CASE WHEN key IS NOT NULL
+      THEN fence_internal.checked(key, 1024, ARRAY['ZF010', 'out_of_range: constant key %7$s',
+        'pass UTF-8 text of 1 to 1024 bytes without NUL'], namespace) END,
+    fence_internal.require((key IS NULL) <> (names = '{}'),
+      CASE WHEN key IS NULL THEN ARRAY['ZF010',
+        'out_of_range: either key_columns or a constant key is required',
+        'pass the columns that hold each row''s key, or one key for the whole table'] ELSE
+        ARRAY['ZF010', 'out_of_range: cannot use both key_columns and a constant key',
+        'pass key_columns for a key per row, or key for one key for the whole table'] END,
+        namespace),
+    fence_internal.require($5 IN ('epoch', 'shard', 'delegation', 'any'), ARRAY['ZF010',
+      'out_of_range: unrecognized value for argument "by"',
+      'pass ''epoch'', ''shard'', ''delegation'' or ''any'''],
+      namespace),
+    fence_internal.require(subscriber IN ('refuse', 'apply'), ARRAY['ZF010',
+      'out_of_range: unrecognized value for subscriber', 'pass ''refuse'' or ''apply'''],
+      namespace);
+  IF $5 <> 'epoch' THEN
+    PERFORM fence_internal.lacks(format('fence_protect with by => %L', $5));
+  END IF;
+
+  PERFORM fence_internal.require_relation(relation);
+  -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
+  -- first, because upgrading a weaker one could deadlock.
+  IF fence_internal.table_fault(relation) IS NULL THEN
+    earlier := fence_internal.own_protection(relation);
+    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', relation,
+      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END);
+    earlier := fence_internal.own_protection(relation);
+  END IF;
+  fault := coalesce(fence_internal.table_fault(relation),
+    (SELECT f.words FROM unnest(names) WITH ORDINALITY AS k(name, place)
+      LEFT JOIN pg_attribute AS a ON a.attrelid = relation AND a.attname = k.name AND a.attnum > 0,
+        LATERAL (SELECT CASE
+          WHEN a.attnum IS NULL THEN format('column %I does not exist', k.name)
+          WHEN (SELECT t.typoutput <> ALL (
+                  '{int2out, int4out, int8out, textout, varcharout, uuid_out, boolout}'::regproc[])
+              FROM pg_type AS t WHERE t.oid = a.atttypid)
+            THEN format('key column %I is not of type smallint, integer, bigint, text, varchar,'
+                ' uuid or boolean',
+              k.name)
+          WHEN EXISTS (
+              SELECT FROM pg_collation AS c
+              WHERE c.oid = a.attcollation AND NOT c.collisdeterministic)
+            THEN format('key column %I has a nondeterministic collation', k.name)
+          WHEN a.attgenerated NOT IN ('', 's')
+            THEN format('key column %I is a virtual generated column', k.name)
+          WHEN NOT a.attnotnull THEN format('key column %I allows NULL', k.name) END) AS f(words)
+      WHERE f.words IS NOT NULL ORDER BY k.place LIMIT 1));
+  IF fault IS NOT NULL THEN
+    PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot protect this table: %7$s',
+      'change the table or the arguments to meet the requirements in docs/reference/protect.md'],
+      facts => jsonb_build_object('f', fault));
+  END IF;
+
+  PERFORM fence_internal.drop_triggers(relation);
+  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind. The
+  -- server clones row triggers to partitions, but not those on TRUNCATE.
+  FOR one IN
+    SELECT relation AS target, 'fence_' || t.event AS name,
+      format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event,
+        relation, t.condition) AS definition
+    FROM fence_internal.conditions(relation, namespace, names, key) AS t
+    UNION ALL
+    SELECT c.oid, 'fence_truncate',
+      format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
+    FROM fence_internal.tree(relation) AS c
+  LOOP
+    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s);'
+        ' ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
+      one.definition, namespace, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END,
+      one.target, one.name);
+  END LOOP;
+  IF earlier.columns IS NOT NULL OR earlier.inserts = 'anyone' THEN
+    PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
+  END IF;
+  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
+  FOR one IN
+    SELECT c.oid::regclass AS target,
+      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
+    FROM fence_internal.tree(relation) AS c, aclexplode(c.relacl) AS a
+    WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
+  LOOP
+    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', one.target, one.role);
+  END LOOP;
+  PERFORM fence_internal.register(relation);
+END $$;
 CREATE OR REPLACE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[],
   new_key text[], old_row record, new_row record)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -15873,6 +16016,31 @@ BEGIN
     END;
   END IF;
   RETURN CASE WHEN unchanged THEN false ELSE fence_internal.check_row(relation, ns, old_key) END;
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.require_protection(target regclass)
+RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  p fence_internal.protected;
+  c pg_catalog.pg_class;
+BEGIN
+  PERFORM fence_internal.require(target IS NOT NULL, ARRAY['ZF010',
+    'out_of_range: table name is NULL', 'pass the name of a table']);
+  p := fence_internal.own_protection(target);
+  PERFORM fence_internal.require_relation(target);
+  SELECT * INTO c FROM pg_class AS one WHERE one.oid = target;
+  IF NOT EXISTS (
+    SELECT FROM fence_internal.protected JOIN fence_internal.declared USING (relation)
+    WHERE relation = target)
+  THEN
+    PERFORM fence_internal.refuse(
+      CASE WHEN c.relispartition THEN ARRAY['ZF012',
+        'configuration: table "%7$s" is a partition, which has no settings of its own',
+        'pass the partitioned table'] ELSE ARRAY['ZF012',
+        'configuration: table "%7$s" is not protected',
+        'query fence_protected for the protected tables'] END,
+      facts => jsonb_build_object('f', c.relname));
+  END IF;
+  RETURN p;
 END $$;
 CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
   mode text)
@@ -16061,8 +16229,9 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
         ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
         ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
         ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions, read_log, read_keys, update_list, update_mode}')
-    OR p.pronamespace = 'fence'::regnamespace AND p.proname = 'fence_shard'
+        ' key_expression, conditions, read_log, read_keys, update_list, update_mode,'
+        ' require_relation}')
+    OR p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_shard')
 $$;
 CREATE OR REPLACE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -16213,7 +16382,7 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
 CREATE FUNCTION fence_internal.has_constant(condition pg_node_tree, constant text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN condition ~ format(':constvalue %s [[]( -?[0-9]+){4}%s []]', octet_length(constant) + 4, (
+  RETURN condition ~ format('constvalue %s [[]( [-0-9]+){4}%s []]', octet_length(constant) + 4, (
     SELECT string_agg(format(' (%s|%s)', byte, byte - 256), '' ORDER BY place)
     FROM generate_series(0, octet_length(constant) - 1) AS place,
       get_byte(convert_to(constant, 'UTF8'), place) AS byte));
@@ -16528,8 +16697,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
         FROM unnest(p.key_columns) AS k(name)
         WHERE CASE WHEN NOT EXISTS (
             SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)
-          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' ? k.name END)
-      AS lost_key
+          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' @> to_jsonb(k.name)
+          END) AS lost_key
     FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
@@ -16733,7 +16902,9 @@ BEGIN
   END LOOP;
 END $$;
 GRANT EXECUTE ON FUNCTION fence_internal.read_log, fence_internal.read_keys,
-  fence_internal.update_list, fence_internal.update_mode TO PUBLIC;
+  fence_internal.update_list, fence_internal.update_mode, fence_internal.require_relation TO PUBLIC;
+EXECUTE (SELECT string_agg(format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', oid::regprocedure), ';')
+  FROM pg_proc WHERE pronamespace = 'fence'::regnamespace AND proname = 'fence_key');
   installed := '0.5.0';
 END IF;
 IF installed <> '0.5.0' THEN

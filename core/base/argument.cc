@@ -28,6 +28,8 @@ const Reason bad_range = {
     Code::out_of_range,
     "from_idx, to_idx and max must each be an integer from 0 to 9223372036854775807",
     "pass an integer from 0 to 9223372036854775807, or NULL for the default"};
+const Reason bad_max = {Code::out_of_range, "max must be an integer from 0 to 9223372036854775807",
+                        "pass an integer from 0 to 9223372036854775807, or NULL for the default"};
 // A duplicate key could mean "the higher epoch" or "in this order", so it is refused.
 const Reason repeated_claim = {Code::out_of_range, "duplicate key in element %n of claims",
                                "list each key only once"};

@@ -16,6 +16,7 @@ extern const Reason bad_idx;
 extern const Reason bad_payload;
 extern const Reason bad_expected_last;
 extern const Reason bad_range;       // from_idx, to_idx or max of a read
+extern const Reason bad_max;         // of oplog_keys
 extern const Reason repeated_claim;  // %n: which element, from 1
 extern const Reason bad_idxs;        // %n: which element, from 1
 extern const Reason bad_array;       // of more than one dimension, or none at all

@@ -155,7 +155,7 @@ FENCE_FUNCTION(fence_pg_keys) {
   const std::string_view ns = arguments.ns();
   const std::string_view prefix = arguments.name_prefix(1, reasons::bad_prefix);
   const std::string_view after = arguments.name_prefix(2, reasons::bad_after);
-  int64_t left = arguments.number_or(3, reasons::bad_range, default_max);
+  int64_t left = arguments.number_or(3, reasons::bad_max, default_max);
   check_may_read(ns);
   Rows rows(fcinfo);
   if (relations().record.spread == Spread::nodes) {

@@ -117,6 +117,17 @@ def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
     assert_fenced(target, 8, B)
 
 
+def test_an_index_on_fence_key_is_analyzed_and_restored_for_an_owner_without_a_grant(target):
+    with new_database(target.server) as source:
+        source.execute(SUPERUSER, """CREATE ROLE indexer; CREATE TABLE t(a int, b text);
+            CREATE UNIQUE INDEX ON t(fence.fence_key(a, b)); INSERT INTO t VALUES (1, 'x');
+            ALTER TABLE t OWNER TO indexer; ANALYZE t; REINDEX TABLE t""")
+        file = source.server.folder / "dump"
+        assert source.run(SUPERUSER, "pg_dump", "-f", file) == (0, "")
+    assert target.psql(SUPERUSER, file, "-o", "/dev/null") == ""
+    assert target.ask(SUPERUSER, "INSERT INTO t VALUES (1, 'x')") == "23505"
+
+
 def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
     release.write_portable("next", source.server.build, tmp_path)
     assert target.psql(INSTALLER, tmp_path / "next.dump", "-o", "/dev/null") == ""

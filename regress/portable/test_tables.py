@@ -177,3 +177,8 @@ def test_the_doctor_finds_other_changes(database):
         "role was dropped", "is registered as protected but no longer exists"]
     database.repair()
     assert database.findings() == [] and database.ask(APP, claim("k", 1, A)) is None
+
+
+def test_a_table_that_does_not_exist_is_named(database):
+    for call in "fence_protect(999999, 'n', key => 'k')", "fence_protect_mode(999999, 'warn')":
+        assert database.ask(INSTALLER, f"SELECT {call}") == "42P01"

@@ -5,7 +5,7 @@
 CREATE FUNCTION fence_internal.has_constant(condition pg_node_tree, constant text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN condition ~ format(':constvalue %s [[]( -?[0-9]+){4}%s []]', octet_length(constant) + 4, (
+  RETURN condition ~ format('constvalue %s [[]( [-0-9]+){4}%s []]', octet_length(constant) + 4, (
     SELECT string_agg(format(' (%s|%s)', byte, byte - 256), '' ORDER BY place)
     FROM generate_series(0, octet_length(constant) - 1) AS place,
       get_byte(convert_to(constant, 'UTF8'), place) AS byte));

@@ -18,6 +18,7 @@
 \ir reads.sql
 \ir jobs.sql
 \ir shard.sql
+\ir keys.sql
 \ir protect.sql
 \ir unasserted.sql
 \ir conditions.sql

@@ -97,8 +97,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
         FROM unnest(p.key_columns) AS k(name)
         WHERE CASE WHEN NOT EXISTS (
             SELECT FROM pg_attribute AS a WHERE a.attrelid = p.relation AND a.attname = k.name)
-          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' ? k.name END)
-      AS lost_key
+          THEN fence_internal.repaired_settings(p.relation) -> 'key_columns' @> to_jsonb(k.name)
+          END) AS lost_key
     FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)

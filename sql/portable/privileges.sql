@@ -6,7 +6,7 @@
 -- may_replicate answers only a replication worker, and not_in_future notes a stored time. Those
 -- that take an invoker check what their released function does; see callers.sql. The others require
 -- the table's owner.
--- A CHECK calls fence_shard as whoever inserts the row.
+-- A CHECK calls fence_key or fence_shard as whoever inserts the row, and ANALYZE as its owner.
 CREATE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   VALUES ('USAGE', 'SCHEMA fence_internal'),
@@ -22,8 +22,9 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
         ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
         ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
         ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions, read_log, read_keys, update_list, update_mode}')
-    OR p.pronamespace = 'fence'::regnamespace AND p.proname = 'fence_shard'
+        ' key_expression, conditions, read_log, read_keys, update_list, update_mode,'
+        ' require_relation}')
+    OR p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_shard')
 $$;
 
 -- Also the repair after a restore without privileges.

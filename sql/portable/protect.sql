@@ -2,46 +2,12 @@
 -- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
 -- are in conditions.sql.
 
-CREATE FUNCTION fence_internal.joined(columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.require_relation(target regclass) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN (SELECT string_agg(replace(replace(c.part COLLATE "C", E'\\', E'\\\\'), '/', E'\\/'), '/'
-      ORDER BY c.place)
-    FROM unnest(columns) WITH ORDINALITY AS c(part, place));
-END $$;
-
-CREATE FUNCTION fence.fence_key(VARIADIC columns text[])
-RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS $$
-BEGIN
-  PERFORM fence_internal.require(columns IS NOT NULL AND coalesce(array_ndims(columns), 1) = 1,
-      @bad_key_array),
-    fence_internal.require(cardinality(columns) > 0, @no_key_column);
-  PERFORM fence_internal.refuse(@bad_key_column,
-    facts => jsonb_build_object('n', c.place, 'f', fence_internal.name_fault(c.part, @longest_key)))
-  FROM unnest(columns) WITH ORDINALITY AS c(part, place)
-  WHERE c.part IS NULL OR octet_length(c.part) > @longest_key;
-  RETURN fence_internal.checked(fence_internal.joined(columns), @longest_key, @bad_composite_key);
-END $$;
-COMMENT ON FUNCTION fence.fence_key(text[]) IS
-'Joins values into one key with /, escaping / and backslash.'
-' It takes any number of texts, or up to three values of type text, integer, uuid or boolean.'
-' Raises ZF010 for NULL, or a key that is empty or longer than @longest_key bytes.';
-
--- Only a C function can take arguments of any type.
-DO $$
-DECLARE
-  types text[];
-BEGIN
-  FOR types IN
-    WITH type(name) AS (VALUES ('text'), ('bigint'), ('uuid'), ('boolean'), (NULL))
-    SELECT DISTINCT array_remove(ARRAY[a.name, b.name, c.name], NULL)
-    FROM type AS a, type AS b, type AS c WHERE a.name IS NOT NULL
-  LOOP
-    EXECUTE format('CREATE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE PARALLEL SAFE'
-        ' LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
-      array_to_string(types, ', '),
-      (SELECT string_agg(format('$%s::text', place), ', ')
-        FROM generate_subscripts(types, 1) AS place));
-  END LOOP;
+  IF NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target) THEN
+    RAISE undefined_table
+      USING MESSAGE = format('relation with OID %s does not exist', target::oid);
+  END IF;
 END $$;
 
 -- Whether the session's role owns the table, and may lend that. NULL if there is no such table.
@@ -316,6 +282,7 @@ BEGIN
     PERFORM fence_internal.lacks(format('fence_protect with by => %L', $5));
   END IF;
 
+  PERFORM fence_internal.require_relation(relation);
   -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
   -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN

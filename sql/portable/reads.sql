@@ -43,7 +43,7 @@ DECLARE
     ELSE '' END;
 BEGIN
   PERFORM fence_internal.require_call(invoker, 'fence.oplog_keys(text, text, text, bigint)'),
-    fence_internal.require(least(max, 0) = 0, @bad_range, ns),
+    fence_internal.require(least(max, 0) = 0, @bad_max, ns),
     fence_internal.admit_reader(invoker, ns);
   -- The upper bound is above every key with this prefix, so that the index scan ends there.
   RETURN QUERY

@@ -138,11 +138,9 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require(target IS NOT NULL, @bad_relation);
   p := fence_internal.own_protection(target);
+  PERFORM fence_internal.require_relation(target);
   SELECT * INTO c FROM pg_class AS one WHERE one.oid = target;
-  IF NOT FOUND THEN
-    RAISE undefined_table
-      USING MESSAGE = format('relation with OID %s does not exist', target::oid);
-  ELSIF NOT EXISTS (
+  IF NOT EXISTS (
     SELECT FROM fence_internal.protected JOIN fence_internal.declared USING (relation)
     WHERE relation = target)
   THEN

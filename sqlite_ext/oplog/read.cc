@@ -239,7 +239,7 @@ struct KeysTable : RowsTable<KeysTable> {
            prefix(arg_prefix, reasons::bad_prefix, &range->prefix) &&
            prefix(arg_after, reasons::bad_after, &range->after) &&
            (!arguments.stated(arg_max) ||
-            read_number(arguments.values[arg_max], reasons::bad_range, &range->max, failure));
+            read_number(arguments.values[arg_max], reasons::bad_max, &range->max, failure));
   }
 
   // The keys from the greater one of prefix and after on; ended() finds where those

@@ -50,6 +50,7 @@ const Reason* const all_reasons[] = {
     &reasons::bad_payload,
     &reasons::bad_expected_last,
     &reasons::bad_range,
+    &reasons::bad_max,
     &lists::claims.reason,
     &reasons::repeated_claim,
     &lists::idxs.reason,
