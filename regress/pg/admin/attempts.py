@@ -28,13 +28,18 @@ EXTENSIONS = ["shard_space_create('n', 2)", f"executor_register('n', '{A}', '{A}
               "delegation_scope_set('n')"]
 STATE = """
     CREATE SCHEMA tenant AUTHORIZATION tenant;
-    CREATE FUNCTION public.state() RETURNS text SECURITY DEFINER LANGUAGE sql
+    CREATE FUNCTION public.state() RETURNS text SECURITY DEFINER LANGUAGE plpgsql
       SET search_path = pg_catalog AS $$
-      SELECT md5(string_agg(part, '' ORDER BY part)) FROM (
-        SELECT query_to_xml(format('TABLE %s', oid::regclass), true, true, '')::text FROM pg_class
-        WHERE relnamespace = 'fence_internal'::regnamespace AND relkind = 'r'
-        UNION ALL SELECT pg_get_triggerdef(oid) || tgenabled::text FROM pg_trigger
-        WHERE tgrelid::regclass::text !~ '^fence_internal') AS parts(part) $$"""
+    DECLARE
+      digest text;
+    BEGIN
+      EXECUTE (SELECT format('SELECT md5(string_agg(part, %L ORDER BY part)) FROM (%s UNION ALL'
+          ' SELECT pg_get_triggerdef(oid) || tgenabled::text FROM pg_trigger) AS parts(part)', ' ',
+          string_agg(format('SELECT t::text FROM %s AS t', oid::regclass), ' UNION ALL '))
+        FROM pg_class WHERE relnamespace = 'fence_internal'::regnamespace AND relkind = 'r')
+      INTO digest;
+      RETURN digest;
+    END $$"""
 TENANT = """
     CREATE TABLE tenant.own(id int NOT NULL, v int) PARTITION BY LIST (id);
     CREATE TABLE tenant.own_1 PARTITION OF tenant.own FOR VALUES IN (1);
@@ -50,7 +55,8 @@ TENANT = """
     BEGIN
       BEGIN
         EXECUTE statement INTO result;
-        outcome := jsonb_build_array(result, public.state());
+        outcome := jsonb_build_array(result);  -- so that an error in state() is no refusal
+        outcome := outcome || to_jsonb(public.state());
         RAISE 'undo';
       EXCEPTION WHEN OTHERS THEN
         outcome := coalesce(outcome, to_jsonb(SQLSTATE));

@@ -46,6 +46,8 @@ MAINTAINED = """
       SELECT tenant.attempt(statement) FROM tenant.attempts WITH NO DATA"""
 OPERATIONS = {"ANALYZE": "ANALYZE tenant.attempts", "REINDEX": "REINDEX TABLE tenant.attempts",
               "REFRESH": "REFRESH MATERIALIZED VIEW tenant.refreshed"}
+# These run as their caller, and return catalog rows that change by themselves.
+UNSTEADY = ("fence_internal.sessions", "fence_internal.tree")
 
 
 @pytest.fixture(scope="module")
@@ -70,10 +72,10 @@ def is_refusal(outcome):
 
 
 def gains(found, direct):
-    """The attempts that have got further than they do directly. Other sessions come and go."""
+    """The attempts that have got further than they do directly."""
     return [(statement, outcome, direct[statement]) for statement, outcome in found.items()
             if not (is_refusal(outcome) or outcome == direct[statement]
-                    or called(statement) == "fence_internal.sessions")]
+                    or called(statement) in UNSTEADY)]
 
 
 @pytest.mark.parametrize("version, guard_ddl, first", [
@@ -92,8 +94,9 @@ def test_maintenance_lends_no_privilege(fence, version, guard_ddl, first):
     statements = [first + one for one in (*(f"{one}; SELECT 0" for one in statements),
                                           *attempts.calls())]
     direct = attempts.directly("tenant", statements)
-    valid = {called(statement) for statement, outcome in attempts.directly(USER, statements).items()
-             if outcome != "ZF010"}
+    privileged = attempts.directly(USER, statements)
+    assert len(gains(privileged, direct)) > 100, "there is nothing to borrow"
+    valid = {called(statement) for statement, outcome in privileged.items() if outcome != "ZF010"}
     assert set(map(called, statements)) == valid, "add valid arguments to attempts.VALUES"
 
     attempts.run("tenant", "none", "BEGIN", MAINTAINED, *(
