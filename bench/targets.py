@@ -95,7 +95,8 @@ TARGETS = [
     *((f"SQL edition, CPU vs 0.3.0: {title}", f"bulk.ordinary.{name}.over_released", "<= 1.2")
       for name, (title, _) in bulk_ordinary.CASES.items()),
     *((f"SQL edition, instructions vs 0.4.0: {title}", f"released.{name}.instructions_ratio", target)
-      for cases, target in ((released.FREQUENT, "<= 1.03"), (released.OTHERS, "<= 1.1"))
+      for cases, target in ((released.FREQUENT, "<= 1.03"), (released.OTHERS, "<= 1.1"),
+                            (released.BULK, "<= 1.45"))
       for name, (title, _) in cases.items()),
     *((f"SQL edition, {what} at ten times the rows and keys: {case.title}", f"bulk.growth.{name}.{what.lower()}_ratio", "<= 15")
       for name, case in bulk_growth.GROWING.items() for what in ("CPU", "memory")),

@@ -5,9 +5,10 @@ import json
 from pathlib import Path
 from typing import Any
 
+import bulk_cases
 import callgrind
 from parts import acquire, bulk_ordinary, campaigns
-from parts.sql_edition import SqlStage
+from parts.sql_edition import APP, SqlStage
 from pgserver import Server
 from report import Report
 from variants import CLAIM, OWNER, PAIR, batches, in_block
@@ -42,6 +43,15 @@ OTHERS = {
     "read": ("oplog_read of one entry", call("oplog_read({namespace}, {key}, 0, NULL, 1)")),
     "keys": ("oplog_keys of one key", call("oplog_keys({namespace}, '', NULL, 1)")),
     "unlisted": bulk_ordinary.CASES["unlisted"]}
+ROWS = 1000
+BULK = {"bulk": ("bulk UPDATE of an unlisted column, per row",
+                 Work([bulk_cases.UPDATE.format(table="fenced")], entries=ROWS))}
+CASES = FREQUENT | OTHERS | BULK
+BULK_TABLE = f"""SET search_path = public, fence;
+    CREATE TABLE fenced(id bigint PRIMARY KEY, owner bigint NOT NULL,
+      balance bigint{bulk_cases.RUN_COLUMNS});
+    INSERT INTO fenced SELECT i, i, 0 FROM generate_series(1, {ROWS}) AS i;
+    GRANT ALL ON fenced TO {APP}; {bulk_cases.PROTECT}; {bulk_cases.LIST_COLUMNS}"""
 
 
 class ReleasedStage(SqlStage):
@@ -53,9 +63,10 @@ def count(kind: type[SqlStage]) -> dict[str, float]:
     with Server(conf=callgrind.SETTINGS) as server, kind(server) as stage:
         bulk_ordinary.prepare(stage)
         stage.claim([key_of(0)])
+        stage.sql(BULK_TABLE)
         server.stop()
         server.start(under=callgrind.command(server))
-        works = {name: work for name, (_, work) in (FREQUENT | OTHERS).items()}
+        works = {name: work for name, (_, work) in CASES.items()}
         counted: dict[str, float] = callgrind.by_driver(stage, works)
     return counted
 
@@ -66,4 +77,4 @@ def run(_server: Server, _scale: Any, report: Report) -> None:
                  ("call", "0.4.0", "now", "ratio"),
                  [(title, before[name], now[name],
                    report.note(f"released.{name}.instructions_ratio", now[name] / before[name]))
-                  for name, (title, _) in (FREQUENT | OTHERS).items()])
+                  for name, (title, _) in CASES.items()])
