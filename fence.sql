@@ -1447,6 +1447,7 @@ DECLARE
   names pg_catalog.text[];
   findable pg_catalog.text[] COLLATE pg_catalog."C";
   holders bigint[];
+  admitted boolean;
   locked bigint;
 BEGIN
   PERFORM fence_internal.check_list(keys, 'keys', 10000000,
@@ -1455,7 +1456,7 @@ BEGIN
     ARRAY['ZF010', 'out_of_range: %7$s',
       'pass an array of integers or strings of 1 to 1024 bytes'], me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
-  PERFORM fence_internal.admit(me, 'own');
+  admitted := fence_internal.admit(me, 'own') IS NULL;  -- costs less than PERFORM
   names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
   IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
@@ -4719,7 +4720,10 @@ DECLARE
   answer pg_catalog.jsonb;
 BEGIN
   IF updates AND p.columns IS NOT NULL THEN
-    answer := jsonb_build_object('unlisted', fence_internal.unlisted_columns(target, p.columns));
+    -- The clause has compared the key, and each blanked column costs time for each row.
+    answer := nullif(jsonb_build_object('unlisted',
+        fence_internal.unlisted_columns(target, p.columns) - p.key_columns),
+      '{"unlisted": null}');
   ELSIF NOT updates AND p.inserts = 'anyone' THEN
     answer := '{"anyone": true}';
   END IF;
@@ -4759,8 +4763,8 @@ RETURN (exemptions -> 'anyone' IS NOT NULL AND octet_length(inserted_key) BETWEE
   AND fence_internal.is_current(exemptions);
 
 CREATE FUNCTION fence_internal.to_blank(exemptions jsonb) RETURNS jsonb STABLE LANGUAGE sql
-RETURN CASE WHEN exemptions -> 'unlisted' IS NOT NULL AND fence_internal.is_current(exemptions)
-  THEN nullif(exemptions -> 'unlisted', 'null') END;
+RETURN CASE WHEN jsonb_exists(exemptions, 'unlisted') AND fence_internal.is_current(exemptions)
+  THEN exemptions -> 'unlisted' END;
 
 -- These two return false or raise.
 CREATE FUNCTION fence_internal.check_insert(exemptions jsonb, target regclass, ns text, key text)
@@ -4792,11 +4796,8 @@ BEGIN
   IF blank IS NOT NULL THEN
     PERFORM WHERE pg_catalog.record_image_eq(pg_catalog.jsonb_populate_record(old_row, blank),
       pg_catalog.jsonb_populate_record(new_row, blank));
-    IF FOUND THEN
-      RETURN true;
-    END IF;
   END IF;
-  RETURN fence_internal.is_exempt(exemptions, NULL);
+  RETURN FOUND OR fence_internal.is_exempt(exemptions, NULL);
 END $$;
 
 -- The expression for the key of the row OLD or NEW. It joins several columns as fence_key does.
@@ -15555,6 +15556,50 @@ EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
   spared := NULL;
   due_ms := NULL;
 END $$;
+CREATE OR REPLACE FUNCTION fence.fence_assert_many(namespace text, keys jsonb, epoch bigint,
+  writer text)
+RETURNS void SECURITY DEFINER SET plan_cache_mode = force_generic_plan LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant :=
+    ROW(fence_internal.checked(namespace, 255, ARRAY['ZF010', 'out_of_range: namespace %7$s',
+      'pass UTF-8 text of 1 to 255 bytes without NUL']), NULL, NULL, NULL);
+  names pg_catalog.text[];
+  findable pg_catalog.text[] COLLATE pg_catalog."C";
+  holders bigint[];
+  admitted boolean;
+  locked bigint;
+BEGIN
+  PERFORM fence_internal.check_list(keys, 'keys', 10000000,
+    ARRAY(SELECT fence_internal.string_fault(k.element, 1024)
+      FROM fence_internal.elements(keys) AS k),
+    ARRAY['ZF010', 'out_of_range: %7$s',
+      'pass an array of integers or strings of 1 to 1024 bytes'], me.ns);
+  me := fence_internal.identify(me.ns, NULL, epoch, writer);
+  admitted := fence_internal.admit(me, 'own') IS NULL;  -- costs less than PERFORM
+  names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
+  IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+    PERFORM fence_internal.check_epoch(ROW(me.ns, k.key, me.epoch, me.writer))
+    FROM unnest(names) AS k(key)
+    WHERE (SELECT a.epoch <> me.epoch AND NOT a.claimed FROM fence_internal.assertion AS a
+      WHERE (a.xact, a.namespace, a.key)
+        = (pg_current_xact_id_if_assigned(), me.ns, k.key COLLATE "C"));
+  END IF;
+  -- check_write raises the refusal for a key that the caller does not own.
+  holders := ARRAY(
+    SELECT coalesce(
+      (SELECT r.holder FROM fence_internal.record AS r
+        WHERE (r.namespace, r.key) = (me.ns, k.key COLLATE "C")
+          AND fence_internal.judge_owner(r, me) IS NULL),
+      (fence_internal.check_write(ROW(me.ns, k.key, me.epoch, me.writer))).holder)
+    FROM unnest(names) AS k(key));
+  findable := names[1:64];
+  WITH added AS (
+    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
+    SELECT me.ns, unnest(names), me.epoch, me.writer ON CONFLICT DO NOTHING RETURNING key)
+  SELECT count(pg_advisory_xact_lock_shared(holders[array_position(findable, added.key)]))
+  INTO locked FROM added;
+END $$;
 CREATE OR REPLACE FUNCTION fence.fence_check(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -16062,6 +16107,35 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.store_mode(target regclass,
   mode text) RETURNS void LANGUAGE sql
 RETURN fence_internal.update_mode(current_user, target, mode);
+CREATE OR REPLACE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
+RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  p fence_internal.protected := fence_internal.latest_protection(target);
+  answer pg_catalog.jsonb;
+BEGIN
+  IF updates AND p.columns IS NOT NULL THEN
+    -- The clause has compared the key, and each blanked column costs time for each row.
+    answer := nullif(jsonb_build_object('unlisted',
+        fence_internal.unlisted_columns(target, p.columns) - p.key_columns),
+      '{"unlisted": null}');
+  ELSIF NOT updates AND p.inserts = 'anyone' THEN
+    answer := '{"anyone": true}';
+  END IF;
+  IF p.mode = 'warn' THEN
+    answer := coalesce(answer, '{}') || jsonb_build_object('warned', format('(%s)', target::oid));
+  END IF;
+  IF current_setting('fence_internal.overrides', true) = 'on' THEN
+    IF fence_internal.is_overridden(target) THEN
+      answer := jsonb_build_object('overrider', current_setting('role'));
+    END IF;
+  END IF;
+  RETURN answer || jsonb_build_object('stamp', set_config('fence_internal.exemptions',
+    to_hex(jsonb_hash_extended(answer, target::bigint)), true));
+END $$;
+CREATE OR REPLACE FUNCTION fence_internal.to_blank(exemptions jsonb) RETURNS jsonb STABLE LANGUAGE
+  sql
+RETURN CASE WHEN jsonb_exists(exemptions, 'unlisted') AND fence_internal.is_current(exemptions)
+  THEN exemptions -> 'unlisted' END;
 CREATE OR REPLACE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
@@ -16071,11 +16145,8 @@ BEGIN
   IF blank IS NOT NULL THEN
     PERFORM WHERE pg_catalog.record_image_eq(pg_catalog.jsonb_populate_record(old_row, blank),
       pg_catalog.jsonb_populate_record(new_row, blank));
-    IF FOUND THEN
-      RETURN true;
-    END IF;
   END IF;
-  RETURN fence_internal.is_exempt(exemptions, NULL);
+  RETURN FOUND OR fence_internal.is_exempt(exemptions, NULL);
 END $$;
 CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql
   AS $$

@@ -89,7 +89,10 @@ DECLARE
   answer jsonb;
 BEGIN
   IF updates AND p.columns IS NOT NULL THEN
-    answer := jsonb_build_object('unlisted', fence_internal.unlisted_columns(target, p.columns));
+    -- The clause has compared the key, and each blanked column costs time for each row.
+    answer := nullif(jsonb_build_object('unlisted',
+        fence_internal.unlisted_columns(target, p.columns) - p.key_columns),
+      '{"unlisted": null}');
   ELSIF NOT updates AND p.inserts = 'anyone' THEN
     answer := '{"anyone": true}';
   END IF;
@@ -129,8 +132,8 @@ RETURN (exemptions -> 'anyone' IS NOT NULL AND octet_length(inserted_key) BETWEE
   AND fence_internal.is_current(exemptions);
 
 CREATE FUNCTION fence_internal.to_blank(exemptions jsonb) RETURNS jsonb STABLE LANGUAGE sql
-RETURN CASE WHEN exemptions -> 'unlisted' IS NOT NULL AND fence_internal.is_current(exemptions)
-  THEN nullif(exemptions -> 'unlisted', 'null') END;
+RETURN CASE WHEN jsonb_exists(exemptions, 'unlisted') AND fence_internal.is_current(exemptions)
+  THEN exemptions -> 'unlisted' END;
 
 -- These two return false or raise.
 CREATE FUNCTION fence_internal.check_insert(exemptions jsonb, target regclass, ns text, key text)
@@ -162,11 +165,8 @@ BEGIN
   IF blank IS NOT NULL THEN
     PERFORM WHERE pg_catalog.record_image_eq(pg_catalog.jsonb_populate_record(old_row, blank),
       pg_catalog.jsonb_populate_record(new_row, blank));
-    IF FOUND THEN
-      RETURN true;
-    END IF;
   END IF;
-  RETURN fence_internal.is_exempt(exemptions, NULL);
+  RETURN FOUND OR fence_internal.is_exempt(exemptions, NULL);
 END $$;
 
 -- The expression for the key of the row OLD or NEW. It joins several columns as fence_key does.

@@ -236,6 +236,7 @@ DECLARE
   names text[];
   findable text[] COLLATE "C";
   holders bigint[];
+  admitted boolean;
   locked bigint;
 BEGIN
   PERFORM fence_internal.check_list(keys, 'keys', @most_asserted_keys,
@@ -243,7 +244,7 @@ BEGIN
       FROM fence_internal.elements(keys) AS k),
     @keys, me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
-  PERFORM fence_internal.admit(me, 'own');
+  admitted := fence_internal.admit(me, 'own') IS NULL;  -- costs less than PERFORM
   names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
   IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
