@@ -34,6 +34,14 @@ def test_a_view_reads_what_both_roles_may(scene, code_reads, session_reads, in_f
     assert [scene.run(session, one) for one in (call, refresh)] == [in_function, in_view]
 
 
+def test_a_body_needs_execute_on_its_released_function(scene):
+    role, session = scene.writer_role("n")
+    body = "SELECT fence_internal.read_keys(current_user, 'n', '', NULL, 1)"
+    assert scene.run(session, body) is None
+    scene.installer.execute(f"REVOKE EXECUTE ON FUNCTION fence.oplog_keys FROM {role}")
+    assert scene.run(session, body) == "42501"
+
+
 def test_a_view_does_not_append_under_the_transactions_assertion(scene):
     scene.claim(1)
     call, refresh = foreign_code(scene, APPEND)
