@@ -1,10 +1,12 @@
 # Expands a script of the extension or of the SQL edition. The input files are the extension's
-# sources, from which it takes messages, limits, signatures and comments.
+# sources, from which it takes messages, limits, signatures and comments, and the edition's, from
+# which it takes marks.
 #
 #   \ir FILE            that file; paths are relative to the file that names them
 #   \changes OLD NEW    the CREATE and COMMENT statements of NEW that the released script OLD lacks
 #   \from_extension     a function that raises ZF012 for each one that no earlier line has created,
 #                       and the extension's comments for the others
+#   \marked MARK        the signatures of the definitions below a line "-- [MARK]", as strings
 #   @name               the integer constant of that name; the Reason or ListRule, as
 #                       ARRAY[SQLSTATE, message, hint]; or the setting, as name, default, least, most
 #   @VERSION            the version
@@ -216,6 +218,7 @@ function expand(path,    folder, line, status, word, sql, recent, declares) {
     split(line, word, " ")
     if (line ~ /^\\ir /) recent = recent expand(folder word[2])
     else if (line ~ /^\\changes /) recent = recent changes(folder word[2], folder word[3])
+    else if (line ~ /^\\marked /) recent = recent marked[substr(line, 9)] "\n"
     else if (line == "\\from_extension") recent = recent from_extension(sql recent)
     else if (line !~ /-- layer: [a-z_]+$/ || !index("," without ",", "," word_after(line, "-- layer: ") ",")) recent = recent expand_line(line)
     # awk copies a string to append to it, so a line at a time would take quadratic time.

@@ -186,6 +186,7 @@ UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass,
 
 -- A trim that this transaction has not yet committed. A view cannot read an unlogged table on a
 -- standby.
+-- [PUBLIC may execute] It reads only this transaction's assertions.
 CREATE FUNCTION fence_internal.pending_trim(ns text, key text)
 RETURNS bigint STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -230,10 +231,13 @@ BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = setting_ms.name);
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.ms_since(moment timestamptz) RETURNS bigint LANGUAGE sql
 RETURN floor(date_part('epoch', clock_timestamp() - moment) * 1000);
 -- Names in a message must not forge a line of the server's log. core/base/escape.h does the same.
+-- The SQL edition includes this file, and the mark is for it.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.escaped(message text) RETURNS text IMMUTABLE STRICT LANGUAGE sql
 RETURN (SELECT coalesce(string_agg(
       CASE
@@ -256,6 +260,7 @@ COMMENT ON FUNCTION fence_internal.escaped(text) IS
 -- fail in a parallel query.
 
 -- A user's text in a message, without what could forge a line of the log. The detail has all of it.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.plain(name text, most_bytes integer)
 RETURNS text STABLE LANGUAGE plpgsql AS $$
 DECLARE
@@ -273,6 +278,7 @@ END $$;
 
 -- facts has members of the detail, and the number n and the words f that a message may need. With
 -- the member warning, it raises a WARNING whose message ends in that text.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL,
   facts jsonb DEFAULT '{}')
 RETURNS void STABLE LANGUAGE plpgsql AS $$
@@ -307,6 +313,8 @@ BEGIN
 END $$;
 
 -- NULL is not ok.
+-- [PUBLIC may execute]
+-- [no search_path]
 CREATE FUNCTION fence_internal.require(ok boolean, reason text[], ns text DEFAULT NULL,
   key text DEFAULT NULL, n bigint DEFAULT NULL)
 RETURNS void STABLE LANGUAGE plpgsql AS $$
@@ -316,6 +324,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.name_fault(name text, longest integer)
 RETURNS text STABLE LANGUAGE sql
 RETURN CASE
@@ -324,6 +333,8 @@ RETURN CASE
   WHEN octet_length(name) > longest THEN format('is longer than %s bytes', longest) END;
 
 -- Returns the name if it has 1 to longest bytes.
+-- [PUBLIC may execute]
+-- [no search_path]
 CREATE FUNCTION fence_internal.checked(name text, longest integer, reason text[],
   ns text DEFAULT NULL, key text DEFAULT NULL)
 RETURNS text STABLE LANGUAGE plpgsql AS $$
@@ -336,6 +347,7 @@ BEGIN
 END $$;
 
 -- Checks a JSON array whose elements have these faults, or NULL where they have none.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_list(list jsonb, name text, most integer, faults text[],
   reason text[], ns text)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -356,6 +368,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.elements(list jsonb)
 RETURNS TABLE(element jsonb, place bigint) IMMUTABLE LANGUAGE sql
 BEGIN ATOMIC
@@ -364,6 +377,7 @@ BEGIN ATOMIC
 END;
 
 -- A key, known by its limit, may also be an integer.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.string_fault(element jsonb, longest integer)
 RETURNS text LANGUAGE sql
 RETURN CASE
@@ -375,6 +389,7 @@ RETURN CASE
     THEN 'is not a string or a 64-bit integer' END;
 
 -- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret.
+-- [no search_path]
 CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE plpgsql AS $$
 BEGIN
   RETURN substr(sha256(uuid_send(writer::uuid)), 1, 16);
@@ -382,6 +397,7 @@ EXCEPTION WHEN invalid_text_representation THEN
   RETURN NULL;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LANGUAGE sql
 RETURN encode(substr(hash, 1, 4), 'hex');
 
@@ -401,6 +417,7 @@ END $$;
 
 -- A NULL epoch passes, because fence_internal.admit refuses it after the other arguments are
 -- checked.
+-- [no search_path]
 CREATE FUNCTION fence_internal.identify(ns text, key text, epoch bigint, writer text)
 RETURNS fence_internal.claimant LANGUAGE plpgsql AS $$
 DECLARE
@@ -427,6 +444,7 @@ RETURN fence_internal.identify(fence_internal.checked(ns, 255, ARRAY['ZF010',
   fence_internal.checked(key, 1024, ARRAY['ZF010', 'out_of_range: key %7$s',
     'pass UTF-8 text of 1 to 1024 bytes without NUL'], ns), epoch, writer);
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.lacks(feature text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.refuse(
@@ -441,7 +459,9 @@ END $$;
 -- ANALYZE, VACUUM, REINDEX, CLUSTER and REFRESH MATERIALIZED VIEW run an object's functions as its
 -- owner, but in the session of whoever maintains it. That session's role must lend them nothing.
 -- The server calls this a security-restricted operation, and shows it to SQL only by refusing a few
--- statements. Of those, UNLISTEN has the least effect. The SQL edition includes this file.
+-- statements. Of those, UNLISTEN has the least effect. The SQL edition includes this file, and the
+-- mark is for it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_restricted() RETURNS boolean LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -457,6 +477,7 @@ END $$;
 COMMENT ON FUNCTION fence_internal.is_restricted() IS
 'Returns whether this is a security-restricted operation, such as ANALYZE or REFRESH';
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_unrestricted() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF fence_internal.is_restricted() THEN
@@ -471,6 +492,7 @@ CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
 RETURN coalesce(nullif(current_setting('role'), 'none')::name, session_user);
 
 -- The role through which the caller may read or write the namespace, or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.grantee(ns text, writes boolean) RETURNS oid LANGUAGE plpgsql AS $$
 DECLARE
   caller pg_catalog.name := fence_internal.caller();
@@ -490,6 +512,7 @@ END $$;
 --
 -- An owner's calls skip this if the session has the role in the key's record. They leave a deferred
 -- trigger, which the server refuses in a security-restricted operation.
+-- [no search_path]
 CREATE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -556,6 +579,7 @@ RETURNS void LANGUAGE sql
 RETURN CASE WHEN NOT fence_internal.may_call(invoker, released)
   THEN fence_internal.refuse_call(released) END;
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_reader(reader name, ns text)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -565,6 +589,7 @@ BEGIN
 END $$;
 
 -- What both roles may read is allowed everywhere. Otherwise admit decides, by the session's role.
+-- [no search_path]
 CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -644,6 +669,7 @@ CREATE FUNCTION fence_internal.begin_term() RETURNS void LANGUAGE sql AS $$
 $$;
 
 -- Why nothing may be written in this database before an adoption, or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.judge_home() RETURNS text[] LANGUAGE plpgsql AS $$
 BEGIN
   RETURN CASE WHEN fence_internal.mirrored_subscription() IS NOT NULL THEN ARRAY['ZF007',
@@ -658,6 +684,7 @@ BEGIN
 END $$;
 
 -- Precedes a change of ownership. A key that was claimed at this site has passed it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   reason pg_catalog.text[] := fence_internal.judge_home();
@@ -738,6 +765,7 @@ END $$;
 -- The subscription that fills Fence's tables and has not been adopted, or NULL. The number also
 -- names this database, because a dump brings the triggers of end_mirroring along, and another
 -- cluster repeats OIDs.
+-- [no search_path]
 CREATE FUNCTION fence_internal.mirrored_subscription() RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   id bigint;
@@ -753,6 +781,7 @@ BEGIN
 END $$;
 
 -- Whether this process applies a publisher's changes, and may write the table without an assertion.
+-- [PUBLIC may execute] It answers only a replication worker.
 CREATE FUNCTION fence_internal.may_replicate(target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -860,6 +889,7 @@ ALTER TABLE fence_internal.access ENABLE REPLICA TRIGGER replace_access;
 --   revoke   shared     a claim                       keeps the grant that it stores in the record
 --            exclusive  a revocation                  waits for those claims
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
 
@@ -906,6 +936,7 @@ RETURN (~fence_internal.key_lock(ns, key) & ~65535) | (epoch % 65521);
 
 -- The owners of a key take turns with four holder locks, so that has_holders need test only a few.
 -- A claim skips those that earlier owners still hold, and goes beyond the four if it must.
+-- [no search_path]
 CREATE FUNCTION fence_internal.next_holder_lock(me fence_internal.claimant, last bigint)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -944,6 +975,7 @@ RETURN pg_advisory_xact_lock(
   hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
 
 -- A ticket is a lock with two 32-bit arguments, which are this queue and a number.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.queue(ns text, key text) RETURNS integer IMMUTABLE LANGUAGE sql
 RETURN fence_internal.key_lock(ns, key) & 2147483647;
 
@@ -995,6 +1027,7 @@ END $$;
 
 -- Not a view, because Azure does not upgrade a server on which an object depends on
 -- pg_stat_activity.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.sessions()
 RETURNS TABLE(pid integer, role name, application_name text, since timestamptz,
   idle_since timestamptz)
@@ -1126,6 +1159,7 @@ END $$;
 -- that they never evict their successor. An attempt that times out loses its place in the lock's
 -- queue, so each waits as long as all before it. A caller that passes most_ms watches the time
 -- itself; the others get 55P03.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lock_key(me fence_internal.claimant, purpose text, began timestamptz,
   most_ms bigint DEFAULT NULL)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -1242,6 +1276,7 @@ BEGIN
 END $$;
 
 -- All NULL if the key has no record.
+-- [no search_path]
 CREATE FUNCTION fence_internal.read_record(me fence_internal.claimant, OUT r fence_internal.record)
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -1292,6 +1327,7 @@ EXCEPTION WHEN transaction_rollback THEN
 END $$;
 
 -- Returns the record if the caller owns it. stored is what an append tells a superseded owner.
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_owner(me fence_internal.claimant, stored boolean DEFAULT NULL)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
 DECLARE
@@ -1325,6 +1361,7 @@ BEGIN
 END $$;
 
 -- Like check_owner, for a write. idxs and payloads are those of an append.
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_write(me fence_internal.claimant, idxs bigint[] DEFAULT NULL,
   payloads bytea[] DEFAULT NULL)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
@@ -1352,6 +1389,7 @@ RETURN r.epoch = epoch AND r.spelled = sha256(textsend(writer)) AND r.writer IS 
   AND pg_has_role(fence_internal.caller(), r.grantee, 'USAGE');
 
 -- Returns the record if the caller may write the key and owns it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.admit_owner(ns text, key text, epoch bigint, writer text)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
@@ -1371,6 +1409,7 @@ END $$;
 
 -- Has the commit check the owner in the record r, and store a renewal or release. The row of an
 -- earlier assertion stays, because the commit must check that one. Returns true.
+-- [no search_path]
 CREATE FUNCTION fence_internal.add_assertion(r fence_internal.record, findable boolean,
   renewed_ms bigint DEFAULT 0, releases boolean DEFAULT false)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -1399,6 +1438,7 @@ END $$;
 
 -- The short path of admit_owner and add_assertion, in one statement. It returns false and does
 -- nothing unless this is the transaction's first write, and the caller repeats its claim.
+-- [no search_path]
 CREATE FUNCTION fence_internal.assert_at_once(ns text, key text, epoch bigint, writer text,
   releases boolean)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -1416,6 +1456,7 @@ BEGIN
 END $$;
 
 -- Asserts the key.
+-- [no search_path]
 CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL,
   payloads bytea[] DEFAULT NULL, findable boolean DEFAULT true)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
@@ -1539,6 +1580,7 @@ END $$;
 -- False if the deferred trigger that calls this may have been fired by SET CONSTRAINTS, from the
 -- client's statement or a nested one, or by PREPARE TRANSACTION. A wrong true only locks the key
 -- early.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_commit() RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   stack pg_catalog.text COLLATE pg_catalog."C";
@@ -1550,6 +1592,7 @@ END $$;
 
 -- The deciding check. Both triggers first try it in one statement, which is enough if the key's
 -- lock is free and the caller is the owner.
+-- [no search_path]
 CREATE FUNCTION fence_internal.confirm(me fence_internal.claimant, releases boolean)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -1570,7 +1613,8 @@ END $$;
 -- be a quarter of its cost. Its entry has this deferred trigger instead. If the trigger cannot
 -- confirm the owner at once, it adds the row. Code that needs the row earlier fires the trigger
 -- with SET CONSTRAINTS.
-CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
   stack pg_catalog.text;
 BEGIN
@@ -1692,6 +1736,7 @@ END $$;
 
 -- Under the exclusive lock, before the record changes. An earlier assertion is checked before it is
 -- replaced, or rows written under a lost epoch would commit.
+-- [no search_path]
 CREATE FUNCTION fence_internal.replace_assertion(me fence_internal.claimant)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -1710,6 +1755,7 @@ BEGIN
 END $$;
 
 -- The last idx ever stored, or -1.
+-- [no search_path]
 CREATE FUNCTION fence_internal.last_idx(me fence_internal.claimant)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
@@ -1719,6 +1765,7 @@ END $$;
 
 -- The same without reading the record again. Only under the exclusive lock, which keeps a trim from
 -- committing in between.
+-- [no search_path]
 CREATE FUNCTION fence_internal.log_end(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -1734,6 +1781,7 @@ END $$;
 
 -- Under the exclusive lock, with r the key's record. Makes the caller the owner and returns the
 -- last idx, or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.take_key(me fence_internal.claimant, r fence_internal.record,
   given_writer text)
 RETURNS bigint LANGUAGE plpgsql AS $$
@@ -1780,6 +1828,7 @@ ALTER TABLE fence_internal.access ENABLE ALWAYS TRIGGER forget_grantee;
 
 -- True for a takeover, false if the caller is the owner already. These are the rules of judge_claim
 -- in core/state/ownership.cc.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_takeover(me fence_internal.claimant, r fence_internal.record)
 RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
@@ -1956,12 +2005,14 @@ END $$;
 -- waits for the row of a place. free_ms is for how long the key has been free, or NULL while it is
 -- held.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.place_counts(seen timestamptz, free_ms bigint)
 RETURNS boolean LANGUAGE sql
 RETURN abs(fence_internal.ms_since(seen))
   < CASE WHEN free_ms >= 2000 THEN 2000 ELSE 30000 END;
 
 -- Given that no lease runs.
+-- [no search_path]
 CREATE FUNCTION fence_internal.free_ms(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
@@ -1978,6 +2029,7 @@ END $$;
 
 -- How many campaigns a caller that arrived at this time must wait for, or NULL if the line has no
 -- row.
+-- [no search_path]
 CREATE FUNCTION fence_internal.places_ahead(me fence_internal.claimant, arrival timestamptz,
   free_ms bigint)
 RETURNS bigint LANGUAGE plpgsql AS $$
@@ -2007,10 +2059,12 @@ BEGIN
 END $$;
 
 -- For the views, which cannot read an unlogged table on a standby. Both run as the views' user.
+-- [PUBLIC may select] It shows only the namespaces that current_user may read.
 CREATE VIEW fence_internal.readable_place WITH (security_barrier) AS
 SELECT c.namespace, c.key, c.label, c.since FROM fence_internal.campaign AS c
 WHERE fence_internal.place_counts(c.seen, NULL)
   AND EXISTS (SELECT FROM fence_internal.readable WHERE namespace IN ('', c.namespace));
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.places()
 RETURNS SETOF fence_internal.readable_place STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -2029,6 +2083,7 @@ CREATE SEQUENCE fence_internal.future_time_seen MINVALUE 0;
 -- A wait of length_ms that begins still later than that began before the clock was set back. It
 -- counts from when this was first seen, or it would never end. Other times are returned unchanged.
 -- Any role may call this, so it notes the latest stored time and never the argument.
+-- [PUBLIC may execute] It only notes a stored time.
 CREATE FUNCTION fence_internal.not_in_future(began timestamptz, length_ms bigint)
 RETURNS timestamptz SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -2059,6 +2114,7 @@ END $$;
 
 -- After a promotion or adoption a lease runs its full length again, because renewals may be lost. A
 -- restart loses none, since each is flushed.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.lease_began(l fence_internal.lease, term_began_us bigint)
 RETURNS timestamptz LANGUAGE sql
 RETURN CASE
@@ -2069,6 +2125,7 @@ RETURN CASE
 
 -- Unless term_began_us is a variable or a column, the server cannot inline lease_began, and plans
 -- it for each statement.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.ms_left(l fence_internal.lease, term_began_us bigint)
 RETURNS bigint LANGUAGE sql
 RETURN greatest(0, l.length_ms
@@ -2076,6 +2133,7 @@ RETURN greatest(0, l.length_ms
 
 -- What is left of the lease of the record's owner. It counts a renewal or release that this
 -- transaction has not yet committed.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lease_left_ms(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -2100,6 +2158,7 @@ END $$;
 
 -- Under the key's lock. A longer lease stays, which the locked row decides, since two sessions may
 -- renew at once.
+-- [no search_path]
 CREATE FUNCTION fence_internal.extend_lease(me fence_internal.claimant, lease_ms bigint)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -2122,6 +2181,7 @@ END $$;
 
 -- For how long a key that was not claimed at this site may have a lease that a failover or restore
 -- has lost.
+-- [no search_path]
 CREATE FUNCTION fence_internal.missed_ms(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -2199,6 +2259,7 @@ BEGIN
 END $$;
 
 -- Under the key's exclusive lock. Leaves the key without an owner, if it has one.
+-- [no search_path]
 CREATE FUNCTION fence_internal.end_ownership(ns text, of_key text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -2218,6 +2279,7 @@ END $$;
 -- The short path of keep_release and end_ownership, once the commit has confirmed the owner. It is
 -- for a hold that gets no row of history, because it was brief and its lease surely runs. Otherwise
 -- it returns false and does nothing.
+-- [no search_path]
 CREATE FUNCTION fence_internal.end_brief_hold(a fence_internal.assertion)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -2239,6 +2301,7 @@ BEGIN
 END $$;
 
 -- Like assert_at_once, for a renewal that is at least as long as the stored lease.
+-- [no search_path]
 CREATE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint, writer text,
   lease_ms bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -2384,6 +2447,7 @@ CREATE TABLE fence_internal.released(
   since timestamptz, PRIMARY KEY (namespace, key));
 
 -- Never negative, and without overflow whatever a damaged row says.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.ms_between(earlier timestamptz, later timestamptz)
 RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN CASE
@@ -2392,6 +2456,7 @@ RETURN CASE
 
 -- Describes an ownership that ends by a 'depose', 'release' or 'takeover', or returns nothing if it
 -- gets no row. l is all NULL if it has no lease. These are the rules of core/lease/history.cc.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.end_of(ending text, outdated boolean, since timestamptz,
   l fence_internal.lease, lease_began timestamptz, ended_at timestamptz)
 RETURNS TABLE(cause text, held_ms bigint, lease_ms bigint, silent_ms bigint, lease_end timestamptz)
@@ -2428,12 +2493,14 @@ JOIN fence_internal.lease AS l USING (namespace, key, epoch),
     greatest(l.renewed_at, CASE WHEN t.term <= h.at THEN t.term END), h.at) AS e
 WHERE h.released;
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.history_rows() RETURNS bigint STABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = 'history_rows');
 END $$;
 
 -- Numbers and stores the row, and trims the key's rows that share its quota.
+-- [no search_path]
 CREATE FUNCTION fence_internal.add_history(ended fence_internal.history)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -2465,6 +2532,7 @@ END $$;
 
 -- Adds the row of the owner in r, if it gets one, before its lease and handover are overwritten.
 -- renewed_ms is a renewal that this transaction has not yet stored.
+-- [no search_path]
 CREATE FUNCTION fence_internal.record_end(r fence_internal.record, ending text, evicted bigint,
   next_epoch bigint DEFAULT NULL, next_label text DEFAULT NULL, renewed_ms bigint DEFAULT NULL)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -2499,6 +2567,7 @@ BEGIN
 END $$;
 
 -- Before me takes the key whose record is r. Returns true.
+-- [no search_path]
 CREATE FUNCTION fence_internal.record_takeover(me fence_internal.claimant, r fence_internal.record,
   label text, evicted bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -2542,6 +2611,7 @@ END $$;
 
 -- Before a release overwrites the handover. It leaves out what end_of would. Above READ COMMITTED
 -- it does not read the lease, which may be stale, and whose renewal could then fail this commit.
+-- [no search_path]
 CREATE FUNCTION fence_internal.keep_release(me fence_internal.claimant)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -2566,6 +2636,7 @@ BEGIN
 END $$;
 -- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.owners_label(r fence_internal.record)
 RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
@@ -2575,6 +2646,7 @@ END $$;
 
 -- This transaction's assertion of the key, or all NULL. After a claim, renewal or release it passes
 -- the line, which may be waiting for it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.own_assertion(me fence_internal.claimant,
   OUT a fence_internal.assertion)
 LANGUAGE plpgsql AS $$
@@ -2587,6 +2659,7 @@ END $$;
 
 -- One attempt to lock a key that has no running lease. Returns its record, and otherwise holds no
 -- lock. began and most_ms are as for lock_key.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lock_if_free(me fence_internal.claimant, began timestamptz,
   most_ms bigint, OUT locked boolean, OUT r fence_internal.record)
 LANGUAGE plpgsql AS $$
@@ -2611,6 +2684,7 @@ END $$;
 
 -- Under the key's lock. It writes the lease even if that is 0, because fence_renew_many may have
 -- read the record already, and would notice the takeover only in the lease's row.
+-- [no search_path]
 CREATE FUNCTION fence_internal.take_over(me fence_internal.claimant, r fence_internal.record,
   writer text, lease_ms bigint, label text, evicted bigint, OUT minted bigint, OUT last bigint)
 LANGUAGE plpgsql AS $$
@@ -2649,6 +2723,7 @@ RETURN r.key IS NOT NULL AND r.writer IS NULL;
 -- it or waits for it, there is nothing to wait for and nobody to evict. Then this locks it, with r
 -- still its record. Otherwise it holds no lock. A revocation leaves the role in a released record,
 -- so the grant that decides is the one that take_key reads.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lock_if_idle(r fence_internal.record)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -2712,6 +2787,7 @@ RETURN greatest(wait_ms,
   - fence_internal.ms_since(began);
 
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record.
+-- [no search_path]
 CREATE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
   OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
 LANGUAGE plpgsql AS $$
@@ -2863,6 +2939,7 @@ END $$;
 -- fence_campaign, which waits in line between its calls, and fence_depose.
 
 -- take_over with the result of a campaign.
+-- [no search_path]
 CREATE FUNCTION fence_internal.elect(me fence_internal.claimant, r fence_internal.record,
   writer text, lease_ms bigint, label text, evicted bigint)
 RETURNS jsonb LANGUAGE plpgsql AS $$
@@ -3088,6 +3165,7 @@ END $$;
 
 -- Returns the SQLSTATE that says why the lease was not renewed, '' if the key has no row to renew,
 -- or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.renew_one(me fence_internal.claimant, lease_ms bigint, away text[])
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
@@ -3132,6 +3210,7 @@ END $$;
 -- Evicts the transactions that asserted these keys under an earlier owner and have paused since,
 -- without waiting. The takeover has left alone those that were busy, and nothing else runs while
 -- the owner's UPDATE waits for their rows.
+-- [no search_path]
 CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -3340,7 +3419,8 @@ END $$;
 -- append_one.
 CREATE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text, idx bigint,
   payload bytea)
-RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 #variable_conflict use_variable
 DECLARE
   first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
@@ -3383,6 +3463,7 @@ RETURN fence.fenced_append(namespace, key, epoch, writer, idx, convert_to(payloa
 
 -- Whether a batch is plainly valid: it has consecutive idxs, and payloads of at most 1 MB in all.
 -- The stored size of an array may be that of a compressed one.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_run(idxs bigint[], payloads bytea[])
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -3399,6 +3480,7 @@ END $$;
 
 -- The short path of append, for such a batch under an asserted key that has no pending trim. It
 -- stores all entries or returns false. ON CONFLICT would search the index twice for each.
+-- [no search_path]
 CREATE FUNCTION fence_internal.append_run(me fence_internal.claimant, idxs bigint[],
   payloads bytea[])
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -3605,6 +3687,7 @@ BEGIN
 END $$;
 -- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text, key text,
   from_idx bigint, to_idx bigint, max bigint)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea)
@@ -3637,6 +3720,7 @@ BEGIN ATOMIC
   SELECT * FROM fence_internal.read_log(current_user, namespace, key, from_idx, to_idx, max);
 END;
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.read_keys(invoker fence_internal.invoker, namespace text,
   prefix text, after text, max bigint)
 RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -3893,6 +3977,7 @@ END $$;
 --
 -- Valid arguments must need no other function of Fence: a restore builds an index as the table's
 -- owner, before it restores the privileges on fence_internal.
+-- [PUBLIC may execute] A CHECK calls it as whoever inserts a row, and ANALYZE as the table's owner.
 CREATE FUNCTION fence.fence_shard(key text, shards integer)
 RETURNS integer IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS $$
 DECLARE
@@ -3929,6 +4014,7 @@ BEGIN
 END $$;
 -- fence_key, and the key of a row with several key columns.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.joined(columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT string_agg(replace(replace(c.part COLLATE "C", E'\\', E'\\\\'), '/', E'\\/'), '/'
@@ -3938,6 +4024,7 @@ END $$;
 
 -- SECURITY DEFINER, because a restore builds an index as the table's owner, before it restores the
 -- privileges on fence_internal.
+-- [PUBLIC may execute] A CHECK calls it as whoever inserts a row, and ANALYZE as the table's owner.
 CREATE FUNCTION fence.fence_key(VARIADIC columns text[])
 RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -3984,6 +4071,7 @@ END $$;
 -- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
 -- are in conditions.sql.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.require_relation(target regclass) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target) THEN
@@ -3993,6 +4081,7 @@ BEGIN
 END $$;
 
 -- Whether the session's role owns the table, and may lend that. NULL if there is no such table.
+-- [no search_path]
 CREATE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -4002,6 +4091,7 @@ END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
 -- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
+-- [PUBLIC may execute] It reads only this transaction's assertions.
 CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[],
   inserts boolean DEFAULT false)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -4048,6 +4138,7 @@ BEGIN
 END $$;
 
 -- The function of all these triggers. Only TRUNCATE gets this far.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   root pg_catalog.regclass := coalesce(pg_partition_root(TG_RELID), TG_RELID);
@@ -4089,6 +4180,7 @@ FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING 
 
 -- For the table's owner: its row on the list, or in a schema-only copy what its triggers declare,
 -- or all NULL.
+-- [PUBLIC may execute] It requires the table's owner.
 CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_internal.protected)
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -4136,6 +4228,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.update_list(invoker fence_internal.invoker, target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -4159,12 +4252,14 @@ END $$;
 
 -- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether
 -- the table was on it.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
 RETURN fence_internal.update_list(current_user, target);
 
 -- Puts inserts and columns into the fourth and fifth argument of the root's fence_truncate, where a
 -- schema-only copy finds them. Unlike the other triggers, this one can be replaced without blocking
 -- readers.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.declare_settings(root regclass, ns text, columns text[],
   inserts text)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -4177,6 +4272,7 @@ END $$;
 
 -- The columns that a JSON array names. One with exactly the given name comes before the one that
 -- the name spells in SQL.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.column_names(relation regclass, list jsonb, argument text,
   most integer, longest integer, reason text[], ns text)
 RETURNS text[] LANGUAGE plpgsql AS $$
@@ -4204,11 +4300,13 @@ BEGIN
 END $$;
 
 -- A table and its partitions.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_class STABLE LANGUAGE sql AS $$
   SELECT * FROM pg_class AS c
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   statement pg_catalog.text;
@@ -4224,6 +4322,7 @@ END $$;
 
 -- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list
 -- the columns of pg_class, and not restore into another major version.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.table_fault(root regclass) RETURNS text STABLE LANGUAGE sql AS $$
 SELECT fault
 FROM fence_internal.tree(root) AS c,
@@ -4377,6 +4476,7 @@ END $$;
 -- The caller is writing the table, so a change of its settings has committed or waits. Above READ
 -- COMMITTED the snapshot may miss that commit, and then this raises 40001. The row is locked only
 -- if it may have changed.
+-- [no search_path]
 CREATE FUNCTION fence_internal.latest_protection(target regclass, OUT p fence_internal.protected)
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -4416,6 +4516,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_overridden(target regclass) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   RETURN EXISTS (SELECT FROM fence_internal.override AS o WHERE o.relation = target
@@ -4425,6 +4526,7 @@ END $$;
 
 -- Whether a write without an assertion may go on. These are the rules of judge_unasserted in
 -- core/protect/settings.cc. key is NULL for an invalid one and for TRUNCATE.
+-- [PUBLIC may execute] It at most reports a write.
 CREATE FUNCTION fence_internal.passes(target regclass, key text, inserts boolean, truncates boolean)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -4460,6 +4562,7 @@ END $$;
 
 -- The columns that only a key's owner may update, as a select list. NULL means all. The table's
 -- triggers show them to anyone.
+-- [PUBLIC may execute] It tells only what a write would show.
 CREATE FUNCTION fence_internal.owned_columns(target regclass)
 RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -4472,6 +4575,7 @@ END $$;
 -- trigger passes whole rows, because a column that it named could not change its type, and would
 -- take the trigger along when dropped. It runs as its caller, because the installer must not
 -- evaluate anything on a user's types.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[],
   new_key text[], old_row record, new_row record)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -4508,6 +4612,7 @@ BEGIN
 END $$;
 
 -- The table's protection, after the checks that the three calls below share.
+-- [PUBLIC may execute] It requires the table's owner.
 CREATE FUNCTION fence_internal.require_protection(target regclass)
 RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -4534,6 +4639,7 @@ BEGIN
   RETURN p;
 END $$;
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
   mode text)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -4552,6 +4658,7 @@ BEGIN
   UPDATE fence_internal.protected AS p SET mode = update_mode.mode WHERE p.relation = target;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void LANGUAGE sql
 RETURN fence_internal.update_mode(current_user, target, mode);
 
@@ -4647,16 +4754,19 @@ END $$;
 -- Listing n keys for each of n single-row statements would take quadratic time. So a transaction
 -- gets four lists of more than eight keys, and then one key for each row that it has written to the
 -- table. This counts the keys beyond the third such list, and is NULL before the first.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.keys_listed() RETURNS bigint STABLE LANGUAGE sql
 RETURN nullif(current_setting('fence_internal.listed', true), '')::bigint;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
 RETURN fence_internal.keys_listed() > pg_stat_get_xact_tuples_inserted(target)
   + pg_stat_get_xact_tuples_updated(target) + pg_stat_get_xact_tuples_deleted(target);
 
 -- An object that maps each key that the transaction has asserted to the stamp, or NULL.
-CREATE FUNCTION fence_internal.list_keys(ns text)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It reads only this transaction's assertions.
+CREATE FUNCTION fence_internal.list_keys(ns text) RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
   keys pg_catalog.text[];
 BEGIN
@@ -4682,6 +4792,8 @@ BEGIN
     ARRAY[cardinality(keys)]));
 END $$;
 
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.asserted_keys(target regclass, ns text)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -4694,6 +4806,7 @@ END $$;
 -- The columns that anyone may update, as an object with which jsonb_populate_record blanks them. A
 -- domain could refuse the blank, so it is left out. NULL if one of the owner's columns is missing,
 -- or may have been renamed since the snapshot.
+-- [no search_path]
 CREATE FUNCTION fence_internal.unlisted_columns(target oid, owned text[])
 RETURNS jsonb SET plan_cache_mode = force_generic_plan LANGUAGE plpgsql AS $$
 DECLARE
@@ -4713,6 +4826,7 @@ BEGIN
 END $$;
 
 -- What lets the table's rows pass without an assertion, for is_exempt and to_blank, or NULL.
+-- [PUBLIC may execute] It tells only what a write would show.
 CREATE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
 RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -4740,10 +4854,13 @@ BEGIN
 END $$;
 
 -- A statement with asserted keys is spared reading the exemptions, unless there is an override.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.needs_exemptions() RETURNS boolean STABLE LANGUAGE sql
 RETURN current_setting('fence_internal.keys', true) = ''
   OR current_setting('fence_internal.overrides', true) = 'on';
 
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.exemptions(target regclass, updates boolean)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -4751,10 +4868,12 @@ BEGIN
     THEN fence_internal.list_exemptions(target, updates) END;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.is_current(exemptions jsonb) RETURNS boolean STABLE LANGUAGE sql
 RETURN exemptions ->> 'stamp' = current_setting('fence_internal.exemptions', true);
 
 -- True only where `passes` would be, and would have nothing to report.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.is_exempt(exemptions jsonb, inserted_key text)
 RETURNS boolean STABLE LANGUAGE sql
 RETURN (exemptions -> 'anyone' IS NOT NULL AND octet_length(inserted_key) BETWEEN 1 AND 1024
@@ -4762,11 +4881,14 @@ RETURN (exemptions -> 'anyone' IS NOT NULL AND octet_length(inserted_key) BETWEE
     OR strpos(current_setting('fence_internal.warned', true), exemptions ->> 'warned') > 0)
   AND fence_internal.is_current(exemptions);
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.to_blank(exemptions jsonb) RETURNS jsonb STABLE LANGUAGE sql
 RETURN CASE WHEN jsonb_exists(exemptions, 'unlisted') AND fence_internal.is_current(exemptions)
   THEN exemptions -> 'unlisted' END;
 
 -- These two return false or raise.
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.check_insert(exemptions jsonb, target regclass, ns text, key text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -4774,6 +4896,8 @@ BEGIN
     AND fence_internal.check_row(target, ns, ARRAY[key], true);
 END $$;
 
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.check_delete(exemptions jsonb, target regclass, ns text, key text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -4787,6 +4911,8 @@ END $$;
 -- The comparison must be a query, which starts anew for each row. PL/pgSQL keeps the state of a
 -- simple expression until the transaction ends, and jsonb_populate_record keeps the row's layout in
 -- that state. After an ALTER TABLE it would blank the wrong column, or take a number for a pointer.
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
@@ -4801,6 +4927,7 @@ BEGIN
 END $$;
 
 -- The expression for the key of the row OLD or NEW. It joins several columns as fence_key does.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.key_expression(target regclass, version text, names text[], key text)
 RETURNS text STABLE LANGUAGE sql AS $$
   SELECT coalesce(quote_literal(key), string_agg(
@@ -4814,6 +4941,7 @@ RETURNS text STABLE LANGUAGE sql AS $$
 $$;
 
 -- The server parses a clause for every statement, at the price of a short query for each 20 nodes.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.conditions(target regclass, ns text, names text[], key text)
 RETURNS TABLE(event text, condition text) STABLE LANGUAGE sql AS $$
   SELECT t.event, format(t.condition, target, ns, k.checked, k.new,
@@ -5422,33 +5550,84 @@ FROM fence_internal.access AS a;
 COMMENT ON VIEW fence.fence_grants IS
 'Roles that may read or write each namespace (NULL means all).'
 ' Superusers and the extension''s owner always may, and only they can read this view.';
--- What Fence grants to PUBLIC. fence_doctor reports anything more.
---
--- Views, triggers and fence_protect call these functions as their user. With the installer's
--- privileges, check_row, list_keys and pending_trim read only the caller's own assertions, passes
--- at most reports a write, owned_columns and list_exemptions tell what a write would show,
--- may_replicate answers only a replication worker, and not_in_future notes a stored time. Those
--- that take an invoker check what their released function does; see callers.sql. The others require
--- the table's owner.
--- A CHECK calls fence_key or fence_shard as whoever inserts the row, and ANALYZE as its owner.
+-- What Fence grants to PUBLIC, because views, triggers and fence_protect use it as their caller.
+-- fence_doctor reports anything more or less. The build makes these lists from the marks.
 CREATE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
-  VALUES ('USAGE', 'SCHEMA fence_internal'),
-    ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  VALUES ('USAGE', 'SCHEMA fence_internal')
   UNION ALL
-  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
-  WHERE p.pronamespace = 'fence_internal'::regnamespace
-    AND p.proname = ANY ('{check_row, register, refuse_write, drop_triggers, tree, table_fault,'
-        ' joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,'
-        ' check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left,'
-        ' sessions, may_replicate, places, place_counts, check_update, passes, own_protection,'
-        ' require_protection, store_mode, column_names, declare_settings, owned_columns,'
-        ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
-        ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
-        ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions, read_log, read_keys, update_list, update_mode,'
-        ' require_relation}')
-    OR p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_shard')
+  SELECT 'SELECT', format('TABLE %s', name::regclass) FROM unnest(ARRAY[
+      'fence_internal.readable_place'
+    ]) AS name
+  UNION ALL
+  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
+      'fence_internal.escaped(text)',
+      'fence_internal.keys_listed()',
+      'fence_internal.has_listed_enough(oid)',
+      'fence_internal.list_keys(text)',
+      'fence_internal.asserted_keys(regclass, text)',
+      'fence_internal.list_exemptions(regclass, boolean)',
+      'fence_internal.needs_exemptions()',
+      'fence_internal.exemptions(regclass, boolean)',
+      'fence_internal.is_current(jsonb)',
+      'fence_internal.is_exempt(jsonb, text)',
+      'fence_internal.to_blank(jsonb)',
+      'fence_internal.check_insert(jsonb, regclass, text, text)',
+      'fence_internal.check_delete(jsonb, regclass, text, text)',
+      'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
+      'fence_internal.key_expression(regclass, text, text[], text)',
+      'fence_internal.conditions(regclass, text, text[], text)',
+      'fence_internal.ms_between(timestamptz, timestamptz)',
+      'fence_internal.end_of(text, boolean, timestamptz, fence_internal.lease, timestamptz,'
+        ' timestamptz)',
+      'fence_internal.joined(text[])',
+      'fence.fence_key(text[])',
+      'fence_internal.not_in_future(timestamptz, bigint)',
+      'fence_internal.lease_began(fence_internal.lease, bigint)',
+      'fence_internal.ms_left(fence_internal.lease, bigint)',
+      'fence_internal.place_counts(timestamptz, bigint)',
+      'fence_internal.places()',
+      'fence_internal.key_lock(text, text)',
+      'fence_internal.queue(text, text)',
+      'fence_internal.sessions()',
+      'fence_internal.require_relation(regclass)',
+      'fence_internal.check_row(regclass, text, text[], boolean)',
+      'fence_internal.refuse_write()',
+      'fence_internal.own_protection(regclass)',
+      'fence_internal.update_list(fence_internal.invoker, regclass)',
+      'fence_internal.register(regclass)',
+      'fence_internal.declare_settings(regclass, text, text[], text)',
+      'fence_internal.column_names(regclass, jsonb, text, integer, integer, text[], text)',
+      'fence_internal.tree(regclass)',
+      'fence_internal.drop_triggers(regclass)',
+      'fence_internal.table_fault(regclass)',
+      'fence_internal.read_log(fence_internal.invoker, text, text, bigint, bigint, bigint)',
+      'fence_internal.read_keys(fence_internal.invoker, text, text, text, bigint)',
+      'fence_internal.plain(text, integer)',
+      'fence_internal.refuse(text[], text, text, jsonb)',
+      'fence_internal.require(boolean, text[], text, text, bigint)',
+      'fence_internal.name_fault(text, integer)',
+      'fence_internal.checked(text, integer, text[], text, text)',
+      'fence_internal.check_list(jsonb, text, integer, text[], text[], text)',
+      'fence_internal.elements(jsonb)',
+      'fence_internal.string_fault(jsonb, integer)',
+      'fence_internal.fingerprint(bytea)',
+      'fence_internal.lacks(text)',
+      'fence.fence_shard(text, integer)',
+      'fence_internal.may_replicate(regclass)',
+      'fence_internal.pending_trim(text, text)',
+      'fence_internal.ms_since(timestamptz)',
+      'fence_internal.passes(regclass, text, boolean, boolean)',
+      'fence_internal.owned_columns(regclass)',
+      'fence_internal.check_update(regclass, text, text[], text[], record, record)',
+      'fence_internal.require_protection(regclass)',
+      'fence_internal.update_mode(fence_internal.invoker, regclass, text)',
+      'fence_internal.store_mode(regclass, text)'
+    ]) AS signature
+  JOIN pg_proc AS marked ON marked.oid = signature::regprocedure
+  JOIN pg_proc AS p ON (p.proname, p.pronamespace) = (marked.proname, marked.pronamespace)
+  -- In schema fence, the other functions of that name are its generated overloads.
+  WHERE p.oid = marked.oid OR p.pronamespace = 'fence'::regnamespace
 $$;
 
 -- Also the repair after a restore without privileges.
@@ -7306,15 +7485,12 @@ $$;
 
 -- A function whose body is parsed at run time must not resolve names by its caller's search_path.
 -- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
--- Penalizing that scan would turn on JIT compilation where there is no other plan. An append and
--- list_keys have no such query, and would notice the cost of each setting.
+-- Penalizing that scan would turn on JIT compilation where there is no other plan. A function that
+-- sets enable_seqscan itself has no such query, and would notice the cost of each further setting.
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s',
       p.oid::regprocedure,
-      CASE
-        WHEN p.proname IN ('fenced_append', 'check_entry', 'list_keys')
-          THEN 'SET enable_seqscan = off'
-        WHEN p.prosecdef
-          THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END),
+      CASE WHEN p.prosecdef AND (p.proconfig @> '{enable_seqscan=off}') IS NOT TRUE
+        THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END),
     ';')
   FROM pg_proc AS p
   WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
@@ -7322,23 +7498,73 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalo
     AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb
         ->> format('%s/%s', p.tableoid, p.oid));
 
--- Only functions that have set the search_path call these, and setting it again would cost more
--- than their work.
-EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
-  FROM unnest('{require, checked, identify, writer_hash, grantee, admit, read_record, check_write,'
-    ' admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit, next_holder_lock,'
-    ' last_idx, replace_assertion, take_key, lease_left_ms, extend_lease, check_home, judge_home,'
-    ' mirrored_subscription, missed_ms, lock_if_free, take_over, places_ahead, own_assertion,'
-    ' owners_label, free_ms, end_ownership, renew_one, latest_protection, caller_owns,'
-    ' evict_earlier_owners, is_takeover, history_rows, add_history, record_end, record_takeover,'
-    ' keep_release, lock_if_idle, await_key, elect, assert_at_once, end_brief_hold, is_run,'
-    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns, is_restricted,'
-    ' check_unrestricted, is_reader, admit_reader}'::text[]) AS name);
-
--- These qualify every name instead; see conditions.sql.
-EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
-  FROM unnest('{asserted_keys, exemptions, check_insert, check_delete,'
-    ' is_exempt_update}'::text[]) AS name);
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', signature), ';')
+  FROM unnest(ARRAY[
+      'fence_internal.is_restricted()',
+      'fence_internal.check_unrestricted()',
+      'fence_internal.grantee(text, boolean)',
+      'fence_internal.admit(fence_internal.claimant, text)',
+      'fence_internal.is_reader(name, text)',
+      'fence_internal.admit_reader(name, text)',
+      'fence_internal.elect(fence_internal.claimant, fence_internal.record, text, bigint, text,'
+        ' bigint)',
+      'fence_internal.replace_assertion(fence_internal.claimant)',
+      'fence_internal.last_idx(fence_internal.claimant)',
+      'fence_internal.log_end(fence_internal.record)',
+      'fence_internal.take_key(fence_internal.claimant, fence_internal.record, text)',
+      'fence_internal.is_takeover(fence_internal.claimant, fence_internal.record)',
+      'fence_internal.is_commit()',
+      'fence_internal.confirm(fence_internal.claimant, boolean)',
+      'fence_internal.asserted_keys(regclass, text)',
+      'fence_internal.unlisted_columns(oid, text[])',
+      'fence_internal.exemptions(regclass, boolean)',
+      'fence_internal.check_insert(jsonb, regclass, text, text)',
+      'fence_internal.check_delete(jsonb, regclass, text, text)',
+      'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
+      'fence_internal.history_rows()',
+      'fence_internal.add_history(fence_internal.history)',
+      'fence_internal.record_end(fence_internal.record, text, bigint, bigint, text, bigint)',
+      'fence_internal.record_takeover(fence_internal.claimant, fence_internal.record, text, bigint)',
+      'fence_internal.keep_release(fence_internal.claimant)',
+      'fence_internal.lease_left_ms(fence_internal.record)',
+      'fence_internal.extend_lease(fence_internal.claimant, bigint)',
+      'fence_internal.missed_ms(fence_internal.record)',
+      'fence_internal.end_ownership(text, text)',
+      'fence_internal.end_brief_hold(fence_internal.assertion)',
+      'fence_internal.renew_at_once(text, text, bigint, text, bigint)',
+      'fence_internal.free_ms(fence_internal.record)',
+      'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',
+      'fence_internal.judge_home()',
+      'fence_internal.check_home(text)',
+      'fence_internal.next_holder_lock(fence_internal.claimant, bigint)',
+      'fence_internal.lock_key(fence_internal.claimant, text, timestamptz, bigint)',
+      'fence_internal.is_run(bigint[], bytea[])',
+      'fence_internal.append_run(fence_internal.claimant, bigint[], bytea[])',
+      'fence_internal.read_record(fence_internal.claimant)',
+      'fence_internal.check_owner(fence_internal.claimant, boolean)',
+      'fence_internal.check_write(fence_internal.claimant, bigint[], bytea[])',
+      'fence_internal.admit_owner(text, text, bigint, text)',
+      'fence_internal.add_assertion(fence_internal.record, boolean, bigint, boolean)',
+      'fence_internal.assert_at_once(text, text, bigint, text, boolean)',
+      'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
+      'fence_internal.caller_owns(regclass)',
+      'fence_internal.require(boolean, text[], text, text, bigint)',
+      'fence_internal.checked(text, integer, text[], text, text)',
+      'fence_internal.writer_hash(text)',
+      'fence_internal.identify(text, text, bigint, text)',
+      'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
+      'fence_internal.evict_earlier_owners(jsonb)',
+      'fence_internal.mirrored_subscription()',
+      'fence_internal.owners_label(fence_internal.record)',
+      'fence_internal.own_assertion(fence_internal.claimant)',
+      'fence_internal.lock_if_free(fence_internal.claimant, timestamptz, bigint)',
+      'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint,'
+        ' text, bigint)',
+      'fence_internal.lock_if_idle(fence_internal.record)',
+      'fence_internal.await_key(fence_internal.claimant, bigint)',
+      'fence_internal.latest_protection(regclass)',
+      'fence_internal.is_overridden(regclass)'
+    ]) AS signature);
 
 -- Takes from each object that is newer than note-objects.sql what PUBLIC and ALTER DEFAULT
 -- PRIVILEGES gave it, and grants it to the readers and writers that traits.sql names.
@@ -15611,7 +15837,8 @@ BEGIN
   RETURN true;
 END $$;
 CREATE OR REPLACE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE
-  plpgsql AS $$
+  plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
   stack pg_catalog.text;
 BEGIN
@@ -15722,7 +15949,8 @@ END $$;
 CREATE OR REPLACE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text,
   idx bigint,
   payload bytea)
-RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 #variable_conflict use_variable
 DECLARE
   first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
@@ -16107,6 +16335,33 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.store_mode(target regclass,
   mode text) RETURNS void LANGUAGE sql
 RETURN fence_internal.update_mode(current_user, target, mode);
+CREATE OR REPLACE FUNCTION fence_internal.list_keys(ns text) RETURNS jsonb SECURITY DEFINER
+  LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
+DECLARE
+  keys pg_catalog.text[];
+BEGIN
+  keys := ARRAY(SELECT a.key FROM fence_internal.assertion AS a
+    WHERE (a.xact, a.namespace) = (pg_current_xact_id(), ns COLLATE "C"));
+  IF cardinality(keys) = 0 THEN
+    -- An append may stand in for an assertion; see check_entry.
+    IF pg_stat_get_xact_tuples_inserted('fence_internal.entry'::regclass) > 0 THEN
+      SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+      keys := ARRAY(SELECT a.key FROM fence_internal.assertion AS a
+        WHERE (a.xact, a.namespace) = (pg_current_xact_id(), ns COLLATE "C"));
+    END IF;
+    IF cardinality(keys) = 0 THEN
+      RETURN nullif(set_config('fence_internal.keys', '', true), '');
+    END IF;
+  ELSIF cardinality(keys) > 8 THEN
+    PERFORM set_config('fence_internal.listed',
+      (coalesce(fence_internal.keys_listed(), -3 * cardinality(keys)) + cardinality(keys))::text,
+      true);
+  END IF;
+  RETURN jsonb_object(keys, array_fill(
+    set_config('fence_internal.keys', to_hex(hash_array_extended(keys, hashtext(ns))), true),
+    ARRAY[cardinality(keys)]));
+END $$;
 CREATE OR REPLACE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
 RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -16287,22 +16542,80 @@ BEGIN
 END $$;
 CREATE OR REPLACE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
-  VALUES ('USAGE', 'SCHEMA fence_internal'),
-    ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  VALUES ('USAGE', 'SCHEMA fence_internal')
   UNION ALL
-  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
-  WHERE p.pronamespace = 'fence_internal'::regnamespace
-    AND p.proname = ANY ('{check_row, register, refuse_write, drop_triggers, tree, table_fault,'
-        ' joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,'
-        ' check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left,'
-        ' sessions, may_replicate, places, place_counts, check_update, passes, own_protection,'
-        ' require_protection, store_mode, column_names, declare_settings, owned_columns,'
-        ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
-        ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
-        ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions, read_log, read_keys, update_list, update_mode,'
-        ' require_relation}')
-    OR p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_shard')
+  SELECT 'SELECT', format('TABLE %s', name::regclass) FROM unnest(ARRAY[
+      'fence_internal.readable_place'
+    ]) AS name
+  UNION ALL
+  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
+      'fence_internal.escaped(text)',
+      'fence_internal.keys_listed()',
+      'fence_internal.has_listed_enough(oid)',
+      'fence_internal.list_keys(text)',
+      'fence_internal.asserted_keys(regclass, text)',
+      'fence_internal.list_exemptions(regclass, boolean)',
+      'fence_internal.needs_exemptions()',
+      'fence_internal.exemptions(regclass, boolean)',
+      'fence_internal.is_current(jsonb)',
+      'fence_internal.is_exempt(jsonb, text)',
+      'fence_internal.to_blank(jsonb)',
+      'fence_internal.check_insert(jsonb, regclass, text, text)',
+      'fence_internal.check_delete(jsonb, regclass, text, text)',
+      'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
+      'fence_internal.key_expression(regclass, text, text[], text)',
+      'fence_internal.conditions(regclass, text, text[], text)',
+      'fence_internal.ms_between(timestamptz, timestamptz)',
+      'fence_internal.end_of(text, boolean, timestamptz, fence_internal.lease, timestamptz,'
+        ' timestamptz)',
+      'fence_internal.joined(text[])',
+      'fence.fence_key(text[])',
+      'fence_internal.not_in_future(timestamptz, bigint)',
+      'fence_internal.lease_began(fence_internal.lease, bigint)',
+      'fence_internal.ms_left(fence_internal.lease, bigint)',
+      'fence_internal.place_counts(timestamptz, bigint)',
+      'fence_internal.places()',
+      'fence_internal.key_lock(text, text)',
+      'fence_internal.queue(text, text)',
+      'fence_internal.sessions()',
+      'fence_internal.require_relation(regclass)',
+      'fence_internal.check_row(regclass, text, text[], boolean)',
+      'fence_internal.refuse_write()',
+      'fence_internal.own_protection(regclass)',
+      'fence_internal.update_list(fence_internal.invoker, regclass)',
+      'fence_internal.register(regclass)',
+      'fence_internal.declare_settings(regclass, text, text[], text)',
+      'fence_internal.column_names(regclass, jsonb, text, integer, integer, text[], text)',
+      'fence_internal.tree(regclass)',
+      'fence_internal.drop_triggers(regclass)',
+      'fence_internal.table_fault(regclass)',
+      'fence_internal.read_log(fence_internal.invoker, text, text, bigint, bigint, bigint)',
+      'fence_internal.read_keys(fence_internal.invoker, text, text, text, bigint)',
+      'fence_internal.plain(text, integer)',
+      'fence_internal.refuse(text[], text, text, jsonb)',
+      'fence_internal.require(boolean, text[], text, text, bigint)',
+      'fence_internal.name_fault(text, integer)',
+      'fence_internal.checked(text, integer, text[], text, text)',
+      'fence_internal.check_list(jsonb, text, integer, text[], text[], text)',
+      'fence_internal.elements(jsonb)',
+      'fence_internal.string_fault(jsonb, integer)',
+      'fence_internal.fingerprint(bytea)',
+      'fence_internal.lacks(text)',
+      'fence.fence_shard(text, integer)',
+      'fence_internal.may_replicate(regclass)',
+      'fence_internal.pending_trim(text, text)',
+      'fence_internal.ms_since(timestamptz)',
+      'fence_internal.passes(regclass, text, boolean, boolean)',
+      'fence_internal.owned_columns(regclass)',
+      'fence_internal.check_update(regclass, text, text[], text[], record, record)',
+      'fence_internal.require_protection(regclass)',
+      'fence_internal.update_mode(fence_internal.invoker, regclass, text)',
+      'fence_internal.store_mode(regclass, text)'
+    ]) AS signature
+  JOIN pg_proc AS marked ON marked.oid = signature::regprocedure
+  JOIN pg_proc AS p ON (p.proname, p.pronamespace) = (marked.proname, marked.pronamespace)
+  -- In schema fence, the other functions of that name are its generated overloads.
+  WHERE p.oid = marked.oid OR p.pronamespace = 'fence'::regnamespace
 $$;
 CREATE OR REPLACE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -16891,15 +17204,12 @@ $$;
 
 -- A function whose body is parsed at run time must not resolve names by its caller's search_path.
 -- Plans are cached while the tables may be empty, and a sequential scan chosen then would stay.
--- Penalizing that scan would turn on JIT compilation where there is no other plan. An append and
--- list_keys have no such query, and would notice the cost of each setting.
+-- Penalizing that scan would turn on JIT compilation where there is no other plan. A function that
+-- sets enable_seqscan itself has no such query, and would notice the cost of each further setting.
 EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp %s',
       p.oid::regprocedure,
-      CASE
-        WHEN p.proname IN ('fenced_append', 'check_entry', 'list_keys')
-          THEN 'SET enable_seqscan = off'
-        WHEN p.prosecdef
-          THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END),
+      CASE WHEN p.prosecdef AND (p.proconfig @> '{enable_seqscan=off}') IS NOT TRUE
+        THEN 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off' END),
     ';')
   FROM pg_proc AS p
   WHERE p.pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
@@ -16907,23 +17217,73 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalo
     AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb
         ->> format('%s/%s', p.tableoid, p.oid));
 
--- Only functions that have set the search_path call these, and setting it again would cost more
--- than their work.
-EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
-  FROM unnest('{require, checked, identify, writer_hash, grantee, admit, read_record, check_write,'
-    ' admit_owner, confirm, check_owner, lock_key, add_assertion, own, is_commit, next_holder_lock,'
-    ' last_idx, replace_assertion, take_key, lease_left_ms, extend_lease, check_home, judge_home,'
-    ' mirrored_subscription, missed_ms, lock_if_free, take_over, places_ahead, own_assertion,'
-    ' owners_label, free_ms, end_ownership, renew_one, latest_protection, caller_owns,'
-    ' evict_earlier_owners, is_takeover, history_rows, add_history, record_end, record_takeover,'
-    ' keep_release, lock_if_idle, await_key, elect, assert_at_once, end_brief_hold, is_run,'
-    ' append_run, renew_at_once, log_end, is_overridden, unlisted_columns, is_restricted,'
-    ' check_unrestricted, is_reader, admit_reader}'::text[]) AS name);
-
--- These qualify every name instead; see conditions.sql.
-EXECUTE (SELECT string_agg(format('ALTER FUNCTION fence_internal.%s RESET search_path', name), ';')
-  FROM unnest('{asserted_keys, exemptions, check_insert, check_delete,'
-    ' is_exempt_update}'::text[]) AS name);
+EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', signature), ';')
+  FROM unnest(ARRAY[
+      'fence_internal.is_restricted()',
+      'fence_internal.check_unrestricted()',
+      'fence_internal.grantee(text, boolean)',
+      'fence_internal.admit(fence_internal.claimant, text)',
+      'fence_internal.is_reader(name, text)',
+      'fence_internal.admit_reader(name, text)',
+      'fence_internal.elect(fence_internal.claimant, fence_internal.record, text, bigint, text,'
+        ' bigint)',
+      'fence_internal.replace_assertion(fence_internal.claimant)',
+      'fence_internal.last_idx(fence_internal.claimant)',
+      'fence_internal.log_end(fence_internal.record)',
+      'fence_internal.take_key(fence_internal.claimant, fence_internal.record, text)',
+      'fence_internal.is_takeover(fence_internal.claimant, fence_internal.record)',
+      'fence_internal.is_commit()',
+      'fence_internal.confirm(fence_internal.claimant, boolean)',
+      'fence_internal.asserted_keys(regclass, text)',
+      'fence_internal.unlisted_columns(oid, text[])',
+      'fence_internal.exemptions(regclass, boolean)',
+      'fence_internal.check_insert(jsonb, regclass, text, text)',
+      'fence_internal.check_delete(jsonb, regclass, text, text)',
+      'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
+      'fence_internal.history_rows()',
+      'fence_internal.add_history(fence_internal.history)',
+      'fence_internal.record_end(fence_internal.record, text, bigint, bigint, text, bigint)',
+      'fence_internal.record_takeover(fence_internal.claimant, fence_internal.record, text, bigint)',
+      'fence_internal.keep_release(fence_internal.claimant)',
+      'fence_internal.lease_left_ms(fence_internal.record)',
+      'fence_internal.extend_lease(fence_internal.claimant, bigint)',
+      'fence_internal.missed_ms(fence_internal.record)',
+      'fence_internal.end_ownership(text, text)',
+      'fence_internal.end_brief_hold(fence_internal.assertion)',
+      'fence_internal.renew_at_once(text, text, bigint, text, bigint)',
+      'fence_internal.free_ms(fence_internal.record)',
+      'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',
+      'fence_internal.judge_home()',
+      'fence_internal.check_home(text)',
+      'fence_internal.next_holder_lock(fence_internal.claimant, bigint)',
+      'fence_internal.lock_key(fence_internal.claimant, text, timestamptz, bigint)',
+      'fence_internal.is_run(bigint[], bytea[])',
+      'fence_internal.append_run(fence_internal.claimant, bigint[], bytea[])',
+      'fence_internal.read_record(fence_internal.claimant)',
+      'fence_internal.check_owner(fence_internal.claimant, boolean)',
+      'fence_internal.check_write(fence_internal.claimant, bigint[], bytea[])',
+      'fence_internal.admit_owner(text, text, bigint, text)',
+      'fence_internal.add_assertion(fence_internal.record, boolean, bigint, boolean)',
+      'fence_internal.assert_at_once(text, text, bigint, text, boolean)',
+      'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
+      'fence_internal.caller_owns(regclass)',
+      'fence_internal.require(boolean, text[], text, text, bigint)',
+      'fence_internal.checked(text, integer, text[], text, text)',
+      'fence_internal.writer_hash(text)',
+      'fence_internal.identify(text, text, bigint, text)',
+      'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
+      'fence_internal.evict_earlier_owners(jsonb)',
+      'fence_internal.mirrored_subscription()',
+      'fence_internal.owners_label(fence_internal.record)',
+      'fence_internal.own_assertion(fence_internal.claimant)',
+      'fence_internal.lock_if_free(fence_internal.claimant, timestamptz, bigint)',
+      'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint,'
+        ' text, bigint)',
+      'fence_internal.lock_if_idle(fence_internal.record)',
+      'fence_internal.await_key(fence_internal.claimant, bigint)',
+      'fence_internal.latest_protection(regclass)',
+      'fence_internal.is_overridden(regclass)'
+    ]) AS signature);
 
 -- Takes from each object that is newer than note-objects.sql what PUBLIC and ALTER DEFAULT
 -- PRIVILEGES gave it, and grants it to the readers and writers that traits.sql names.
@@ -16972,10 +17332,8 @@ BEGIN
     END IF;
   END LOOP;
 END $$;
-GRANT EXECUTE ON FUNCTION fence_internal.read_log, fence_internal.read_keys,
-  fence_internal.update_list, fence_internal.update_mode, fence_internal.require_relation TO PUBLIC;
-EXECUTE (SELECT string_agg(format('GRANT EXECUTE ON FUNCTION %s TO PUBLIC', oid::regprocedure), ';')
-  FROM pg_proc WHERE pronamespace = 'fence'::regnamespace AND proname = 'fence_key');
+EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
+  FROM fence_internal.public_privileges() AS p);
   installed := '0.5.0';
 END IF;
 IF installed <> '0.5.0' THEN

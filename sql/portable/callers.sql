@@ -4,6 +4,7 @@
 
 \ir ../pg/admin/restricted.sql
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_unrestricted() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF fence_internal.is_restricted() THEN
@@ -18,6 +19,7 @@ CREATE FUNCTION fence_internal.caller() RETURNS name STABLE LANGUAGE sql
 RETURN coalesce(nullif(current_setting('role'), 'none')::name, session_user);
 
 -- The role through which the caller may read or write the namespace, or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.grantee(ns text, writes boolean) RETURNS oid LANGUAGE plpgsql AS $$
 DECLARE
   caller name := fence_internal.caller();
@@ -37,6 +39,7 @@ END $$;
 --
 -- An owner's calls skip this if the session has the role in the key's record. They leave a deferred
 -- trigger, which the server refuses in a security-restricted operation.
+-- [no search_path]
 CREATE FUNCTION fence_internal.admit(me fence_internal.claimant, purpose text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -93,6 +96,7 @@ RETURNS void LANGUAGE sql
 RETURN CASE WHEN NOT fence_internal.may_call(invoker, released)
   THEN fence_internal.refuse_call(released) END;
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_reader(reader name, ns text)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -102,6 +106,7 @@ BEGIN
 END $$;
 
 -- What both roles may read is allowed everywhere. Otherwise admit decides, by the session's role.
+-- [no search_path]
 CREATE FUNCTION fence_internal.admit_reader(invoker name, ns text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,6 +1,7 @@
 -- fence_campaign, which waits in line between its calls, and fence_depose.
 
 -- take_over with the result of a campaign.
+-- [no search_path]
 CREATE FUNCTION fence_internal.elect(me fence_internal.claimant, r fence_internal.record,
   writer text, lease_ms bigint, label text, evicted bigint)
 RETURNS jsonb LANGUAGE plpgsql AS $$

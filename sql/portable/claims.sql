@@ -25,6 +25,7 @@ END $$;
 
 -- Under the exclusive lock, before the record changes. An earlier assertion is checked before it is
 -- replaced, or rows written under a lost epoch would commit.
+-- [no search_path]
 CREATE FUNCTION fence_internal.replace_assertion(me fence_internal.claimant)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -43,6 +44,7 @@ BEGIN
 END $$;
 
 -- The last idx ever stored, or -1.
+-- [no search_path]
 CREATE FUNCTION fence_internal.last_idx(me fence_internal.claimant)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
@@ -52,6 +54,7 @@ END $$;
 
 -- The same without reading the record again. Only under the exclusive lock, which keeps a trim from
 -- committing in between.
+-- [no search_path]
 CREATE FUNCTION fence_internal.log_end(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -67,6 +70,7 @@ END $$;
 
 -- Under the exclusive lock, with r the key's record. Makes the caller the owner and returns the
 -- last idx, or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.take_key(me fence_internal.claimant, r fence_internal.record,
   given_writer text)
 RETURNS bigint LANGUAGE plpgsql AS $$
@@ -113,6 +117,7 @@ ALTER TABLE fence_internal.access ENABLE ALWAYS TRIGGER forget_grantee;
 
 -- True for a takeover, false if the caller is the owner already. These are the rules of judge_claim
 -- in core/state/ownership.cc.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_takeover(me fence_internal.claimant, r fence_internal.record)
 RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE

@@ -3,6 +3,7 @@
 -- False if the deferred trigger that calls this may have been fired by SET CONSTRAINTS, from the
 -- client's statement or a nested one, or by PREPARE TRANSACTION. A wrong true only locks the key
 -- early.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_commit() RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   stack text COLLATE "C";
@@ -14,6 +15,7 @@ END $$;
 
 -- The deciding check. Both triggers first try it in one statement, which is enough if the key's
 -- lock is free and the caller is the owner.
+-- [no search_path]
 CREATE FUNCTION fence_internal.confirm(me fence_internal.claimant, releases boolean)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -34,7 +36,8 @@ END $$;
 -- be a quarter of its cost. Its entry has this deferred trigger instead. If the trigger cannot
 -- confirm the owner at once, it adds the row. Code that needs the row earlier fires the trigger
 -- with SET CONSTRAINTS.
-CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.check_entry() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
   stack text;
 BEGIN

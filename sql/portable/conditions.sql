@@ -16,16 +16,19 @@
 -- Listing n keys for each of n single-row statements would take quadratic time. So a transaction
 -- gets four lists of more than eight keys, and then one key for each row that it has written to the
 -- table. This counts the keys beyond the third such list, and is NULL before the first.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.keys_listed() RETURNS bigint STABLE LANGUAGE sql
 RETURN nullif(current_setting('fence_internal.listed', true), '')::bigint;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
 RETURN fence_internal.keys_listed() > pg_stat_get_xact_tuples_inserted(target)
   + pg_stat_get_xact_tuples_updated(target) + pg_stat_get_xact_tuples_deleted(target);
 
 -- An object that maps each key that the transaction has asserted to the stamp, or NULL.
-CREATE FUNCTION fence_internal.list_keys(ns text)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It reads only this transaction's assertions.
+CREATE FUNCTION fence_internal.list_keys(ns text) RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
   keys text[];
 BEGIN
@@ -51,6 +54,8 @@ BEGIN
     ARRAY[cardinality(keys)]));
 END $$;
 
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.asserted_keys(target regclass, ns text)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -63,6 +68,7 @@ END $$;
 -- The columns that anyone may update, as an object with which jsonb_populate_record blanks them. A
 -- domain could refuse the blank, so it is left out. NULL if one of the owner's columns is missing,
 -- or may have been renamed since the snapshot.
+-- [no search_path]
 CREATE FUNCTION fence_internal.unlisted_columns(target oid, owned text[])
 RETURNS jsonb SET plan_cache_mode = force_generic_plan LANGUAGE plpgsql AS $$
 DECLARE
@@ -82,6 +88,7 @@ BEGIN
 END $$;
 
 -- What lets the table's rows pass without an assertion, for is_exempt and to_blank, or NULL.
+-- [PUBLIC may execute] It tells only what a write would show.
 CREATE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
 RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -109,10 +116,13 @@ BEGIN
 END $$;
 
 -- A statement with asserted keys is spared reading the exemptions, unless there is an override.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.needs_exemptions() RETURNS boolean STABLE LANGUAGE sql
 RETURN current_setting('fence_internal.keys', true) = ''
   OR current_setting('fence_internal.overrides', true) = 'on';
 
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.exemptions(target regclass, updates boolean)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -120,10 +130,12 @@ BEGIN
     THEN fence_internal.list_exemptions(target, updates) END;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.is_current(exemptions jsonb) RETURNS boolean STABLE LANGUAGE sql
 RETURN exemptions ->> 'stamp' = current_setting('fence_internal.exemptions', true);
 
 -- True only where `passes` would be, and would have nothing to report.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.is_exempt(exemptions jsonb, inserted_key text)
 RETURNS boolean STABLE LANGUAGE sql
 RETURN (exemptions -> 'anyone' IS NOT NULL AND octet_length(inserted_key) BETWEEN 1 AND @longest_key
@@ -131,11 +143,14 @@ RETURN (exemptions -> 'anyone' IS NOT NULL AND octet_length(inserted_key) BETWEE
     OR strpos(current_setting('fence_internal.warned', true), exemptions ->> 'warned') > 0)
   AND fence_internal.is_current(exemptions);
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.to_blank(exemptions jsonb) RETURNS jsonb STABLE LANGUAGE sql
 RETURN CASE WHEN jsonb_exists(exemptions, 'unlisted') AND fence_internal.is_current(exemptions)
   THEN exemptions -> 'unlisted' END;
 
 -- These two return false or raise.
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.check_insert(exemptions jsonb, target regclass, ns text, key text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -143,6 +158,8 @@ BEGIN
     AND fence_internal.check_row(target, ns, ARRAY[key], true);
 END $$;
 
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.check_delete(exemptions jsonb, target regclass, ns text, key text)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -156,6 +173,8 @@ END $$;
 -- The comparison must be a query, which starts anew for each row. PL/pgSQL keeps the state of a
 -- simple expression until the transaction ends, and jsonb_populate_record keeps the row's layout in
 -- that state. After an ALTER TABLE it would blank the wrong column, or take a number for a pointer.
+-- [PUBLIC may execute]
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
@@ -170,6 +189,7 @@ BEGIN
 END $$;
 
 -- The expression for the key of the row OLD or NEW. It joins several columns as fence_key does.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.key_expression(target regclass, version text, names text[], key text)
 RETURNS text STABLE LANGUAGE sql AS $$
   SELECT coalesce(quote_literal(key), string_agg(
@@ -183,6 +203,7 @@ RETURNS text STABLE LANGUAGE sql AS $$
 $$;
 
 -- The server parses a clause for every statement, at the price of a short query for each 20 nodes.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.conditions(target regclass, ns text, names text[], key text)
 RETURNS TABLE(event text, condition text) STABLE LANGUAGE sql AS $$
   SELECT t.event, format(t.condition, target, ns, k.checked, k.new,

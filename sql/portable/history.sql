@@ -16,6 +16,7 @@ CREATE TABLE fence_internal.released(
   since timestamptz, PRIMARY KEY (namespace, key));
 
 -- Never negative, and without overflow whatever a damaged row says.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.ms_between(earlier timestamptz, later timestamptz)
 RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN CASE
@@ -24,6 +25,7 @@ RETURN CASE
 
 -- Describes an ownership that ends by a 'depose', 'release' or 'takeover', or returns nothing if it
 -- gets no row. l is all NULL if it has no lease. These are the rules of core/lease/history.cc.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.end_of(ending text, outdated boolean, since timestamptz,
   l fence_internal.lease, lease_began timestamptz, ended_at timestamptz)
 RETURNS TABLE(cause text, held_ms bigint, lease_ms bigint, silent_ms bigint, lease_end timestamptz)
@@ -60,12 +62,14 @@ JOIN fence_internal.lease AS l USING (namespace, key, epoch),
     greatest(l.renewed_at, CASE WHEN t.term <= h.at THEN t.term END), h.at) AS e
 WHERE h.released;
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.history_rows() RETURNS bigint STABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = 'history_rows');
 END $$;
 
 -- Numbers and stores the row, and trims the key's rows that share its quota.
+-- [no search_path]
 CREATE FUNCTION fence_internal.add_history(ended fence_internal.history)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -97,6 +101,7 @@ END $$;
 
 -- Adds the row of the owner in r, if it gets one, before its lease and handover are overwritten.
 -- renewed_ms is a renewal that this transaction has not yet stored.
+-- [no search_path]
 CREATE FUNCTION fence_internal.record_end(r fence_internal.record, ending text, evicted bigint,
   next_epoch bigint DEFAULT NULL, next_label text DEFAULT NULL, renewed_ms bigint DEFAULT NULL)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -131,6 +136,7 @@ BEGIN
 END $$;
 
 -- Before me takes the key whose record is r. Returns true.
+-- [no search_path]
 CREATE FUNCTION fence_internal.record_takeover(me fence_internal.claimant, r fence_internal.record,
   label text, evicted bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -174,6 +180,7 @@ END $$;
 
 -- Before a release overwrites the handover. It leaves out what end_of would. Above READ COMMITTED
 -- it does not read the lease, which may be stale, and whose renewal could then fail this commit.
+-- [no search_path]
 CREATE FUNCTION fence_internal.keep_release(me fence_internal.claimant)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,5 +1,6 @@
 -- fence_key, and the key of a row with several key columns.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.joined(columns text[]) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT string_agg(replace(replace(c.part COLLATE "C", E'\\', E'\\\\'), '/', E'\\/'), '/'
@@ -9,6 +10,7 @@ END $$;
 
 -- SECURITY DEFINER, because a restore builds an index as the table's owner, before it restores the
 -- privileges on fence_internal.
+-- [PUBLIC may execute] A CHECK calls it as whoever inserts a row, and ANALYZE as the table's owner.
 CREATE FUNCTION fence.fence_key(VARIADIC columns text[])
 RETURNS text IMMUTABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN

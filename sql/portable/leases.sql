@@ -9,6 +9,7 @@ CREATE SEQUENCE fence_internal.future_time_seen MINVALUE 0;
 -- A wait of length_ms that begins still later than that began before the clock was set back. It
 -- counts from when this was first seen, or it would never end. Other times are returned unchanged.
 -- Any role may call this, so it notes the latest stored time and never the argument.
+-- [PUBLIC may execute] It only notes a stored time.
 CREATE FUNCTION fence_internal.not_in_future(began timestamptz, length_ms bigint)
 RETURNS timestamptz SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -39,6 +40,7 @@ END $$;
 
 -- After a promotion or adoption a lease runs its full length again, because renewals may be lost. A
 -- restart loses none, since each is flushed.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.lease_began(l fence_internal.lease, term_began_us bigint)
 RETURNS timestamptz LANGUAGE sql
 RETURN CASE
@@ -49,6 +51,7 @@ RETURN CASE
 
 -- Unless term_began_us is a variable or a column, the server cannot inline lease_began, and plans
 -- it for each statement.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.ms_left(l fence_internal.lease, term_began_us bigint)
 RETURNS bigint LANGUAGE sql
 RETURN greatest(0, l.length_ms
@@ -56,6 +59,7 @@ RETURN greatest(0, l.length_ms
 
 -- What is left of the lease of the record's owner. It counts a renewal or release that this
 -- transaction has not yet committed.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lease_left_ms(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -80,6 +84,7 @@ END $$;
 
 -- Under the key's lock. A longer lease stays, which the locked row decides, since two sessions may
 -- renew at once.
+-- [no search_path]
 CREATE FUNCTION fence_internal.extend_lease(me fence_internal.claimant, lease_ms bigint)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -102,6 +107,7 @@ END $$;
 
 -- For how long a key that was not claimed at this site may have a lease that a failover or restore
 -- has lost.
+-- [no search_path]
 CREATE FUNCTION fence_internal.missed_ms(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -179,6 +185,7 @@ BEGIN
 END $$;
 
 -- Under the key's exclusive lock. Leaves the key without an owner, if it has one.
+-- [no search_path]
 CREATE FUNCTION fence_internal.end_ownership(ns text, of_key text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -198,6 +205,7 @@ END $$;
 -- The short path of keep_release and end_ownership, once the commit has confirmed the owner. It is
 -- for a hold that gets no row of history, because it was brief and its lease surely runs. Otherwise
 -- it returns false and does nothing.
+-- [no search_path]
 CREATE FUNCTION fence_internal.end_brief_hold(a fence_internal.assertion)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -219,6 +227,7 @@ BEGIN
 END $$;
 
 -- Like assert_at_once, for a renewal that is at least as long as the stored lease.
+-- [no search_path]
 CREATE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint, writer text,
   lease_ms bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$

@@ -2,12 +2,14 @@
 -- waits for the row of a place. free_ms is for how long the key has been free, or NULL while it is
 -- held.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.place_counts(seen timestamptz, free_ms bigint)
 RETURNS boolean LANGUAGE sql
 RETURN abs(fence_internal.ms_since(seen))
   < CASE WHEN free_ms >= @passed_after_ms THEN @passed_after_ms ELSE @place_lasts_ms END;
 
 -- Given that no lease runs.
+-- [no search_path]
 CREATE FUNCTION fence_internal.free_ms(r fence_internal.record)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
@@ -24,6 +26,7 @@ END $$;
 
 -- How many campaigns a caller that arrived at this time must wait for, or NULL if the line has no
 -- row.
+-- [no search_path]
 CREATE FUNCTION fence_internal.places_ahead(me fence_internal.claimant, arrival timestamptz,
   free_ms bigint)
 RETURNS bigint LANGUAGE plpgsql AS $$
@@ -53,10 +56,12 @@ BEGIN
 END $$;
 
 -- For the views, which cannot read an unlogged table on a standby. Both run as the views' user.
+-- [PUBLIC may select] It shows only the namespaces that current_user may read.
 CREATE VIEW fence_internal.readable_place WITH (security_barrier) AS
 SELECT c.namespace, c.key, c.label, c.since FROM fence_internal.campaign AS c
 WHERE fence_internal.place_counts(c.seen, NULL)
   AND EXISTS (SELECT FROM fence_internal.readable WHERE namespace IN ('', c.namespace));
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.places()
 RETURNS SETOF fence_internal.readable_place STABLE LANGUAGE plpgsql AS $$
 BEGIN

@@ -68,6 +68,7 @@ CREATE FUNCTION fence_internal.begin_term() RETURNS void LANGUAGE sql AS $$
 $$;
 
 -- Why nothing may be written in this database before an adoption, or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.judge_home() RETURNS text[] LANGUAGE plpgsql AS $$
 BEGIN
   RETURN CASE WHEN fence_internal.mirrored_subscription() IS NOT NULL THEN @subscriber
@@ -75,6 +76,7 @@ BEGIN
 END $$;
 
 -- Precedes a change of ownership. A key that was claimed at this site has passed it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_home(ns text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   reason text[] := fence_internal.judge_home();

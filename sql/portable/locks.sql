@@ -14,6 +14,7 @@
 --   revoke   shared     a claim                       keeps the grant that it stores in the record
 --            exclusive  a revocation                  waits for those claims
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended(key COLLATE "C", hashtextextended(ns COLLATE "C", 0));
 
@@ -60,6 +61,7 @@ RETURN (~fence_internal.key_lock(ns, key) & ~65535) | (epoch % 65521);
 
 -- The owners of a key take turns with four holder locks, so that has_holders need test only a few.
 -- A claim skips those that earlier owners still hold, and goes beyond the four if it must.
+-- [no search_path]
 CREATE FUNCTION fence_internal.next_holder_lock(me fence_internal.claimant, last bigint)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -98,6 +100,7 @@ RETURN pg_advisory_xact_lock(
   hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
 
 -- A ticket is a lock with two 32-bit arguments, which are this queue and a number.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.queue(ns text, key text) RETURNS integer IMMUTABLE LANGUAGE sql
 RETURN fence_internal.key_lock(ns, key) & 2147483647;
 
@@ -149,6 +152,7 @@ END $$;
 
 -- Not a view, because Azure does not upgrade a server on which an object depends on
 -- pg_stat_activity.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.sessions()
 RETURNS TABLE(pid integer, role name, application_name text, since timestamptz,
   idle_since timestamptz)
@@ -280,6 +284,7 @@ END $$;
 -- that they never evict their successor. An attempt that times out loses its place in the lock's
 -- queue, so each waits as long as all before it. A caller that passes most_ms watches the time
 -- itself; the others get 55P03.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lock_key(me fence_internal.claimant, purpose text, began timestamptz,
   most_ms bigint DEFAULT NULL)
 RETURNS boolean LANGUAGE plpgsql AS $$

@@ -76,7 +76,8 @@ END $$;
 -- append_one.
 CREATE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text, idx bigint,
   payload bytea)
-RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 #variable_conflict use_variable
 DECLARE
   first_write boolean := pg_current_xact_id_if_assigned() IS NULL;
@@ -119,6 +120,7 @@ RETURN fence.fenced_append(namespace, key, epoch, writer, idx, convert_to(payloa
 
 -- Whether a batch is plainly valid: it has consecutive idxs, and payloads of at most 1 MB in all.
 -- The stored size of an array may be that of a compressed one.
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_run(idxs bigint[], payloads bytea[])
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -135,6 +137,7 @@ END $$;
 
 -- The short path of append, for such a batch under an asserted key that has no pending trim. It
 -- stores all entries or returns false. ON CONFLICT would search the index twice for each.
+-- [no search_path]
 CREATE FUNCTION fence_internal.append_run(me fence_internal.claimant, idxs bigint[],
   payloads bytea[])
 RETURNS boolean LANGUAGE plpgsql AS $$

@@ -36,6 +36,7 @@ BEGIN
 END $$;
 
 -- All NULL if the key has no record.
+-- [no search_path]
 CREATE FUNCTION fence_internal.read_record(me fence_internal.claimant, OUT r fence_internal.record)
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -86,6 +87,7 @@ EXCEPTION WHEN transaction_rollback THEN
 END $$;
 
 -- Returns the record if the caller owns it. stored is what an append tells a superseded owner.
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_owner(me fence_internal.claimant, stored boolean DEFAULT NULL)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
 DECLARE
@@ -117,6 +119,7 @@ BEGIN
 END $$;
 
 -- Like check_owner, for a write. idxs and payloads are those of an append.
+-- [no search_path]
 CREATE FUNCTION fence_internal.check_write(me fence_internal.claimant, idxs bigint[] DEFAULT NULL,
   payloads bytea[] DEFAULT NULL)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
@@ -144,6 +147,7 @@ RETURN r.epoch = epoch AND r.spelled = sha256(textsend(writer)) AND r.writer IS 
   AND pg_has_role(fence_internal.caller(), r.grantee, 'USAGE');
 
 -- Returns the record if the caller may write the key and owns it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.admit_owner(ns text, key text, epoch bigint, writer text)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
@@ -163,6 +167,7 @@ END $$;
 
 -- Has the commit check the owner in the record r, and store a renewal or release. The row of an
 -- earlier assertion stays, because the commit must check that one. Returns true.
+-- [no search_path]
 CREATE FUNCTION fence_internal.add_assertion(r fence_internal.record, findable boolean,
   renewed_ms bigint DEFAULT 0, releases boolean DEFAULT false)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -189,6 +194,7 @@ END $$;
 
 -- The short path of admit_owner and add_assertion, in one statement. It returns false and does
 -- nothing unless this is the transaction's first write, and the caller repeats its claim.
+-- [no search_path]
 CREATE FUNCTION fence_internal.assert_at_once(ns text, key text, epoch bigint, writer text,
   releases boolean)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -206,6 +212,7 @@ BEGIN
 END $$;
 
 -- Asserts the key.
+-- [no search_path]
 CREATE FUNCTION fence_internal.own(me fence_internal.claimant, idxs bigint[] DEFAULT NULL,
   payloads bytea[] DEFAULT NULL, findable boolean DEFAULT true)
 RETURNS fence_internal.record LANGUAGE plpgsql AS $$

@@ -1,30 +1,20 @@
--- What Fence grants to PUBLIC. fence_doctor reports anything more.
---
--- Views, triggers and fence_protect call these functions as their user. With the installer's
--- privileges, check_row, list_keys and pending_trim read only the caller's own assertions, passes
--- at most reports a write, owned_columns and list_exemptions tell what a write would show,
--- may_replicate answers only a replication worker, and not_in_future notes a stored time. Those
--- that take an invoker check what their released function does; see callers.sql. The others require
--- the table's owner.
--- A CHECK calls fence_key or fence_shard as whoever inserts the row, and ANALYZE as its owner.
+-- What Fence grants to PUBLIC, because views, triggers and fence_protect use it as their caller.
+-- fence_doctor reports anything more or less. The build makes these lists from the marks.
 CREATE FUNCTION fence_internal.public_privileges()
 RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
-  VALUES ('USAGE', 'SCHEMA fence_internal'),
-    ('SELECT', format('TABLE %s', 'fence_internal.readable_place'::regclass))
+  VALUES ('USAGE', 'SCHEMA fence_internal')
   UNION ALL
-  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM pg_proc AS p
-  WHERE p.pronamespace = 'fence_internal'::regnamespace
-    AND p.proname = ANY ('{check_row, register, refuse_write, drop_triggers, tree, table_fault,'
-        ' joined, refuse, require, lacks, plain, escaped, checked, name_fault, string_fault,'
-        ' check_list, elements, fingerprint, pending_trim, ms_since, key_lock, queue, ms_left,'
-        ' sessions, may_replicate, places, place_counts, check_update, passes, own_protection,'
-        ' require_protection, store_mode, column_names, declare_settings, owned_columns,'
-        ' not_in_future, lease_began, ms_between, end_of, list_keys, keys_listed,'
-        ' has_listed_enough, asserted_keys, list_exemptions, needs_exemptions, exemptions,'
-        ' is_current, is_exempt, to_blank, check_insert, check_delete, is_exempt_update,'
-        ' key_expression, conditions, read_log, read_keys, update_list, update_mode,'
-        ' require_relation}')
-    OR p.pronamespace = 'fence'::regnamespace AND p.proname IN ('fence_key', 'fence_shard')
+  SELECT 'SELECT', format('TABLE %s', name::regclass) FROM unnest(ARRAY[
+\marked PUBLIC may select
+    ]) AS name
+  UNION ALL
+  SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
+\marked PUBLIC may execute
+    ]) AS signature
+  JOIN pg_proc AS marked ON marked.oid = signature::regprocedure
+  JOIN pg_proc AS p ON (p.proname, p.pronamespace) = (marked.proname, marked.pronamespace)
+  -- In schema fence, the other functions of that name are its generated overloads.
+  WHERE p.oid = marked.oid OR p.pronamespace = 'fence'::regnamespace
 $$;
 
 -- Also the repair after a restore without privileges.

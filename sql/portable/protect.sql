@@ -2,6 +2,7 @@
 -- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
 -- are in conditions.sql.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.require_relation(target regclass) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target) THEN
@@ -11,6 +12,7 @@ BEGIN
 END $$;
 
 -- Whether the session's role owns the table, and may lend that. NULL if there is no such table.
+-- [no search_path]
 CREATE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -20,6 +22,7 @@ END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
 -- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
+-- [PUBLIC may execute] It reads only this transaction's assertions.
 CREATE FUNCTION fence_internal.check_row(relation regclass, ns text, columns text[],
   inserts boolean DEFAULT false)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -58,6 +61,7 @@ BEGIN
 END $$;
 
 -- The function of all these triggers. Only TRUNCATE gets this far.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.refuse_write() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   root regclass := coalesce(pg_partition_root(TG_RELID), TG_RELID);
@@ -97,6 +101,7 @@ FROM fence_internal.protected AS p LEFT JOIN fence_internal.declared AS d USING 
 
 -- For the table's owner: its row on the list, or in a schema-only copy what its triggers declare,
 -- or all NULL.
+-- [PUBLIC may execute] It requires the table's owner.
 CREATE FUNCTION fence_internal.own_protection(target regclass, OUT p fence_internal.protected)
 SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -144,6 +149,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.update_list(invoker fence_internal.invoker, target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -167,12 +173,14 @@ END $$;
 
 -- Makes the list agree with the table's triggers, which do not hold the mode, and returns whether
 -- the table was on it.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.register(target regclass) RETURNS boolean LANGUAGE sql
 RETURN fence_internal.update_list(current_user, target);
 
 -- Puts inserts and columns into the fourth and fifth argument of the root's fence_truncate, where a
 -- schema-only copy finds them. Unlike the other triggers, this one can be replaced without blocking
 -- readers.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.declare_settings(root regclass, ns text, columns text[],
   inserts text)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -185,6 +193,7 @@ END $$;
 
 -- The columns that a JSON array names. One with exactly the given name comes before the one that
 -- the name spells in SQL.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.column_names(relation regclass, list jsonb, argument text,
   most integer, longest integer, reason text[], ns text)
 RETURNS text[] LANGUAGE plpgsql AS $$
@@ -212,11 +221,13 @@ BEGIN
 END $$;
 
 -- A table and its partitions.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_class STABLE LANGUAGE sql AS $$
   SELECT * FROM pg_class AS c
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   statement text;
@@ -232,6 +243,7 @@ END $$;
 
 -- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list
 -- the columns of pg_class, and not restore into another major version.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.table_fault(root regclass) RETURNS text STABLE LANGUAGE sql AS $$
 SELECT fault
 FROM fence_internal.tree(root) AS c,

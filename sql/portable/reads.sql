@@ -1,5 +1,6 @@
 -- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text, key text,
   from_idx bigint, to_idx bigint, max bigint)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea)
@@ -29,6 +30,7 @@ BEGIN ATOMIC
   SELECT * FROM fence_internal.read_log(current_user, namespace, key, from_idx, to_idx, max);
 END;
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.read_keys(invoker fence_internal.invoker, namespace text,
   prefix text, after text, max bigint)
 RETURNS TABLE(key text) STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$

@@ -6,6 +6,7 @@
 -- fail in a parallel query.
 
 -- A user's text in a message, without what could forge a line of the log. The detail has all of it.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.plain(name text, most_bytes integer)
 RETURNS text STABLE LANGUAGE plpgsql AS $$
 DECLARE
@@ -23,6 +24,7 @@ END $$;
 
 -- facts has members of the detail, and the number n and the words f that a message may need. With
 -- the member warning, it raises a WARNING whose message ends in that text.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.refuse(reason text[], ns text DEFAULT NULL, key text DEFAULT NULL,
   facts jsonb DEFAULT '{}')
 RETURNS void STABLE LANGUAGE plpgsql AS $$
@@ -57,6 +59,8 @@ BEGIN
 END $$;
 
 -- NULL is not ok.
+-- [PUBLIC may execute]
+-- [no search_path]
 CREATE FUNCTION fence_internal.require(ok boolean, reason text[], ns text DEFAULT NULL,
   key text DEFAULT NULL, n bigint DEFAULT NULL)
 RETURNS void STABLE LANGUAGE plpgsql AS $$
@@ -66,6 +70,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.name_fault(name text, longest integer)
 RETURNS text STABLE LANGUAGE sql
 RETURN CASE
@@ -74,6 +79,8 @@ RETURN CASE
   WHEN octet_length(name) > longest THEN format('is longer than %s bytes', longest) END;
 
 -- Returns the name if it has 1 to longest bytes.
+-- [PUBLIC may execute]
+-- [no search_path]
 CREATE FUNCTION fence_internal.checked(name text, longest integer, reason text[],
   ns text DEFAULT NULL, key text DEFAULT NULL)
 RETURNS text STABLE LANGUAGE plpgsql AS $$
@@ -86,6 +93,7 @@ BEGIN
 END $$;
 
 -- Checks a JSON array whose elements have these faults, or NULL where they have none.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_list(list jsonb, name text, most integer, faults text[],
   reason text[], ns text)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -106,6 +114,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.elements(list jsonb)
 RETURNS TABLE(element jsonb, place bigint) IMMUTABLE LANGUAGE sql
 BEGIN ATOMIC
@@ -114,6 +123,7 @@ BEGIN ATOMIC
 END;
 
 -- A key, known by its limit, may also be an integer.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.string_fault(element jsonb, longest integer)
 RETURNS text LANGUAGE sql
 RETURN CASE
@@ -125,6 +135,7 @@ RETURN CASE
     THEN 'is not a string or a 64-bit integer' END;
 
 -- NULL unless the writer is a UUID. The cast alone would raise an error that quotes the secret.
+-- [no search_path]
 CREATE FUNCTION fence_internal.writer_hash(writer text) RETURNS bytea LANGUAGE plpgsql AS $$
 BEGIN
   RETURN substr(sha256(uuid_send(writer::uuid)), 1, 16);
@@ -132,6 +143,7 @@ EXCEPTION WHEN invalid_text_representation THEN
   RETURN NULL;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.fingerprint(hash bytea) RETURNS text IMMUTABLE LANGUAGE sql
 RETURN encode(substr(hash, 1, 4), 'hex');
 
@@ -149,6 +161,7 @@ END $$;
 
 -- A NULL epoch passes, because fence_internal.admit refuses it after the other arguments are
 -- checked.
+-- [no search_path]
 CREATE FUNCTION fence_internal.identify(ns text, key text, epoch bigint, writer text)
 RETURNS fence_internal.claimant LANGUAGE plpgsql AS $$
 DECLARE
@@ -168,6 +181,7 @@ RETURNS fence_internal.claimant LANGUAGE sql
 RETURN fence_internal.identify(fence_internal.checked(ns, @longest_name, @bad_namespace),
   fence_internal.checked(key, @longest_key, @bad_key, ns), epoch, writer);
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.lacks(feature text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.refuse(

@@ -68,6 +68,7 @@ END $$;
 
 -- Returns the SQLSTATE that says why the lease was not renewed, '' if the key has no row to renew,
 -- or NULL.
+-- [no search_path]
 CREATE FUNCTION fence_internal.renew_one(me fence_internal.claimant, lease_ms bigint, away text[])
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
@@ -112,6 +113,7 @@ END $$;
 -- Evicts the transactions that asserted these keys under an earlier owner and have paused since,
 -- without waiting. The takeover has left alone those that were busy, and nothing else runs while
 -- the owner's UPDATE waits for their rows.
+-- [no search_path]
 CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

@@ -3,6 +3,7 @@
 --
 -- Valid arguments must need no other function of Fence: a restore builds an index as the table's
 -- owner, before it restores the privileges on fence_internal.
+-- [PUBLIC may execute] A CHECK calls it as whoever inserts a row, and ANALYZE as the table's owner.
 CREATE FUNCTION fence.fence_shard(key text, shards integer)
 RETURNS integer IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS $$
 DECLARE

@@ -13,6 +13,7 @@ END $$;
 -- The subscription that fills Fence's tables and has not been adopted, or NULL. The number also
 -- names this database, because a dump brings the triggers of end_mirroring along, and another
 -- cluster repeats OIDs.
+-- [no search_path]
 CREATE FUNCTION fence_internal.mirrored_subscription() RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   id bigint;
@@ -28,6 +29,7 @@ BEGIN
 END $$;
 
 -- Whether this process applies a publisher's changes, and may write the table without an assertion.
+-- [PUBLIC may execute] It answers only a replication worker.
 CREATE FUNCTION fence_internal.may_replicate(target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN

@@ -115,6 +115,7 @@ UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass,
 
 -- A trim that this transaction has not yet committed. A view cannot read an unlogged table on a
 -- standby.
+-- [PUBLIC may execute] It reads only this transaction's assertions.
 CREATE FUNCTION fence_internal.pending_trim(ns text, key text)
 RETURNS bigint STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
@@ -158,5 +159,6 @@ BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = setting_ms.name);
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.ms_since(moment timestamptz) RETURNS bigint LANGUAGE sql
 RETURN floor(date_part('epoch', clock_timestamp() - moment) * 1000);

@@ -1,5 +1,6 @@
 -- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.owners_label(r fence_internal.record)
 RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
@@ -9,6 +10,7 @@ END $$;
 
 -- This transaction's assertion of the key, or all NULL. After a claim, renewal or release it passes
 -- the line, which may be waiting for it.
+-- [no search_path]
 CREATE FUNCTION fence_internal.own_assertion(me fence_internal.claimant,
   OUT a fence_internal.assertion)
 LANGUAGE plpgsql AS $$
@@ -21,6 +23,7 @@ END $$;
 
 -- One attempt to lock a key that has no running lease. Returns its record, and otherwise holds no
 -- lock. began and most_ms are as for lock_key.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lock_if_free(me fence_internal.claimant, began timestamptz,
   most_ms bigint, OUT locked boolean, OUT r fence_internal.record)
 LANGUAGE plpgsql AS $$
@@ -45,6 +48,7 @@ END $$;
 
 -- Under the key's lock. It writes the lease even if that is 0, because fence_renew_many may have
 -- read the record already, and would notice the takeover only in the lease's row.
+-- [no search_path]
 CREATE FUNCTION fence_internal.take_over(me fence_internal.claimant, r fence_internal.record,
   writer text, lease_ms bigint, label text, evicted bigint, OUT minted bigint, OUT last bigint)
 LANGUAGE plpgsql AS $$
@@ -81,6 +85,7 @@ RETURN r.key IS NOT NULL AND r.writer IS NULL;
 -- it or waits for it, there is nothing to wait for and nobody to evict. Then this locks it, with r
 -- still its record. Otherwise it holds no lock. A revocation leaves the role in a released record,
 -- so the grant that decides is the one that take_key reads.
+-- [no search_path]
 CREATE FUNCTION fence_internal.lock_if_idle(r fence_internal.record)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -144,6 +149,7 @@ RETURN greatest(wait_ms,
   - fence_internal.ms_since(began);
 
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record.
+-- [no search_path]
 CREATE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
   OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
 LANGUAGE plpgsql AS $$

@@ -4,6 +4,7 @@
 -- The caller is writing the table, so a change of its settings has committed or waits. Above READ
 -- COMMITTED the snapshot may miss that commit, and then this raises 40001. The row is locked only
 -- if it may have changed.
+-- [no search_path]
 CREATE FUNCTION fence_internal.latest_protection(target regclass, OUT p fence_internal.protected)
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -43,6 +44,7 @@ BEGIN
   END IF;
 END $$;
 
+-- [no search_path]
 CREATE FUNCTION fence_internal.is_overridden(target regclass) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   RETURN EXISTS (SELECT FROM fence_internal.override AS o WHERE o.relation = target
@@ -52,6 +54,7 @@ END $$;
 
 -- Whether a write without an assertion may go on. These are the rules of judge_unasserted in
 -- core/protect/settings.cc. key is NULL for an invalid one and for TRUNCATE.
+-- [PUBLIC may execute] It at most reports a write.
 CREATE FUNCTION fence_internal.passes(target regclass, key text, inserts boolean, truncates boolean)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -82,6 +85,7 @@ END $$;
 
 -- The columns that only a key's owner may update, as a select list. NULL means all. The table's
 -- triggers show them to anyone.
+-- [PUBLIC may execute] It tells only what a write would show.
 CREATE FUNCTION fence_internal.owned_columns(target regclass)
 RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -94,6 +98,7 @@ END $$;
 -- trigger passes whole rows, because a column that it named could not change its type, and would
 -- take the trigger along when dropped. It runs as its caller, because the installer must not
 -- evaluate anything on a user's types.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_update(relation regclass, ns text, old_key text[],
   new_key text[], old_row record, new_row record)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -130,6 +135,7 @@ BEGIN
 END $$;
 
 -- The table's protection, after the checks that the three calls below share.
+-- [PUBLIC may execute] It requires the table's owner.
 CREATE FUNCTION fence_internal.require_protection(target regclass)
 RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
@@ -151,6 +157,7 @@ BEGIN
   RETURN p;
 END $$;
 
+-- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.update_mode(invoker fence_internal.invoker, target regclass,
   mode text)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -168,6 +175,7 @@ BEGIN
   UPDATE fence_internal.protected AS p SET mode = update_mode.mode WHERE p.relation = target;
 END $$;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.store_mode(target regclass, mode text) RETURNS void LANGUAGE sql
 RETURN fence_internal.update_mode(current_user, target, mode);
 

@@ -1,5 +1,7 @@
 -- Names in a message must not forge a line of the server's log. core/base/escape.h does the same.
+-- The SQL edition includes this file, and the mark is for it.
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.escaped(message text) RETURNS text IMMUTABLE STRICT LANGUAGE sql
 RETURN (SELECT coalesce(string_agg(
       CASE
