@@ -30,9 +30,64 @@ has_marks {
   if ($0 !~ /^CREATE (FUNCTION|VIEW) /) fail(FILENAME ":" FNR ": a mark must precede its definition")
   name = $2 == "VIEW" ? $3 : signature_of(read_until("[)]"))
   for (mark in pending)
-    marked[mark] = marked[mark] (marked[mark] ? ",\n" : "") wrap("      '" name "'")
+    marked[mark] = marked[mark] (marked[mark] ? ",\n" : "") wrap("    '" name "'")
   split("", pending)
   has_marks = 0
 }
 
 FILENAME ~ /^sql\/portable\// { next }
+
+# What identifies a statement across releases. CREATE cannot change a table or type, so only its
+# name counts, and migrations/portable/before.sql makes the change.
+function identity(statement) {
+  sub(/^CREATE OR REPLACE /, "CREATE ", statement)
+  return statement ~ /^CREATE (UNLOGGED )?(TABLE|TYPE) / ? object_of(statement) : essence(statement)
+}
+
+# Notes in "has" what a new installation of a release runs. The scripts of 0.3.0 and 0.4.0 also
+# hold older definitions, in steps that stand before and after that part.
+function read_release(release,    path, line, installs, sql, recent, statements, count, i) {
+  path = "migrations/portable/fence-" release ".sql"
+  while ((getline line < path) > 0 && line != "  IF upgrades THEN") {
+    if (line == "CREATE SCHEMA fence;") installs = 1
+    if (installs) recent = recent line "\n"
+    if (length(recent) > 8000) { sql = sql recent; recent = "" }
+  }
+  close(path)
+  count = split_statements(sql recent, "^(CREATE|COMMENT|ALTER) ", statements)
+  for (i = 1; i <= count; i++) has[release, identity(statements[i])] = 1
+}
+
+# Functions and comments are always replaced. Replacing anything else waits for its users, so such
+# a statement runs only in a database that predates the release since which it has been unchanged.
+function layer(path,    earlier, last, statements, before, count, i, r, since, guard, sql, recent) {
+  last = split(releases, earlier, ",")
+  for (r = 1; r <= last; r++) read_release(earlier[r])
+  count = split_statements(expand(path), "^(CREATE|COMMENT|ALTER) ", statements, before)
+  for (i = 1; i <= count + 1; i++) {
+    since = ""
+    if (i <= count && statements[i] !~ /^(CREATE FUNCTION|COMMENT) /) {
+      since = version
+      for (r = last; r && (earlier[r], identity(statements[i])) in has; r--) since = earlier[r]
+      gsub(/[.]/, ",", since)
+    }
+    # What stands between the statements, such as a DO block, always runs.
+    if (guard && (since != guard || before[i] ~ /(^|\n)[A-Z]/)) {
+      recent = recent "END IF;\n"
+      guard = ""
+    }
+    if (since && !guard) before[i] = with_guard(before[i], guard = since)
+    # The extension has it from a file that both include.
+    if (before[i] ~ /\[no search_path\]/) sub(/\nSET search_path = [a-z_]+, [a-z_]+/, "", statements[i])
+    if (statements[i] ~ /^CREATE (FUNCTION|VIEW) /) statements[i] = replacing(statements[i])
+    recent = recent before[i] statements[i]
+    if (length(recent) > 8000) { sql = sql recent; recent = "" }
+  }
+  return sql recent
+}
+
+# The IF goes above the statement's own comment, which follows the last empty line or DO block.
+function with_guard(before, since) {
+  match(before, /(--[^\n]*\n)*$/)
+  return substr(before, 1, RSTART - 1) "IF old_version < '{" since "}' THEN\n" substr(before, RSTART)
+}

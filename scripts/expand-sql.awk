@@ -6,10 +6,12 @@
 #   \changes OLD NEW    the CREATE and COMMENT statements of NEW that the released script OLD lacks
 #   \from_extension     a function that raises ZF012 for each one that no earlier line has created,
 #                       and the extension's comments for the others
+#   \layer FILE         the edition's definitions, in a form that installs and upgrades each release
 #   \marked MARK        the signatures of the definitions below a line "-- [MARK]", as strings
 #   @name               the integer constant of that name; the Reason or ListRule, as
 #                       ARRAY[SQLSTATE, message, hint]; or the setting, as name, default, least, most
 #   @VERSION            the version
+#   @RELEASES           the earlier releases of the SQL edition, with commas between them
 #
 # It also puts pg_catalog before the type and collation of each PL/pgSQL variable; see qualified().
 
@@ -73,6 +75,7 @@ function define(name, text) {
 
 function expand_name(name,    text, code, i, c, quoted, count, sql) {
   if (name == "VERSION") return version
+  if (name == "RELEASES") return releases
   if (!(name in definition) || repeated[name]) fail("no single definition is named " name)
   text = definition[name]
   if (text !~ /Code::/) return text
@@ -114,13 +117,16 @@ function from_extension(earlier,    i, name, refusal, result, query, lacking, te
   return sql
 }
 
-# Finds the CREATE and COMMENT statements, which begin in the first column. Returns their number.
-function split_statements(sql, statements,    lines, total, i, line, open, quotes, atomic, count) {
+# Finds the statements whose first line matches a pattern, and the text before each and after the
+# last. Returns their number.
+function split_statements(sql, pattern, statements, before,    lines, total, i, line, open, quotes,
+                          atomic, count) {
   total = split(sql, lines, "\n")
   for (i = 1; i <= total; i++) {
     line = lines[i]
-    if (!open && quotes % 2 == 0 && line ~ /^(CREATE|COMMENT) /) open = ++count
+    if (!open && quotes % 2 == 0 && line ~ pattern) open = ++count
     if (open) statements[open] = statements[open] line "\n"
+    else if (i < total) before[count + 1] = before[count + 1] line "\n"
     quotes += gsub(/[$][$]/, "", line)
     if (line ~ /^(BEGIN ATOMIC|END;)$/) atomic = line != "END;"
     if (quotes % 2 == 0 && !atomic && line ~ /;( +--.*)?$/) open = 0
@@ -135,7 +141,7 @@ function object_of(statement) {
 
 # Replacing a view waits for its readers, so its layout must not count as a change.
 function essence(statement) {
-  if (statement ~ /^CREATE VIEW /) gsub(/--[^\n']*\n|[ \n]/, "", statement)
+  if (statement !~ /^(CREATE FUNCTION|COMMENT) /) gsub(/--[^\n']*\n|[ \n]/, "", statement)
   return statement
 }
 
@@ -147,9 +153,9 @@ function replacing(statement,    end) {
 # A changed function or view is replaced, which keeps its privileges and what depends on it. Any
 # other changed object is left to an ALTER in the step.
 function changes(old_path, new_path,    old, new, count, i, released, object, sql) {
-  count = split_statements(expand(old_path), old)
+  count = split_statements(expand(old_path), "^(CREATE|COMMENT) ", old)
   for (i = 1; i <= count; i++) released[essence(old[i])] = released[object_of(old[i])] = 1
-  count = split_statements(expand(new_path), new)
+  count = split_statements(expand(new_path), "^(CREATE|COMMENT) ", new)
   for (i = 1; i <= count; i++) {
     if (essence(new[i]) in released) continue
     object = object_of(new[i])
@@ -189,7 +195,7 @@ function wrap_all(text,    lines, count, i, sql) {
 }
 
 function expand_line(line,    name, sql) {
-  while (match(line, /@(VERSION|[a-z_]+)/)) {
+  while (match(line, /@(VERSION|RELEASES|[a-z_]+)/)) {
     name = substr(line, RSTART + 1, RLENGTH - 1)
     sql = sql substr(line, 1, RSTART - 1)
     line = substr(line, RSTART + RLENGTH)
@@ -218,6 +224,7 @@ function expand(path,    folder, line, status, word, sql, recent, declares) {
     split(line, word, " ")
     if (line ~ /^\\ir /) recent = recent expand(folder word[2])
     else if (line ~ /^\\changes /) recent = recent changes(folder word[2], folder word[3])
+    else if (line ~ /^\\layer /) recent = recent layer(folder word[2])
     else if (line ~ /^\\marked /) recent = recent marked[substr(line, 9)] "\n"
     else if (line == "\\from_extension") recent = recent from_extension(sql recent)
     else if (line !~ /-- layer: [a-z_]+$/ || !index("," without ",", "," word_after(line, "-- layer: ") ",")) recent = recent expand_line(line)

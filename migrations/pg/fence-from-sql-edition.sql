@@ -46,7 +46,9 @@ BEGIN
   -- As the installer, because the site consists of what the server tells that role.
   PERFORM set_config('role', installer, true);
   installed := fence.fence_version();
+  IF installed <> '@VERSION' THEN
 \ir ../../sql/portable/upgrade.sql
+  END IF;
   PERFORM fence_internal.check_home(NULL);
   here := fence_internal.site();
   PERFORM set_config('role', callers_role, true);

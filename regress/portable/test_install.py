@@ -67,10 +67,10 @@ def test_the_committed_script_is_current(copy):
 
 @pytest.mark.quick
 def test_the_script_is_fit_to_read():
-    """Of the upgrade steps only the released ones are exempt, because they never change."""
-    lines = set(built("fence.sql").read_text().splitlines()).difference(
-        *(step.read_text().splitlines() for step in TOP.glob("migrations/portable/*--0.3.0.sql")))
-    assert [line for line in lines if len(line) > 100 or "layer:" in line] == []
+    script = built("fence.sql").read_text()
+    assert [line for line in script.splitlines() if len(line) > 100 or "layer:" in line] == []
+    definitions = re.findall(r"^CREATE [A-Z ]+ [\w.]+(?:\([^)]*)?", script, re.M)
+    assert len(definitions) == len(set(definitions)) > 300
 
 
 def test_a_second_run_changes_nothing(empty):

@@ -3,7 +3,18 @@
 --
 -- It installs, upgrades an earlier version, completes a schema-only copy, or leaves the same or a
 -- later version as it is. It is one statement, so it is atomic in psql, in a driver and in a
--- migration tool's transaction. A new installation runs only the part before "IF upgrades THEN".
+-- migration tool's transaction.
+--
+-- Each definition stands once, and its marks stand above it:
+--
+--   [PUBLIC may execute]  Any role may call it. Other functions are for the installer, and for the
+--                         readers and writers that fence_internal.traits() names.
+--   [no search_path]      It uses its caller's, because setting one would cost more than its work.
+--                         Such a function is never SECURITY DEFINER. Unless it qualifies every
+--                         name, Fence calls it only from functions that have set the search_path.
+--
+-- A function with RETURN or BEGIN ATOMIC in place of AS resolves its names when it is created. Any
+-- other function without the mark gets search_path = pg_catalog, pg_temp after the definitions.
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');
@@ -11,7 +22,6 @@ DECLARE
   version_function pg_catalog.oid;
   installed pg_catalog.text;
   installer pg_catalog.name;
-  upgrades boolean := false;
 BEGIN
   PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
   -- Several instances of an application may migrate at once.
@@ -34,8 +44,15 @@ BEGIN
   ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('@VERSION', '.')::integer[]
   THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
+    IF installed <> '@VERSION' OR NOT pg_has_role(installer, 'MEMBER') THEN
+      PERFORM set_config('search_path', callers_path, true);
+      RETURN;
+    END IF;
   ELSIF installed IS NOT NULL THEN
-    upgrades := true;
+    IF NOT pg_has_role(installer, 'MEMBER') THEN
+      RAISE 'permission denied to upgrade the SQL edition of Fence'
+        USING ERRCODE = '42501', HINT = format('connect as role %I, which installed it', installer);
+    END IF;
   ELSIF EXISTS (SELECT FROM pg_namespace WHERE nspname IN ('fence', 'fence_internal')) THEN
     RAISE 'configuration: cannot install Fence because schema fence or fence_internal already'
           ' exists'
@@ -51,33 +68,27 @@ BEGIN
   ELSIF NOT has_database_privilege(current_database(), 'CREATE') THEN
     RAISE 'permission denied to install Fence in this database' USING ERRCODE = '42501',
       HINT = 'connect as the owner of the database, or as a role with CREATE on it';
-  ELSE
-\ir ../pg/admin/note-objects.sql
-\ir definitions.sql
-\ir finish.sql
-    PERFORM fence_internal.set_privileges(), fence.fence_install();
   END IF;
 
-  -- From here to the last lines, the script only upgrades. A new installation runs none of it.
-  IF upgrades THEN
-    IF NOT pg_has_role(installer, 'MEMBER') THEN
-      RAISE 'permission denied to upgrade the SQL edition of Fence'
-        USING ERRCODE = '42501', HINT = format('connect as role %I, which installed it', installer);
-    END IF;
+  -- Only if necessary, because a SECURITY DEFINER function cannot set the role.
+  IF installer <> current_user THEN
     PERFORM set_config('role', installer, true);
+  END IF;
+
+  IF installed IS DISTINCT FROM '@VERSION' THEN
 \ir upgrade.sql
-    PERFORM set_config('role', callers_role, true);
   END IF;
 
-  IF installed = '@VERSION' AND pg_has_role(installer, 'MEMBER') THEN
-    PERFORM set_config('role', installer, true);
-    IF NOT EXISTS (TABLE fence_internal.lineage) THEN
-      PERFORM fence.fence_install(),
-        CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
-          THEN fence_internal.set_privileges() END;
-      RAISE NOTICE 'completed this schema-only copy of Fence, which has no grants;'
-        ' call fence_grant_writer again';
-    END IF;
+  IF installed IS NULL THEN
+    PERFORM fence.fence_install();
+  ELSIF NOT EXISTS (TABLE fence_internal.lineage) THEN
+    PERFORM fence.fence_install(),
+      CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
+        THEN fence_internal.set_privileges() END;
+    RAISE NOTICE 'completed this schema-only copy of Fence, which has no grants;'
+      ' call fence_grant_writer again';
+  END IF;
+  IF current_setting('role') <> callers_role THEN
     PERFORM set_config('role', callers_role, true);
   END IF;
   PERFORM set_config('search_path', callers_path, true);

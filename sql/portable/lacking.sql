@@ -24,6 +24,7 @@ BEGIN
         'at timestamptz, pid integer, role name, application_name text, code text, namespace text,'
         ' key text, asserted_epoch bigint, asserted_writer text, stored_epoch bigint,'
         ' stored_writer text')) AS v(name, columns)
+    WHERE to_regclass('fence.' || name) IS NULL
   LOOP
     EXECUTE format('CREATE VIEW fence.%I AS SELECT * FROM'
         ' jsonb_to_record(fence_internal.lacks(%1$L)::text::jsonb) AS nothing(%s)',

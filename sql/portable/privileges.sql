@@ -17,13 +17,18 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   WHERE p.oid = marked.oid OR p.pronamespace = 'fence'::regnamespace
 $$;
 
--- Also the repair after a restore without privileges.
+CREATE FUNCTION fence_internal.grant_to_public() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
+    FROM fence_internal.public_privileges() AS p);
+END $$;
+
+-- The repair after a restore without privileges.
 CREATE FUNCTION fence_internal.set_privileges() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   REVOKE ALL ON ALL FUNCTIONS IN SCHEMA fence, fence_internal FROM PUBLIC;
   REVOKE ALL ON DOMAIN fence_internal.invoker FROM PUBLIC;
-  EXECUTE (SELECT string_agg(format('GRANT %s ON %s TO PUBLIC', p.privilege, p.object), ';')
-    FROM fence_internal.public_privileges() AS p);
+  PERFORM fence_internal.grant_to_public();
   PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
   FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role;
 END $$;
