@@ -46,7 +46,8 @@ function identity(statement) {
 
 # Notes in "has" what a new installation of a release runs. The scripts of 0.3.0 and 0.4.0 also
 # hold older definitions, in steps that stand before and after that part.
-function read_release(release,    path, line, installs, sql, recent, statements, count, i) {
+function read_release(release,    path, line, installs, sql, recent, statements, before, count,
+                      i) {
   path = "migrations/portable/fence-" release ".sql"
   while ((getline line < path) > 0 && line != "  IF upgrades THEN") {
     if (line == "CREATE SCHEMA fence;") installs = 1
@@ -54,8 +55,20 @@ function read_release(release,    path, line, installs, sql, recent, statements,
     if (length(recent) > 8000) { sql = sql recent; recent = "" }
   }
   close(path)
-  count = split_statements(sql recent, "^(CREATE|COMMENT|ALTER) ", statements)
-  for (i = 1; i <= count; i++) has[release, identity(statements[i])] = 1
+  count = split_statements(sql recent, "^(CREATE|COMMENT|ALTER) ", statements, before)
+  for (i = 1; i <= count; i++) {
+    has[release, identity(statements[i])] = 1
+    if (before[i] ~ /[$]v[$]/) view_loop[release] = essence(before[i])
+  }
+}
+
+# Up to 0.4.0, a loop made the public views from strings: ('NAME', $v$QUERY$v$).
+function is_in_release(statement, release,    row) {
+  row = statement = identity(statement)
+  if ((release, statement) in has) return 1
+  return sub(/^CREATEVIEWfence[.]/, "('", row) &&
+    sub(/WITH[(]security_barrier[)]ASSELECT[^(]*[(]/, "',$v$", row) &&
+    sub(/[)]ASshownWHERE.*/, "$v$)", row) && index(view_loop[release], row)
 }
 
 # Functions and comments are always replaced. Replacing anything else waits for its users, so such
@@ -68,7 +81,7 @@ function layer(path,    earlier, last, statements, before, count, i, r, since, g
     since = ""
     if (i <= count && statements[i] !~ /^(CREATE FUNCTION|COMMENT) /) {
       since = version
-      for (r = last; r && (earlier[r], identity(statements[i])) in has; r--) since = earlier[r]
+      for (r = last; r && is_in_release(statements[i], earlier[r]); r--) since = earlier[r]
       gsub(/[.]/, ",", since)
     }
     # What stands between the statements, such as a DO block, always runs.
