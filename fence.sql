@@ -15,6 +15,7 @@
 --
 -- A function with RETURN or BEGIN ATOMIC in place of AS resolves its names when it is created. Any
 -- other function without the mark gets search_path = pg_catalog, pg_temp after the definitions.
+-- fence_pin_search_path() gives it to all.
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');
@@ -87,6 +88,7 @@ DECLARE
   -- Functions and comments are always replaced. Replacing anything else would wait for its users,
   -- so each other definition runs only if this is below the release in which it last changed.
   old_version integer[] := string_to_array(coalesce(installed, '0'), '.');
+  pinned boolean;
 BEGIN
 
 -- Notes Fence's objects and their row versions, so that the rest of a script can tell which it has
@@ -106,9 +108,12 @@ BEGIN
     UNION ALL SELECT tableoid, oid, ctid, oid FROM pg_namespace) AS o(tableoid, oid, ctid, schema)
   WHERE o.schema IN (to_regnamespace('fence'), to_regnamespace('fence_internal'));
 END $$;
+pinned := installed IS NOT NULL AND NOT EXISTS (
+  SELECT FROM pg_proc AS p WHERE p.pronamespace = to_regnamespace('fence_internal')
+    AND NOT EXISTS (SELECT FROM unnest(p.proconfig) AS c WHERE c LIKE 'search_path=%'));
 
 -- Changes to the tables of earlier releases, which the definitions rely on.
-IF installed = '0.2.0' THEN
+IF old_version = '{0,2,0}' THEN
   ALTER TABLE fence_internal.protected ADD COLUMN subscriber text NOT NULL DEFAULT 'refuse',
     ADD COLUMN name text, ADD COLUMN columns text[],
     ADD COLUMN inserts text NOT NULL DEFAULT 'owner',
@@ -4228,8 +4233,10 @@ BEGIN
     SELECT DISTINCT array_remove(ARRAY[a.name, b.name, c.name], NULL)
     FROM type AS a, type AS b, type AS c WHERE a.name IS NOT NULL
   LOOP
-    EXECUTE format('CREATE OR REPLACE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE'
-        ' PARALLEL SAFE LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
+    CONTINUE WHEN
+      to_regprocedure(format('fence.fence_key(%s)', array_to_string(types, ','))) IS NOT NULL;
+    EXECUTE format('CREATE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE PARALLEL SAFE'
+        ' LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
       array_to_string(types, ', '),
       (SELECT string_agg(format('$%s::text', place), ', ')
         FROM generate_subscripts(types, 1) AS place));
@@ -5891,6 +5898,111 @@ BEGIN
   PERFORM fence_internal.grant_access(r.rolname, a.namespace, a.may_write)
   FROM fence_internal.access AS a JOIN pg_roles AS r ON r.oid = a.role;
 END $$;
+-- A function with a SET clause is never inlined, and pays for the setting in each call. So those
+-- that need no search_path have none, unless a linter demands it. The build makes the list from the
+-- marks.
+CREATE OR REPLACE FUNCTION fence.fence_pin_search_path(pinned boolean DEFAULT true)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  marked pg_catalog.regprocedure[] := ARRAY[
+    'fence_internal.is_restricted()',
+    'fence_internal.check_unrestricted()',
+    'fence_internal.grantee(text, boolean)',
+    'fence_internal.admit(fence_internal.claimant, text)',
+    'fence_internal.is_reader(name, text)',
+    'fence_internal.admit_reader(name, text)',
+    'fence_internal.elect(fence_internal.claimant, fence_internal.record, text, bigint, text,'
+      ' bigint)',
+    'fence_internal.replace_assertion(fence_internal.claimant)',
+    'fence_internal.last_idx(fence_internal.claimant)',
+    'fence_internal.log_end(fence_internal.record)',
+    'fence_internal.take_key(fence_internal.claimant, fence_internal.record, text)',
+    'fence_internal.is_takeover(fence_internal.claimant, fence_internal.record)',
+    'fence_internal.is_commit()',
+    'fence_internal.confirm(fence_internal.claimant, boolean)',
+    'fence_internal.asserted_keys(regclass, text)',
+    'fence_internal.unlisted_columns(oid, text[])',
+    'fence_internal.exemptions(regclass, boolean)',
+    'fence_internal.check_insert(jsonb, regclass, text, text)',
+    'fence_internal.check_delete(jsonb, regclass, text, text)',
+    'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
+    'fence_internal.history_rows()',
+    'fence_internal.add_history(fence_internal.history)',
+    'fence_internal.record_end(fence_internal.record, text, bigint, bigint, text, bigint)',
+    'fence_internal.record_takeover(fence_internal.claimant, fence_internal.record, text, bigint)',
+    'fence_internal.keep_release(fence_internal.claimant)',
+    'fence_internal.lease_left_ms(fence_internal.record)',
+    'fence_internal.extend_lease(fence_internal.claimant, bigint)',
+    'fence_internal.missed_ms(fence_internal.record)',
+    'fence_internal.end_ownership(text, text)',
+    'fence_internal.end_brief_hold(fence_internal.assertion)',
+    'fence_internal.renew_at_once(text, text, bigint, text, bigint)',
+    'fence_internal.free_ms(fence_internal.record)',
+    'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',
+    'fence_internal.judge_home()',
+    'fence_internal.check_home(text)',
+    'fence_internal.next_holder_lock(fence_internal.claimant, bigint)',
+    'fence_internal.lock_key(fence_internal.claimant, text, timestamptz, bigint)',
+    'fence_internal.is_run(bigint[], bytea[])',
+    'fence_internal.append_run(fence_internal.claimant, bigint[], bytea[])',
+    'fence_internal.read_record(fence_internal.claimant)',
+    'fence_internal.check_owner(fence_internal.claimant, boolean)',
+    'fence_internal.check_write(fence_internal.claimant, bigint[], bytea[])',
+    'fence_internal.admit_owner(text, text, bigint, text)',
+    'fence_internal.add_assertion(fence_internal.record, boolean, bigint, boolean)',
+    'fence_internal.assert_at_once(text, text, bigint, text, boolean)',
+    'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
+    'fence_internal.caller_owns(regclass)',
+    'fence_internal.require(boolean, text[], text, text, bigint)',
+    'fence_internal.checked(text, integer, text[], text, text)',
+    'fence_internal.writer_hash(text)',
+    'fence_internal.identify(text, text, bigint, text)',
+    'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
+    'fence_internal.evict_earlier_owners(jsonb)',
+    'fence_internal.mirrored_subscription()',
+    'fence_internal.owners_label(fence_internal.record)',
+    'fence_internal.own_assertion(fence_internal.claimant)',
+    'fence_internal.lock_if_free(fence_internal.claimant, timestamptz, bigint)',
+    'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint, text,'
+      ' bigint)',
+    'fence_internal.lock_if_idle(fence_internal.record)',
+    'fence_internal.await_key(fence_internal.claimant, bigint)',
+    'fence_internal.latest_protection(regclass)',
+    'fence_internal.is_overridden(regclass)'
+  ];
+  changed pg_catalog.regprocedure[];
+  one pg_catalog.regprocedure;
+  stale pg_catalog.text;
+BEGIN
+  PERFORM fence_internal.require(pinned IS NOT NULL,
+    ARRAY['ZF010', 'out_of_range: pinned is NULL', 'pass true or false']);
+  -- Upgrades and grants take this lock too, and would fail on a row of pg_proc that we change.
+  LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
+  changed := ARRAY(SELECT p.oid FROM pg_proc AS p
+    -- Users may have functions of their own in schema fence.
+    WHERE (p.pronamespace = 'fence_internal'::regnamespace
+        OR p.pronamespace = 'fence'::regnamespace
+          AND p.proname IN (SELECT t.name FROM fence_internal.traits() AS t))
+      AND (p.prosqlbody IS NOT NULL OR p.oid = ANY (marked))
+      AND pinned <> EXISTS (SELECT FROM unnest(p.proconfig) AS c WHERE c LIKE 'search_path=%'));
+  FOREACH one IN ARRAY changed LOOP
+    EXECUTE format('ALTER FUNCTION %s %s', one,
+      CASE WHEN pinned THEN 'SET search_path = pg_catalog, pg_temp' ELSE 'RESET search_path' END);
+  END LOOP;
+  -- A session keeps the expression of an index or a partition key with its functions inlined, and
+  -- only the table's owner could make it read that again.
+  SELECT string_agg(DISTINCT d.objid::regclass::text, ', ') INTO stale FROM pg_depend AS d
+  WHERE (d.classid, d.refclassid) = ('pg_class'::regclass, 'pg_proc'::regclass)
+    AND d.refobjid = ANY (changed);
+  IF stale IS NOT NULL THEN
+    RAISE WARNING 'open sessions no longer match queries to the expressions of %',
+      fence_internal.escaped(stale)
+      USING HINT = 'reconnect them, or their queries are slower and ON CONFLICT can raise 42P10';
+  END IF;
+END $$;
+COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
+'Sets a search_path on every function of Fence, for linters, or with false undoes that.'
+' Results stay the same, but calls are slower. For the installer. Raises ZF010 for NULL.';
 -- fence_doctor, and the checks that differ from the extension's. A finder returns kind, object,
 -- detail and repair.
 
@@ -7774,74 +7886,8 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalo
     AND p.prosqlbody IS NULL
     AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb
         ->> format('%s/%s', p.tableoid, p.oid));
-
-EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', signature), ';')
-  FROM unnest(ARRAY[
-    'fence_internal.is_restricted()',
-    'fence_internal.check_unrestricted()',
-    'fence_internal.grantee(text, boolean)',
-    'fence_internal.admit(fence_internal.claimant, text)',
-    'fence_internal.is_reader(name, text)',
-    'fence_internal.admit_reader(name, text)',
-    'fence_internal.elect(fence_internal.claimant, fence_internal.record, text, bigint, text,'
-      ' bigint)',
-    'fence_internal.replace_assertion(fence_internal.claimant)',
-    'fence_internal.last_idx(fence_internal.claimant)',
-    'fence_internal.log_end(fence_internal.record)',
-    'fence_internal.take_key(fence_internal.claimant, fence_internal.record, text)',
-    'fence_internal.is_takeover(fence_internal.claimant, fence_internal.record)',
-    'fence_internal.is_commit()',
-    'fence_internal.confirm(fence_internal.claimant, boolean)',
-    'fence_internal.asserted_keys(regclass, text)',
-    'fence_internal.unlisted_columns(oid, text[])',
-    'fence_internal.exemptions(regclass, boolean)',
-    'fence_internal.check_insert(jsonb, regclass, text, text)',
-    'fence_internal.check_delete(jsonb, regclass, text, text)',
-    'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
-    'fence_internal.history_rows()',
-    'fence_internal.add_history(fence_internal.history)',
-    'fence_internal.record_end(fence_internal.record, text, bigint, bigint, text, bigint)',
-    'fence_internal.record_takeover(fence_internal.claimant, fence_internal.record, text, bigint)',
-    'fence_internal.keep_release(fence_internal.claimant)',
-    'fence_internal.lease_left_ms(fence_internal.record)',
-    'fence_internal.extend_lease(fence_internal.claimant, bigint)',
-    'fence_internal.missed_ms(fence_internal.record)',
-    'fence_internal.end_ownership(text, text)',
-    'fence_internal.end_brief_hold(fence_internal.assertion)',
-    'fence_internal.renew_at_once(text, text, bigint, text, bigint)',
-    'fence_internal.free_ms(fence_internal.record)',
-    'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',
-    'fence_internal.judge_home()',
-    'fence_internal.check_home(text)',
-    'fence_internal.next_holder_lock(fence_internal.claimant, bigint)',
-    'fence_internal.lock_key(fence_internal.claimant, text, timestamptz, bigint)',
-    'fence_internal.is_run(bigint[], bytea[])',
-    'fence_internal.append_run(fence_internal.claimant, bigint[], bytea[])',
-    'fence_internal.read_record(fence_internal.claimant)',
-    'fence_internal.check_owner(fence_internal.claimant, boolean)',
-    'fence_internal.check_write(fence_internal.claimant, bigint[], bytea[])',
-    'fence_internal.admit_owner(text, text, bigint, text)',
-    'fence_internal.add_assertion(fence_internal.record, boolean, bigint, boolean)',
-    'fence_internal.assert_at_once(text, text, bigint, text, boolean)',
-    'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
-    'fence_internal.caller_owns(regclass)',
-    'fence_internal.require(boolean, text[], text, text, bigint)',
-    'fence_internal.checked(text, integer, text[], text, text)',
-    'fence_internal.writer_hash(text)',
-    'fence_internal.identify(text, text, bigint, text)',
-    'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
-    'fence_internal.evict_earlier_owners(jsonb)',
-    'fence_internal.mirrored_subscription()',
-    'fence_internal.owners_label(fence_internal.record)',
-    'fence_internal.own_assertion(fence_internal.claimant)',
-    'fence_internal.lock_if_free(fence_internal.claimant, timestamptz, bigint)',
-    'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint, text,'
-      ' bigint)',
-    'fence_internal.lock_if_idle(fence_internal.record)',
-    'fence_internal.await_key(fence_internal.claimant, bigint)',
-    'fence_internal.latest_protection(regclass)',
-    'fence_internal.is_overridden(regclass)'
-    ]) AS signature);
+-- This takes it from the marked functions again, or else gives it to all.
+PERFORM fence.fence_pin_search_path(pinned);
 
 -- Takes from each object that is newer than note-objects.sql what PUBLIC and ALTER DEFAULT
 -- PRIVILEGES gave it, and grants it to the readers and writers that traits.sql names.
@@ -7901,15 +7947,17 @@ ELSE
 END IF;
 
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
-IF installed = '0.2.0' THEN
+IF old_version = '{0,2,0}' THEN
   UPDATE fence_internal.protected SET name = relation::text WHERE name IS NULL;
   -- So that fence_purge finds the keys that are already released.
   INSERT INTO fence_internal.handover SELECT namespace, key, epoch, now(), true
   FROM fence_internal.record WHERE writer IS NULL AND deleted_at IS NULL;
   PERFORM setval('fence_internal.upgraded_branch', fence_internal.current_branch());
   -- Only missing overloads are generated.
-  ALTER FUNCTION fence.fence_fingerprint(uuid) PARALLEL SAFE;
-ELSIF installed = '0.3.0' THEN
+  EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regprocedure), ';')
+    FROM pg_proc AS p WHERE p.pronamespace = 'fence'::regnamespace
+      AND p.proname IN ('fence_key', 'fence_fingerprint'));
+ELSIF old_version = '{0,3,0}' THEN
   -- A subscriber that has been adopted refuses the publisher's rows in the new tables too.
   EXECUTE coalesce((
       SELECT string_agg(format('CREATE TRIGGER refuse_replicated AFTER INSERT OR UPDATE OR DELETE'

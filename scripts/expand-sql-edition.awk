@@ -27,7 +27,8 @@ function signature_of(header,    name, arguments, count, i, types) {
 }
 
 has_marks {
-  if ($0 !~ /^CREATE (FUNCTION|VIEW) /) fail(FILENAME ":" FNR ": a mark must precede its definition")
+  if ($0 !~ /^CREATE (FUNCTION|VIEW) /)
+    fail(FILENAME ":" FNR ": a mark must stand directly above its definition")
   name = $2 == "VIEW" ? $3 : signature_of(read_until("[)]"))
   for (mark in pending)
     marked[mark] = marked[mark] (marked[mark] ? ",\n" : "") wrap("    '" name "'")

@@ -23,6 +23,7 @@ BEGIN {
 
 function fail(message) {
   print "expand-sql: " message > "/dev/stderr"
+  failed = 1
   exit 1
 }
 
@@ -242,4 +243,4 @@ function expand(path,    folder, line, status, word, sql, recent, declares) {
   return sql
 }
 
-END { printf "%s", expand(script) }
+END { if (!failed) printf "%s", expand(script) }

@@ -3,7 +3,7 @@
 # mypy: disable-error-code="import, misc"
 import json
 from pathlib import Path
-from typing import Any
+from typing import Any, Iterable
 
 import bulk_cases
 import callgrind
@@ -59,14 +59,15 @@ class ReleasedStage(SqlStage):
         return Path(__file__).resolve().parents[2] / "migrations/portable/fence-0.4.0.sql"
 
 
-def count(kind: type[SqlStage]) -> dict[str, float]:
+def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") -> dict[str, float]:
+    """change: SQL that the installer runs first."""
     with Server(conf=callgrind.SETTINGS) as server, kind(server) as stage:
         bulk_ordinary.prepare(stage)
         stage.claim([key_of(0)])
-        stage.sql(BULK_TABLE)
+        stage.sql(f"{BULK_TABLE}; {change}")
         server.stop()
         server.start(under=callgrind.command(server))
-        works = {name: work for name, (_, work) in CASES.items()}
+        works = {name: CASES[name][1] for name in names}
         counted: dict[str, float] = callgrind.by_driver(stage, works)
     return counted
 

@@ -66,7 +66,8 @@ BEGIN
   ), own(class, id) AS (
     SELECT class, id FROM named
     WHERE schema = 'fence_replaced'::regnamespace
-        AND (name = 'fence_config' OR (kind, name) IN (SELECT kind, name FROM named WHERE schema = 'fence'::regnamespace))
+        AND (name IN ('fence_config', 'fence_pin_search_path')
+          OR (kind, name) IN (SELECT kind, name FROM named WHERE schema = 'fence'::regnamespace))
       OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, value,
         lease, handover, campaign, assertion, namespace, setting, protected, warned, override, access, lineage,
         history, released, timeline, term_began, wait_began, upgraded_branch, future_time, future_time_seen, claimant, invoker}'))

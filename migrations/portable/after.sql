@@ -1,13 +1,15 @@
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
-IF installed = '0.2.0' THEN
+IF old_version = '{0,2,0}' THEN
   UPDATE fence_internal.protected SET name = relation::text WHERE name IS NULL;
   -- So that fence_purge finds the keys that are already released.
   INSERT INTO fence_internal.handover SELECT namespace, key, epoch, now(), true
   FROM fence_internal.record WHERE writer IS NULL AND deleted_at IS NULL;
   PERFORM setval('fence_internal.upgraded_branch', fence_internal.current_branch());
   -- Only missing overloads are generated.
-  ALTER FUNCTION fence.fence_fingerprint(uuid) PARALLEL SAFE;
-ELSIF installed = '0.3.0' THEN
+  EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s PARALLEL SAFE', p.oid::regprocedure), ';')
+    FROM pg_proc AS p WHERE p.pronamespace = 'fence'::regnamespace
+      AND p.proname IN ('fence_key', 'fence_fingerprint'));
+ELSIF old_version = '{0,3,0}' THEN
   -- A subscriber that has been adopted refuses the publisher's rows in the new tables too.
   EXECUTE coalesce((
       SELECT string_agg(format('CREATE TRIGGER refuse_replicated AFTER INSERT OR UPDATE OR DELETE'

@@ -247,6 +247,9 @@ class SqlEdition:
               " fence.fence_protect_columns, fence.fence_protect_mode,"
               " fence.fence_override, fence.fence_test_reset, fence.fence_purge TO ")
 
+    def __init__(self, prepares=""):
+        self.prepares = prepares
+
     @contextlib.contextmanager
     def session(self):
         import psycopg  # pylint: disable=import-outside-toplevel
@@ -254,7 +257,8 @@ class SqlEdition:
         from sql_edition import APP, SqlServer  # pylint: disable=import-outside-toplevel
         from templates import new_database  # pylint: disable=import-outside-toplevel
         server = SqlServer.attach(os.environ["PGHOST"])
-        with new_database(server, self.GRANTS + APP) as database, Pooler(server) as pooler:
+        installs = f"{self.GRANTS}{APP}; {self.prepares}"
+        with new_database(server, installs) as database, Pooler(server) as pooler:
             server.sql(f"ALTER DATABASE {database} SET search_path = public, fence", database)
             with psycopg.connect(pooler.dsn(APP, database), autocommit=True,
                                  prepare_threshold=None) as connection:

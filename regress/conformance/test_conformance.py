@@ -17,6 +17,7 @@ DATABASES = {
        (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"), [pytest.mark.slow])
        for version in ("0.1.0", "0.2.0", "0.3.0", "0.4.0")},
     "sql": (SqlEdition(), [pytest.mark.every_major]),
+    "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), [pytest.mark.slow]),
 }
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
                  "driver_arguments", "policy"}
@@ -43,13 +44,14 @@ NEEDS_0_3_0 = {"campaigns", "protect_settings", "test_reset"}
 NEEDS_0_4_0 = {"fence_shard", "history", "jobs"}
 EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0 | NEEDS_0_4_0,
             "not_upgraded_0_2_0": NEEDS_0_3_0 | NEEDS_0_4_0, "not_upgraded_0_3_0": NEEDS_0_4_0,
-            "sql": NEEDS_EXTENSION}
+            "sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION}
 
 
 @pytest.fixture(name="engine")
 def engine_of(database, request, monkeypatch):
     if database != "sqlite":
-        server = request.getfixturevalue("sql_server" if database == "sql" else "server")
+        server = request.getfixturevalue(
+            "sql_server" if isinstance(DATABASES[database][0], SqlEdition) else "server")
         monkeypatch.setenv("PGHOST", str(server.folder))
     return DATABASES[database][0]
 

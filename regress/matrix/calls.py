@@ -269,6 +269,7 @@ ADMINISTRATION = {
     "repair": Call("fence_repair()", "0", needs=~IMPLICIT, only=SQLITE),
     "anchor": Call("fence_anchor()", "$1", needs=ALONE, only=SQLITE),
     "config": Call("fence_config('evict_after', 1000 + $1)", r"1\d+", only=~EXTENSION),
+    "unpin": Call("fence_pin_search_path(false)", only=SQL_EDITION),
 }
 
 DOCTOR = Call(f"{rows_of('fence_doctor()')} > 0", TRUE)

@@ -93,6 +93,11 @@ class Database:
         return self
 
 
+def fence_objects(database, schemas="fence*"):
+    return database.run(SUPERUSER, "pg_dump", "-s", "-n", schemas)[1].partition("\nSET ")[2] \
+        .partition("\\unrestrict")[0]
+
+
 def install_release(database, version):
     assert database.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
     database.execute(INSTALLER, GRANTS)

@@ -1,6 +1,7 @@
 """A role reaches only its namespaces, through every function and view."""
 import pytest
 from scene import Background, owner, wait_until
+from sql_edition import LACKED
 
 EDITION = "sql"
 READS = ["fence_check({owner})", "oplog_read('n', {key})", "oplog_keys('n')"]
@@ -73,6 +74,16 @@ def test_a_function_in_where_sees_only_the_roles_namespace(scene):
         shown.clear()
         found = session.execute(f"SELECT namespace FROM fence.{view} WHERE pg_temp.leak(namespace)")
         assert (found.fetchall(), set(shown)) == ([("open",)], {"open"}), view
+
+
+def test_every_public_view_of_a_namespace_has_the_same_barrier_and_condition(scene):
+    views = scene.observer.execute("""
+        SELECT relname, reloptions, split_part(pg_get_viewdef(oid), ') shown', 2) FROM pg_class
+        WHERE relnamespace = 'fence'::regnamespace
+          AND relname NOT IN ('fenced_append', 'fence_grants')""").fetchall()
+    endings = {name: rest for name, *rest in views if not LACKED.fullmatch(name)}
+    assert set(endings) > set(VIEWS)
+    assert endings == dict.fromkeys(endings, endings[VIEWS[0]])
 
 
 @pytest.mark.parametrize("when", ["after_the_claim", "during_the_claim", "membership"])

@@ -1,23 +1,22 @@
-"""Building, installing, upgrading and removing the script. A refusal is tested under plain
-`psql -f`, which goes on after an error."""
-import filecmp
+"""Installing, upgrading and removing the script. A refusal is tested under plain `psql -f`,
+which goes on after an error."""
 import re
-import shutil
-import subprocess
 
 import psycopg
 import pytest
 import release
 from commands import make_variable
-from pgserver import TOP
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
-                             claim, new_database, writers_at_work)
+                             claim, fence_objects, new_database, writers_at_work)
 from release import A, B
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
-from variant import built
 
 each_release = pytest.mark.parametrize("version", RELEASES)
+OPEN = """SELECT oid::regprocedure::text FROM pg_proc
+    WHERE pronamespace::regnamespace::text LIKE 'fence%'
+      AND has_function_privilege('public', oid, 'EXECUTE')
+      AND has_schema_privilege('public', 'fence_internal', 'USAGE') ORDER BY 1"""
 
 
 @pytest.fixture
@@ -42,35 +41,6 @@ def assert_unchanged(database, words, user=INSTALLER):
     printed = install(database, user)
     assert printed.count("ERROR:") <= 1 and all(word in printed for word in words), printed
     assert database.dump() == before
-
-
-def fence_objects(database, schemas="fence*"):
-    return database.run(SUPERUSER, "pg_dump", "-s", "-n", schemas)[1].partition("\nSET ")[2] \
-        .partition("\\unrestrict")[0]
-
-
-def test_the_build_needs_no_compiler(sql_server, tmp_path):
-    for name in ("make", "sh", "sed", "find", "sort", "dirname", "mkdir", "nproc"):
-        (tmp_path / name).symlink_to(shutil.which(name))
-    (tmp_path / "awk").symlink_to(shutil.which("mawk") or shutil.which("awk"))
-    done = subprocess.run(["make", "-s", f"BUILD={tmp_path}/build", "sql-edition"], cwd=TOP,
-                          env={"PATH": str(tmp_path)}, capture_output=True, check=False)
-    assert (done.returncode, done.stderr) == (0, b"")
-    assert (tmp_path / "build/fence.sql").read_text("ascii") == sql_server.script.read_text()
-
-
-@pytest.mark.quick
-@pytest.mark.parametrize("copy", ["fence.sql", "client/go/fence.sql"])
-def test_the_committed_script_is_current(copy):
-    assert filecmp.cmp(TOP / copy, built("fence.sql"), shallow=False), "run make format"
-
-
-@pytest.mark.quick
-def test_the_script_is_fit_to_read():
-    script = built("fence.sql").read_text()
-    assert [line for line in script.splitlines() if len(line) > 100 or "layer:" in line] == []
-    definitions = re.findall(r"^CREATE [A-Z ]+ [\w.]+(?:\([^)]*)?", script, re.M)
-    assert len(definitions) == len(set(definitions)) > 300
 
 
 def test_a_second_run_changes_nothing(empty):
@@ -120,6 +90,46 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
         assert fence_objects(old) == fence_objects(new.fill()) != ""
     assert_unchanged(old, ["NOTICE", "is already installed"])
     assert_fenced(old)
+
+
+def test_an_upgrade_from_0_4_0_waits_for_no_reader_of_a_view(sql_server):
+    with new_database(sql_server, version="0.4.0") as old, old.connect(INSTALLER) as reader:
+        views = old.rows(INSTALLER, "SELECT viewname FROM pg_views WHERE schemaname = 'fence'")
+        assert len(views) == 19
+        reader.execute("BEGIN;" + "".join(f"SELECT FROM {name} LIMIT 0;" for name, in views))
+        assert install(old, PGOPTIONS="-c lock_timeout=5s") == ""
+
+
+def test_an_upgrade_gives_public_its_whole_list_and_no_more(old):
+    """A restore without privileges leaves EXECUTE on all functions, but no USAGE on the schemas."""
+    everything = "ALL FUNCTIONS IN SCHEMA fence, fence_internal"
+    with new_database(old.server) as new, new_database(old.server, version=old.version) as restored:
+        old.execute(INSTALLER, f"REVOKE ALL ON {everything} FROM PUBLIC")
+        restored.execute(INSTALLER, f"GRANT ALL ON {everything} TO PUBLIC;"
+                                    " REVOKE ALL ON SCHEMA fence_internal FROM PUBLIC")
+        assert install(old) == install(restored) == ""
+        assert old.rows(SUPERUSER, OPEN) == new.rows(SUPERUSER, OPEN) != []
+        assert restored.rows(SUPERUSER, OPEN) == new.rows(SUPERUSER, OPEN)
+
+
+@pytest.mark.parametrize("version", [None, RELEASES[-1]])
+@pytest.mark.parametrize("way", ["set role", "definer"])
+def test_it_runs_with_the_installers_privileges_alone(sql_server, version, way):
+    script = sql_server.script.read_text()
+    sql_server.sql(f"CREATE ROLE deployer LOGIN NOINHERIT IN ROLE {INSTALLER}")
+    with new_database(sql_server, False, version) as database, new_database(sql_server) as usual:
+        database.execute(INSTALLER, "CREATE FUNCTION migrate(script text) RETURNS void SECURITY"
+                                    " DEFINER LANGUAGE plpgsql AS 'BEGIN EXECUTE script; END'")
+        with database.connect("deployer") as db:
+            for _ in range(2):
+                if way == "definer":
+                    db.execute("SELECT migrate(%s)", [script])
+                else:
+                    db.execute(f"SET ROLE {INSTALLER}; {script}")
+                    assert db.execute("SELECT current_user").fetchone() == (INSTALLER,)
+        database.execute(INSTALLER, GRANTS)
+        assert fence_objects(database) == fence_objects(usual)
+    sql_server.sql("DROP ROLE deployer")
 
 
 def test_the_triggers_of_a_release_follow_the_new_settings(old):

@@ -10,9 +10,10 @@ from sql_edition import APP, INSTALLER, LACKED, SqlServer
 
 pytestmark = [pytest.mark.quick, pytest.mark.every_major]
 
-# PL/pgSQL cannot take VARIADIC "any", so fence_key has overloads. Settings are not parameters.
+# PL/pgSQL cannot take VARIADIC "any", so fence_key has overloads. Settings are not parameters, and
+# linters leave out an extension's functions.
 FUNCTIONS = "pg_proc WHERE pronamespace = 'fence'::regnamespace" \
-            " AND proname NOT IN ('fence_key', 'fence_config')"
+            " AND proname NOT IN ('fence_key', 'fence_config', 'fence_pin_search_path')"
 VIEWS = "pg_class WHERE relnamespace = 'fence'::regnamespace"
 DECLARED = f"""
     SELECT proname, pg_get_function_arguments(oid), pg_get_function_result(oid),

@@ -26,15 +26,21 @@ GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
 LACKED = re.compile(r"""delegation\w* | executor\w* | home_\w+ | membership_\w+ | shard_\w+
     | fenced_publish | fence_(assert_shard | distribute | guard_ddl | namespace_set | policy_set
     | refusals | reset | stat | verify)""", re.VERBOSE)
-# After this, every call takes the general path. append_run is reached only after assert_at_once.
-WITHOUT_SHORT_PATHS = """DO $$ DECLARE path regproc; BEGIN
-  FOREACH path IN ARRAY '{fence_internal.assert_at_once, fence_internal.lock_if_idle,
-                          fence_internal.end_brief_hold, fence_internal.renew_at_once}'::regproc[]
-  LOOP
-    EXECUTE format('CREATE OR REPLACE FUNCTION %s(%s) RETURNS boolean RETURN false',
-                   path, pg_get_function_arguments(path));
-  END LOOP; END $$;"""
 NUMBERS = itertools.count(1)
+
+
+def without_short_paths(*paths: str) -> str:
+    """SQL after which these return false, so that their calls take the general path."""
+    return f"""DO $$ DECLARE path regproc; BEGIN
+      FOREACH path IN ARRAY ARRAY{[f"fence_internal.{path}" for path in paths]} LOOP
+        EXECUTE format('CREATE OR REPLACE FUNCTION %s(%s) RETURNS boolean RETURN false',
+                       path, pg_get_function_arguments(path));
+      END LOOP; END $$;"""
+
+
+# append_run is reached only after assert_at_once.
+WITHOUT_SHORT_PATHS = without_short_paths("assert_at_once", "lock_if_idle", "end_brief_hold",
+                                          "renew_at_once")
 
 
 class SqlServer(Server):

@@ -29,5 +29,6 @@
 \ir ../pg/admin/traits.sql
 \ir ../pg/admin/access.sql
 \ir privileges.sql
+\ir search-path.sql
 \ir doctor.sql
 \from_extension

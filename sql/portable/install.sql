@@ -15,6 +15,7 @@
 --
 -- A function with RETURN or BEGIN ATOMIC in place of AS resolves its names when it is created. Any
 -- other function without the mark gets search_path = pg_catalog, pg_temp after the definitions.
+-- fence_pin_search_path() gives it to all.
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');

@@ -39,8 +39,10 @@ BEGIN
     SELECT DISTINCT array_remove(ARRAY[a.name, b.name, c.name], NULL)
     FROM type AS a, type AS b, type AS c WHERE a.name IS NOT NULL
   LOOP
-    EXECUTE format('CREATE OR REPLACE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE'
-        ' PARALLEL SAFE LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
+    CONTINUE WHEN
+      to_regprocedure(format('fence.fence_key(%s)', array_to_string(types, ','))) IS NOT NULL;
+    EXECUTE format('CREATE FUNCTION fence.fence_key(%s) RETURNS text IMMUTABLE PARALLEL SAFE'
+        ' LANGUAGE sql RETURN fence.fence_key(VARIADIC ARRAY[%s])',
       array_to_string(types, ', '),
       (SELECT string_agg(format('$%s::text', place), ', ')
         FROM generate_subscripts(types, 1) AS place));

@@ -9,9 +9,13 @@ DECLARE
   -- Functions and comments are always replaced. Replacing anything else would wait for its users,
   -- so each other definition runs only if this is below the release in which it last changed.
   old_version integer[] := string_to_array(coalesce(installed, '0'), '.');
+  pinned boolean;
 BEGIN
 
 \ir ../pg/admin/note-objects.sql
+pinned := installed IS NOT NULL AND NOT EXISTS (
+  SELECT FROM pg_proc AS p WHERE p.pronamespace = to_regnamespace('fence_internal')
+    AND NOT EXISTS (SELECT FROM unnest(p.proconfig) AS c WHERE c LIKE 'search_path=%'));
 
 \ir ../../migrations/portable/before.sql
 
@@ -33,11 +37,8 @@ EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalo
     AND p.prosqlbody IS NULL
     AND p.ctid::text IS DISTINCT FROM current_setting('fence_script.earlier')::jsonb
         ->> format('%s/%s', p.tableoid, p.oid));
-
-EXECUTE (SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', signature), ';')
-  FROM unnest(ARRAY[
-\marked no search_path
-    ]) AS signature);
+-- This takes it from the marked functions again, or else gives it to all.
+PERFORM fence.fence_pin_search_path(pinned);
 
 \ir ../pg/admin/grant-new-objects.sql
 
