@@ -1,12 +1,13 @@
-// fence_step, fence_finish, and the marks of fence_once.
+// fence_once, fence_step and fence_finish.
 //
 // SQLite does not say how a transaction has ended. But it has one writer at a time, so a step is a
 // random value of the key, which stands for as long as it is the stored one.
-#include "sqlite_ext/lease/jobs.h"
-
 #include "core/base/number.h"
+#include "core/lease/job.h"
+#include "sqlite_ext/base/json_text.h"
+#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/lease/lease_state.h"
+#include "sqlite_ext/lease/campaign.h"
 #include "sqlite_ext/state/content.h"
 
 namespace fence {
@@ -37,6 +38,19 @@ bool read_tick(sqlite3_value* value, Maybe<int64_t>* tick, Failure* failure) noe
     *tick = integer_in(text);
   }
   return !failure->failed() && passes(tick->known ? nullptr : &reasons::bad_tick, failure);
+}
+
+// The arguments of fence_once.
+bool read_request(int count, sqlite3_value** values, Campaign* campaign, JobRequest* request,
+                  Failure* failure) noexcept {
+  return campaign->read_candidate(values, failure) &&
+         (!is_given(count, values, 3) || read_tick(values[3], &request->tick, failure)) &&
+         (!is_given(count, values, 4) ||
+          read_number(values[4], reasons::bad_interval, &request->interval_ms, failure)) &&
+         passes(request->has_schedule() ? nullptr : &reasons::no_schedule, failure) &&
+         (count < 6 || campaign->read_terms(count - 5, values + 5, failure)) &&
+         (count < 8 ||
+          read_number(values[7], reasons::bad_waited_ms, &request->waited_ms, failure));
 }
 
 bool read_steps(sqlite3_value* value, std::string_view* steps, Failure* failure) noexcept {
@@ -76,6 +90,36 @@ bool put_mark(Connection* connection, const OwnerCall& call, const LogState& log
          (!put_changes(found, call.claimant.epoch) ||
           store_value(connection, call.name, log.seal_key, mark,
                       {call.claimant.epoch, call.claimant.writer, text}, found.exists, failure));
+}
+
+// Campaigns for the key while the job is due. A failure points into the verdict.
+bool poll_job(Connection* connection, const JobRequest& request, Campaign* campaign,
+              JobVerdict* verdict, Failure* failure) noexcept {
+  const auto admit = [&](Candidacy* candidacy, Failure* refused) {
+    int64_t format = 0;
+    JobMarks marks;
+    if (!check_leases_format(connection, refused) || !read_format(connection, &format, refused) ||
+        !find_marks(connection, campaign->name(), campaign->log(), &marks, refused)) {
+      return false;
+    }
+    *verdict = judge_job(request, marks, now_ms());
+    if (verdict->reason != nullptr) {
+      refused->refuse(verdict->refusal());
+      return false;
+    }
+    // A file that was not upgraded has no line, so its jobs wait without a place.
+    const Candidacy if_due =
+        format < campaigns_format ? Candidacy::without_place : Candidacy::in_line;
+    *candidacy = verdict->state == JobState::due ? if_due : Candidacy::none;
+    return true;
+  };
+  const auto note_attempt = [&](Failure* refused) {
+    const Maybe<int64_t> date_ms = verdict->run.date_ms;
+    return !date_ms.known || put_mark(connection, campaign->owner(), campaign->log(),
+                                      attempted_mark, JobText(date_ms.value).view(), refused);
+  };
+  return campaign->poll(admit, note_attempt, failure) &&
+         (verdict->state == JobState::due || campaign->withdraw(failure));
 }
 
 // Asserts the key, and calls write(const LogState&, Failure*).
@@ -169,35 +213,23 @@ bool finish(Connection* connection, const OwnerCall& call, const JobRun& run,
 
 }  // namespace
 
-bool Job::read_schedule(int count, sqlite3_value** values, Failure* failure) noexcept {
-  return (!is_given(count, values, 0) || read_tick(values[0], &request_.tick, failure)) &&
-         (!is_given(count, values, 1) ||
-          read_number(values[1], reasons::bad_interval, &request_.interval_ms, failure)) &&
-         passes(request_.has_schedule() ? nullptr : &reasons::no_schedule, failure);
-}
-
-bool Job::read_waited_ms(sqlite3_value* value, Failure* failure) noexcept {
-  return read_number(value, reasons::bad_waited_ms, &request_.waited_ms, failure);
-}
-
-bool Job::check(Connection* connection, const LogName& name, const LogState& log,
-                Failure* failure) noexcept {
-  JobMarks marks;
-  if (!find_marks(connection, name, log, &marks, failure)) {
-    return false;
+// (namespace, key, writer[, tick[, min_interval_ms[, lease_ms[, label[, waited_ms]]]]])
+void fence_once(sqlite3_context* context, int count, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  Campaign campaign(connection);
+  JobRequest request;
+  JobVerdict verdict;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  if (!scope.entered() || !read_request(count, values, &campaign, &request, &failure) ||
+      !poll_job(connection, request, &campaign, &verdict, &failure)) {
+    failure.name_key(campaign.name().ns, campaign.name().key);
+    failure.raise(context);
+    return;
   }
-  verdict_ = judge_job(request_, marks, now_ms());
-  if (verdict_.reason != nullptr) {
-    failure->refuse(verdict_.refusal());
-  }
-  return verdict_.reason == nullptr;
-}
-
-bool Job::note_attempt(Connection* connection, const OwnerCall& call, const LogState& log,
-                       Failure* failure) const noexcept {
-  const Maybe<int64_t> date_ms = verdict_.run.date_ms;
-  return !date_ms.known ||
-         put_mark(connection, call, log, attempted_mark, JobText(date_ms.value).view(), failure);
+  JsonResult json(context);
+  put_job(verdict, campaign.result(), &json);
+  json.finish();
 }
 
 // (namespace, key, epoch, writer[, steps]). No other transaction is open, so no step is returned.
