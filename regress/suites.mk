@@ -111,18 +111,17 @@ check-citus: all-built
 
 # Where the packages cannot be installed, the tests are skipped.
 check-ha: export FAILOVERS := $(or $(FAILOVERS),12)
-check-ha:
+check-ha: built
 	@scripts/deps ha || :
-	@$(QUIETLY) pg $(BUILD)/regress/actor
+	@$(QUIETLY) $(BUILD)/regress/actor
 	@$(call pytest,ha) -n 0 -s --timeout=0 regress/stress/ha
 
 # Each major has a build folder of its own, and links the core objects of the ordinary build.
 # FENCE_OLD_*: the build and the server from which pg_upgrade starts.
 MAJORS ?= 16 17
 check-newest-major: MAJORS := 18
-check-majors check-newest-major:
+check-majors check-newest-major: built
 	@scripts/deps majors $(MAJORS)
-	@$(QUIETLY) pg
 	@export FENCE_OLD_BUILD=$(BUILD) FENCE_OLD_PG_CONFIG='$(PG_CONFIG)'; status=0; \
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
@@ -131,7 +130,7 @@ check-majors check-newest-major:
 	done; exit $$status
 
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.
-check-asserts:
+check-asserts: built
 	@scripts/deps asserts
 	@export PG_CONFIG=$$(scripts/pg-asserts); \
 	  $(call clang_variant,asserts,$(UBSAN),$(SANITIZER_RUNTIME)) PG_CONFIG=$$PG_CONFIG pg sql-edition
@@ -161,8 +160,9 @@ TIDY_FLAGS_PG = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I. 
   -isystem $(shell $(PG_CONFIG) --includedir-server)
 check-tidy: GROUP := tidy
 check-long-tidy: GROUP := long
-check-tidy check-long-tidy: $(SQL) $(BUILD)/obj/fence.sql.inc
+check-tidy check-long-tidy:
 	@scripts/deps check
+	@$(QUIETLY) $(SQL) $(BUILD)/obj/fence.sql.inc
 	@$(call pytest,tidy) -n 0 --timeout=0 -m $(GROUP) regress/support/test_tidy.py
 
 # Tests ask for flags this way, so that each is written once.
