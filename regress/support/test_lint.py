@@ -69,6 +69,15 @@ def test_the_workflow_runs_every_part_of_check_all():
     assert re.findall(r'"(check-[\w-]+)"', workflow) == make_variable("PARTS_AFTER_CI")
 
 
+def test_a_target_that_runs_tests_makes_the_ordinary_build():
+    """The shared code falls back on it whatever $BUILD is, and in CI an earlier target hides that
+    it is missing. The exceptions build all that their few tests use, or run other targets."""
+    exceptions = {"tidy", "long-tidy", "model", "fuzz", "platforms", "packages", "all", "fresh"}
+    rules = succeed("make", "--print-data-base", "--dry-run", "help")
+    targets = set(re.findall(r"^check-([\w-]+):", rules, re.M))
+    assert targets - set(re.findall(r"^check-([\w-]+): (?:all-)?built$", rules, re.M)) == exceptions
+
+
 def test_make_help_fits_one_screen():
     lines = succeed("make", "-s", "help").splitlines()
     assert 10 < len(lines) <= 23 and max(map(len, lines)) <= 80
