@@ -1,6 +1,8 @@
 """The client library from outside: before a compiler, behind a pooler, through a failover."""
+import contextlib
 import re
 import shutil
+import sqlite3
 import subprocess
 
 import pytest
@@ -71,6 +73,8 @@ def test_an_owner_needs_no_upgrade_of_a_file_of_0_2_0(tmp_path):
     file = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
     # The command outlasts its lease, which must therefore be renewed.
     succeed(variant.built("client/fence"), "run", f"--url=sqlite:{file}", "--lease=4s", "n", "k", "--", "sleep", "4")
+    with contextlib.closing(sqlite3.connect(file)) as db:
+        assert db.execute("SELECT format FROM fence_control_v1").fetchall() == [(5,)]
 
 
 def test_behind_a_pooler():  # pains 50, 51
