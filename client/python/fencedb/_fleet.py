@@ -6,6 +6,8 @@ from functools import partial
 from typing import Any, Callable, ContextManager, Generator, Generic, TypeVar
 
 from ._arguments import Duration, Key
+from ._balancer import Balancer
+from ._drainer import Drainer
 from ._member import Member
 from ._owner import AsyncOwner, Base, Connection, Owner, owner_of
 from ._roster import shard_of
@@ -77,7 +79,7 @@ class Admission(Generic[Kind]):
         if self._tenure:
             raise RuntimeError("an admission is for one block; call admit again")
         tenure = self._member.held.get(self._number)
-        if not tenure or self._member.leaving or not tenure.admit(self):
+        if not tenure or self._member.is_leaving() or not tenure.admit(self):
             return None
         self._tenure = tenure
         shard: Kind = tenure.shard
@@ -94,6 +96,14 @@ class Admission(Generic[Kind]):
         self.__exit__()
 
 
+async def start(member: Member) -> None:
+    """Joins the fleet, and leaves the rest to the background."""
+    first = await member.join()
+    drainer = Drainer(member)
+    member.runtime.spawn(drainer.run)
+    member.runtime.spawn(partial(Balancer(member, drainer).run, first))
+
+
 class BaseFleet(Generic[Kind]):
     def __init__(self, member: Member) -> None:
         self._member = member
@@ -101,7 +111,8 @@ class BaseFleet(Generic[Kind]):
     @property
     def shards(self) -> list[int]:
         """The sorted numbers of the shards that this member holds and is not stopping."""
-        return [] if self._member.leaving else sorted(one.number for one in self._member.active())
+        member = self._member
+        return [] if member.is_leaving() else sorted(one.number for one in member.active())
 
     def admit(self, key: Key) -> Admission[Kind]:
         """For a with statement, which gets the key's shard, or None if that is elsewhere or
@@ -162,7 +173,7 @@ class Joining(Generic[Connection]):
         return self.__aenter__().__await__()
 
     async def __aenter__(self) -> AsyncFleet[Connection]:
-        await self._member.join()
+        await start(self._member)
         return AsyncFleet(self._member)
 
     async def __aexit__(self, *_: object) -> None:

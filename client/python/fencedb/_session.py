@@ -10,7 +10,7 @@ from uuid import UUID
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
 from ._campaign import acquire, claim
 from ._core import Core
-from ._fleet import AsyncShard, Fleet, Joining, Shard, shard_for
+from ._fleet import AsyncShard, Fleet, Joining, Shard, shard_for, start
 from ._job import Calls, Job
 from ._log import describe, warn
 from ._member import Member
@@ -121,7 +121,7 @@ class Session(Generic[Connection]):
         older than 0.3, or Citus distributes the database."""
         member = Member(self._core, namespace, shards, work, drain, warmup,
                         partial(shard_for, Shard))
-        finish(member.join())
+        finish(start(member))
         return Fleet(member)
 
     def locate(self, namespace: str, shards: int, key: Key) -> str | None:

@@ -1,0 +1,124 @@
+"""Polls a fleet's members, and takes or stops shards until this member holds its quota."""
+from __future__ import annotations
+
+import math
+import random
+from typing import AsyncIterator
+
+from . import _sql as sql
+from ._campaign import try_once
+from ._core import all_sessions
+from ._drainer import Drainer
+from ._errors import Locked, is_locked, is_passing
+from ._member import Member, State
+from ._ownership import Ownership
+from ._roster import Roster, read
+from ._runtime import now
+from ._tenure import Tenure
+from ._work import Workers
+
+
+class Balancer:
+    def __init__(self, member: Member, drainer: Drainer) -> None:
+        self.member, self.drainer, self.workers = member, drainer, Workers(member)
+
+    async def run(self, first: Roster) -> None:
+        member = self.member
+        try:
+            await self.keep_polling(first)
+        finally:
+            member.start_leaving()
+            await self.drainer.settle()  # a poll may have won a key since the drainer last did
+            member.advance(State.POLLS_ENDED)
+
+    async def keep_polling(self, first: Roster) -> None:
+        member = self.member
+        roster: Roster | None = first
+        warming, warm_at, before = True, now() + member.warmup, set(first.members)
+        while not member.must_leave():
+            pause = member.interval / 2 if warming else member.interval
+            try:
+                roster = roster or await self.read(sql.OWNERS if warming else sql.MEMBERS)
+                due = now() + pause
+                if warming and (now() >= warm_at or before.difference(roster.members)
+                                or len(roster.free(member.shards)) == member.shards):
+                    warming = False
+                before = set(roster.members)
+                if not warming:
+                    await self.follow(roster, due)
+                member.pool.outage.end()
+            except Exception as error:
+                due = now() + pause
+                self.outlast(error)
+            roster = None
+            while now() < due and not member.must_leave():
+                await member.runtime.sleep(due - now(), member.sleepers, member.must_leave)
+
+    def outlast(self, error: Exception) -> None:
+        member = self.member
+        if member.must_leave() or isinstance(error, Locked) or is_locked(error):
+            return
+        if is_passing(error):
+            member.pool.outage.report(f"poll {member.name}", error)
+        else:
+            member.fail(error)
+
+    async def read(self, query: sql.Sql) -> Roster:
+        member = self.member
+        return await read(member.pool, query, member.namespace, member.shards,
+                          give_up=member.must_leave)
+
+    async def follow(self, roster: Roster, due: float) -> None:
+        """Acts on one poll, until the next one is `due`."""
+        member, members, key = self.member, roster.members, self.member.key
+        if not key or key.loss() or (me := (key.me[1], key.me[2])) not in members:
+            return await self.enter(roster, due)
+        quota = math.ceil((member.shards - members.index(me)) / len(members))
+        before, member.quota = member.quota, quota
+        if before is None:  # two polls must agree
+            return
+        least, most = sorted((quota, before))
+        active = member.active()
+        for tenure in active[most:]:
+            tenure.stop()
+        if len(active) < least:
+            await self.take(least - len(active), due)
+
+    async def enter(self, roster: Roster, due: float) -> None:
+        """Takes a member key."""
+        member = self.member
+        member.quota = None
+        if member.key:
+            await member.core.keeper.give_up(member.key, at_once=False)
+        slots = roster.free(2 * len(roster.members) + 16, f"member/{member.shards}/")
+        async for ownership in self.win(slots, 1, due):
+            member.key = ownership.lease
+
+    async def take(self, count: int, due: float) -> None:
+        """Takes up to `count` free shards."""
+        member = self.member
+        free = set((await self.read(sql.OWNERS)).free(member.shards))
+        keys = free - self.held_in_process() - self.workers.paused()
+        async for ownership in self.win(list(keys), count, due):
+            self.workers.begin(Tenure(ownership, member.shards, member.turns, member.watchers))
+
+    def held_in_process(self) -> set[str]:
+        """A lost shard is free at once, but its work may still run."""
+        place, namespace = self.member.pool.place, self.member.namespace
+        return {str(number) for core in all_sessions() if core.pool.place == place
+                for member in list(core.members) if member.namespace == namespace
+                for number in list(member.held)}
+
+    async def win(self, keys: list[str], count: int, due: float) -> AsyncIterator[Ownership]:
+        """Yields up to `count` of these keys. It tries one even if it is late."""
+        # Not the module's generator, which the application may seed alike in each process.
+        random.Random().shuffle(keys)
+        for key in keys:
+            if self.member.must_leave():
+                return
+            ownership = Ownership(self.member.core, self.member.namespace, key)
+            if await try_once(ownership, self.member.must_leave):
+                count -= 1
+                yield ownership
+            if not count or now() >= due:
+                return
