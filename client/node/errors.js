@@ -126,6 +126,22 @@ const final = new WeakSet();
 const isPassing = (error) => error instanceof ConnectionLost ? !final.has(error)
   : PASSING.test(error?.code) && !(error.code === '08P01' && POOLER_REFUSES.test(error.message));
 
+/** The severity is translated, so the codes are needed too. @type {(error: any) => boolean} */
+const isFatal = (error) =>
+  error?.severity === 'FATAL' || /^(08...|57P0.|25P0[34])$/.test(error?.code);
+const BROKEN = /(Connection terminated|Client .* not queryable|database connection is not open)/;
+/** @type {(error: any) => boolean} */
+const isBreak = (error) => isFatal(error) || Boolean((error?.errors?.[0] ?? error)?.syscall)
+  || BROKEN.test(error?.message);
+
+/** Whether an error of the application's work passes. @param {unknown} thrown */
+function isOutage(thrown) {
+  const error = driverError(thrown);
+  return error instanceof UnknownOutcome || isPassing(error)
+    || isFatal(error) && !/^(08|28|3D)/.test(error.code)  // those left are refused logins
+    || /^(Connection terminated unexpectedly|Client has encountered)/.test(error?.message);
+}
+
 /**
  * The error for a connection that broke or could not be opened.
  * @param {any} error the driver's @param {boolean} [login] the server has answered a login with it
@@ -145,5 +161,6 @@ function warn(message, error) {
 
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
-  driverError, errorFor, escape, hide, inDoubt, isBusy, isPassing, lost, refusalIn, warn,
+  driverError, errorFor, escape, hide, inDoubt, isBreak, isBusy, isFatal, isOutage, isPassing, lost,
+  refusalIn, warn,
 };

@@ -4,8 +4,7 @@
 const { randomInt } = require('node:crypto');
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { isOutage } = require('./connection');
-const { Contended, SetupError, warn } = require('./errors');
+const { Contended, SetupError, isOutage, warn } = require('./errors');
 const { Group } = require('./group');
 const { shardOf } = require('./hash');
 const { Lease } = require('./lease');

@@ -1,7 +1,6 @@
 'use strict';
 // Runs statements in a transaction of the application's, whichever library began it.
-const { ConnectionLost, SetupError, driverError, hide, refusalIn } = require('./errors');
-const { isBreak } = require('./connection');
+const { ConnectionLost, SetupError, driverError, hide, isBreak, refusalIn } = require('./errors');
 const { numbered } = require('./sql');
 
 /** @import { Lease } from './lease' */

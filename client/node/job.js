@@ -1,9 +1,9 @@
 'use strict';
 // The transactions of one owner's work. They decide where the key is released, and where a run of a
 // scheduled job is marked.
-const { ConnectionLost, FenceError, Refused, SetupError, driverError, hide, inDoubt, refusalIn } =
-  require('./errors');
-const { isBreak } = require('./connection');
+const {
+  ConnectionLost, FenceError, Refused, SetupError, driverError, hide, inDoubt, isBreak, refusalIn,
+} = require('./errors');
 const { foreign } = require('./foreign');
 const { SQL, asQuery, numbered, portable } = require('./sql');
 const { after, now } = require('./time');

@@ -2,8 +2,7 @@
 // A leader that campaigns again after a loss. index.d.ts documents it.
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { isBreak, isOutage } = require('./connection');
-const { Refused, driverError, isPassing } = require('./errors');
+const { Refused, driverError, isBreak, isOutage, isPassing } = require('./errors');
 const { Lease } = require('./lease');
 const { Link } = require('./link');
 const { Owner, within } = require('./owner');

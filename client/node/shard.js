@@ -3,8 +3,7 @@
 const { setMaxListeners } = require('node:events');
 const { inspect } = require('node:util');
 const check = require('./arguments');
-const { isOutage } = require('./connection');
-const { Refused, driverError, hide, refusalIn, warn } = require('./errors');
+const { Refused, driverError, hide, isOutage, refusalIn, warn } = require('./errors');
 const { shardOf } = require('./hash');
 const { OpenedKeys } = require('./opened');
 const { Owner } = require('./owner');

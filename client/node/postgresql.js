@@ -1,0 +1,139 @@
+'use strict';
+// A Client of node-postgres, for as long as a Connection has it.
+const { cancel } = require('./cancel');
+const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('./errors');
+const { quoted } = require('./lease');
+const { SQL } = require('./sql');
+
+/** @import { Connection, Limits } from './connection' */
+/** @import { Dialer } from './dialer' */
+/** @import { Sql } from './sql' */
+/** @import { Watchdog } from './watchdog' */
+
+// Results are read as text and skip the application's type parsers, which could round an epoch.
+const types = { getTypeParser: () => String };
+
+const INSTALL = 'install the server package postgresql-MAJOR-fence';
+/** @type {Record<string, string>} */
+const SETUP = {
+  '3F000': "Fence is not in this database; check the database's name. To add Fence,"
+    + ` ${INSTALL}, then run CREATE EXTENSION fence;`
+    + " or, on a managed server, execute the SQL that fencedb's sqlEdition() returns",
+  42883: `this database does not have Fence 0.2 or later; ${INSTALL}, then run`
+    + ' ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)',
+  '58P01': `the server cannot find Fence's library; ${INSTALL}`,
+};
+SETUP['42P01'] = SETUP['3F000'];
+/** The first value of each is a namespace. */
+const FIRST_CALLS = [SQL.campaign, SQL.tryAcquire, SQL.acquire, SQL.claim, SQL.once, SQL.members,
+  SQL.takenShards, SQL.locate];
+/** These succeed on a read-only server too. */
+const OPENINGS = [SQL.probe, SQL.begin, SQL.beginReadCommitted];
+
+class Postgresql {
+  #connection; #dialer; #watchdog;
+  /** It is new, and has done no work yet. */
+  #untried = true;
+  #unconfirmed = false;
+  /** PostgreSQL's last word on the transaction: idle, in one, or in a failed one. */
+  #status = 'I';
+  /** @type {[any, string, (event: any) => void][]} */
+  #listeners = [];
+
+  /** @param {any} db */
+  static accepts(db) { return typeof db?.escapeLiteral === 'function'; }
+
+  /**
+   * @param {any} db @param {Connection} connection @param {Dialer} dialer
+   * @param {Watchdog} watchdog
+   */
+  constructor(db, connection, dialer, watchdog) {
+    this.db = db;
+    this.#connection = connection;
+    this.#dialer = dialer;
+    this.#watchdog = watchdog;
+  }
+
+  get inTransaction() {
+    return (this.db.connection ? this.#status : this.db.getTransactionStatus?.()) !== 'I';
+  }
+
+  async attach() {
+    const { db } = this;
+    this.#listeners = [
+      // Without a listener, an eviction would end the process.
+      [db, 'error', (error) => this.#connection.close(error.message)],
+      // The warning of a cancelled wait has no SQLSTATE, and its text is translated.
+      [db, 'notice', (notice) => { this.#unconfirmed ||= notice.routine === 'SyncRepWaitForLSN'; }],
+      [db.connection, 'readyForQuery', (ready) => { this.#status = ready.status; }],
+    ];
+    for (const [source, event, listener] of this.#listeners) source?.on(event, listener);
+    try {
+      if (!db.release) await db.connect();
+    } catch (error) {
+      // pg has no public way to ask first.
+      if (!/already been connected/.test(String(error))) throw error;
+    }
+  }
+
+  /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */
+  run(sql, values, limits) {
+    this.#unconfirmed = false;
+    const { db } = this;
+    return this.#watchdog.wait(limits.deadline ?? this.#connection.deadline, (done) => {
+      db.query({ text: sql.pg, values, types, rowMode: 'array' },
+        (/** @type {any} */ error, /** @type {any} */ result) => {
+          if (this.#connection.db !== db) return;
+          this.#watchdog.disarm();  // or a close in #failure would replace the error
+          if (this.#untried && !error && !OPENINGS.includes(sql)) {
+            this.#untried = false;
+            this.#dialer.recovered();
+          }
+          done((error || this.#unconfirmed) && this.#failure(sql, values, error), result);
+        });
+    });
+  }
+
+  /**
+   * What a statement of the client's own throws.
+   * @param {Sql} sql @param {unknown[]} values @param {any} error
+   */
+  #failure(sql, values, error) {
+    if (this.#unconfirmed || error.code === '08007') {
+      this.#connection.close();
+      return new Unconfirmed('the wait for the synchronous standbys was cancelled');
+    }
+    // An error that is not the server's, such as query_timeout, leaves the reply outstanding.
+    const broke = !error.severity || isFatal(error);
+    // After 25006, a new connection may lead to the new primary.
+    if (broke || error.code === '25006') this.#connection.close();
+    if (error.code === '25006') this.#dialer.failed();
+    if (broke) return lost(error);
+    if (error.code === '42501' && FIRST_CALLS.includes(sql)) {
+      return new SetupError(`this role may not write the namespace ${quoted(`${values[0]}`)}; as an`
+        + ' administrator, run SELECT fence.fence_grant_writer(role, namespace)');
+    }
+    if (SETUP[error.code] && FIRST_CALLS.includes(sql)) return new SetupError(SETUP[error.code]);
+    delete error.where;  // it can quote the parameters
+    return refusalIn(error) ?? error;
+  }
+
+  cancel() { return cancel(this.db); }
+
+  detach() {
+    for (const [source, event, listener] of this.#listeners) source?.off(event, listener);
+  }
+
+  /** Closes it. @returns {boolean} whether `connect` may return it again */
+  discard() {
+    const { db } = this;
+    db.on('error', () => {});
+    if (db.release) db.release(true);  // a pool's client
+    else db.end().catch(() => {});
+    // A server that hangs never confirms the end, and the socket would keep the process alive.
+    setImmediate(() => db.connection?.stream.destroy());
+    return false;
+  }
+}
+
+module.exports = { Postgresql };
