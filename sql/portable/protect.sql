@@ -30,6 +30,7 @@ DECLARE
   row_key text COLLATE "C" := CASE
     WHEN cardinality(columns) = 1 THEN columns[1]
     WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
+  owed text := fence_internal.pay_for_lists();
 BEGIN
   FOR attempt IN 1..2 LOOP
     PERFORM FROM fence_internal.assertion AS a

@@ -58,3 +58,7 @@ RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
   RETURN fence_internal.take_key(me, fence_internal.read_record(me), given_writer);
 END $$;
+
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
+RETURN NOT fence_internal.may_list();
