@@ -26,6 +26,7 @@ TABLE = """
     SELECT fence_protect('t', 'orders', '["k"]')"""
 ROWS = "SELECT (i / 4)::text, i % 2 FROM generate_series(0, 39) AS i"
 INSERT, DELETE = f"INSERT INTO t {ROWS}", "DELETE FROM t"
+ONE_ROW = "INSERT INTO t VALUES ('0', 0)"
 UPDATE, UPDATE_NOTE = "UPDATE t SET state = 2", "UPDATE t SET note = 'n'"
 OVERRIDE = "SELECT fence_override('t')"
 ANYONE = "SELECT fence_protect_columns('t', NULL, 'anyone')"
@@ -33,15 +34,17 @@ COLUMNS = """SELECT fence_protect_columns('t', '["state"]')"""
 WARN = "SELECT fence_protect_mode('t', 'warn')"
 
 
-def asserts(keys):
-    return f"SELECT fence_assert_many('orders', '{json.dumps(KEYS[:keys])}', 1, '{A}')"
+def asserts(keys, namespace="orders"):
+    return f"SELECT fence_assert_many('{namespace}', '{json.dumps(KEYS[:keys])}', 1, '{A}')"
 
 
 @pytest.fixture(name="database", scope="module")
 def claimed_keys(sql_server):
     database = Database(sql_server)
     with database.connect(APP) as db:
-        db.execute("SELECT oplog_metadata_upsert('orders', unnest(%s::text[]), 1, %s)", [KEYS, A])
+        for namespace in "orders", "bills":
+            db.execute("SELECT oplog_metadata_upsert(%s, unnest(%s::text[]), 1, %s)",
+                       [namespace, KEYS, A])
     return database
 
 
@@ -51,7 +54,9 @@ def session_of_the_tables_owner(database):
     with database.connect(SUPERUSER) as db:
         db.execute(f"SET track_functions = pl; SET ROLE {INSTALLER}")
         yield db
-    database.execute(INSTALLER, "SELECT fence_unprotect('t'); DROP TABLE t; DROP DOMAIN required")
+    database.execute(INSTALLER, "SELECT fence_unprotect('t'); DROP TABLE t; DROP DOMAIN required;"
+                                " SELECT fence_unprotect(oid) FROM pg_class WHERE relname = 'u';"
+                                " DROP TABLE IF EXISTS u")
 
 
 def calls(db, *names):
@@ -159,7 +164,7 @@ def test_a_column_that_was_renamed_after_the_snapshot_is_still_the_owners(db, da
 
 
 def test_a_session_gains_nothing_by_its_settings(db):
-    names = "keys exemptions warned overrides".split()
+    names = "keys unasserted appended listed exemptions warned overrides".split()
     for setting in asserts(10), OVERRIDE, WARN, ANYONE:
         with db.transaction(force_rollback=True):
             db.execute(f"{setting}; {INSERT}")
@@ -169,18 +174,75 @@ def test_a_session_gains_nothing_by_its_settings(db):
         assert in_transaction(db, *copied, INSERT) == "ZF005", setting
 
 
+def lists_during(db, statement):
+    before = calls(db, "list_keys")
+    db.execute(statement)
+    return calls(db, "list_keys") - before
+
+
 def test_single_rows_under_many_keys_do_not_list_them_each_time(db):
     with db.transaction(force_rollback=True):
-        db.execute(asserts(20))
-        before = calls(db, "list_keys")
-        db.execute("INSERT INTO t_0 VALUES ('19', 0);" * 50)
-        assert calls(db, "list_keys") - before == 4
-        assert run(db, "INSERT INTO t_0 VALUES ('20', 0)") == "ZF005"
-    db.execute("""CREATE TEMP TABLE shape(LIKE t INCLUDING ALL);
-                  SELECT fence_unprotect('t'); DROP TABLE t;
-                  CREATE TABLE t(LIKE shape INCLUDING ALL);
-                  SELECT fence_protect('t', 'orders', '["k"]')""")
-    assert in_transaction(db, asserts(20), *[INSERT] * 10) == 0  # its rows pay for the lists
+        db.execute(asserts(16))
+        assert lists_during(db, f"{ONE_ROW};" * 8) == 8
+        assert lists_during(db, f"{ONE_ROW};" * 30) == 10  # two rows pay for a list
+        assert run(db, "INSERT INTO t VALUES ('16', 0)") == "ZF005"
+
+
+@pytest.mark.parametrize("statement", [INSERT, UPDATE], ids=["insert", "update"])
+def test_rows_that_were_checked_singly_pay_for_the_lists_of_later_statements(db, statement):
+    with db.transaction(force_rollback=True):
+        assert run(db, asserts(20), ";".join([statement] * 4)) == 0  # a list for each partition
+        assert 0 < run(db, statement) <= 40
+        assert run(db, ";".join([statement] * 3)) == 0
+
+
+def test_a_bulk_load_buys_no_lists_for_a_procedures_next_transaction(db):
+    counted = "(SELECT calls FROM pg_stat_xact_user_functions WHERE funcname = 'list_keys')"
+    # Without partitions, the server counts the table's rows under its own OID.
+    db.execute("""CREATE TABLE u(k text NOT NULL); SELECT fence_protect('u', 'orders', '["k"]')""")
+    db.execute(f"""DO $$ DECLARE before bigint; BEGIN
+        PERFORM FROM ({asserts(16)}) AS a;
+        INSERT INTO u SELECT '0' FROM generate_series(1, 2000);
+        COMMIT;
+        PERFORM FROM ({asserts(16)}) AS a;
+        before := {counted};
+        FOR i IN 1..38 LOOP INSERT INTO u VALUES ('0'); END LOOP;
+        PERFORM set_config('test.lists', ({counted} - before)::text, false);
+      END $$""")
+    assert outcome(db, "SHOW test.lists") == "18"
+
+
+def test_an_append_asserts_its_key_without_the_servers_statistics(db):
+    append = f"SELECT fenced_append('orders', '9', 1, '{A}', 1, '')"
+    last = UPDATE + " WHERE k = '9'"
+    db.execute(f"RESET ROLE; SET track_counts = off; SET ROLE {INSTALLER}")
+    assert in_transaction(db, append, last) == 0
+    assert in_transaction(db, append, "SAVEPOINT s", last, "ROLLBACK TO s", last) == 0
+    assert in_transaction(db, "SAVEPOINT s", append, last, "ROLLBACK TO s", last) == "ZF005"
+
+
+@pytest.mark.parametrize("first, result", [
+    ([asserts(10), asserts(10, "bills")], 0),
+    (["SAVEPOINT s", asserts(10), "RELEASE s; SAVEPOINT s", asserts(10, "bills")], 0),
+    ([asserts(10, "bills"), "INSERT INTO u VALUES ('0')", "SAVEPOINT s", asserts(10)], 0),
+    ([asserts(10), ANYONE.replace("'t'", "'u'")], 0), ([ANYONE, asserts(10, "bills")], 0),
+    ([ANYONE, ANYONE.replace("'t'", "'u'")], 0), ([OVERRIDE, "SELECT fence_override('u')"], 0),
+    ([asserts(10)], "ZF005"), ([asserts(10, "bills")], "ZF005"), ([OVERRIDE], "ZF005"),
+    ([asserts(10), asserts(9, "bills")], "ZF005"), ([ANYONE], "ZF005")])
+def test_a_statement_that_writes_two_namespaces_by_turns(db, first, result):
+    db.execute("""CREATE TABLE u(k text NOT NULL); SELECT fence_protect('u', 'bills', '["k"]')""")
+    both = f"WITH one AS ({INSERT} RETURNING k) INSERT INTO u TABLE one"
+    assert in_transaction(db, *first, both) == result
+
+
+def test_an_upsert_keeps_the_exemptions_of_both_its_triggers(db):
+    db.execute("""CREATE TABLE u(k text PRIMARY KEY, state int, note text);
+                  INSERT INTO u SELECT generate_series(0, 18, 2);
+                  SELECT fence_protect('u', 'bills', '["k"]'),
+                    fence_protect_columns('u', '["state"]', 'anyone')""")
+    upsert = "INSERT INTO u SELECT generate_series(0, 19) ON CONFLICT (k) DO UPDATE SET "
+    assert in_transaction(db, upsert + "note = 'n'") == 0
+    assert in_transaction(db, upsert + "state = 1") == "ZF005"
 
 
 def keep_answers(db, *first):
@@ -210,16 +272,24 @@ def keep_answers(db, *first):
     ids="insert update delete override anyone columns warn".split())
 def test_an_answer_that_the_server_kept_would_admit_no_row(db, allows, statement, ends):
     """`allows` ends with its savepoint, its transaction, and each of `ends`."""
+    # The row of mode warn that is reported.
+    once = "DELETE FROM t WHERE ctid = '(0,1)'" if allows == WARN else "SELECT"
+    # This makes a stamp, which must not be that of the kept answer.
+    other = asserts(1) if allows == asserts(10) else "SELECT"
+    other += "; SELECT fence_internal.asserted_keys('t', 'orders')"
+
+    def kept(undo="SELECT", end="SELECT"):
+        with db.transaction(force_rollback=True):
+            triggers = keep_answers(db, other, "SAVEPOINT s", allows, once)
+            return run(db, undo, triggers, end, statement)
+
+    assert kept() == 0
+    assert kept(undo="ROLLBACK TO s") == "ZF005"
+    assert kept(undo="ROLLBACK TO s", end=f"SAVEPOINT s; {other}") == "ZF005"
+    for end in ends:
+        assert kept(end=end) == "ZF005"
     with db.transaction(force_rollback=True):
         triggers = keep_answers(db, allows)
     db.execute(triggers)
-    stamp = ("SELECT fence_internal.asserted_keys('t', 'orders'),"
-             f" fence_internal.exemptions('t', {statement.startswith('UPDATE')})")
-    # The row of mode warn that is reported.
-    once = "DELETE FROM t WHERE ctid = '(0,1)'" if allows == WARN else "SELECT"
-    assert in_transaction(db, allows, stamp, once, statement) == 0
     assert in_transaction(db, statement) == "ZF005"
-    assert in_transaction(db, "SAVEPOINT s", allows, stamp, once, "ROLLBACK TO s",
-                          statement) == "ZF005"
-    for end in ends:
-        assert in_transaction(db, allows, stamp, once, end, statement) == "ZF005"
+    assert in_transaction(db, other, statement) == "ZF005"
