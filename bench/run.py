@@ -22,7 +22,7 @@ from scale import SCALES  # noqa: E402
 from work import PAYLOAD_BYTES  # noqa: E402
 
 # Each has run(server, scale, report).
-BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_ordinary", "bulk_growth")
+BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_ordinary", "bulk_growth", "bulk_mixed")
 WITH_TARGETS = ("append", "batch", "reads", "traces", "instructions", "claims", "refusals", "protect", "acquire",
                 "quorum", "locks", "sql_edition", "campaigns", "history", "sqlite", *BULK)
 OTHERS = ("blocks", "services", "leases", "layout", "growth", "scaling", "clients", "fleets", "released",

@@ -98,6 +98,8 @@ TARGETS = [
       for cases, target in ((released.FREQUENT, "<= 1.03"), (released.OTHERS, "<= 1.1"),
                             (released.BULK, "<= 1.45"))
       for name, (title, _) in cases.items()),
+    ("SQL edition, CPU: two namespaces in a statement vs one", "bulk.mixed.namespaces.cpu_ratio", "<= 1.5"),
+    ("… a procedure's transaction after a bulk load vs without", "bulk.mixed.after_load.cpu_ratio", "<= 1.2"),
     *((f"SQL edition, {what} at ten times the rows and keys: {case.title}", f"bulk.growth.{name}.{what.lower()}_ratio", "<= 15")
       for name, case in bulk_growth.GROWING.items() for what in ("CPU", "memory")),
     ("calls that grow unexpectedly: PostgreSQL", "scaling.pg.unexpected", "= 0"),
