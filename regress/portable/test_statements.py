@@ -163,6 +163,15 @@ def test_a_column_that_was_renamed_after_the_snapshot_is_still_the_owners(db, da
     db.rollback()
 
 
+@pytest.mark.parametrize("mode, result", [("SELECT", "ZF005"), (WARN, 1)], ids=["refuse", "warn"])
+def test_a_snapshot_that_shows_the_table_twice_in_pg_class(db, database, mode, result):
+    db.execute(mode)
+    db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")
+    database.execute(INSTALLER, "ALTER TABLE t RENAME TO away; ALTER TABLE away RENAME TO t")
+    assert run(db, "ALTER TABLE t ADD more int", INSERT) == result
+    db.rollback()
+
+
 def test_a_session_gains_nothing_by_its_settings(db):
     names = "keys unasserted appended listed exemptions warned overrides".split()
     for setting in asserts(10), OVERRIDE, WARN, ANYONE:

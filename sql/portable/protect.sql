@@ -56,7 +56,9 @@ BEGIN
     PERFORM fence_internal.refuse(
       CASE WHEN fence_internal.is_replication_worker() THEN @not_replicated ELSE @not_asserted END,
       ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
-      jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
+      jsonb_build_object('f',
+        -- An old snapshot shows two rows if this transaction and another have altered the table.
+        (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation LIMIT 1)));
   END IF;
   RETURN false;
 END $$;
