@@ -4261,8 +4261,9 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c
-    WHERE c.oid = target) AND NOT fence_internal.is_restricted();
+  -- An old snapshot shows two rows if this transaction and another have altered the table.
+  RETURN (SELECT bool_and(pg_has_role(fence_internal.caller(), c.relowner, 'USAGE'))
+    FROM pg_class AS c WHERE c.oid = target) AND NOT fence_internal.is_restricted();
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
@@ -4275,6 +4276,7 @@ DECLARE
   row_key pg_catalog.text COLLATE pg_catalog."C" := CASE
     WHEN cardinality(columns) = 1 THEN columns[1]
     WHEN array_position(columns, NULL) IS NULL THEN fence_internal.joined(columns) END;
+  owed pg_catalog.text := fence_internal.pay_for_lists();
 BEGIN
   FOR attempt IN 1..2 LOOP
     PERFORM FROM fence_internal.assertion AS a
@@ -4308,7 +4310,8 @@ BEGIN
         'call fence_assert(namespace, key, epoch, writer) earlier in the same transaction%8$s'] END,
       ns, fence_internal.checked(row_key, 1024, ARRAY['ZF010', 'out_of_range: key of the row %7$s',
         'give every row of a protected table a key of 1 to 1024 bytes'], ns),
-      jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation)));
+      jsonb_build_object('f',
+        (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation LIMIT 1)));
   END IF;
   RETURN false;
 END $$;
@@ -4388,7 +4391,7 @@ DECLARE
   released pg_catalog.regprocedure := 'fence.fence_protect_columns(regclass, jsonb, text)';
   declared fence_internal.protected;
   listed fence_internal.protected;
-  owner pg_catalog.oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target);
+  owner pg_catalog.oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target LIMIT 1);
 BEGIN
   SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
   SELECT * INTO listed FROM fence_internal.protected AS p WHERE p.relation = target;
@@ -4652,7 +4655,7 @@ BEGIN
     PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: table "%7$s" is not protected',
       'query fence_protected for the protected tables'],
       facts => jsonb_build_object('f',
-        coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation),
+        coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation LIMIT 1),
           relation::text)));
   END IF;
 END $$;
@@ -4741,7 +4744,7 @@ BEGIN
             'not_asserted: table "%7$s" was written by a transaction that has not asserted %1$s',
             'call fence_assert before the write, which mode refuse would not allow%8$s'] END,
         p.namespace, key,
-        jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = target),
+        jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = target LIMIT 1),
           'warning',
             format(' (role %s, application %s)', to_json(fence_internal.caller()),
               to_json(current_setting('application_name')))));
@@ -4933,54 +4936,66 @@ END $$;
 -- a clause first tries two answers that hold for a whole statement: the asserted keys, and the
 -- table's exemptions. They can only admit a row, and leave any other to those checks.
 --
--- The IMMUTABLE functions below get constant arguments, so the server calls them once, as it
--- prepares the clause for a statement's first row. It does not promise to call them again for the
--- next statement. Each answer therefore has a stamp, which is its hash, and counts only while a
--- setting holds that stamp. The setting is local to the transaction, and ROLLBACK TO restores it. A
--- session gains nothing by setting it, because that does not change the answer.
+-- asserted_keys and exemptions are IMMUTABLE and get constant arguments, so the server calls them
+-- once, as it prepares the clause for a statement's first row. It does not promise to call them
+-- again for the next statement. Each answer therefore has a stamp, and counts only while a setting
+-- holds that stamp. All settings here are local to the transaction, and ROLLBACK TO restores them.
+-- A session gains nothing by setting one, because the answers come from Fence's tables.
 --
--- What a clause calls directly runs as the writer and sets no search_path, which would cost more
--- than its work. It qualifies every name, and leaves operators to functions with a parsed body.
+-- The functions of this file that a clause calls run as the writer and set no search_path, which
+-- would cost more than their work. They qualify every name, and leave operators to functions with a
+-- parsed body.
 
 -- Listing n keys for each of n single-row statements would take quadratic time. So a transaction
--- gets four lists of more than eight keys, and then one key for each row that it has written to the
--- table. This counts the keys beyond the third such list, and is NULL before the first.
+-- with more than eight keys gets eight lists, and must pay for further ones with rows that were
+-- checked singly. This is the number of keys that it owes, or NULL before the first such list.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.keys_listed() RETURNS bigint STABLE LANGUAGE sql
 RETURN nullif(current_setting('fence_internal.listed', true), '')::bigint;
 
 -- [PUBLIC may execute]
-CREATE OR REPLACE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
-RETURN fence_internal.keys_listed() > pg_stat_get_xact_tuples_inserted(target)
-  + pg_stat_get_xact_tuples_updated(target) + pg_stat_get_xact_tuples_deleted(target);
+CREATE OR REPLACE FUNCTION fence_internal.may_list() RETURNS boolean STABLE LANGUAGE sql
+RETURN (fence_internal.keys_listed() > 0) IS NOT TRUE;
 
--- An object that maps each key that the transaction has asserted to the stamp, or NULL.
+-- check_row calls this. A row pays for eight keys, which cost less to list than it does to check.
+CREATE OR REPLACE FUNCTION fence_internal.pay_for_lists() RETURNS text LANGUAGE sql
+RETURN CASE WHEN fence_internal.keys_listed() IS NOT NULL
+  THEN set_config('fence_internal.listed', (fence_internal.keys_listed() - 8)::text, true) END;
+
+-- An object that maps each key that the transaction has asserted in the namespace to the stamp, or
+-- NULL if there is none.
+--
+-- All clauses compare with one setting, so the stamp must not depend on the namespace. It names the
+-- transaction, and the newest of its subtransactions that has an assertion in any namespace. A
+-- rollback that removes a listed key also undoes that subtransaction, and with it the setting.
 -- [PUBLIC may execute] It reads only this transaction's assertions.
 CREATE OR REPLACE FUNCTION fence_internal.list_keys(ns text) RETURNS jsonb SECURITY DEFINER
   LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
   keys pg_catalog.text[];
+  total bigint;
+  newest integer;
 BEGIN
-  keys := ARRAY(SELECT a.key FROM fence_internal.assertion AS a
-    WHERE (a.xact, a.namespace) = (pg_current_xact_id(), ns COLLATE "C"));
-  IF cardinality(keys) = 0 THEN
-    -- An append may stand in for an assertion; see check_entry.
-    IF pg_stat_get_xact_tuples_inserted('fence_internal.entry'::regclass) > 0 THEN
-      SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
-      keys := ARRAY(SELECT a.key FROM fence_internal.assertion AS a
-        WHERE (a.xact, a.namespace) = (pg_current_xact_id(), ns COLLATE "C"));
-    END IF;
-    IF cardinality(keys) = 0 THEN
-      RETURN nullif(set_config('fence_internal.keys', '', true), '');
-    END IF;
-  ELSIF cardinality(keys) > 8 THEN
+  FOR attempt IN 1..2 LOOP
+    SELECT array_agg(a.key) FILTER (WHERE a.namespace = ns COLLATE "C"), count(*), min(age(a.xmin))
+    INTO keys, total, newest FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id();
+    EXIT WHEN keys IS NOT NULL;
+    -- An append may stand in for an assertion; see check_entry. The count may include earlier
+    -- transactions, which costs only the second attempt.
+    EXIT WHEN attempt = 2 OR pg_stat_get_xact_tuples_inserted('fence_internal.entry'::regclass) = 0;
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
+  END LOOP;
+  IF total > 8 THEN  -- the eighth list is the first to leave a debt
     PERFORM set_config('fence_internal.listed',
-      (coalesce(fence_internal.keys_listed(), -3 * cardinality(keys)) + cardinality(keys))::text,
-      true);
+      (coalesce(fence_internal.keys_listed(), -7 * total) + total)::text, true);
+  END IF;
+  -- The setting is for needs_exemptions.
+  IF set_config('fence_internal.unasserted', (keys IS NULL)::text, true) = 'true' THEN
+    RETURN NULL;
   END IF;
   RETURN jsonb_object(keys, array_fill(
-    set_config('fence_internal.keys', to_hex(hash_array_extended(keys, hashtext(ns))), true),
+    set_config('fence_internal.keys', concat(pg_current_xact_id(), '/', newest), true),
     ARRAY[cardinality(keys)]));
 END $$;
 
@@ -4989,15 +5004,12 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.asserted_keys(target regclass, ns text)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
-  IF fence_internal.has_listed_enough(target) THEN
-    RETURN NULL;
-  END IF;
-  RETURN fence_internal.list_keys(ns);
+  RETURN CASE WHEN fence_internal.may_list() THEN fence_internal.list_keys(ns) END;
 END $$;
 
 -- The columns that anyone may update, as an object with which jsonb_populate_record blanks them. A
--- domain could refuse the blank, so it is left out. NULL if one of the owner's columns is missing,
--- or may have been renamed since the snapshot.
+-- domain could refuse the blank, so it is left out. NULL if one of the owner's columns is missing.
+-- Above READ COMMITTED, a column with an xmax counts as missing, as it may have been renamed.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.unlisted_columns(target oid, owned text[])
 RETURNS jsonb SET plan_cache_mode = force_generic_plan LANGUAGE plpgsql AS $$
@@ -5010,7 +5022,7 @@ BEGIN
     AND (a.xmax = 0 OR fence_internal.reads_latest());
   IF (names @> owned) IS NOT TRUE THEN
     RETURN NULL;
-  ELSIF 10000::oid <= ANY (types) THEN  -- no built-in type is a domain
+  ELSIF 10000::oid <= ANY (types) THEN  -- no type with a lower OID is a domain
     owned := owned || ARRAY(SELECT c.name FROM unnest(names, types) AS c(name, type)
       WHERE (SELECT t.typtype = 'd' FROM pg_type AS t WHERE t.oid = c.type));
   END IF;
@@ -5018,12 +5030,17 @@ BEGIN
 END $$;
 
 -- What lets the table's rows pass without an assertion, for is_exempt and to_blank, or NULL.
+--
+-- Its stamp is a hash of the answer and the table. The setting collects the stamps of all tables,
+-- until update_mode or update_list changes a table's settings and empties it.
 -- [PUBLIC may execute] It tells only what a write would show.
 CREATE OR REPLACE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
 RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   p fence_internal.protected := fence_internal.latest_protection(target);
   answer pg_catalog.jsonb;
+  stamp pg_catalog.text;
+  stamps pg_catalog.text;  -- an assignment costs less than PERFORM
 BEGIN
   IF updates AND p.columns IS NOT NULL THEN
     -- The clause has compared the key, and each blanked column costs time for each row.
@@ -5041,14 +5058,17 @@ BEGIN
       answer := jsonb_build_object('overrider', current_setting('role'));
     END IF;
   END IF;
-  RETURN answer || jsonb_build_object('stamp', set_config('fence_internal.exemptions',
-    to_hex(jsonb_hash_extended(answer, target::bigint)), true));
+  stamp := format('(%s)', jsonb_hash_extended(answer, target::bigint));
+  stamps := set_config('fence_internal.exemptions',
+    concat(stamp, replace(current_setting('fence_internal.exemptions', true), stamp, '')), true);
+  RETURN answer || jsonb_build_object('stamp', stamp);
 END $$;
 
--- A statement with asserted keys is spared reading the exemptions, unless there is an override.
+-- A clause reads the exemptions only if its call of list_keys, which comes first, has found no key,
+-- or if the transaction has an override.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.needs_exemptions() RETURNS boolean STABLE LANGUAGE sql
-RETURN current_setting('fence_internal.keys', true) = ''
+RETURN current_setting('fence_internal.unasserted', true) = 'true'
   OR current_setting('fence_internal.overrides', true) = 'on';
 
 -- [PUBLIC may execute]
@@ -5063,7 +5083,7 @@ END $$;
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.is_current(exemptions jsonb) RETURNS boolean STABLE
   LANGUAGE sql
-RETURN exemptions ->> 'stamp' = current_setting('fence_internal.exemptions', true);
+RETURN strpos(current_setting('fence_internal.exemptions', true), exemptions ->> 'stamp') > 0;
 
 -- True only where `passes` would be, and would have nothing to report.
 -- [PUBLIC may execute]
@@ -5137,7 +5157,8 @@ RETURNS text STABLE LANGUAGE sql AS $$
   JOIN pg_type AS t ON t.oid = a.atttypid
 $$;
 
--- The server parses a clause for every statement, at the price of a short query for each 20 nodes.
+-- The three clauses. They are short, because the server reads a clause's stored form again for
+-- every statement. An upgrade leaves the clauses of earlier releases on users' tables.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.conditions(target regclass, ns text, names text[],
   key text)
@@ -5553,6 +5574,10 @@ RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
   RETURN fence_internal.take_key(me, fence_internal.read_record(me), given_writer);
 END $$;
+
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
+RETURN NOT fence_internal.may_list();
 -- What only the extension has exists here too, so that a program gets ZF012 and not "does not
 -- exist".
 
@@ -5816,7 +5841,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
     'fence_internal.escaped(text)',
     'fence_internal.keys_listed()',
-    'fence_internal.has_listed_enough(oid)',
+    'fence_internal.may_list()',
     'fence_internal.list_keys(text)',
     'fence_internal.asserted_keys(regclass, text)',
     'fence_internal.list_exemptions(regclass, boolean)',
@@ -5866,6 +5891,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.string_fault(jsonb, integer)',
     'fence_internal.fingerprint(bytea)',
     'fence_internal.lacks(text)',
+    'fence_internal.has_listed_enough(oid)',
     'fence.fence_shard(text, integer)',
     'fence_internal.may_replicate(regclass)',
     'fence_internal.pending_trim(text, text)',

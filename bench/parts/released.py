@@ -21,16 +21,16 @@ def call(text: str) -> Work:
     return Work([f"SELECT * FROM fence.{text}"])
 
 
-# These have the stricter target.
+# Assertions, appends and renewals, which have the stricter target.
 FREQUENT = {
     "assert": ("assertion", Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})", "COMMIT"])),
+    "update": bulk_ordinary.CASES["update"],
+    "append": ("append", PAIR["fence"]),
     "block5": ("five appends in a block", in_block(5)["fence"]),
     "batch100": ("batch of 100", batches(100)["fence"]),
     "renew": ("renewal", call(f"fence_renew({OWNER})")),
     "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')"))}
 OTHERS = {
-    "update": bulk_ordinary.CASES["update"],
-    "append": ("append", PAIR["fence"]),
     "assert_many": ("fence_assert_many of one key", bulk_ordinary.asserted(["0"])),
     "acquire": ("acquire and release", acquire.PAIRS["fence"].but(prefix="leased-")),
     "acquire_new": ("acquire of a new key", call("fence_acquire({namespace}, 'new' || {idx})")),

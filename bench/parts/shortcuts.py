@@ -15,7 +15,7 @@ CHANGES = {
     **{path: (f"without {path}", without_short_paths(path), LEASES)
        for path in ("lock_if_idle", "end_brief_hold")},
     "pinned": ("pinned", "SELECT fence.fence_pin_search_path()",
-               ("assert", "update", "append", "batch100", "renew", *LEASES, "poll", "read", "bulk"))}
+               ("assert", "update", "append", "renew", *LEASES, "poll", "read"))}
 
 
 def run(_server: Server, _scale: Any, report: Report) -> None:
@@ -23,6 +23,6 @@ def run(_server: Server, _scale: Any, report: Report) -> None:
     report.table("The SQL edition: instructions without a shortcut, by a driver",
                  ("change", "call", "usual", "changed", "ratio"),
                  [(title, CASES[case][0], usual[case], changed,
-                   report.note(f"shortcuts.{name}.{case}.instructions_ratio", changed / usual[case]))
+                   report.note(f"shortcuts.{name}.{case}.ratio", changed / usual[case]))
                   for name, (title, sql, cases) in CHANGES.items()
                   for case, changed in count(SqlStage, cases, sql).items()])

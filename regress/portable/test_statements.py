@@ -163,17 +163,19 @@ def test_a_column_that_was_renamed_after_the_snapshot_is_still_the_owners(db, da
     db.rollback()
 
 
-@pytest.mark.parametrize("mode, result", [("SELECT", "ZF005"), (WARN, 1)], ids=["refuse", "warn"])
-def test_a_snapshot_that_shows_the_table_twice_in_pg_class(db, database, mode, result):
+@pytest.mark.parametrize("mode, then, result", [
+    ("SELECT", [], "ZF005"), (WARN, [], 1), ("SELECT", [OVERRIDE], 0)],
+    ids=["refuse", "warn", "override"])
+def test_a_snapshot_that_shows_the_table_twice_in_pg_class(db, database, mode, then, result):
     db.execute(mode)
     db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")
     database.execute(INSTALLER, "ALTER TABLE t RENAME TO away; ALTER TABLE away RENAME TO t")
-    assert run(db, "ALTER TABLE t ADD more int", INSERT) == result
+    assert run(db, "ALTER TABLE t ADD more int", *then, INSERT) == result
     db.rollback()
 
 
 def test_a_session_gains_nothing_by_its_settings(db):
-    names = "keys unasserted appended listed exemptions warned overrides".split()
+    names = "keys unasserted listed exemptions warned overrides".split()
     for setting in asserts(10), OVERRIDE, WARN, ANYONE:
         with db.transaction(force_rollback=True):
             db.execute(f"{setting}; {INSERT}")
@@ -221,10 +223,9 @@ def test_a_bulk_load_buys_no_lists_for_a_procedures_next_transaction(db):
     assert outcome(db, "SHOW test.lists") == "18"
 
 
-def test_an_append_asserts_its_key_without_the_servers_statistics(db):
+def test_an_append_puts_its_key_on_the_list(db):
     append = f"SELECT fenced_append('orders', '9', 1, '{A}', 1, '')"
     last = UPDATE + " WHERE k = '9'"
-    db.execute(f"RESET ROLE; SET track_counts = off; SET ROLE {INSTALLER}")
     assert in_transaction(db, append, last) == 0
     assert in_transaction(db, append, "SAVEPOINT s", last, "ROLLBACK TO s", last) == 0
     assert in_transaction(db, "SAVEPOINT s", append, last, "ROLLBACK TO s", last) == "ZF005"

@@ -44,13 +44,15 @@ DECLARE
   total bigint;
   newest integer;
 BEGIN
-  -- An append may stand in for an assertion; see check_entry.
-  IF current_setting('fence_internal.appended', true) = 'on' THEN
+  FOR attempt IN 1..2 LOOP
+    SELECT array_agg(a.key) FILTER (WHERE a.namespace = ns COLLATE "C"), count(*), min(age(a.xmin))
+    INTO keys, total, newest FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id();
+    EXIT WHEN keys IS NOT NULL;
+    -- An append may stand in for an assertion; see check_entry. The count may include earlier
+    -- transactions, which costs only the second attempt.
+    EXIT WHEN attempt = 2 OR pg_stat_get_xact_tuples_inserted('fence_internal.entry'::regclass) = 0;
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
-    PERFORM set_config('fence_internal.appended', '', true);
-  END IF;
-  SELECT array_agg(a.key) FILTER (WHERE a.namespace = ns COLLATE "C"), count(*), min(age(a.xmin))
-  INTO keys, total, newest FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id();
+  END LOOP;
   IF total > 8 THEN  -- the eighth list is the first to leave a debt
     PERFORM set_config('fence_internal.listed',
       (coalesce(fence_internal.keys_listed(), -7 * total) + total)::text, true);

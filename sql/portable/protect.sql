@@ -16,8 +16,9 @@ END $$;
 CREATE FUNCTION fence_internal.caller_owns(target regclass)
 RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN (SELECT pg_has_role(fence_internal.caller(), c.relowner, 'USAGE') FROM pg_class AS c
-    WHERE c.oid = target) AND NOT fence_internal.is_restricted();
+  -- An old snapshot shows two rows if this transaction and another have altered the table.
+  RETURN (SELECT bool_and(pg_has_role(fence_internal.caller(), c.relowner, 'USAGE'))
+    FROM pg_class AS c WHERE c.oid = target) AND NOT fence_internal.is_restricted();
 END $$;
 
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
@@ -57,7 +58,6 @@ BEGIN
       CASE WHEN fence_internal.is_replication_worker() THEN @not_replicated ELSE @not_asserted END,
       ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
       jsonb_build_object('f',
-        -- An old snapshot shows two rows if this transaction and another have altered the table.
         (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation LIMIT 1)));
   END IF;
   RETURN false;
@@ -131,7 +131,7 @@ DECLARE
   released regprocedure := 'fence.fence_protect_columns(regclass, jsonb, text)';
   declared fence_internal.protected;
   listed fence_internal.protected;
-  owner oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target);
+  owner oid := (SELECT c.relowner FROM pg_class AS c WHERE c.oid = target LIMIT 1);
 BEGIN
   SELECT * INTO declared FROM fence_internal.declared AS d WHERE d.relation = target;
   SELECT * INTO listed FROM fence_internal.protected AS p WHERE p.relation = target;
@@ -372,7 +372,7 @@ BEGIN
   IF NOT fence_internal.register(relation) AND NOT had_triggers THEN
     PERFORM fence_internal.refuse(@not_protected,
       facts => jsonb_build_object('f',
-        coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation),
+        coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation LIMIT 1),
           relation::text)));
   END IF;
 END $$;
