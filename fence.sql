@@ -126,7 +126,8 @@ END IF;
 IF old_version < '{0,2,0}' THEN
 CREATE SCHEMA fence;
 END IF;
-COMMENT ON SCHEMA fence IS 'Public functions and views of Fence (SQL edition)';
+COMMENT ON SCHEMA fence IS 'Public functions and views of Fence (SQL edition). Most of their'
+' comments describe the extension; docs/operations/managed.md lists the differences.';
 IF old_version < '{0,2,0}' THEN
 CREATE SCHEMA fence_internal;
 END IF;
@@ -7503,31 +7504,28 @@ COMMENT ON FUNCTION fence.fence_distribute() IS 'Requires the extension. The SQL
 COMMENT ON FUNCTION fence.fence_install() IS
 'Completes a schema-only copy by registering each table that has the triggers of fence_protect,'
   ' with its original settings but in mode refuse. It changes nothing in other databases, and'
-  ' returns the storage format. For administrators. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' returns the storage format. For administrators.';
 COMMENT ON FUNCTION fence.fence_test_reset() IS
 'Readies a test database: adopts a clone, completes a schema-only copy, and removes all keys,'
   ' logs, values, leases, floors, executors and record locks, so that epochs restart at 1.'
   ' Protection, grants, namespace settings, shard spaces and scopes stay. Raises ZF012 unless a'
   ' word in the database''s name begins with test, or if the transaction has used a key. For'
-  ' administrators. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' administrators.';
 COMMENT ON FUNCTION fence.fence_adopt() IS
 'Lets a restored, copied or upgraded database, or a subscriber, accept writes instead of raising'
   ' ZF007, and returns the lineage generation. Every key must then be claimed at a higher epoch,'
   ' and Fence triggers that the restore weakened are set back to ENABLE ALWAYS. Call it outside a'
   ' transaction block, and only after writes to the original database have stopped or if the two'
-  ' may diverge. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' may diverge.';
 COMMENT ON FUNCTION fence.fence_declare_restore() IS
 'Does what fence_adopt does, also in a database that Fence takes for the original, such as a'
   ' restored snapshot of a volume. All earlier owners then get ZF007. Returns the new lineage'
-  ' generation. Call it outside a transaction block, before clients connect. For how the SQL'
-  ' edition differs, see docs/operations/managed.md.';
+  ' generation. Call it outside a transaction block, before clients connect.';
 COMMENT ON FUNCTION fence.fence_lineage_accept() IS
 'Makes the claims from before the last promotion or move of the data directory valid again, ends'
   ' failover_wait, and returns the lineage generation. Call it outside a transaction block,'
   ' and only after a planned switchover that lost no commits. After a failover or point-in-time'
-  ' recovery it could revive superseded owners. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' recovery it could revive superseded owners.';
 COMMENT ON FUNCTION fence.fence_namespace_set(text, text, boolean,
   text) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.fence_purge(text, bigint) IS
@@ -7535,12 +7533,11 @@ COMMENT ON FUNCTION fence.fence_purge(text, bigint) IS
   ' returns their number; call it until it returns 0. Their highest floor becomes the namespace''s'
   ' floor, above which every new key must be claimed. It must run outside a transaction block, and'
   ' if any session is waiting for a record lock in this scope, all record lock waits end with'
-  ' ZF016. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' ZF016.';
 COMMENT ON FUNCTION fence.fence_reset(text, text,
   bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON VIEW fence.fence_namespaces IS 'Namespaces that were configured or purged. floor is the'
-  ' highest epoch of any purged key. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' highest epoch of any purged key.';
 COMMENT ON FUNCTION fence.fence_policy_set(text) IS 'Requires the extension. The SQL edition'
   ' raises ZF012.';
 COMMENT ON FUNCTION fence.delegation_grant(text, text, text, bigint, bigint, text, text,
@@ -7568,10 +7565,9 @@ COMMENT ON FUNCTION fence.membership_drain_status() IS 'Requires the extension. 
 COMMENT ON VIEW fence.delegations IS
 'Current delegations, with the holder''s fingerprint, the latest token and the time left. recovery'
   ' is true if the previous holder did not release the key. The view is empty on a standby,'
-  ' because delegations are not replicated. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' because delegations are not replicated.';
 COMMENT ON VIEW fence.delegation_waiters IS 'Sessions that are waiting for a record lock, and how'
-  ' long each has waited. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' long each has waited.';
 COMMENT ON FUNCTION fence.membership_install(bigint, jsonb,
   jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.membership_stage(bigint, jsonb,
@@ -7588,17 +7584,14 @@ COMMENT ON FUNCTION fence.fence_doctor() IS
 'Returns one finding for each condition that weakens the protection, with SQL that repairs it.'
   ' Severity error means that the protection does not hold, warning that it could be removed or a'
   ' likely failure would be costly, and info that the condition may be intended. For'
-  ' administrators; it changes nothing and also runs on a standby. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+  ' administrators; it changes nothing and also runs on a standby.';
 COMMENT ON VIEW fence.fence_refusals IS
 'The latest 512 refusals of ownership and the latest 128 writes to protected tables without an'
   ' assertion, oldest first, with the session and the asserted and stored owner. Writers appear as'
-  ' fingerprints. Rows survive a rollback but not a server restart. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+  ' fingerprints. Rows survive a rollback but not a server restart.';
 COMMENT ON VIEW fence.fence_stat IS
 'Number of times that each ZF error was raised in this database since the server started. count is'
-  ' NULL if Fence cannot store the counters, and the server log then gives the reason. For how the'
-  ' SQL edition differs, see docs/operations/managed.md.';
+  ' NULL if Fence cannot store the counters, and the server log then gives the reason.';
 COMMENT ON FUNCTION fence.fence_verify(text,
   text) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.fence_campaign(text, text, text, bigint, text) IS
@@ -7606,168 +7599,142 @@ COMMENT ON FUNCTION fence.fence_campaign(text, text, text, bigint, text) IS
   ' returns {"owned": true, "epoch", "last", "remaining_ms"}. Otherwise it keeps a place in line,'
   ' without waiting, and returns {"owned": false, "position", "remaining_ms", "label"}. A repeat'
   ' by the owner renews its lease. Raises ZF010 for a label of more than 255 bytes, and ZF012'
-  ' where fence_acquire does. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' where fence_acquire does.';
 COMMENT ON FUNCTION fence.fence_resign(text, text, text) IS
 'Releases the key if the writer owns it, as fence_release does, or leaves its line. Returns false'
-  ' if it did neither. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' if it did neither.';
 COMMENT ON VIEW fence.fence_candidates IS
 'The owner of each running lease at position 0, and the campaigns that wait for a key from'
-  ' position 1, each with its label and since when it has owned or waited. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+  ' position 1, each with its label and since when it has owned or waited.';
 COMMENT ON VIEW fence.fence_history IS
 'The latest ended ownerships of each key, with the cause, the old owner and its successor.'
-' An expired lease that nobody has taken has a row without seq. For how the SQL edition differs,'
-  ' see docs/operations/managed.md.';
+' An expired lease that nobody has taken has a row without seq.';
 COMMENT ON FUNCTION fence.fence_once(text, text, text, bigint, bigint, bigint, text, bigint) IS
 'Polls like fence_campaign, unless the tick is done or a success began less than min_interval_ms'
   ' before the first poll, which was waited_ms ago. Returns "state": "yours" with the "run" for'
   ' fence_finish, or "busy", each with the members of fence_campaign; or "done" or "overtaken"'
   ' with the stored "tick", after resigning the writer. Raises ZF010 without a tick or an'
-  ' interval, and ZF012 for a stored mark that is no integer or a stored tick that is far ahead.'
-  ' For how the SQL edition differs, see docs/operations/managed.md.';
+  ' interval, and ZF012 for a stored mark that is no integer or a stored tick that is far ahead.';
 COMMENT ON FUNCTION fence.fence_step(text, text, bigint, text, text) IS
 'Asserts the key like fence_assert. Returns a step for fence_finish that names this transaction'
   ' and savepoint, followed by those of the given steps that are open in other transactions.'
-  ' Raises ZF010 for malformed steps. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' Raises ZF010 for malformed steps.';
 COMMENT ON FUNCTION fence.fence_finish(text, text, bigint, text, text, text) IS
 'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. Given'
   ' steps, it returns true at once if this epoch has marked the run, and false, without writing,'
   ' unless each step has committed or is part of this transaction. Raises ZF010 for a malformed'
-  ' run or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key. For how'
-  ' the SQL edition differs, see docs/operations/managed.md.';
+  ' run or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key.';
 COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
 'Takes a key for lease_ms (0, or 100 to 86400000), waiting up to wait_ms (0 to 86400000) for'
   ' another owner''s lease to end, and returns {"epoch", "writer", "last", "remaining_ms"}. Inside'
   ' a transaction block it also asserts the key and locks it, so commit promptly. Raises ZF016 if'
   ' the key is still leased, and ZF012 if the namespace is unfenced or bound to a shard space, or'
-  ' for a takeover in a block above READ COMMITTED. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' for a takeover in a block above READ COMMITTED.';
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it'
-  ' returns "owned": false with the members of the error detail. For how the SQL edition differs,'
-  ' see docs/operations/managed.md.';
+  ' returns "owned": false with the members of the error detail.';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and'
   ' returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the'
-  ' key. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' key.';
 COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
 'Extends the lease of each {"namespace", "key", "epoch", "writer"} in an array of at most 100000'
   ' to at least lease_ms (0, or 100 to 86400000), without waiting or asserting, and evicts the'
   ' paused transactions of earlier owners of those keys. Returns an array of {"index", "code"} for'
   ' those that it could not renew, with ZF016 for a locked key. Raises ZF010 for a malformed'
-  ' element. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' element.';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
 'Releases the key when the transaction commits, and wakes the first waiter. Entries and values'
   ' remain, and later writes under this epoch are refused. Returns false if the caller is not the'
-  ' owner. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' owner.';
 COMMENT ON FUNCTION fence.fence_depose(text, text, bigint) IS
 'Ends the ownership of a key, and returns whether it had an owner. It locks the key, and lets the'
   ' transaction write the key''s protected rows. If epoch is given and is not the key''s, it does'
-  ' nothing and returns false. Raises ZF012 where fence_acquire does. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+  ' nothing and returns false. Raises ZF012 where fence_acquire does.';
 COMMENT ON VIEW fence.fence_leases IS
 'Running leases, with the owner''s epoch and writer fingerprint, the time left, and the number of'
-  ' waiting campaigns and callers of fence_acquire. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' waiting campaigns and callers of fence_acquire.';
 COMMENT ON FUNCTION fence.fenced_drop_prefix(text, text, bigint, text, bigint) IS
 'Trims the log through through_idx (0 to 2^63-1) and returns the number of entries removed. The'
   ' key keeps its last idx, and writing a trimmed idx again raises ZF013. It waits for other trims'
-  ' by the same owner and raises the ownership errors of fenced_append. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+  ' by the same owner and raises the ownership errors of fenced_append.';
 COMMENT ON FUNCTION fence.fenced_delete(text, text, bigint, text) IS
 'Deletes a key with its entries and values, and returns the number of entries removed (0 if this'
   ' owner has already deleted it). The epoch remains as the key''s floor, so the next claim must'
   ' be higher. It locks and flushes as a claim does, and raises the ownership errors of'
-  ' fenced_append. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' fenced_append.';
 COMMENT ON FUNCTION fence.fenced_put(text, text, bigint, text, text, bytea) IS
 'Stores a small value of the key under a name of 1 to 255 bytes, overwriting any earlier one.'
   ' Returns false if this epoch has already stored the same value. It waits for other value'
-  ' changes by the same owner and raises the ownership errors of fenced_append. For how the SQL'
-  ' edition differs, see docs/operations/managed.md.';
+  ' changes by the same owner and raises the ownership errors of fenced_append.';
 COMMENT ON FUNCTION fence.fenced_put_text(text, text, bigint, text, text, text) IS
-'Stores a value like fenced_put, using the UTF-8 bytes of a text. For how the SQL edition differs,'
-  ' see docs/operations/managed.md.';
+'Stores a value like fenced_put, using the UTF-8 bytes of a text.';
 COMMENT ON FUNCTION fence.fenced_remove(text, text, bigint, text, text) IS
 'Removes a named value and returns whether it existed. Raises the ownership errors of'
-  ' fenced_append. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' fenced_append.';
 COMMENT ON FUNCTION fence.fenced_publish(text, text, bigint, text, text, text,
   bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.oplog_keys(text, text, text, bigint) IS
 'Returns up to max undeleted keys of the namespace (1000 if NULL) that start with prefix, in byte'
-  ' order, from the caller''s snapshot. To get the next page, pass the last key as after. For how'
-  ' the SQL edition differs, see docs/operations/managed.md.';
+  ' order, from the caller''s snapshot. To get the next page, pass the last key as after.';
 COMMENT ON FUNCTION fence.oplog_metadata_upsert(text, text, bigint, text) IS
 'Claims a key at an epoch (0 to 2^63-1) above the stored one, for a writer (a secret UUID), and'
   ' returns the highest idx ever stored in its log, or NULL; the owner may repeat its claim. The'
   ' claim waits for commits in progress, locks the key until its own commit, is always flushed,'
   ' and also asserts the key inside a transaction block. Raises ZF001 for a lower epoch, ZF002 if'
-  ' another writer has this epoch, and ZF012 for a takeover in a block above READ COMMITTED. For'
-  ' how the SQL edition differs, see docs/operations/managed.md.';
+  ' another writer has this epoch, and ZF012 for a takeover in a block above READ COMMITTED.';
 COMMENT ON FUNCTION fence.try_oplog_metadata_upsert(text, text, bigint, text) IS
 'Claims a key like oplog_metadata_upsert and returns {"owned": true, "last"}. Instead of raising'
-  ' ZF001 or ZF002, it returns "owned": false with the members of the error detail. For how the'
-  ' SQL edition differs, see docs/operations/managed.md.';
+  ' ZF001 or ZF002, it returns "owned": false with the members of the error detail.';
 COMMENT ON FUNCTION fence.oplog_metadata_upsert_many(text, jsonb, text) IS
 'Claims several keys with one flush, all or none. It takes [{"key", "epoch"}] and returns [{"key",'
-  ' "last"}] in the same order. Locks and errors are those of oplog_metadata_upsert. For how the'
-  ' SQL edition differs, see docs/operations/managed.md.';
+  ' "last"}] in the same order. Locks and errors are those of oplog_metadata_upsert.';
 COMMENT ON FUNCTION fence.fenced_append(text, text, bigint, text, bigint, bytea) IS
 'Stores one log entry at idx (0 to 2^63-1) and returns idx; a retry with the same idx, payload and'
   ' epoch succeeds. The epoch and writer must own the key, both at the call and at commit,'
   ' whatever the snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the'
-  ' key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken. For'
-  ' how the SQL edition differs, see docs/operations/managed.md.';
+  ' key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
 COMMENT ON FUNCTION fence.fenced_append_text(text, text, bigint, text, bigint, text) IS
 'Appends like fenced_append, storing the UTF-8 bytes of a text. Use it for strings, because'
-  ' fenced_append reads their backslashes as bytea escapes. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' fenced_append reads their backslashes as bytea escapes.';
 COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[], bytea[], bigint) IS
 'Stores a batch of log entries, all or none, and returns the number of new ones. Raises ZF013'
   ' unless the log ends at expected_last (-1 for an empty log, NULL to skip the check). Other'
-  ' errors are those of fenced_append. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' errors are those of fenced_append.';
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
 'Returns up to max entries (1000 if NULL) from from_idx through to_idx (no upper bound if NULL),'
-  ' in ascending order. It reads the caller''s snapshot and does not lock or assert the key. For'
-  ' how the SQL edition differs, see docs/operations/managed.md.';
+  ' in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
 COMMENT ON FUNCTION fence.fence_check(text, text, bigint, text) IS
 'Returns true if the epoch and writer own the key in the latest committed state, and otherwise'
   ' raises the ownership errors of fenced_append. It does not assert the key or mark the'
-  ' transaction rollback-only. Call it before an action outside the database. For how the SQL'
-  ' edition differs, see docs/operations/managed.md.';
+  ' transaction rollback-only. Call it before an action outside the database.';
 COMMENT ON FUNCTION fence.fence_fingerprint(text) IS 'Returns the 8 hex digits that identify a'
-  ' writer in views and errors. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' writer in views and errors.';
 COMMENT ON FUNCTION fence.fence_capabilities() IS
 'Returns a JSON object with the engine, its version, the version and storage format of Fence, and'
-  ' whether this database accepts fenced writes. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
-COMMENT ON VIEW fence.oplog_metadata IS 'Owner of each key, as its epoch and writer fingerprint.'
-  ' For how the SQL edition differs, see docs/operations/managed.md.';
-COMMENT ON VIEW fence.oplog_entries IS 'Entries of all logs. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' whether this database accepts fenced writes.';
+COMMENT ON VIEW fence.oplog_metadata IS 'Owner of each key, as its epoch and writer fingerprint.';
+COMMENT ON VIEW fence.oplog_entries IS 'Entries of all logs.';
 COMMENT ON VIEW fence.oplog_status IS
 'All keys, including deleted ones, with their owner or floor, first and last idx, and number of'
-  ' entries. last_idx includes trimmed entries. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' entries. last_idx includes trimmed entries.';
 COMMENT ON VIEW fence.fenced_values IS
 'Named values of all keys, with the epoch under which each was stored (NULL for an unfenced'
-  ' write). For how the SQL edition differs, see docs/operations/managed.md.';
+  ' write).';
 COMMENT ON VIEW fence.fence_holders IS
 'Open transactions that have asserted a key, a delegation or a shard. Each row shows whether the'
   ' assertion is that of the current owner, and how long the transaction has been open and idle. A'
-  ' transaction with more than 64 keys shows its first 64 and one more row with the state many.'
-  ' For how the SQL edition differs, see docs/operations/managed.md.';
+  ' transaction with more than 64 keys shows its first 64 and one more row with the state many.';
 COMMENT ON FUNCTION fence.fence_drain(text, text, bigint, text, bigint) IS
 'Waits up to timeout_ms for the open transactions that had asserted the key under a superseded'
   ' epoch when the call began, and returns false on timeout. The caller must own the key or its'
-  ' shard. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' shard.';
 COMMENT ON FUNCTION fence.fence_evict(text, text, bigint, text) IS
 'Terminates the other sessions that have asserted the key and stay idle in their transaction for'
   ' evict_after, including the owner''s own, and returns their number. It spares a'
   ' committing session and an uncommitted acquire, campaign or depose that is still safe from'
   ' eviction, and only a superuser can evict a superuser. The caller must own the key or its'
-  ' shard. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' shard.';
 COMMENT ON FUNCTION fence.fence_guard_ddl(boolean) IS 'Requires the extension. The SQL edition'
   ' raises ZF012.';
 COMMENT ON FUNCTION fence.fence_protect(regclass, text, jsonb, text, text, text) IS
@@ -7777,60 +7744,51 @@ COMMENT ON FUNCTION fence.fence_protect(regclass, text, jsonb, text, text, text)
   ' epoch, shard, delegation or any, and subscriber is refuse or apply for logically replicated'
   ' changes. The call is for the table''s owner, blocks its writers until commit, and raises ZF012'
   ' if the table cannot be protected. A repeated call also blocks readers, repairs the triggers'
-  ' and keeps the table''s settings. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' and keeps the table''s settings.';
 COMMENT ON FUNCTION fence.fence_unprotect(regclass) IS
 'Removes the protection from a table, or from a dropped table given by its OID. The call is for'
   ' the table''s owner and locks the table exclusively. Raises ZF012 if the table is not'
-  ' protected. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' protected.';
 COMMENT ON FUNCTION fence.fence_assert(text, text, bigint, text) IS
 'Lets the rest of the transaction write the key''s rows in protected tables, provided that the'
   ' epoch and writer own the key now and at commit. It does not block a takeover, and ROLLBACK TO'
   ' undoes it. Raises one of ZF001 to ZF004 and marks the transaction rollback-only if the caller'
   ' is not the owner, and raises ZF012 outside a transaction block, DO block or procedure, or for'
-  ' a second epoch of the same key. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' a second epoch of the same key.';
 COMMENT ON FUNCTION fence.fence_assert_many(text, jsonb, bigint, text) IS
 'Asserts several keys like fence_assert, all or none. keys is a JSON array of strings or integers,'
-  ' all owned at the same epoch by the same writer. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' all owned at the same epoch by the same writer.';
 COMMENT ON FUNCTION fence.fence_assert_keys(text, text[], bigint, text) IS
-'Asserts several keys like fence_assert_many, taking an SQL array of keys. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+'Asserts several keys like fence_assert_many, taking an SQL array of keys.';
 COMMENT ON FUNCTION fence.fence_assert_shard(text, integer, bigint,
   text) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON VIEW fence.fence_protected IS 'Protected tables, with the arguments that were given to'
-  ' fence_protect. For how the SQL edition differs, see docs/operations/managed.md.';
+  ' fence_protect.';
 COMMENT ON FUNCTION fence.fence_protect_columns(regclass, jsonb, text) IS
 'Lets anyone update the columns of a protected table that are not in columns (a JSON array of'
   ' names, or NULL for all) or in its key. DELETE still needs an assertion, and so does INSERT'
   ' unless inserts is anyone. The call is for the table''s owner and blocks its writers until'
-  ' commit. Raises ZF012 for an unprotected table, a partition, or an unknown or generated column.'
-  ' For how the SQL edition differs, see docs/operations/managed.md.';
+  ' commit. Raises ZF012 for an unprotected table, a partition, or an unknown or generated column.';
 COMMENT ON FUNCTION fence.fence_protect_mode(regclass, text) IS
 'Sets what happens to a write without an assertion: refuse raises ZF005, and warn allows it with a'
   ' WARNING and sets warned_at in fence_protected_settings. The call is for the table''s owner,'
   ' waits for its open writers and blocks new ones until commit. Raises ZF010 for another mode,'
-  ' and ZF012 for an unprotected table or a partition. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' and ZF012 for an unprotected table or a partition.';
 COMMENT ON FUNCTION fence.fence_override(regclass) IS
 'Lets the rest of the transaction write and truncate a protected table without assertions. It'
   ' blocks nobody, ROLLBACK TO undoes it, and it is recorded in the server log. The call is for'
   ' the table''s owner. Raises ZF012 for an unprotected table or a partition, and outside a'
-  ' transaction block, DO block or procedure. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' transaction block, DO block or procedure.';
 COMMENT ON VIEW fence.fence_protected_settings IS
 'Protected tables, with the settings of fence_protect_columns and fence_protect_mode. warned_at is'
-  ' about when a write without an assertion last committed in mode warn. For how the SQL edition'
-  ' differs, see docs/operations/managed.md.';
+  ' about when a write without an assertion last committed in mode warn.';
 COMMENT ON FUNCTION fence.shard_space_create(text, bigint, bigint,
   bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.shard_of(text,
   text) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.fence_shard(text, integer) IS
 'Returns the shard of a key, from 0 to shards - 1, as the clients compute it for a fleet.'
-' Raises ZF010 for NULL, an invalid key, or shards below 1. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+' Raises ZF010 for NULL, an invalid key, or shards below 1.';
 COMMENT ON FUNCTION fence.executor_register(text, text, text, text,
   jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
 COMMENT ON FUNCTION fence.executor_renew(text, text, jsonb,
@@ -7845,13 +7803,11 @@ COMMENT ON VIEW fence.shard_assignments IS
 'Owner and epoch of each shard, with executors and writers as fingerprints; epoch is NULL if the'
   ' shard never had an owner. remaining_ms is the time left on the owner''s lease (NULL if it was'
   ' stored under another boot), ownerless_ms and revoke_ms are the times since the shard lost its'
-  ' owner or its owner was told of its recall, and next is the executor that will receive it. For'
-  ' how the SQL edition differs, see docs/operations/managed.md.';
+  ' owner or its owner was told of its recall, and next is the executor that will receive it.';
 COMMENT ON VIEW fence.executors IS
 'Executor leases, with the numbers of owned shards, recalled shards and recent replacements at the'
   ' address. remaining_ms is 0 for an expired lease that has not been cleaned up, and NULL if the'
-  ' lease was stored under another boot. For how the SQL edition differs, see'
-  ' docs/operations/managed.md.';
+  ' lease was stored under another boot.';
 
 -- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
 -- function that traits.sql marks gets an overload for every other type of its key and writer. The

@@ -18,7 +18,6 @@
 BEGIN {
   # The placeholders of core/base/refusal.h, in the order of the words in fence_internal.refuse.
   placeholders = "kNeswnfu"
-  differences = " For how the SQL edition differs, see docs/operations/managed.md."
 }
 
 function fail(message) {
@@ -112,7 +111,6 @@ function from_extension(earlier,    i, name, refusal, result, query, lacking, te
     if (index(earlier, substr(text, 1, RSTART + RLENGTH - 1))) continue
     name = substr(text, RSTART + 6, RLENGTH - 7)
     if (name in lacking) sub(/ IS[ \n]'.*/, " IS 'Requires the extension. The SQL edition raises ZF012.';", text)
-    else sub(/';$/, differences "';", text)
     sql = sql wrap_all(expand_line(text))
   }
   return sql

@@ -2,7 +2,8 @@
 -- never waits for a paused predecessor's rows.
 
 CREATE SCHEMA fence;
-COMMENT ON SCHEMA fence IS 'Public functions and views of Fence (SQL edition)';
+COMMENT ON SCHEMA fence IS 'Public functions and views of Fence (SQL edition). Most of their'
+' comments describe the extension; docs/operations/managed.md lists the differences.';
 CREATE SCHEMA fence_internal;
 COMMENT ON SCHEMA fence_internal IS 'Internal tables and functions of Fence, not for direct use';
 
