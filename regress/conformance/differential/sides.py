@@ -3,6 +3,7 @@ import contextlib
 import json
 import os
 import tempfile
+import time
 
 from conformance.differential import steps as said
 from conformance.differential.tables import UNIQUE, OneOf
@@ -13,6 +14,7 @@ BYTES = ("payload", "value")
 COUNTS = ("remaining_ms", "position")  # JSON members that are numbers, not strings
 TABLE = "CREATE TABLE {}(id {} PRIMARY KEY, g TEXT NOT NULL, n INTEGER NOT NULL, u INTEGER UNIQUE)"
 MEMORY = "/dev/shm"
+TURN_S = 0.102  # turn_valid_ms of sqlite_ext/lease/acquire.cc, and the clock's resolution
 
 
 class SqliteSide:
@@ -21,6 +23,7 @@ class SqliteSide:
 
     def __init__(self, session):
         self.session = session
+        self.turn_ends = 0.0
         self.ask_sql("PRAGMA journal_mode = WAL")
         self.ask_sql("PRAGMA synchronous = OFF")
         self.ask_sql(TABLE.format("item", "INTEGER NOT NULL"))
@@ -31,10 +34,16 @@ class SqliteSide:
 
     def ask(self, step, inside, sql):
         """Inside a transaction a call stands between savepoints, as PostgreSQL needs it."""
+        # A rollback brings back the place of a waiting acquire until its turn ends, and the model
+        # has no clock.
+        if sql.startswith("ROLLBACK"):
+            time.sleep(max(0.0, self.turn_ends - time.monotonic()))
         if not inside or step[0] in said.TRANSACTION:
             return self.ask_sql(sql)
         self.ask_sql("SAVEPOINT call")
         answer = self.ask_sql(sql)
+        if step[0].endswith("fence_acquire") and any(step[4:]):
+            self.turn_ends = time.monotonic() + TURN_S
         if not isinstance(answer, (Rows, Done)):
             self.ask_sql("ROLLBACK TO call")
         self.ask_sql("RELEASE call")
