@@ -1001,11 +1001,13 @@ CREATE OR REPLACE FUNCTION fence_internal.lease_lock(key_lock bigint) RETURNS bi
   LANGUAGE sql
 RETURN key_lock # 3;
 
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended('fence renewing', 0);
 
 -- The Unix time that many milliseconds from now, in units of 64 ms so that a loop of acquires
 -- shares a few locks.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.deadline_lock(after_ms bigint) RETURNS bigint LANGUAGE sql
 RETURN (hashtextextended('fence deadline', 0) >> 40 << 40)
   + ((date_part('epoch', clock_timestamp()) * 1000)::bigint + after_ms) / 64;
@@ -1017,6 +1019,7 @@ CREATE OR REPLACE FUNCTION fence_internal.is_free(id bigint) RETURNS boolean LAN
 RETURN CASE WHEN pg_try_advisory_lock(id) THEN pg_advisory_unlock(id) ELSE false END;
 
 -- Whether another session has the key's exclusive lock, or waits for it.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.is_claimed(key_lock bigint) RETURNS boolean LANGUAGE sql
 RETURN NOT CASE
   WHEN pg_try_advisory_lock_shared(key_lock) THEN pg_advisory_unlock_shared(key_lock)
@@ -1029,6 +1032,7 @@ RETURN CASE
   ELSE pg_try_advisory_xact_lock_shared(key_lock) END;
 
 -- The high 48 bits identify the key. The last argument numbers its holder locks.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint)
 RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN (~fence_internal.key_lock(ns, key) & ~65535) | (epoch % 65521);
@@ -1062,13 +1066,11 @@ RETURNS boolean LANGUAGE sql
 RETURN fence_internal.has_holders(coalesce(holder, fence_internal.holder_lock(me.ns, me.key, 0)));
 
 -- The same for the transactions of earlier owners. It does not touch the owner's own lock, which
--- its appends try.
+-- its appends try. An owner beyond the four had such transactions when it began.
 CREATE OR REPLACE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS boolean LANGUAGE
   sql
-RETURN NOT ((id & 65535 = 0 OR fence_internal.is_free(id & ~65535))
-  AND (id & 65535 = 1 OR fence_internal.is_free(id & ~65535 | 1))
-  AND (id & 65535 = 2 OR fence_internal.is_free(id & ~65535 | 2))
-  AND (id & 65535 = 3 OR fence_internal.is_free(id & ~65535 | 3)));
+RETURN NOT (id & 65532 = 0 AND fence_internal.is_free(id # 1) AND fence_internal.is_free(id # 2)
+  AND fence_internal.is_free(id # 3));
 
 CREATE OR REPLACE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void
   LANGUAGE sql
@@ -1091,23 +1093,43 @@ FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
 WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
 END IF;
 
+IF old_version < '{0,5,0}' THEN
+-- The same without tickets, for functions that run as their caller.
+-- [PUBLIC may select] It reads pg_locks with the privileges of current_user.
+CREATE OR REPLACE VIEW fence_internal.hold WITH (security_invoker) AS
+SELECT l.pid, l.virtualtransaction AS xact, (l.classid::bigint << 32) | l.objid::bigint AS id,
+  (l.classid::bigint << 32) | (l.objid::bigint & ~65535) AS held
+FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
+WHERE l.locktype = 'advisory' AND l.granted AND l.objsubid = 1 AND d.datname = current_database();
+END IF;
+
+-- The other sessions that have the key's lock.
+CREATE OR REPLACE FUNCTION fence_internal.lockers(me fence_internal.claimant)
+RETURNS integer[] LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN ARRAY(SELECT DISTINCT l.pid FROM fence_internal.hold AS l
+    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid <> pg_backend_pid());
+END $$;
+
 -- The sessions whose uncommitted acquire, campaign or depose only a claim at a chosen epoch may
 -- evict.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.honoured() RETURNS SETOF integer LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY
-  SELECT l.pid FROM fence_internal.lock AS l
+  SELECT l.pid FROM fence_internal.hold AS l
   WHERE l.id BETWEEN fence_internal.deadline_lock(0)
     AND fence_internal.deadline_lock(86400000);
 END $$;
 
 -- Those of them that have claimed this key.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.honoured_claimants(me fence_internal.claimant)
 RETURNS SETOF integer LANGUAGE plpgsql AS $$
 BEGIN
   IF fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     RETURN QUERY
-    SELECT l.pid FROM fence_internal.lock AS l
+    SELECT l.pid FROM fence_internal.hold AS l
     WHERE l.id = fence_internal.key_lock(me.ns, me.key)
       AND l.pid IN (SELECT fence_internal.honoured());
   END IF;
@@ -1121,6 +1143,7 @@ END $$;
 
 -- Whether one of these sessions waits for this one, directly or behind others. The second waiter
 -- for a row waits for the first, and not for the row's holder.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.waits_for_us(pids integer[]) RETURNS boolean LANGUAGE
   plpgsql AS $$
 BEGIN
@@ -1130,135 +1153,9 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
--- Not a view, because Azure does not upgrade a server on which an object depends on
--- pg_stat_activity.
--- [PUBLIC may execute]
-CREATE OR REPLACE FUNCTION fence_internal.sessions()
-RETURNS TABLE(pid integer, role name, application_name text, since timestamptz,
-  idle_since timestamptz)
-STABLE LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN QUERY
-  SELECT a.pid, a.usename, a.application_name, a.xact_start,
-    CASE a.wait_event_type WHEN 'Client' THEN a.state_change END
-  FROM pg_stat_activity AS a;
-EXCEPTION WHEN insufficient_privilege THEN
-  RETURN;
-END $$;
-
--- The locks of the transactions that have waited for their client for evict_after. Usually there is
--- no such transaction, and pg_locks is not read.
-CREATE OR REPLACE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE
-  plpgsql AS $$
-DECLARE
-  due pg_catalog.timestamptz := clock_timestamp()
-    - fence_internal.setting_ms('evict_after') * interval '1 ms';
-  pids integer[];
-BEGIN
-  PERFORM pg_stat_clear_snapshot();
-  pids := ARRAY(
-    SELECT s.pid FROM fence_internal.sessions() AS s
-    WHERE s.since IS NOT NULL AND s.idle_since <= due);
-  IF pids = '{}' THEN
-    RETURN NULL;
-  END IF;
-  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l WHERE l.pid = ANY (pids) AND NOT l.is_ticket);
-EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
-  RETURN NULL;
-END $$;
-
--- Terminates those sessions that have waited for their client for evict_after, as far as the
--- installer may see and signal them. due_ms is the time until the next one is due, or NULL. spared
--- are those that it could evict later. A COPY never counts as idle, because nothing tells when its
--- last row came.
---
--- The log gets a WARNING, which the client does not. With LOG it would also get the statement, and
--- so the writer.
-CREATE OR REPLACE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
-  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
-SET client_min_messages = error LANGUAGE plpgsql AS $$
-DECLARE
-  after_ms bigint := fence_internal.setting_ms('evict_after');
-  one pg_catalog.record;
-BEGIN
-  IF pids = '{}' THEN
-    RETURN;
-  END IF;
-  PERFORM pg_stat_clear_snapshot();
-  FOR one IN
-    SELECT a.pid,
-      CASE
-        -- The server wakes an idle session now and then, such as to update its caches.
-        WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
-            AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
-            -- A COPY leaves that view once a trigger rolls back a subtransaction, as admit does.
-            AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
-          THEN fence_internal.ms_since(a.state_change) END AS idle_ms
-    FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
-    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
-      AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
-      AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
-  LOOP
-    IF one.idle_ms IS NULL OR one.idle_ms < after_ms THEN
-      spared := spared || one.pid;
-      due_ms := least(due_ms, after_ms - one.idle_ms);
-    ELSIF pg_terminate_backend(one.pid) THEN
-      evicted := evicted || one.pid;
-      RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms,'
-          ' so that process % can use key %',
-        one.pid,
-        one.idle_ms,
-        pg_backend_pid(),
-        fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
-    END IF;
-  END LOOP;
-EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
-  spared := NULL;
-  due_ms := NULL;
-END $$;
-
--- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
--- released their locks. Returns their number. me has the epoch of the key's record.
---
--- For busy_ms it also waits for busy holders that may have locked the application's rows. They can
--- still pause, and no function runs while the successor's UPDATE waits for such a row.
-CREATE OR REPLACE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint)
-RETURNS bigint LANGUAGE plpgsql AS $$
-DECLARE
-  began pg_catalog.timestamptz := clock_timestamp();
-  last_busy pg_catalog.timestamptz := began;
-  is_last boolean;
-  pids integer[];
-  ended integer[] := '{}';
-  round pg_catalog.record;
-BEGIN
-  LOOP
-    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
-      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
-      EXCEPT SELECT fence_internal.honoured_claimants(me));
-    -- fence_evict does not lock the key. So the record is read after the list, which then has no
-    -- successor.
-    EXIT WHEN pids = '{}' OR (fence_internal.read_record(me)).epoch > me.epoch;
-    PERFORM fence_internal.check_snapshot(me);
-    -- Decided before the round, so that the last one comes after the holders are due.
-    is_last := fence_internal.ms_since(last_busy) > fence_internal.setting_ms('evict_after') + 300;
-    round := fence_internal.evict(me, ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
-    ended := ended || round.evicted;
-    IF fence_internal.ms_since(began) < busy_ms
-      AND EXISTS (
-        SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
-        WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
-          AND c.relnamespace <> 'fence_internal'::regnamespace
-          AND NOT fence_internal.waits_for_us(ARRAY[l.pid]))
-    THEN
-      last_busy := clock_timestamp();
-    ELSIF round.due_ms IS NULL AND NOT pids && ended OR is_last THEN
-      EXIT;
-    END IF;
-    PERFORM pg_sleep(least(10 + fence_internal.ms_since(began) / 50, 50) / 1000.0);
-  END LOOP;
-  RETURN cardinality(ended);
-END $$;
+-- The end of a message about a lock, or NULL.
+CREATE OR REPLACE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGUAGE sql
+RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- One attempt to lock the key for a 'claim' at a chosen epoch, another call that must 'take' it, a
 -- 'release' or a 'commit'. Callers repeat it, and check in between that they are not superseded, so
@@ -1287,14 +1184,14 @@ BEGIN
     nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
   IF slice_ms <= 0 AND most_ms IS NULL THEN
     RAISE lock_not_available
-        USING MESSAGE = format('could not lock key "%s/%s" within %s ms',
+        USING MESSAGE = format('could not lock key "%s/%s" within %s ms%s',
             fence_internal.plain(me.ns, 64),
-            fence_internal.plain(me.key, 64), waited_ms),
-      HINT = 'retry, and run fence_doctor to see whether Fence can evict paused sessions';
+            fence_internal.plain(me.key, 64), waited_ms,
+            fence_internal.held_by(fence_internal.lockers(me))),
+      HINT = 'retry; if that process is paused, end it with pg_terminate_backend';
   END IF;
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
-    pids := ARRAY(
-      SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
+    pids := fence_internal.lockers(me);
     -- The server would let the new owner lose, whose wait for our row began first.
     IF NOT takes AND fence_internal.waits_for_us(pids) THEN
       RAISE deadlock_detected
@@ -1325,6 +1222,360 @@ BEGIN
     END IF;
     RETURN false;
   END;
+END $$;
+-- Eviction. Any role may see and terminate its own sessions, and an old and a new owner usually log
+-- in as the same role. So a call that evicts has a wrapper and a body, as callers.sql describes.
+-- The body decides whom to evict, evicts those that the installer can, and returns the rest with
+-- its result. The wrapper passes that to evict_as_caller.
+--
+-- A body that is blocked by such a session returns no result, and is called again.
+
+IF old_version < '{0,5,0}' THEN
+-- What is left to evict. It needs no protection, because it is carried out with the privileges of
+-- whoever presents it.
+CREATE TYPE fence_internal.eviction AS (
+  me fence_internal.claimant,  -- the key; the epoch only if the caller does not have the key's lock
+  pids integer[],              -- NULL means the key's holders, which are waited for
+  listed_at timestamptz,       -- a time before the pids were read
+  after_ms bigint,             -- evict_after
+  busy_ms bigint,              -- see end_holders
+  grace_ms bigint);            -- see warn_of; NULL means no warning
+
+CREATE TYPE fence_internal.outcome AS (result jsonb, evictions fence_internal.eviction[]);
+END IF;
+
+-- Not a view, because Azure does not upgrade a server on which an object depends on
+-- pg_stat_activity.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.sessions()
+RETURNS TABLE(pid integer, role name, application_name text, since timestamptz,
+  idle_since timestamptz)
+STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY
+  SELECT a.pid, a.usename, a.application_name, a.xact_start,
+    CASE a.wait_event_type WHEN 'Client' THEN a.state_change END
+  FROM pg_stat_activity AS a;
+EXCEPTION WHEN insufficient_privilege THEN
+  RETURN;
+END $$;
+
+-- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
+-- run nothing since, so each still has the lock for which it was listed, in the same transaction.
+-- A COPY never counts as idle, because nothing tells when its last row came.
+--
+-- spared are those that it could evict later, and due_ms is the time until the next of them is due,
+-- or NULL. unreached are those that neither the current role nor the login role may see and signal.
+--
+-- The log gets a WARNING, which the client does not. With LOG it would also get the statement, and
+-- so the writer.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.terminate_idle(me fence_internal.claimant, pids integer[],
+  listed_at timestamptz, after_ms bigint,
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint, OUT unreached integer[])
+SET client_min_messages = error LANGUAGE plpgsql AS $$
+DECLARE
+  one pg_catalog.record;
+BEGIN
+  unreached := pids;
+  FOR attempt IN 1..2 LOOP
+    EXIT WHEN unreached = '{}' OR attempt = 2 AND current_setting('role') = 'none';
+    BEGIN
+      -- After SET ROLE, a session still belongs to the role that logged in. The server refuses this
+      -- in a SECURITY DEFINER function.
+      PERFORM CASE attempt WHEN 2 THEN set_config('role', 'none', true) END,
+        pg_stat_clear_snapshot();
+      FOR one IN
+        SELECT a.pid, a.xact_start,
+          CASE
+            -- The server wakes an idle session now and then, such as to update its caches.
+            WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
+                AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+                -- A COPY leaves that view when a trigger rolls back a subtransaction.
+                AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
+              THEN fence_internal.ms_between(a.state_change, listed_at) END AS idle_ms
+        FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
+        WHERE a.pid = ANY (unreached) AND a.state_change IS NOT NULL
+          AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
+          AND r.rolsuper
+            <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
+          AND has_function_privilege('pg_terminate_backend(integer, bigint)', 'EXECUTE')
+      LOOP
+        IF one.xact_start IS NULL THEN
+          NULL;  -- its transaction has ended
+        ELSIF (one.idle_ms >= after_ms) IS NOT TRUE THEN
+          spared := spared || one.pid;
+          due_ms := least(due_ms, after_ms - one.idle_ms);
+        ELSIF pg_terminate_backend(one.pid) THEN
+          evicted := evicted || one.pid;
+          RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms,'
+              ' so that process % can use key %',
+            one.pid, one.idle_ms, pg_backend_pid(),
+            fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
+        END IF;
+        unreached := array_remove(unreached, one.pid);
+      END LOOP;
+      RAISE no_data_found;  -- the rollback restores the role
+    EXCEPTION WHEN no_data_found OR insufficient_privilege THEN  -- fence_doctor reports the second
+    END;
+  END LOOP;
+END $$;
+
+-- The same for a wait that has no wrapper, and so only the installer's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT t.evicted, t.spared, t.due_ms INTO evicted, spared, due_ms
+  FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
+    fence_internal.setting_ms('evict_after')) AS t;
+END $$;
+
+-- [PUBLIC may execute] It tells only what fence_evict would.
+CREATE OR REPLACE FUNCTION fence_internal.is_superseded(invoker fence_internal.invoker,
+  namespace text,
+  key text, epoch bigint)
+RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, epoch, NULL);
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_evict(text, text, bigint, text)'),
+    fence_internal.admit(me, 'own');
+  IF (fence_internal.read_record(me)).epoch > me.epoch THEN
+    RETURN true;
+  END IF;
+  PERFORM fence_internal.check_snapshot(me);
+  RETURN false;
+END $$;
+
+-- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
+-- released their locks. evicted is their number.
+--
+-- For busy_ms it also waits for busy holders that may have locked the application's rows. They can
+-- still pause, and no function runs while the successor's UPDATE waits for such a row.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.end_holders(me fence_internal.claimant, after_ms bigint,
+  busy_ms bigint, OUT evicted bigint, OUT unreached integer[])
+LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  last_busy pg_catalog.timestamptz := began;
+  listed_at pg_catalog.timestamptz;
+  pids integer[];
+  ended integer[] := '{}';
+  round pg_catalog.record;
+BEGIN
+  LOOP
+    unreached := '{}';
+    listed_at := clock_timestamp();
+    pids := ARRAY(SELECT l.pid FROM fence_internal.hold AS l
+      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
+      EXCEPT SELECT fence_internal.honoured_claimants(me));
+    -- fence_evict does not lock the key. So the record is read after the list, which then has no
+    -- successor.
+    EXIT WHEN pids = '{}' OR me.epoch IS NOT NULL
+      AND fence_internal.is_superseded(current_user, me.ns, me.key, me.epoch);
+    round := fence_internal.terminate_idle(me,
+      ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)), listed_at, after_ms);
+    ended := ended || round.evicted;
+    unreached := round.unreached;
+    IF fence_internal.ms_since(began) < busy_ms
+      AND EXISTS (
+        SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
+        WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
+          AND c.relnamespace <> 'fence_internal'::regnamespace
+          AND NOT fence_internal.waits_for_us(ARRAY[l.pid]))
+    THEN
+      last_busy := clock_timestamp();
+    ELSIF round.due_ms IS NULL AND NOT pids && ended
+      OR fence_internal.ms_between(last_busy, listed_at) > after_ms + 300
+    THEN
+      EXIT;
+    END IF;
+    PERFORM pg_sleep(least(10 + fence_internal.ms_since(began) / 50, 50) / 1000.0);
+  END LOOP;
+  evicted := cardinality(ended);
+END $$;
+
+-- Another role's healthy transaction looks like a paused one, but ends sooner than this.
+CREATE OR REPLACE FUNCTION fence_internal.grace_ms() RETURNS bigint IMMUTABLE LANGUAGE sql RETURN
+  250;
+
+-- A body's part of end_holders. epoch is NULL if the caller has the key's exclusive lock.
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_holders(me fence_internal.claimant, epoch bigint,
+  busy_ms bigint, OUT evicted bigint, OUT rest fence_internal.eviction[])
+LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  after_ms bigint := fence_internal.setting_ms('evict_after');
+  unreached integer[];
+BEGIN
+  me := ROW(me.ns, me.key, epoch, NULL);
+  SELECT * INTO evicted, unreached FROM fence_internal.end_holders(me, after_ms, busy_ms);
+  IF unreached <> '{}' THEN
+    rest := ARRAY[ROW(me, NULL, NULL, after_ms, busy_ms - fence_internal.ms_since(began),
+      fence_internal.grace_ms())::fence_internal.eviction];
+  END IF;
+END $$;
+
+-- A body's part of evicting these sessions without a wait. Returns the rest, or NULL.
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_listed(me fence_internal.claimant,
+  pids integer[],
+  listed_at timestamptz, grace_ms bigint)
+RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
+DECLARE
+  after_ms bigint := fence_internal.setting_ms('evict_after');
+BEGIN
+  me := ROW(me.ns, me.key, NULL, NULL);
+  pids := (fence_internal.terminate_idle(me, pids, listed_at, after_ms)).unreached;
+  RETURN CASE WHEN pids <> '{}'
+    THEN ARRAY[ROW(me, pids, listed_at, after_ms, NULL, grace_ms)::fence_internal.eviction] END;
+END $$;
+
+-- After a failed attempt to lock the key, those that lock_key could not evict. With of_lease, also
+-- those of lock_lease, but none while a lease runs.
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_claimants(me fence_internal.claimant,
+  of_lease boolean)
+RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
+DECLARE
+  listed_at pg_catalog.timestamptz := clock_timestamp();
+  pids integer[];
+BEGIN
+  BEGIN
+    IF NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key)) THEN
+      pids := fence_internal.lockers(me);
+    ELSIF of_lease AND NOT (fence_internal.is_free(fence_internal.renewing_lock())
+      OR fence_internal.try_lock_lease(me, 1))
+    THEN
+      pids := ARRAY(SELECT fence_internal.renewers(me));
+    END IF;
+    RAISE no_data_found;  -- only a rollback releases the locks
+  EXCEPTION WHEN no_data_found THEN
+  END;
+  IF pids IS NULL OR of_lease AND fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0
+  THEN
+    RETURN NULL;
+  END IF;
+  RETURN fence_internal.begin_on_listed(me,
+    ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured()), listed_at,
+    fence_internal.grace_ms());
+END $$;
+
+-- Names those sessions whose transaction still uses the key after grace_ms. A connection names each
+-- transaction about once in ten seconds. It remembers them in a setting that decides nothing else.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.warn_of(me fence_internal.claimant, pids integer[],
+  grace_ms bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  now_s bigint := floor(date_part('epoch', began));
+  -- The Unix time of the first warning, and the transactions.
+  told pg_catalog.text[] COLLATE pg_catalog."C" :=
+    string_to_array(current_setting('fence_internal.told', true), ' ');
+  xacts pg_catalog.text[];
+  pid integer;
+BEGIN
+  IF (told[1] BETWEEN (now_s - 9)::text AND now_s::text) IS NOT TRUE THEN
+    told := ARRAY[now_s::text];
+  END IF;
+  LOOP
+    SELECT array_agg(DISTINCT l.pid), array_agg(DISTINCT l.xact) INTO pids, xacts
+    FROM fence_internal.hold AS l
+    WHERE l.pid = ANY (pids) AND l.xact <> ALL (told) AND (xacts IS NULL OR l.xact = ANY (xacts))
+      AND (l.held = fence_internal.holder_lock(me.ns, me.key, 0)
+        OR l.id IN (fence_internal.key_lock(me.ns, me.key), fence_internal.renewing_lock()))
+      AND l.pid NOT IN (SELECT fence_internal.honoured_claimants(me));
+    IF pids IS NULL THEN
+      RETURN;
+    END IF;
+    EXIT WHEN (fence_internal.ms_since(began) < grace_ms) IS NOT TRUE;
+    PERFORM pg_sleep(least(2 + fence_internal.ms_since(began) / 2, 25) / 1000.0);
+  END LOOP;
+  FOREACH pid IN ARRAY pids LOOP
+    RAISE WARNING 'fence cannot evict process %, whose open transaction may block the owner of'
+        ' key %',
+      pid, fence_internal.escaped(to_json(me.ns || '/' || me.key)::text)
+      USING ERRCODE = '01Z01',
+      HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
+          ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
+          ' pg_read_all_stats TO %s',
+        pid,
+        (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n
+          WHERE n.nspname = 'fence_internal'));
+  END LOOP;
+  PERFORM set_config('fence_internal.told', array_to_string(told || xacts, ' '), false);
+END $$;
+
+-- The wrapper evicts after the takeover, and that may outlast the new lease. So this starts the
+-- lease again, and adds the evictions to the history. Only this transaction can see its assertion,
+-- so a row with the same xmin is one that it wrote, and that nobody else has seen.
+-- [PUBLIC may execute] It changes only what belongs to this transaction's takeover.
+CREATE OR REPLACE FUNCTION fence_internal.finish_takeover(namespace text, key text, evicted bigint)
+RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
+#variable_conflict use_variable
+DECLARE
+  a pg_catalog.record;
+  lease_ms bigint;
+BEGIN
+  PERFORM fence_internal.check_unrestricted();
+  SELECT one.xmin, one.* INTO a FROM fence_internal.assertion AS one
+  WHERE (one.xact, one.namespace, one.key)
+      = (pg_current_xact_id_if_assigned(), namespace COLLATE "C", key COLLATE "C")
+    AND one.claimed;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  IF evicted > 0 THEN
+    UPDATE fence_internal.history AS h SET evicted = h.evicted + evicted
+    WHERE (h.namespace, h.key) = (a.namespace, a.key) AND h.xmin = a.xmin
+      AND coalesce(h.next_epoch, h.epoch) = a.epoch
+      AND (h.cause = 'deposed') = (a.writer = '');  -- see depose
+    UPDATE fence_internal.handover AS h SET at = clock_timestamp()
+    WHERE (h.namespace, h.key, h.epoch) = (a.namespace, a.key, a.epoch) AND h.xmin = a.xmin;
+    -- An evicted session may have locked the winner's place.
+    PERFORM fence_internal.leave_line(ROW(a.namespace, a.key, a.epoch, a.writer), NULL);
+  END IF;
+  UPDATE fence_internal.lease AS l SET renewed_at = clock_timestamp()
+  WHERE (l.namespace, l.key, l.epoch) = (a.namespace, a.key, a.epoch) AND l.xmin = a.xmin
+  RETURNING l.length_ms INTO lease_ms;
+  PERFORM pg_advisory_xact_lock_shared(fence_internal.deadline_lock(
+    CASE WHEN a.writer = '' THEN 30000 ELSE lease_ms END));
+END $$;
+
+-- The wrapper's part. evicted counts the key's holders. due_ms is when to look at the other
+-- sessions again, which is at most a second from now.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.evict_as_caller(evictions fence_internal.eviction[],
+  OUT evicted bigint, OUT due_ms bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+  e fence_internal.eviction;
+  round pg_catalog.record;
+BEGIN
+  evicted := 0;
+  due_ms := 1000;
+  FOREACH e IN ARRAY coalesce(evictions, '{}') LOOP
+    BEGIN
+      IF e.pids IS NULL THEN
+        round := fence_internal.end_holders(e.me, e.after_ms, e.busy_ms);
+        evicted := evicted + round.evicted;
+      ELSE
+        round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+        due_ms := least(due_ms, round.due_ms);
+      END IF;
+      IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN
+        PERFORM fence_internal.warn_of(e.me, round.unreached, e.grace_ms);
+      END IF;
+    EXCEPTION WHEN insufficient_privilege THEN  -- the provider refuses pg_locks
+      RAISE WARNING 'fence cannot evict the transactions that may block the owner of key %: %',
+        fence_internal.escaped(to_json((e.me).ns || '/' || (e.me).key)::text), SQLERRM
+        USING ERRCODE = '01Z01', HINT = 'grant that privilege to the role of this session';
+    END;
+    IF e.pids IS NULL AND (e.me).epoch IS NULL THEN
+      PERFORM fence_internal.finish_takeover((e.me).ns, (e.me).key, evicted);
+    END IF;
+  END LOOP;
 END $$;
 -- The fence. A write checks the record, but only to refuse a superseded owner early, and adds a row
 -- to the table assertion. That row's deferred trigger makes the deciding check under the key's
@@ -1655,15 +1906,35 @@ BEGIN
   RETURN true;
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.fence_evict(namespace text, key text, epoch bigint, writer text)
-RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.evict_others(invoker fence_internal.invoker,
+  namespace text,
+  key text, epoch bigint, writer text)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  begun pg_catalog.record;
 BEGIN
-  PERFORM fence_internal.admit(me, 'own'),
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_evict(text, text, bigint, text)'),
+    fence_internal.admit(me, 'own'),
     fence_internal.check_owner(me),
     fence_internal.check_snapshot(me);
-  RETURN fence_internal.evict_holders(me, 0);
+  begun := fence_internal.begin_on_holders(me, me.epoch, 0);
+  RETURN ROW(to_jsonb(begun.evicted), begun.rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_evict(namespace text, key text, epoch bigint, writer text)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  done fence_internal.outcome :=
+    fence_internal.evict_others(current_user, namespace, key, epoch, writer);
+BEGIN
+  IF done.evictions IS NOT NULL THEN
+    RETURN pg_catalog.int8pl(pg_catalog.int8(done.result),
+      (fence_internal.evict_as_caller(done.evictions)).evicted);
+  END IF;
+  RETURN pg_catalog.int8(done.result);
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_drain(namespace text, key text, epoch bigint, writer text,
@@ -2388,8 +2659,9 @@ BEGIN
         HINT = 'retry the transaction';
     ELSIF fence_internal.ms_since(began) > fence_internal.setting_ms('commit_wait') THEN
       RAISE lock_not_available
-          USING MESSAGE = 'could not lock a lease that another session is renewing',
-        HINT = 'retry the transaction';
+          USING MESSAGE = concat('could not lock a lease that another session is renewing',
+            fence_internal.held_by(ARRAY(SELECT fence_internal.renewers(me)))),
+        HINT = 'retry; if that process is paused, end it with pg_terminate_backend';
     END IF;
   END LOOP;
 END $$;
@@ -2436,7 +2708,8 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Like assert_at_once, for a renewal that is at least as long as the stored lease.
+-- Like assert_at_once, for a renewal that is at least as long as the stored lease, and has nobody
+-- to evict.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint,
   writer text,
@@ -2453,6 +2726,7 @@ BEGIN
       AND CASE WHEN fence_internal.repeats_claim(r, epoch, writer) AND lease_ms >= (
           SELECT l.length_ms FROM fence_internal.lease AS l
           WHERE (l.namespace, l.key) = (ns COLLATE "C", key COLLATE "C"))
+          AND NOT fence_internal.has_earlier_holders(r.holder)
         THEN pg_try_advisory_xact_lock_shared(r.holder) END;
   END IF;
   RETURN FOUND;
@@ -2460,17 +2734,23 @@ END $$;
 
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
 -- successor needs.
-CREATE OR REPLACE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text,
-  lease_ms bigint DEFAULT 30000)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.renew(invoker fence_internal.invoker, namespace text,
+  key text,
+  epoch bigint, writer text, lease_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant;
   r fence_internal.record;
   left_ms bigint;
   added boolean;
+  rest fence_internal.eviction[];
 BEGIN
-  IF fence_internal.renew_at_once(namespace, key, epoch, writer, lease_ms) THEN
-    RETURN jsonb_build_object('remaining_ms', lease_ms);
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_renew(text, text, bigint, text, bigint)')
+  THEN
+    PERFORM fence_internal.refuse_call('fence.fence_renew(text, text, bigint, text, bigint)');
+  ELSIF fence_internal.renew_at_once(namespace, key, epoch, writer, lease_ms) THEN
+    RETURN ROW(jsonb_build_object('remaining_ms', lease_ms), rest);
   ELSIF epoch IS NULL
     OR (lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000) IS NOT TRUE
   THEN
@@ -2488,7 +2768,25 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  RETURN jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms));
+  IF lease_ms > 0 AND fence_internal.has_earlier_holders(r.holder) THEN
+    rest := fence_internal.begin_on_earlier_owners(jsonb_build_array(jsonb_build_object(
+      'namespace', namespace, 'key', key, 'epoch', epoch, 'writer', writer)));
+  END IF;
+  RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text,
+  lease_ms bigint DEFAULT 30000)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  done fence_internal.outcome :=
+    fence_internal.renew(current_user, namespace, key, epoch, writer, lease_ms);
+BEGIN
+  IF done.evictions IS NOT NULL THEN
+    PERFORM fence_internal.evict_as_caller(done.evictions);
+  END IF;
+  RETURN done.result;
 END $$;
 
 -- One attempt to wait for another session's claim or depose. It keeps no lock, which would block a
@@ -2935,14 +3233,17 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
--- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record.
+-- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
+-- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
+-- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
 -- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
-  OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
+CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, wait_ms bigint,
+  began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
+  OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
 LANGUAGE plpgsql AS $$
 DECLARE
-  began pg_catalog.timestamptz := clock_timestamp();
-  told pg_catalog.timestamptz := began;
+  arrival pg_catalog.timestamptz := clock_timestamp();
+  told pg_catalog.timestamptz := arrival;
   free_since pg_catalog.timestamptz;
   patience_ms bigint := 1;
   missed_ms bigint := 0;
@@ -2951,6 +3252,15 @@ DECLARE
   has_turn boolean;
   attempt pg_catalog.record;
 BEGIN
+  IF due_ms IS NOT NULL THEN  -- the caller keeps its place, which its locks show
+    SELECT max(l.ticket)
+        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)),
+      CASE WHEN bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)) THEN 0 ELSE 1 END
+    INTO ticket, ahead FROM fence_internal.lock AS l WHERE l.pid = pg_backend_pid();
+    free_since := began;
+    patience_ms := fence_internal.patience_ms(began, wait_ms, 0);
+    RAISE NOTICE 'fence_acquire is waiting for the key';
+  END IF;
   LOOP
     r := fence_internal.read_record(me);
     IF r.site = fence_internal.site() THEN
@@ -2962,9 +3272,9 @@ BEGIN
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
     free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
     IF ahead > 0 THEN
-      ahead := fence_internal.places_ahead(me, began, NULL);
+      ahead := fence_internal.places_ahead(me, arrival, NULL);
       IF ahead > 0 AND left_ms = 0 THEN
-        ahead := fence_internal.places_ahead(me, began, fence_internal.free_ms(r));
+        ahead := fence_internal.places_ahead(me, arrival, fence_internal.free_ms(r));
       END IF;
     END IF;
     has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
@@ -2975,12 +3285,15 @@ BEGIN
         OR fence_internal.is_first(me, ticket))
     THEN
       attempt := fence_internal.lock_if_free(me, free_since,
-        fence_internal.ms_since(free_since) + greatest(patience_ms, 20));
+        fence_internal.ms_since(free_since) + greatest(least(patience_ms, due_ms), 20));
       EXIT WHEN attempt.locked;
       CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
+      rest := fence_internal.begin_on_claimants(me, true);
     END IF;
+    -- Nothing wakes an attempt when the lease of an uncommitted claim ends.
+    due_ms := CASE WHEN has_turn AND fence_internal.is_honoured(me) THEN 1000 END;
     patience_ms := fence_internal.patience_ms(began, wait_ms,
-      CASE WHEN has_turn AND NOT fence_internal.is_honoured(me) THEN 0 ELSE 1 END);
+      CASE WHEN has_turn AND due_ms IS NULL THEN 0 ELSE 1 END);
     IF patience_ms <= 0 THEN
       PERFORM fence_internal.refuse_owner(
         CASE left_ms
@@ -3012,16 +3325,20 @@ BEGIN
         THEN pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key)) END,
       pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END, patience_ms,
         2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
+    IF rest IS NOT NULL THEN
+      locked := false;
+      RETURN;
+    END IF;
   END LOOP;
   IF ticket IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
   END IF;
 
+  locked := true;
   r := attempt.r;
-  me.epoch := r.epoch;
   evicted := 0;
   IF fence_internal.was_asserted(me, r.holder) THEN
-    evicted := fence_internal.evict_holders(me,
+    SELECT * INTO evicted, rest FROM fence_internal.begin_on_holders(me, NULL,
       least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
   END IF;
   IF ahead IS NOT NULL THEN
@@ -3029,18 +3346,24 @@ BEGIN
   END IF;
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.fence_acquire(namespace text, key text,
-  lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text,
+  key text,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   minted pg_catalog.text := gen_random_uuid();
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, fence_internal.writer_hash(minted));
   r fence_internal.record := fence_internal.read_record(me);
   evicted bigint := 0;
   ticket integer;
+  rest fence_internal.eviction[];
   awaited pg_catalog.record;
   taken pg_catalog.record;
 BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_acquire(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_acquire(text, text, bigint, bigint)');
+  END IF;
   -- A key that has a record has a valid name.
   IF (lease_ms BETWEEN 100 AND 86400000
     AND wait_ms BETWEEN 0 AND 86400000 AND r.key IS NOT NULL) IS NOT TRUE
@@ -3059,7 +3382,11 @@ BEGIN
   IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
     PERFORM fence_internal.admit(me, 'own'),
       CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_key(me, wait_ms);
+    awaited := fence_internal.await_turn(me, wait_ms, least(began, clock_timestamp()), due_ms);
+    rest := awaited.rest;
+    IF NOT awaited.locked THEN
+      RETURN ROW(NULL::jsonb, rest);
+    END IF;
     r := awaited.r;
     evicted := awaited.evicted;
     ticket := awaited.ticket;
@@ -3069,8 +3396,27 @@ BEGIN
   IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
     RAISE NOTICE 'fence_acquire has claimed the key';
   END IF;
-  RETURN jsonb_build_object('epoch', taken.minted::text, 'writer', minted, 'last', taken.last::text,
-    'remaining_ms', lease_ms);
+  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
+    'last', taken.last::text, 'remaining_ms', lease_ms), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_acquire(namespace text, key text,
+  lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.acquire(current_user, namespace, key, lease_ms, wait_ms, began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.try_fence_acquire(namespace text, key text,
@@ -3099,9 +3445,12 @@ BEGIN
     'remaining_ms', lease_ms);
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.fence_campaign(namespace text, key text, writer text,
-  lease_ms bigint DEFAULT 30000, label text DEFAULT NULL)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- A campaign does not wait for a claim, so it returns one to the wrapper only at its first try.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.run_campaign(invoker fence_internal.invoker,
+  namespace text,
+  key text, writer text, lease_ms bigint, label text, first_try boolean)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   r fence_internal.record;
@@ -3113,8 +3462,11 @@ DECLARE
   ahead bigint;
   attempt pg_catalog.record;
   evicted bigint := 0;
+  rest fence_internal.eviction[];
 BEGIN
-  PERFORM fence_internal.require(lease_ms BETWEEN 100 AND 86400000,
+  PERFORM fence_internal.require_call(invoker,
+      'fence.fence_campaign(text, text, text, bigint, text)'),
+    fence_internal.require(lease_ms BETWEEN 100 AND 86400000,
       ARRAY['ZF010', 'out_of_range: lease_ms must be an integer from 100 to 86400000',
         'pass the lease duration in milliseconds'], me.ns, me.key),
     CASE WHEN label <> ''
@@ -3122,7 +3474,7 @@ BEGIN
         'pass at most 255 bytes of text, such as host:pid, or NULL'], me.ns, me.key) END;
   r := fence_internal.read_record(me);
   IF fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r) THEN
-    RETURN fence_internal.elect(me, r, writer, lease_ms, label, 0);
+    RETURN ROW(fence_internal.elect(me, r, writer, lease_ms, label, 0), rest);
   END IF;
   PERFORM fence_internal.admit(me, 'own'),
     CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
@@ -3137,9 +3489,9 @@ BEGIN
   -- With another session's open claim, the commit of the renewal would have to wait.
   IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
-    RETURN jsonb_build_object('owned', true, 'epoch', r.epoch::text,
+    RETURN ROW(jsonb_build_object('owned', true, 'epoch', r.epoch::text,
       'last', nullif(fence_internal.last_idx(me), -1)::text,
-      'remaining_ms', greatest(lease_ms, left_ms));
+      'remaining_ms', greatest(lease_ms, left_ms)), rest);
   END IF;
 
   SELECT c.ctid, c.since, c.seen INTO place FROM fence_internal.campaign AS c
@@ -3160,14 +3512,19 @@ BEGIN
     attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
     IF attempt.locked THEN
       r := attempt.r;
-      me.epoch := r.epoch;
       IF fence_internal.was_asserted(me, r.holder) THEN
-        evicted := fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after'));
+        SELECT * INTO evicted, rest
+        FROM fence_internal.begin_on_holders(me, NULL, fence_internal.setting_ms('evict_after'));
       END IF;
       IF ahead IS NOT NULL THEN  -- only now, because an evicted session may have locked the place
         PERFORM fence_internal.leave_line(me, free_ms);
       END IF;
-      RETURN fence_internal.elect(me, r, writer, lease_ms, label, evicted);
+      RETURN ROW(fence_internal.elect(me, r, writer, lease_ms, label, evicted), rest);
+    ELSIF first_try THEN
+      rest := fence_internal.begin_on_claimants(me, true);
+      IF rest IS NOT NULL THEN
+        RETURN ROW(NULL::jsonb, rest);
+      END IF;
     END IF;
   END IF;
 
@@ -3188,26 +3545,50 @@ BEGIN
         SELECT c.ctid FROM fence_internal.campaign AS c WHERE c.ctid = place.ctid
         FOR UPDATE SKIP LOCKED);
   END IF;
-  RETURN jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1,
+  RETURN ROW(jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1,
     'remaining_ms', left_ms,
-    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END);
+    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END), rest);
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
-RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_campaign(namespace text, key text, writer text,
+  lease_ms bigint DEFAULT 30000, label text DEFAULT NULL)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.run_campaign(current_user, namespace, key, writer, lease_ms, label,
+      due_ms IS NULL);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result;
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.depose(invoker fence_internal.invoker, namespace text,
+  key text,
+  epoch bigint, began timestamptz)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key);
-  began pg_catalog.timestamptz := clock_timestamp();
-  locked boolean := false;
+  locked boolean;
   r fence_internal.record;
   owned boolean;
   asserted fence_internal.assertion;
   evicted bigint := 0;
+  rest fence_internal.eviction[];
 BEGIN
-  PERFORM fence_internal.require(coalesce(epoch, 0) >= 0, ARRAY['ZF010',
-    'out_of_range: epoch must be an integer from 0 to 9223372036854775807',
-    'pass an integer from 0 to 9223372036854775807, as a number or as decimal text'], me.ns,
-    me.key);
+  began := least(began, clock_timestamp());
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_depose(text, text, bigint)'),
+    fence_internal.require(coalesce(epoch, 0) >= 0, ARRAY['ZF010',
+      'out_of_range: epoch must be an integer from 0 to 9223372036854775807',
+      'pass an integer from 0 to 9223372036854775807, as a number or as decimal text'], me.ns,
+      me.key);
   me := ROW(me.ns, me.key, 0, '');
   PERFORM fence_internal.admit(me, 'own'),
     fence_internal.check_isolation(me, 'depose the owner of %1$s'),
@@ -3220,10 +3601,14 @@ BEGIN
         RAISE no_data_found;
       END IF;
       EXIT WHEN locked;
+      rest := CASE WHEN NOT locked THEN fence_internal.begin_on_claimants(me, false) END;
+      IF rest IS NOT NULL THEN
+        RETURN ROW(NULL::jsonb, rest);
+      END IF;
       locked := fence_internal.lock_key(me, 'take', began);
     END LOOP;
   EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
-    RETURN false;
+    RETURN ROW(to_jsonb(false), rest);
   END;
   me.epoch := coalesce(r.epoch, 0);
   owned := r.writer IS NOT NULL AND r.deleted_at IS NULL;
@@ -3231,7 +3616,8 @@ BEGIN
   -- The assertion opens the key's protected rows. A write to the log checks the record, too.
   PERFORM fence_internal.replace_assertion(me);
   IF fence_internal.was_asserted(me, r.holder) THEN
-    evicted := fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after'));
+    SELECT * INTO evicted, rest
+    FROM fence_internal.begin_on_holders(me, NULL, fence_internal.setting_ms('evict_after'));
   END IF;
   PERFORM CASE WHEN owned
       THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
@@ -3242,7 +3628,23 @@ BEGIN
       'role %s called fence_depose for key %s in namespace %s, which %s',
       to_json(fence_internal.caller()), to_json(me.key), to_json(me.ns),
       CASE WHEN owned THEN 'was owned at epoch ' || r.epoch ELSE 'had no owner' END));
-  RETURN owned;
+  RETURN ROW(to_jsonb(owned), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := pg_catalog.clock_timestamp();
+  done fence_internal.outcome;
+BEGIN
+  WHILE done.result IS NULL LOOP
+    done := fence_internal.depose(current_user, namespace, key, epoch, began);
+    IF done.evictions IS NOT NULL THEN
+      PERFORM fence_internal.evict_as_caller(done.evictions);
+    END IF;
+  END LOOP;
+  RETURN pg_catalog.bool(done.result);
 END $$;
 -- fence_renew_many. It takes the renewing lock, and then tests each key's locks without keeping
 -- them. Whoever else writes a lease takes one of those locks, and then tests the renewing lock. So
@@ -3358,18 +3760,48 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN;
 END $$;
 
+-- The locks of the transactions that have waited for their client for evict_after, or that have
+-- written and are hidden from the installer. Without such a transaction, pg_locks is not read.
+CREATE OR REPLACE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE
+  plpgsql AS $$
+DECLARE
+  due pg_catalog.timestamptz := clock_timestamp()
+    - fence_internal.setting_ms('evict_after') * interval '1 ms';
+  pids integer[];
+BEGIN
+  BEGIN
+    PERFORM pg_stat_clear_snapshot();
+    pids := ARRAY(SELECT a.pid FROM pg_stat_activity AS a
+      WHERE a.pid <> pg_backend_pid() AND CASE
+        WHEN a.state_change IS NULL THEN a.backend_xid IS NOT NULL
+        ELSE a.xact_start IS NOT NULL AND a.wait_event_type = 'Client'
+          AND a.state_change <= due END);
+  EXCEPTION WHEN insufficient_privilege THEN  -- then any session may be paused
+  END;
+  IF pids = '{}' THEN
+    RETURN NULL;
+  END IF;
+  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l
+    WHERE coalesce(l.pid = ANY (pids), l.pid <> pg_backend_pid()) AND NOT l.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  RETURN NULL;
+END $$;
+
 -- Evicts the transactions that asserted these keys under an earlier owner and have paused since,
 -- without waiting. The takeover has left alone those that were busy, and nothing else runs while
--- the owner's UPDATE waits for their rows.
+-- the owner's UPDATE waits for their rows. Returns the rest, or NULL.
 -- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.evict_earlier_owners(owners jsonb)
-RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_earlier_owners(owners jsonb)
+RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
 DECLARE
   -- Only for a small batch does testing each key's locks cost less than reading all sessions.
   suspects boolean := jsonb_array_length(owners) > 8;
   element pg_catalog.jsonb;
+  listed_at pg_catalog.timestamptz;
   paused fence_internal.lock[];
   me fence_internal.claimant;
+  pids integer[];
+  rest fence_internal.eviction[];
 BEGIN
   FOR place IN 0..jsonb_array_length(owners) - 1 LOOP
     EXIT WHEN suspects;
@@ -3379,7 +3811,10 @@ BEGIN
     WHERE r.namespace = element->>'namespace' COLLATE "C"
       AND r.key = fence_internal.json_key(element->'key') COLLATE "C";
   END LOOP;
-  paused := CASE WHEN suspects THEN fence_internal.paused_locks() END;
+  IF suspects THEN
+    listed_at := clock_timestamp();
+    paused := fence_internal.paused_locks();
+  END IF;
   IF cardinality(paused) > 0 THEN
     FOR element IN
       SELECT e FROM jsonb_array_elements(owners) AS e
@@ -3389,20 +3824,32 @@ BEGIN
       me := fence_internal.listed_owner(element);
       -- The record is read after the locks, so no successor is among these. One that has not
       -- committed has the key's lock.
-      PERFORM fence_internal.evict(me,
-        ARRAY(SELECT l.pid FROM unnest(paused) AS l
-            WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
-          EXCEPT SELECT l.pid FROM unnest(paused) AS l
-          WHERE l.id = fence_internal.key_lock(me.ns, me.key)))
-      FROM fence_internal.read_record(me) AS r
+      SELECT ARRAY(SELECT l.pid FROM unnest(paused) AS l
+          WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
+        EXCEPT SELECT l.pid FROM unnest(paused) AS l
+        WHERE l.id = fence_internal.key_lock(me.ns, me.key))
+      INTO pids FROM fence_internal.read_record(me) AS r
       WHERE fence_internal.judge_owner(r, me) IS NULL
         AND fence_internal.grantee(me.ns, true) IS NOT NULL;
+      CONTINUE WHEN (pids <> '{}') IS NOT TRUE;
+      -- fence_renew may have skipped admit, and may have a snapshot from before its successor.
+      PERFORM fence_internal.check_unrestricted(), fence_internal.check_snapshot(me);
+      -- A renewal has no time for the grace, so that counts from the takeover.
+      rest := rest || fence_internal.begin_on_listed(me, pids, listed_at,
+        CASE WHEN NOT EXISTS (
+            SELECT FROM fence_internal.handover AS h
+            WHERE (h.namespace, h.key, h.epoch) = (me.ns, me.key, me.epoch)
+              AND abs(fence_internal.ms_since(h.at)) < fence_internal.grace_ms())
+          THEN 0 END);
     END LOOP;
   END IF;
+  RETURN rest;
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.renew_many(invoker fence_internal.invoker, owners jsonb,
+  lease_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   renewed bigint[] := '{}';
   away pg_catalog.text[];
@@ -3412,10 +3859,11 @@ DECLARE
   places bigint[];
   others fence_internal.claimant[];
   codes pg_catalog.text[];
+  rest fence_internal.eviction[];
 BEGIN
-  PERFORM fence_internal.check_list(owners, 'owners', 100000, NULL, ARRAY['ZF010',
-    'out_of_range: %7$s',
-    'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL);
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_renew_many(jsonb, bigint)'),
+    fence_internal.check_list(owners, 'owners', 100000, NULL, ARRAY['ZF010', 'out_of_range: %7$s',
+      'pass a JSON array of objects with the members namespace, key, epoch and writer'], NULL);
   IF (lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000) IS NOT TRUE THEN
     PERFORM fence_internal.refuse(ARRAY['ZF010',
       'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
@@ -3433,8 +3881,7 @@ BEGIN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
   END IF;
   IF cardinality(renewed) = jsonb_array_length(owners) THEN
-    PERFORM fence_internal.evict_earlier_owners(owners);
-    RETURN '[]';
+    RETURN ROW('[]'::jsonb, fence_internal.begin_on_earlier_owners(owners));
   END IF;
 
   away := fence_internal.judge_home();
@@ -3455,8 +3902,8 @@ BEGIN
     others := array_append(others, me);
     codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
   END LOOP;
-  PERFORM fence_internal.evict_earlier_owners(owners) WHERE lease_ms > 0;
-  RETURN (WITH other AS (
+  rest := CASE WHEN lease_ms > 0 THEN fence_internal.begin_on_earlier_owners(owners) END;
+  RETURN ROW((WITH other AS (
         SELECT *
         FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(
           place, code, ns, key, epoch, writer)),
@@ -3471,7 +3918,19 @@ BEGIN
         jsonb_build_object('index', place - 1, 'code', coalesce(nullif(code, ''), 'ZF016'))
         ORDER BY place),
       '[]')
-    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted));
+    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted)), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT 30000)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  done fence_internal.outcome := fence_internal.renew_many(current_user, owners, lease_ms);
+BEGIN
+  IF done.evictions IS NOT NULL THEN
+    PERFORM fence_internal.evict_as_caller(done.evictions);
+  END IF;
+  RETURN done.result;
 END $$;
 -- Entries and values.
 
@@ -4005,20 +4464,23 @@ BEGIN
   END IF;
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.fence_once(namespace text, key text, writer text,
-  tick bigint DEFAULT NULL,
-  min_interval_ms bigint DEFAULT NULL, lease_ms bigint DEFAULT 30000,
-  label text DEFAULT NULL, waited_ms bigint DEFAULT 0)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.once(invoker fence_internal.invoker, namespace text,
+  key text,
+  writer text, tick bigint, min_interval_ms bigint, lease_ms bigint, label text, waited_ms bigint,
+  first_try boolean)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   interval_ms bigint := least(coalesce(min_interval_ms, 0), 1000000000000000);
   job pg_catalog.record;
-  polled pg_catalog.jsonb;
+  polled fence_internal.outcome;
 BEGIN
-  PERFORM fence_internal.require(interval_ms >= 0, ARRAY['ZF010',
-    'out_of_range: min_interval_ms must be a non-negative integer or NULL',
-    'pass the least time between two runs in milliseconds'], me.ns, me.key),
+  PERFORM fence_internal.require_call(invoker,
+      'fence.fence_once(text, text, text, bigint, bigint, bigint, text, bigint)'),
+    fence_internal.require(interval_ms >= 0, ARRAY['ZF010',
+      'out_of_range: min_interval_ms must be a non-negative integer or NULL',
+      'pass the least time between two runs in milliseconds'], me.ns, me.key),
     fence_internal.require(tick IS NOT NULL OR interval_ms > 0, ARRAY['ZF010',
       'out_of_range: a job needs a tick or a positive min_interval_ms',
       'pass one of them, or use fence_campaign for a job that always runs'], me.ns, me.key),
@@ -4034,20 +4496,44 @@ BEGIN
     fence_internal.admit(me, 'own');
   job := fence_internal.check_job(me, tick, interval_ms, waited_ms);
   IF job.skipped IS NULL THEN
-    polled := fence.fence_campaign(namespace, key, writer, lease_ms, label);
-    IF polled->'owned' = 'false' THEN
-      RETURN polled || '{"state": "busy"}';
+    polled := fence_internal.run_campaign(current_user, namespace, key, writer, lease_ms, label,
+      first_try);
+    IF polled.result->'owned' IS DISTINCT FROM 'true' THEN
+      RETURN ROW(polled.result || '{"state": "busy"}', polled.evictions);
     END IF;
     -- The previous owner may have finished meanwhile. Now it can commit nothing more.
     job := fence_internal.check_job(me, tick, interval_ms, waited_ms);  -- with a new snapshot
   END IF;
   IF job.skipped IS NOT NULL THEN
     PERFORM fence.fence_resign(namespace, key, writer);
-    RETURN job.skipped;
+    RETURN ROW(job.skipped, polled.evictions);
   END IF;
-  me.epoch := polled->>'epoch';
+  me.epoch := polled.result->>'epoch';
   PERFORM fence_internal.put_mark(me, 'fence.attempted', job.date_ms);
-  RETURN polled || jsonb_build_object('state', 'yours', 'run', concat(tick, '/', job.date_ms));
+  RETURN ROW(
+    polled.result || jsonb_build_object('state', 'yours', 'run', concat(tick, '/', job.date_ms)),
+    polled.evictions);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_once(namespace text, key text, writer text,
+  tick bigint DEFAULT NULL,
+  min_interval_ms bigint DEFAULT NULL, lease_ms bigint DEFAULT 30000,
+  label text DEFAULT NULL, waited_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.once(current_user, namespace, key, writer, tick, min_interval_ms,
+      lease_ms, label, waited_ms, due_ms IS NULL);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result;
 END $$;
 
 -- A step is this number, the ID of its transaction and that of its subtransaction. After a crash,
@@ -5579,6 +6065,33 @@ END $$;
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
 RETURN NOT fence_internal.may_list();
+
+CREATE OR REPLACE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint)
+RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.begin_on_holders(me, me.epoch, busy_ms)).evicted;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.evict_earlier_owners(owners jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.begin_on_earlier_owners(owners);
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
+  OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
+LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  awaited pg_catalog.record := fence_internal.await_turn(me, wait_ms, began, NULL);
+BEGIN
+  WHILE NOT awaited.locked LOOP
+    awaited := fence_internal.await_turn(me, wait_ms, began, 1000);
+  END LOOP;
+  r := awaited.r;
+  evicted := awaited.evicted;
+  ticket := awaited.ticket;
+END $$;
 -- What only the extension has exists here too, so that a program gets ZF012 and not "does not
 -- exist".
 
@@ -5836,11 +6349,14 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   VALUES ('USAGE', 'SCHEMA fence_internal')
   UNION ALL
   SELECT 'SELECT', format('TABLE %s', name::regclass) FROM unnest(ARRAY[
-    'fence_internal.readable_place'
+    'fence_internal.readable_place',
+    'fence_internal.hold'
     ]) AS name
   UNION ALL
   SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
     'fence_internal.escaped(text)',
+    'fence_internal.run_campaign(fence_internal.invoker, text, text, text, bigint, text, boolean)',
+    'fence_internal.depose(fence_internal.invoker, text, text, bigint, timestamptz)',
     'fence_internal.keys_listed()',
     'fence_internal.may_list()',
     'fence_internal.list_keys(text)',
@@ -5856,19 +6372,36 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
     'fence_internal.key_expression(regclass, text, text[], text)',
     'fence_internal.conditions(regclass, text, text[], text)',
+    'fence_internal.sessions()',
+    'fence_internal.terminate_idle(fence_internal.claimant, integer[], timestamptz, bigint)',
+    'fence_internal.is_superseded(fence_internal.invoker, text, text, bigint)',
+    'fence_internal.end_holders(fence_internal.claimant, bigint, bigint)',
+    'fence_internal.warn_of(fence_internal.claimant, integer[], bigint)',
+    'fence_internal.finish_takeover(text, text, bigint)',
+    'fence_internal.evict_as_caller(fence_internal.eviction[])',
     'fence_internal.ms_between(timestamptz, timestamptz)',
     'fence_internal.end_of(text, boolean, timestamptz, fence_internal.lease, timestamptz,'
       ' timestamptz)',
+    'fence_internal.once(fence_internal.invoker, text, text, text, bigint, bigint, bigint, text,'
+      ' bigint, boolean)',
     'fence_internal.joined(text[])',
     'fence.fence_key(text[])',
     'fence_internal.not_in_future(timestamptz, bigint)',
     'fence_internal.lease_began(fence_internal.lease, bigint)',
     'fence_internal.ms_left(fence_internal.lease, bigint)',
+    'fence_internal.renew(fence_internal.invoker, text, text, bigint, text, bigint)',
     'fence_internal.place_counts(timestamptz, bigint)',
     'fence_internal.places()',
     'fence_internal.key_lock(text, text)',
+    'fence_internal.renewing_lock()',
+    'fence_internal.deadline_lock(bigint)',
+    'fence_internal.is_claimed(bigint)',
+    'fence_internal.holder_lock(text, text, bigint)',
     'fence_internal.queue(text, text)',
-    'fence_internal.sessions()',
+    'fence_internal.honoured()',
+    'fence_internal.honoured_claimants(fence_internal.claimant)',
+    'fence_internal.waits_for_us(integer[])',
+    'fence_internal.evict_others(fence_internal.invoker, text, text, bigint, text)',
     'fence_internal.require_relation(regclass)',
     'fence_internal.check_row(regclass, text, text[], boolean)',
     'fence_internal.refuse_write()',
@@ -5892,11 +6425,14 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.string_fault(jsonb, integer)',
     'fence_internal.fingerprint(bytea)',
     'fence_internal.lacks(text)',
+    'fence_internal.renew_many(fence_internal.invoker, jsonb, bigint)',
     'fence_internal.has_listed_enough(oid)',
     'fence.fence_shard(text, integer)',
     'fence_internal.may_replicate(regclass)',
     'fence_internal.pending_trim(text, text)',
     'fence_internal.ms_since(timestamptz)',
+    'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
+      ' bigint)',
     'fence_internal.passes(regclass, text, boolean, boolean)',
     'fence_internal.owned_columns(regclass)',
     'fence_internal.check_update(regclass, text, text[], text[], record, record)',
@@ -5940,6 +6476,8 @@ DECLARE
     'fence_internal.admit_reader(name, text)',
     'fence_internal.elect(fence_internal.claimant, fence_internal.record, text, bigint, text,'
       ' bigint)',
+    'fence.fence_campaign(text, text, text, bigint, text)',
+    'fence.fence_depose(text, text, bigint)',
     'fence_internal.replace_assertion(fence_internal.claimant)',
     'fence_internal.last_idx(fence_internal.claimant)',
     'fence_internal.log_end(fence_internal.record)',
@@ -5958,12 +6496,14 @@ DECLARE
     'fence_internal.record_end(fence_internal.record, text, bigint, bigint, text, bigint)',
     'fence_internal.record_takeover(fence_internal.claimant, fence_internal.record, text, bigint)',
     'fence_internal.keep_release(fence_internal.claimant)',
+    'fence.fence_once(text, text, text, bigint, bigint, bigint, text, bigint)',
     'fence_internal.lease_left_ms(fence_internal.record)',
     'fence_internal.extend_lease(fence_internal.claimant, bigint)',
     'fence_internal.missed_ms(fence_internal.record)',
     'fence_internal.end_ownership(text, text)',
     'fence_internal.end_brief_hold(fence_internal.assertion)',
     'fence_internal.renew_at_once(text, text, bigint, text, bigint)',
+    'fence.fence_renew(text, text, bigint, text, bigint)',
     'fence_internal.free_ms(fence_internal.record)',
     'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',
     'fence_internal.judge_home()',
@@ -5979,13 +6519,15 @@ DECLARE
     'fence_internal.add_assertion(fence_internal.record, boolean, bigint, boolean)',
     'fence_internal.assert_at_once(text, text, bigint, text, boolean)',
     'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
+    'fence.fence_evict(text, text, bigint, text)',
     'fence_internal.caller_owns(regclass)',
     'fence_internal.require(boolean, text[], text, text, bigint)',
     'fence_internal.checked(text, integer, text[], text, text)',
     'fence_internal.writer_hash(text)',
     'fence_internal.identify(text, text, bigint, text)',
     'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
-    'fence_internal.evict_earlier_owners(jsonb)',
+    'fence_internal.begin_on_earlier_owners(jsonb)',
+    'fence.fence_renew_many(jsonb, bigint)',
     'fence_internal.mirrored_subscription()',
     'fence_internal.owners_label(fence_internal.record)',
     'fence_internal.own_assertion(fence_internal.claimant)',
@@ -5993,7 +6535,8 @@ DECLARE
     'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint, text,'
       ' bigint)',
     'fence_internal.lock_if_idle(fence_internal.record)',
-    'fence_internal.await_key(fence_internal.claimant, bigint)',
+    'fence_internal.await_turn(fence_internal.claimant, bigint, timestamptz, bigint)',
+    'fence.fence_acquire(text, text, bigint, bigint)',
     'fence_internal.latest_protection(regclass)',
     'fence_internal.is_overridden(regclass)'
   ];
@@ -6192,7 +6735,7 @@ RETURN coalesce((SELECT e.extowner FROM pg_catalog.pg_extension AS e WHERE e.ext
 COMMENT ON FUNCTION fence_internal.fence_owner() IS
 'Returns the extension''s owner, or the SQL edition''s installer';
 
-IF old_version < '{0,4,0}' THEN
+IF old_version < '{0,5,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.weakness(kind, severity, problem) AS
 TABLE fence_internal.shared_weakness
 UNION ALL
@@ -6206,10 +6749,13 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
   ('no_writer', 'warning',
     'only the installer may write, and it can bypass the check: it can change Fence''s tables'
     ' and functions, and disable the triggers of its own tables'),
-  ('cannot_evict', 'warning', 'Fence cannot evict paused sessions of this writer'),
+  ('cannot_evict', 'warning',
+    'Fence cannot evict paused sessions of this writer when another login role takes over'),
   ('catalog_refused', 'warning', '%s'), ('detection_refused', 'warning', '%s'),
   ('checks_skipped', 'info', 'some checks were skipped: %s');
+END IF;
 
+IF old_version < '{0,4,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.protected_settings AS
 SELECT relation, columns, inserts, mode FROM fence_internal.protected;
 END IF;
@@ -7350,14 +7896,21 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     ELSE has_table_privilege(n.name, 'SELECT') END
 $$;
 
+CREATE OR REPLACE FUNCTION fence_internal.may_evict(role oid,
+  victim oid) RETURNS boolean STABLE LANGUAGE sql
+RETURN pg_has_role(role, victim, 'USAGE')
+  OR pg_has_role(role, 'pg_signal_backend', 'USAGE')
+    AND pg_has_role(role, 'pg_read_all_stats', 'USAGE');
+
+-- A role can evict its own sessions, so only another writer may be unable to.
 CREATE OR REPLACE FUNCTION fence_internal.eviction_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
   SELECT 'cannot_evict', format('role %I', w.name), NULL,
     format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
   FROM fence_internal.writer AS w
-  WHERE NOT pg_has_role(w.oid, 'USAGE')
-    AND NOT (pg_has_role('pg_signal_backend', 'USAGE')
-      AND pg_has_role('pg_read_all_stats', 'USAGE'))
+  WHERE NOT fence_internal.may_evict(fence_internal.fence_owner(), w.oid)
+    AND EXISTS (SELECT FROM fence_internal.writer AS other
+      WHERE NOT fence_internal.may_evict(other.oid, w.oid))
 $$;
 
 -- A provider may refuse any catalog. That costs the findings of one finder, and not the others.

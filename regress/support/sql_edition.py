@@ -12,11 +12,13 @@ from typing import Any, Iterator
 from pghost import ServerError
 from pgserver import DATABASE, Server
 
-# Owns the database and installs Fence. Its two memberships let it evict.
+# Owns the database and installs Fence.
 INSTALLER = "installer"
+# Its membership in these roles, "the GRANT", lets it evict the sessions of any login role.
+EVICTS = "pg_signal_backend, pg_read_all_stats"
 # May write in every namespace, and use the tables that the installer creates.
 APP = "app"
-ROLES = f"""CREATE ROLE {INSTALLER} LOGIN IN ROLE pg_signal_backend, pg_read_all_stats;
+ROLES = f"""CREATE ROLE {INSTALLER} LOGIN IN ROLE {EVICTS};
             CREATE ROLE {APP} LOGIN"""
 GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
              GRANT CREATE ON SCHEMA public TO {APP};
@@ -71,6 +73,15 @@ class SqlServer(Server):
         self.sql(f"CREATE DATABASE {name} OWNER {INSTALLER}", database="postgres")
         if install:
             self.install(name)
+
+    @contextlib.contextmanager
+    def without_grant(self) -> Iterator[None]:
+        """As after the README's set-up alone."""
+        self.sql(f"REVOKE {EVICTS} FROM {INSTALLER}", database="postgres")
+        try:
+            yield
+        finally:
+            self.sql(f"GRANT {EVICTS} TO {INSTALLER}", database="postgres")
 
     @contextlib.contextmanager
     def database(self, install: bool = True) -> Iterator[str]:

@@ -12,9 +12,11 @@ BEGIN
     'remaining_ms', lease_ms);
 END $$;
 
-CREATE FUNCTION fence.fence_campaign(namespace text, key text, writer text,
-  lease_ms bigint DEFAULT @default_key_lease_ms, label text DEFAULT NULL)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- A campaign does not wait for a claim, so it returns one to the wrapper only at its first try.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.run_campaign(invoker fence_internal.invoker, namespace text,
+  key text, writer text, lease_ms bigint, label text, first_try boolean)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   r fence_internal.record;
@@ -26,14 +28,17 @@ DECLARE
   ahead bigint;
   attempt record;
   evicted bigint := 0;
+  rest fence_internal.eviction[];
 BEGIN
-  PERFORM fence_internal.require(lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
+  PERFORM fence_internal.require_call(invoker,
+      'fence.fence_campaign(text, text, text, bigint, text)'),
+    fence_internal.require(lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
       @bad_campaign_lease_ms, me.ns, me.key),
     CASE WHEN label <> ''
       THEN fence_internal.checked(label, @longest_name, @bad_label, me.ns, me.key) END;
   r := fence_internal.read_record(me);
   IF fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r) THEN
-    RETURN fence_internal.elect(me, r, writer, lease_ms, label, 0);
+    RETURN ROW(fence_internal.elect(me, r, writer, lease_ms, label, 0), rest);
   END IF;
   PERFORM fence_internal.admit(me, 'own'),
     CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
@@ -48,9 +53,9 @@ BEGIN
   -- With another session's open claim, the commit of the renewal would have to wait.
   IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
-    RETURN jsonb_build_object('owned', true, 'epoch', r.epoch::text,
+    RETURN ROW(jsonb_build_object('owned', true, 'epoch', r.epoch::text,
       'last', nullif(fence_internal.last_idx(me), -1)::text,
-      'remaining_ms', greatest(lease_ms, left_ms));
+      'remaining_ms', greatest(lease_ms, left_ms)), rest);
   END IF;
 
   SELECT c.ctid, c.since, c.seen INTO place FROM fence_internal.campaign AS c
@@ -71,14 +76,19 @@ BEGIN
     attempt := fence_internal.lock_if_free(me, clock_timestamp() - interval '20 ms', 40);
     IF attempt.locked THEN
       r := attempt.r;
-      me.epoch := r.epoch;
       IF fence_internal.was_asserted(me, r.holder) THEN
-        evicted := fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after'));
+        SELECT * INTO evicted, rest
+        FROM fence_internal.begin_on_holders(me, NULL, fence_internal.setting_ms('evict_after'));
       END IF;
       IF ahead IS NOT NULL THEN  -- only now, because an evicted session may have locked the place
         PERFORM fence_internal.leave_line(me, free_ms);
       END IF;
-      RETURN fence_internal.elect(me, r, writer, lease_ms, label, evicted);
+      RETURN ROW(fence_internal.elect(me, r, writer, lease_ms, label, evicted), rest);
+    ELSIF first_try THEN
+      rest := fence_internal.begin_on_claimants(me, true);
+      IF rest IS NOT NULL THEN
+        RETURN ROW(NULL::jsonb, rest);
+      END IF;
     END IF;
   END IF;
 
@@ -99,23 +109,46 @@ BEGIN
         SELECT c.ctid FROM fence_internal.campaign AS c WHERE c.ctid = place.ctid
         FOR UPDATE SKIP LOCKED);
   END IF;
-  RETURN jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1,
+  RETURN ROW(jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1,
     'remaining_ms', left_ms,
-    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END);
+    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END), rest);
 END $$;
 
-CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
-RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_campaign(namespace text, key text, writer text,
+  lease_ms bigint DEFAULT @default_key_lease_ms, label text DEFAULT NULL)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.run_campaign(current_user, namespace, key, writer, lease_ms, label,
+      due_ms IS NULL);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result;
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.depose(invoker fence_internal.invoker, namespace text, key text,
+  epoch bigint, began timestamptz)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key);
-  began timestamptz := clock_timestamp();
-  locked boolean := false;
+  locked boolean;
   r fence_internal.record;
   owned boolean;
   asserted fence_internal.assertion;
   evicted bigint := 0;
+  rest fence_internal.eviction[];
 BEGIN
-  PERFORM fence_internal.require(coalesce(epoch, 0) >= 0, @bad_epoch, me.ns, me.key);
+  began := least(began, clock_timestamp());
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_depose(text, text, bigint)'),
+    fence_internal.require(coalesce(epoch, 0) >= 0, @bad_epoch, me.ns, me.key);
   me := ROW(me.ns, me.key, 0, '');
   PERFORM fence_internal.admit(me, 'own'),
     fence_internal.check_isolation(me, 'depose the owner of %1$s'),
@@ -128,10 +161,14 @@ BEGIN
         RAISE no_data_found;
       END IF;
       EXIT WHEN locked;
+      rest := CASE WHEN NOT locked THEN fence_internal.begin_on_claimants(me, false) END;
+      IF rest IS NOT NULL THEN
+        RETURN ROW(NULL::jsonb, rest);
+      END IF;
       locked := fence_internal.lock_key(me, 'take', began);
     END LOOP;
   EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
-    RETURN false;
+    RETURN ROW(to_jsonb(false), rest);
   END;
   me.epoch := coalesce(r.epoch, 0);
   owned := r.writer IS NOT NULL AND r.deleted_at IS NULL;
@@ -139,7 +176,8 @@ BEGIN
   -- The assertion opens the key's protected rows. A write to the log checks the record, too.
   PERFORM fence_internal.replace_assertion(me);
   IF fence_internal.was_asserted(me, r.holder) THEN
-    evicted := fence_internal.evict_holders(me, fence_internal.setting_ms('evict_after'));
+    SELECT * INTO evicted, rest
+    FROM fence_internal.begin_on_holders(me, NULL, fence_internal.setting_ms('evict_after'));
   END IF;
   PERFORM CASE WHEN owned
       THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
@@ -150,5 +188,21 @@ BEGIN
       'role %s called fence_depose for key %s in namespace %s, which %s',
       to_json(fence_internal.caller()), to_json(me.key), to_json(me.ns),
       CASE WHEN owned THEN 'was owned at epoch ' || r.epoch ELSE 'had no owner' END));
-  RETURN owned;
+  RETURN ROW(to_jsonb(owned), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := pg_catalog.clock_timestamp();
+  done fence_internal.outcome;
+BEGIN
+  WHILE done.result IS NULL LOOP
+    done := fence_internal.depose(current_user, namespace, key, epoch, began);
+    IF done.evictions IS NOT NULL THEN
+      PERFORM fence_internal.evict_as_caller(done.evictions);
+    END IF;
+  END LOOP;
+  RETURN pg_catalog.bool(done.result);
 END $$;

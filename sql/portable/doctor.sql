@@ -16,7 +16,8 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
   ('no_writer', 'warning',
     'only the installer may write, and it can bypass the check: it can change Fence''s tables'
     ' and functions, and disable the triggers of its own tables'),
-  ('cannot_evict', 'warning', 'Fence cannot evict paused sessions of this writer'),
+  ('cannot_evict', 'warning',
+    'Fence cannot evict paused sessions of this writer when another login role takes over'),
   ('catalog_refused', 'warning', '%s'), ('detection_refused', 'warning', '%s'),
   ('checks_skipped', 'info', 'some checks were skipped: %s');
 
@@ -238,14 +239,20 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     ELSE has_table_privilege(n.name, 'SELECT') END
 $$;
 
+CREATE FUNCTION fence_internal.may_evict(role oid, victim oid) RETURNS boolean STABLE LANGUAGE sql
+RETURN pg_has_role(role, victim, 'USAGE')
+  OR pg_has_role(role, 'pg_signal_backend', 'USAGE')
+    AND pg_has_role(role, 'pg_read_all_stats', 'USAGE');
+
+-- A role can evict its own sessions, so only another writer may be unable to.
 CREATE FUNCTION fence_internal.eviction_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
   SELECT 'cannot_evict', format('role %I', w.name), NULL,
     format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
   FROM fence_internal.writer AS w
-  WHERE NOT pg_has_role(w.oid, 'USAGE')
-    AND NOT (pg_has_role('pg_signal_backend', 'USAGE')
-      AND pg_has_role('pg_read_all_stats', 'USAGE'))
+  WHERE NOT fence_internal.may_evict(fence_internal.fence_owner(), w.oid)
+    AND EXISTS (SELECT FROM fence_internal.writer AS other
+      WHERE NOT fence_internal.may_evict(other.oid, w.oid))
 $$;
 
 -- A provider may refuse any catalog. That costs the findings of one finder, and not the others.

@@ -67,17 +67,20 @@ BEGIN
   END IF;
 END $$;
 
-CREATE FUNCTION fence.fence_once(namespace text, key text, writer text, tick bigint DEFAULT NULL,
-  min_interval_ms bigint DEFAULT NULL, lease_ms bigint DEFAULT @default_key_lease_ms,
-  label text DEFAULT NULL, waited_ms bigint DEFAULT 0)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.once(invoker fence_internal.invoker, namespace text, key text,
+  writer text, tick bigint, min_interval_ms bigint, lease_ms bigint, label text, waited_ms bigint,
+  first_try boolean)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   interval_ms bigint := least(coalesce(min_interval_ms, 0), @longest_interval_ms);
   job record;
-  polled jsonb;
+  polled fence_internal.outcome;
 BEGIN
-  PERFORM fence_internal.require(interval_ms >= 0, @bad_interval, me.ns, me.key),
+  PERFORM fence_internal.require_call(invoker,
+      'fence.fence_once(text, text, text, bigint, bigint, bigint, text, bigint)'),
+    fence_internal.require(interval_ms >= 0, @bad_interval, me.ns, me.key),
     fence_internal.require(tick IS NOT NULL OR interval_ms > 0, @no_schedule, me.ns, me.key),
     fence_internal.require(lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
       @bad_campaign_lease_ms, me.ns, me.key),
@@ -87,20 +90,43 @@ BEGIN
     fence_internal.admit(me, 'own');
   job := fence_internal.check_job(me, tick, interval_ms, waited_ms);
   IF job.skipped IS NULL THEN
-    polled := fence.fence_campaign(namespace, key, writer, lease_ms, label);
-    IF polled->'owned' = 'false' THEN
-      RETURN polled || '{"state": "busy"}';
+    polled := fence_internal.run_campaign(current_user, namespace, key, writer, lease_ms, label,
+      first_try);
+    IF polled.result->'owned' IS DISTINCT FROM 'true' THEN
+      RETURN ROW(polled.result || '{"state": "busy"}', polled.evictions);
     END IF;
     -- The previous owner may have finished meanwhile. Now it can commit nothing more.
     job := fence_internal.check_job(me, tick, interval_ms, waited_ms);  -- with a new snapshot
   END IF;
   IF job.skipped IS NOT NULL THEN
     PERFORM fence.fence_resign(namespace, key, writer);
-    RETURN job.skipped;
+    RETURN ROW(job.skipped, polled.evictions);
   END IF;
-  me.epoch := polled->>'epoch';
+  me.epoch := polled.result->>'epoch';
   PERFORM fence_internal.put_mark(me, 'fence.attempted', job.date_ms);
-  RETURN polled || jsonb_build_object('state', 'yours', 'run', concat(tick, '/', job.date_ms));
+  RETURN ROW(
+    polled.result || jsonb_build_object('state', 'yours', 'run', concat(tick, '/', job.date_ms)),
+    polled.evictions);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_once(namespace text, key text, writer text, tick bigint DEFAULT NULL,
+  min_interval_ms bigint DEFAULT NULL, lease_ms bigint DEFAULT @default_key_lease_ms,
+  label text DEFAULT NULL, waited_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.once(current_user, namespace, key, writer, tick, min_interval_ms,
+      lease_ms, label, waited_ms, due_ms IS NULL);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result;
 END $$;
 
 -- A step is this number, the ID of its transaction and that of its subtransaction. After a crash,

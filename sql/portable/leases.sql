@@ -178,8 +178,9 @@ BEGIN
         HINT = 'retry the transaction';
     ELSIF fence_internal.ms_since(began) > fence_internal.setting_ms('commit_wait') THEN
       RAISE lock_not_available
-          USING MESSAGE = 'could not lock a lease that another session is renewing',
-        HINT = 'retry the transaction';
+          USING MESSAGE = concat('could not lock a lease that another session is renewing',
+            fence_internal.held_by(ARRAY(SELECT fence_internal.renewers(me)))),
+        HINT = 'retry; if that process is paused, end it with pg_terminate_backend';
     END IF;
   END LOOP;
 END $$;
@@ -226,7 +227,8 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Like assert_at_once, for a renewal that is at least as long as the stored lease.
+-- Like assert_at_once, for a renewal that is at least as long as the stored lease, and has nobody
+-- to evict.
 -- [no search_path]
 CREATE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint, writer text,
   lease_ms bigint)
@@ -242,6 +244,7 @@ BEGIN
       AND CASE WHEN fence_internal.repeats_claim(r, epoch, writer) AND lease_ms >= (
           SELECT l.length_ms FROM fence_internal.lease AS l
           WHERE (l.namespace, l.key) = (ns COLLATE "C", key COLLATE "C"))
+          AND NOT fence_internal.has_earlier_holders(r.holder)
         THEN pg_try_advisory_xact_lock_shared(r.holder) END;
   END IF;
   RETURN FOUND;
@@ -249,17 +252,22 @@ END $$;
 
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
 -- successor needs.
-CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text,
-  lease_ms bigint DEFAULT @default_key_lease_ms)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.renew(invoker fence_internal.invoker, namespace text, key text,
+  epoch bigint, writer text, lease_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant;
   r fence_internal.record;
   left_ms bigint;
   added boolean;
+  rest fence_internal.eviction[];
 BEGIN
-  IF fence_internal.renew_at_once(namespace, key, epoch, writer, lease_ms) THEN
-    RETURN jsonb_build_object('remaining_ms', lease_ms);
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_renew(text, text, bigint, text, bigint)')
+  THEN
+    PERFORM fence_internal.refuse_call('fence.fence_renew(text, text, bigint, text, bigint)');
+  ELSIF fence_internal.renew_at_once(namespace, key, epoch, writer, lease_ms) THEN
+    RETURN ROW(jsonb_build_object('remaining_ms', lease_ms), rest);
   ELSIF epoch IS NULL
     OR (lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms) IS NOT TRUE
   THEN
@@ -272,7 +280,25 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  RETURN jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms));
+  IF lease_ms > 0 AND fence_internal.has_earlier_holders(r.holder) THEN
+    rest := fence_internal.begin_on_earlier_owners(jsonb_build_array(jsonb_build_object(
+      'namespace', namespace, 'key', key, 'epoch', epoch, 'writer', writer)));
+  END IF;
+  RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text,
+  lease_ms bigint DEFAULT @default_key_lease_ms)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  done fence_internal.outcome :=
+    fence_internal.renew(current_user, namespace, key, epoch, writer, lease_ms);
+BEGIN
+  IF done.evictions IS NOT NULL THEN
+    PERFORM fence_internal.evict_as_caller(done.evictions);
+  END IF;
+  RETURN done.result;
 END $$;
 
 -- One attempt to wait for another session's claim or depose. It keeps no lock, which would block a

@@ -27,11 +27,13 @@ RETURN fence_internal.key_lock(ns, key) # 2;
 CREATE FUNCTION fence_internal.lease_lock(key_lock bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN key_lock # 3;
 
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended('fence renewing', 0);
 
 -- The Unix time that many milliseconds from now, in units of 64 ms so that a loop of acquires
 -- shares a few locks.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.deadline_lock(after_ms bigint) RETURNS bigint LANGUAGE sql
 RETURN (hashtextextended('fence deadline', 0) >> 40 << 40)
   + ((date_part('epoch', clock_timestamp()) * 1000)::bigint + after_ms) / 64;
@@ -43,6 +45,7 @@ CREATE FUNCTION fence_internal.is_free(id bigint) RETURNS boolean LANGUAGE sql
 RETURN CASE WHEN pg_try_advisory_lock(id) THEN pg_advisory_unlock(id) ELSE false END;
 
 -- Whether another session has the key's exclusive lock, or waits for it.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.is_claimed(key_lock bigint) RETURNS boolean LANGUAGE sql
 RETURN NOT CASE
   WHEN pg_try_advisory_lock_shared(key_lock) THEN pg_advisory_unlock_shared(key_lock)
@@ -55,6 +58,7 @@ RETURN CASE
   ELSE pg_try_advisory_xact_lock_shared(key_lock) END;
 
 -- The high 48 bits identify the key. The last argument numbers its holder locks.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.holder_lock(ns text, key text, epoch bigint)
 RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN (~fence_internal.key_lock(ns, key) & ~65535) | (epoch % 65521);
@@ -88,12 +92,10 @@ RETURNS boolean LANGUAGE sql
 RETURN fence_internal.has_holders(coalesce(holder, fence_internal.holder_lock(me.ns, me.key, 0)));
 
 -- The same for the transactions of earlier owners. It does not touch the owner's own lock, which
--- its appends try.
+-- its appends try. An owner beyond the four had such transactions when it began.
 CREATE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS boolean LANGUAGE sql
-RETURN NOT ((id & 65535 = 0 OR fence_internal.is_free(id & ~65535))
-  AND (id & 65535 = 1 OR fence_internal.is_free(id & ~65535 | 1))
-  AND (id & 65535 = 2 OR fence_internal.is_free(id & ~65535 | 2))
-  AND (id & 65535 = 3 OR fence_internal.is_free(id & ~65535 | 3)));
+RETURN NOT (id & 65532 = 0 AND fence_internal.is_free(id # 1) AND fence_internal.is_free(id # 2)
+  AND fence_internal.is_free(id # 3));
 
 CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
 RETURN pg_advisory_xact_lock(
@@ -112,23 +114,41 @@ SELECT l.pid, l.objsubid = 2 AS is_ticket, l.classid::bigint AS queue, l.objid::
 FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
 WHERE l.locktype = 'advisory' AND l.granted AND d.datname = current_database();
 
+-- The same without tickets, for functions that run as their caller.
+-- [PUBLIC may select] It reads pg_locks with the privileges of current_user.
+CREATE VIEW fence_internal.hold WITH (security_invoker) AS
+SELECT l.pid, l.virtualtransaction AS xact, (l.classid::bigint << 32) | l.objid::bigint AS id,
+  (l.classid::bigint << 32) | (l.objid::bigint & ~65535) AS held
+FROM pg_locks AS l JOIN pg_database AS d ON d.oid = l.database
+WHERE l.locktype = 'advisory' AND l.granted AND l.objsubid = 1 AND d.datname = current_database();
+
+-- The other sessions that have the key's lock.
+CREATE FUNCTION fence_internal.lockers(me fence_internal.claimant)
+RETURNS integer[] LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN ARRAY(SELECT DISTINCT l.pid FROM fence_internal.hold AS l
+    WHERE l.id = fence_internal.key_lock(me.ns, me.key) AND l.pid <> pg_backend_pid());
+END $$;
+
 -- The sessions whose uncommitted acquire, campaign or depose only a claim at a chosen epoch may
 -- evict.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.honoured() RETURNS SETOF integer LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY
-  SELECT l.pid FROM fence_internal.lock AS l
+  SELECT l.pid FROM fence_internal.hold AS l
   WHERE l.id BETWEEN fence_internal.deadline_lock(0)
     AND fence_internal.deadline_lock(@most_key_lease_ms);
 END $$;
 
 -- Those of them that have claimed this key.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.honoured_claimants(me fence_internal.claimant)
 RETURNS SETOF integer LANGUAGE plpgsql AS $$
 BEGIN
   IF fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     RETURN QUERY
-    SELECT l.pid FROM fence_internal.lock AS l
+    SELECT l.pid FROM fence_internal.hold AS l
     WHERE l.id = fence_internal.key_lock(me.ns, me.key)
       AND l.pid IN (SELECT fence_internal.honoured());
   END IF;
@@ -142,6 +162,7 @@ END $$;
 
 -- Whether one of these sessions waits for this one, directly or behind others. The second waiter
 -- for a row waits for the first, and not for the row's holder.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.waits_for_us(pids integer[]) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   RETURN pg_backend_pid() IN (
@@ -150,134 +171,9 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
--- Not a view, because Azure does not upgrade a server on which an object depends on
--- pg_stat_activity.
--- [PUBLIC may execute]
-CREATE FUNCTION fence_internal.sessions()
-RETURNS TABLE(pid integer, role name, application_name text, since timestamptz,
-  idle_since timestamptz)
-STABLE LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN QUERY
-  SELECT a.pid, a.usename, a.application_name, a.xact_start,
-    CASE a.wait_event_type WHEN 'Client' THEN a.state_change END
-  FROM pg_stat_activity AS a;
-EXCEPTION WHEN insufficient_privilege THEN
-  RETURN;
-END $$;
-
--- The locks of the transactions that have waited for their client for evict_after. Usually there is
--- no such transaction, and pg_locks is not read.
-CREATE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE plpgsql AS $$
-DECLARE
-  due timestamptz := clock_timestamp()
-    - fence_internal.setting_ms('evict_after') * interval '1 ms';
-  pids integer[];
-BEGIN
-  PERFORM pg_stat_clear_snapshot();
-  pids := ARRAY(
-    SELECT s.pid FROM fence_internal.sessions() AS s
-    WHERE s.since IS NOT NULL AND s.idle_since <= due);
-  IF pids = '{}' THEN
-    RETURN NULL;
-  END IF;
-  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l WHERE l.pid = ANY (pids) AND NOT l.is_ticket);
-EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
-  RETURN NULL;
-END $$;
-
--- Terminates those sessions that have waited for their client for evict_after, as far as the
--- installer may see and signal them. due_ms is the time until the next one is due, or NULL. spared
--- are those that it could evict later. A COPY never counts as idle, because nothing tells when its
--- last row came.
---
--- The log gets a WARNING, which the client does not. With LOG it would also get the statement, and
--- so the writer.
-CREATE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
-  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
-SET client_min_messages = error LANGUAGE plpgsql AS $$
-DECLARE
-  after_ms bigint := fence_internal.setting_ms('evict_after');
-  one record;
-BEGIN
-  IF pids = '{}' THEN
-    RETURN;
-  END IF;
-  PERFORM pg_stat_clear_snapshot();
-  FOR one IN
-    SELECT a.pid,
-      CASE
-        -- The server wakes an idle session now and then, such as to update its caches.
-        WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
-            AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
-            -- A COPY leaves that view once a trigger rolls back a subtransaction, as admit does.
-            AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
-          THEN fence_internal.ms_since(a.state_change) END AS idle_ms
-    FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
-    WHERE a.pid = ANY (pids) AND a.state_change IS NOT NULL AND a.xact_start IS NOT NULL
-      AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
-      AND r.rolsuper <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
-  LOOP
-    IF one.idle_ms IS NULL OR one.idle_ms < after_ms THEN
-      spared := spared || one.pid;
-      due_ms := least(due_ms, after_ms - one.idle_ms);
-    ELSIF pg_terminate_backend(one.pid) THEN
-      evicted := evicted || one.pid;
-      RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms,'
-          ' so that process % can use key %',
-        one.pid,
-        one.idle_ms,
-        pg_backend_pid(),
-        fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
-    END IF;
-  END LOOP;
-EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
-  spared := NULL;
-  due_ms := NULL;
-END $$;
-
--- Evicts the key's holders, waiting for those that are idle but not yet due, and until they have
--- released their locks. Returns their number. me has the epoch of the key's record.
---
--- For busy_ms it also waits for busy holders that may have locked the application's rows. They can
--- still pause, and no function runs while the successor's UPDATE waits for such a row.
-CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint)
-RETURNS bigint LANGUAGE plpgsql AS $$
-DECLARE
-  began timestamptz := clock_timestamp();
-  last_busy timestamptz := began;
-  is_last boolean;
-  pids integer[];
-  ended integer[] := '{}';
-  round record;
-BEGIN
-  LOOP
-    pids := ARRAY(SELECT l.pid FROM fence_internal.lock AS l
-      WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0) AND l.pid <> pg_backend_pid()
-      EXCEPT SELECT fence_internal.honoured_claimants(me));
-    -- fence_evict does not lock the key. So the record is read after the list, which then has no
-    -- successor.
-    EXIT WHEN pids = '{}' OR (fence_internal.read_record(me)).epoch > me.epoch;
-    PERFORM fence_internal.check_snapshot(me);
-    -- Decided before the round, so that the last one comes after the holders are due.
-    is_last := fence_internal.ms_since(last_busy) > fence_internal.setting_ms('evict_after') + 300;
-    round := fence_internal.evict(me, ARRAY(SELECT unnest(pids) EXCEPT SELECT unnest(ended)));
-    ended := ended || round.evicted;
-    IF fence_internal.ms_since(began) < busy_ms
-      AND EXISTS (
-        SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
-        WHERE l.pid = ANY (round.spared) AND l.mode <> 'AccessShareLock' AND c.relkind = 'r'
-          AND c.relnamespace <> 'fence_internal'::regnamespace
-          AND NOT fence_internal.waits_for_us(ARRAY[l.pid]))
-    THEN
-      last_busy := clock_timestamp();
-    ELSIF round.due_ms IS NULL AND NOT pids && ended OR is_last THEN
-      EXIT;
-    END IF;
-    PERFORM pg_sleep(least(10 + fence_internal.ms_since(began) / 50, 50) / 1000.0);
-  END LOOP;
-  RETURN cardinality(ended);
-END $$;
+-- The end of a message about a lock, or NULL.
+CREATE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGUAGE sql
+RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- One attempt to lock the key for a 'claim' at a chosen epoch, another call that must 'take' it, a
 -- 'release' or a 'commit'. Callers repeat it, and check in between that they are not superseded, so
@@ -305,14 +201,14 @@ BEGIN
     nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
   IF slice_ms <= 0 AND most_ms IS NULL THEN
     RAISE lock_not_available
-        USING MESSAGE = format('could not lock key "%s/%s" within %s ms',
+        USING MESSAGE = format('could not lock key "%s/%s" within %s ms%s',
             fence_internal.plain(me.ns, @shown_name_bytes),
-            fence_internal.plain(me.key, @shown_name_bytes), waited_ms),
-      HINT = 'retry, and run fence_doctor to see whether Fence can evict paused sessions';
+            fence_internal.plain(me.key, @shown_name_bytes), waited_ms,
+            fence_internal.held_by(fence_internal.lockers(me))),
+      HINT = 'retry; if that process is paused, end it with pg_terminate_backend';
   END IF;
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
-    pids := ARRAY(
-      SELECT l.pid FROM fence_internal.lock AS l WHERE l.id = wanted AND l.pid <> pg_backend_pid());
+    pids := fence_internal.lockers(me);
     -- The server would let the new owner lose, whose wait for our row began first.
     IF NOT takes AND fence_internal.waits_for_us(pids) THEN
       RAISE deadlock_detected

@@ -292,15 +292,34 @@ BEGIN
   RETURN true;
 END $$;
 
-CREATE FUNCTION fence.fence_evict(namespace text, key text, epoch bigint, writer text)
-RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.evict_others(invoker fence_internal.invoker, namespace text,
+  key text, epoch bigint, writer text)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
+  begun record;
 BEGIN
-  PERFORM fence_internal.admit(me, 'own'),
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_evict(text, text, bigint, text)'),
+    fence_internal.admit(me, 'own'),
     fence_internal.check_owner(me),
     fence_internal.check_snapshot(me);
-  RETURN fence_internal.evict_holders(me, 0);
+  begun := fence_internal.begin_on_holders(me, me.epoch, 0);
+  RETURN ROW(to_jsonb(begun.evicted), begun.rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_evict(namespace text, key text, epoch bigint, writer text)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  done fence_internal.outcome :=
+    fence_internal.evict_others(current_user, namespace, key, epoch, writer);
+BEGIN
+  IF done.evictions IS NOT NULL THEN
+    RETURN pg_catalog.int8pl(pg_catalog.int8(done.result),
+      (fence_internal.evict_as_caller(done.evictions)).evicted);
+  END IF;
+  RETURN pg_catalog.int8(done.result);
 END $$;
 
 CREATE FUNCTION fence.fence_drain(namespace text, key text, epoch bigint, writer text,

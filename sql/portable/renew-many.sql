@@ -110,18 +110,47 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN;
 END $$;
 
+-- The locks of the transactions that have waited for their client for evict_after, or that have
+-- written and are hidden from the installer. Without such a transaction, pg_locks is not read.
+CREATE FUNCTION fence_internal.paused_locks() RETURNS fence_internal.lock[] LANGUAGE plpgsql AS $$
+DECLARE
+  due timestamptz := clock_timestamp()
+    - fence_internal.setting_ms('evict_after') * interval '1 ms';
+  pids integer[];
+BEGIN
+  BEGIN
+    PERFORM pg_stat_clear_snapshot();
+    pids := ARRAY(SELECT a.pid FROM pg_stat_activity AS a
+      WHERE a.pid <> pg_backend_pid() AND CASE
+        WHEN a.state_change IS NULL THEN a.backend_xid IS NOT NULL
+        ELSE a.xact_start IS NOT NULL AND a.wait_event_type = 'Client'
+          AND a.state_change <= due END);
+  EXCEPTION WHEN insufficient_privilege THEN  -- then any session may be paused
+  END;
+  IF pids = '{}' THEN
+    RETURN NULL;
+  END IF;
+  RETURN ARRAY(SELECT l FROM fence_internal.lock AS l
+    WHERE coalesce(l.pid = ANY (pids), l.pid <> pg_backend_pid()) AND NOT l.is_ticket);
+EXCEPTION WHEN insufficient_privilege THEN  -- fence_doctor reports it
+  RETURN NULL;
+END $$;
+
 -- Evicts the transactions that asserted these keys under an earlier owner and have paused since,
 -- without waiting. The takeover has left alone those that were busy, and nothing else runs while
--- the owner's UPDATE waits for their rows.
+-- the owner's UPDATE waits for their rows. Returns the rest, or NULL.
 -- [no search_path]
-CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb)
-RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.begin_on_earlier_owners(owners jsonb)
+RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
 DECLARE
   -- Only for a small batch does testing each key's locks cost less than reading all sessions.
   suspects boolean := jsonb_array_length(owners) > @most_probed_keys;
   element jsonb;
+  listed_at timestamptz;
   paused fence_internal.lock[];
   me fence_internal.claimant;
+  pids integer[];
+  rest fence_internal.eviction[];
 BEGIN
   FOR place IN 0..jsonb_array_length(owners) - 1 LOOP
     EXIT WHEN suspects;
@@ -131,7 +160,10 @@ BEGIN
     WHERE r.namespace = element->>'namespace' COLLATE "C"
       AND r.key = fence_internal.json_key(element->'key') COLLATE "C";
   END LOOP;
-  paused := CASE WHEN suspects THEN fence_internal.paused_locks() END;
+  IF suspects THEN
+    listed_at := clock_timestamp();
+    paused := fence_internal.paused_locks();
+  END IF;
   IF cardinality(paused) > 0 THEN
     FOR element IN
       SELECT e FROM jsonb_array_elements(owners) AS e
@@ -141,20 +173,32 @@ BEGIN
       me := fence_internal.listed_owner(element);
       -- The record is read after the locks, so no successor is among these. One that has not
       -- committed has the key's lock.
-      PERFORM fence_internal.evict(me,
-        ARRAY(SELECT l.pid FROM unnest(paused) AS l
-            WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
-          EXCEPT SELECT l.pid FROM unnest(paused) AS l
-          WHERE l.id = fence_internal.key_lock(me.ns, me.key)))
-      FROM fence_internal.read_record(me) AS r
+      SELECT ARRAY(SELECT l.pid FROM unnest(paused) AS l
+          WHERE l.held = r.holder & ~65535 AND l.id <> r.holder
+        EXCEPT SELECT l.pid FROM unnest(paused) AS l
+        WHERE l.id = fence_internal.key_lock(me.ns, me.key))
+      INTO pids FROM fence_internal.read_record(me) AS r
       WHERE fence_internal.judge_owner(r, me) IS NULL
         AND fence_internal.grantee(me.ns, true) IS NOT NULL;
+      CONTINUE WHEN (pids <> '{}') IS NOT TRUE;
+      -- fence_renew may have skipped admit, and may have a snapshot from before its successor.
+      PERFORM fence_internal.check_unrestricted(), fence_internal.check_snapshot(me);
+      -- A renewal has no time for the grace, so that counts from the takeover.
+      rest := rest || fence_internal.begin_on_listed(me, pids, listed_at,
+        CASE WHEN NOT EXISTS (
+            SELECT FROM fence_internal.handover AS h
+            WHERE (h.namespace, h.key, h.epoch) = (me.ns, me.key, me.epoch)
+              AND abs(fence_internal.ms_since(h.at)) < fence_internal.grace_ms())
+          THEN 0 END);
     END LOOP;
   END IF;
+  RETURN rest;
 END $$;
 
-CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT @default_key_lease_ms)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.renew_many(invoker fence_internal.invoker, owners jsonb,
+  lease_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   renewed bigint[] := '{}';
   away text[];
@@ -164,8 +208,10 @@ DECLARE
   places bigint[];
   others fence_internal.claimant[];
   codes text[];
+  rest fence_internal.eviction[];
 BEGIN
-  PERFORM fence_internal.check_list(owners, 'owners', @most_renewed, NULL, @owners, NULL);
+  PERFORM fence_internal.require_call(invoker, 'fence.fence_renew_many(jsonb, bigint)'),
+    fence_internal.check_list(owners, 'owners', @most_renewed, NULL, @owners, NULL);
   IF (lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms) IS NOT TRUE THEN
     PERFORM fence_internal.refuse(@bad_key_lease_ms);
   -- These renewals leave no deferred trigger; see admit.
@@ -180,8 +226,7 @@ BEGIN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
   END IF;
   IF cardinality(renewed) = jsonb_array_length(owners) THEN
-    PERFORM fence_internal.evict_earlier_owners(owners);
-    RETURN '[]';
+    RETURN ROW('[]'::jsonb, fence_internal.begin_on_earlier_owners(owners));
   END IF;
 
   away := fence_internal.judge_home();
@@ -201,8 +246,8 @@ BEGIN
     others := array_append(others, me);
     codes := array_append(codes, fence_internal.renew_one(me, lease_ms, away));
   END LOOP;
-  PERFORM fence_internal.evict_earlier_owners(owners) WHERE lease_ms > 0;
-  RETURN (WITH other AS (
+  rest := CASE WHEN lease_ms > 0 THEN fence_internal.begin_on_earlier_owners(owners) END;
+  RETURN ROW((WITH other AS (
         SELECT *
         FROM ROWS FROM (unnest(places), unnest(codes), unnest(others)) AS o(
           place, code, ns, key, epoch, writer)),
@@ -217,5 +262,17 @@ BEGIN
         jsonb_build_object('index', place - 1, 'code', coalesce(nullif(code, ''), 'ZF016'))
         ORDER BY place),
       '[]')
-    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted));
+    FROM other WHERE code <> '' OR code = '' AND (ns, key) IN (TABLE unstarted)), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_renew_many(owners jsonb, lease_ms bigint DEFAULT @default_key_lease_ms)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  done fence_internal.outcome := fence_internal.renew_many(current_user, owners, lease_ms);
+BEGIN
+  IF done.evictions IS NOT NULL THEN
+    PERFORM fence_internal.evict_as_caller(done.evictions);
+  END IF;
+  RETURN done.result;
 END $$;

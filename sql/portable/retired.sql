@@ -62,3 +62,30 @@ END $$;
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.has_listed_enough(target oid) RETURNS boolean LANGUAGE sql
 RETURN NOT fence_internal.may_list();
+
+CREATE FUNCTION fence_internal.evict_holders(me fence_internal.claimant, busy_ms bigint)
+RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.begin_on_holders(me, me.epoch, busy_ms)).evicted;
+END $$;
+
+CREATE FUNCTION fence_internal.evict_earlier_owners(owners jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.begin_on_earlier_owners(owners);
+END $$;
+
+CREATE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
+  OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
+LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := clock_timestamp();
+  awaited record := fence_internal.await_turn(me, wait_ms, began, NULL);
+BEGIN
+  WHILE NOT awaited.locked LOOP
+    awaited := fence_internal.await_turn(me, wait_ms, began, 1000);
+  END LOOP;
+  r := awaited.r;
+  evicted := awaited.evicted;
+  ticket := awaited.ticket;
+END $$;

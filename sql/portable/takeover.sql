@@ -148,14 +148,17 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
--- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record.
+-- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
+-- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
+-- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
 -- [no search_path]
-CREATE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
-  OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
+CREATE FUNCTION fence_internal.await_turn(me fence_internal.claimant, wait_ms bigint,
+  began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
+  OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
 LANGUAGE plpgsql AS $$
 DECLARE
-  began timestamptz := clock_timestamp();
-  told timestamptz := began;
+  arrival timestamptz := clock_timestamp();
+  told timestamptz := arrival;
   free_since timestamptz;
   patience_ms bigint := 1;
   missed_ms bigint := 0;
@@ -164,6 +167,15 @@ DECLARE
   has_turn boolean;
   attempt record;
 BEGIN
+  IF due_ms IS NOT NULL THEN  -- the caller keeps its place, which its locks show
+    SELECT max(l.ticket)
+        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)),
+      CASE WHEN bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)) THEN 0 ELSE 1 END
+    INTO ticket, ahead FROM fence_internal.lock AS l WHERE l.pid = pg_backend_pid();
+    free_since := began;
+    patience_ms := fence_internal.patience_ms(began, wait_ms, 0);
+    RAISE NOTICE 'fence_acquire is waiting for the key';
+  END IF;
   LOOP
     r := fence_internal.read_record(me);
     IF r.site = fence_internal.site() THEN
@@ -175,9 +187,9 @@ BEGIN
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
     free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
     IF ahead > 0 THEN
-      ahead := fence_internal.places_ahead(me, began, NULL);
+      ahead := fence_internal.places_ahead(me, arrival, NULL);
       IF ahead > 0 AND left_ms = 0 THEN
-        ahead := fence_internal.places_ahead(me, began, fence_internal.free_ms(r));
+        ahead := fence_internal.places_ahead(me, arrival, fence_internal.free_ms(r));
       END IF;
     END IF;
     has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
@@ -188,12 +200,15 @@ BEGIN
         OR fence_internal.is_first(me, ticket))
     THEN
       attempt := fence_internal.lock_if_free(me, free_since,
-        fence_internal.ms_since(free_since) + greatest(patience_ms, 20));
+        fence_internal.ms_since(free_since) + greatest(least(patience_ms, due_ms), 20));
       EXIT WHEN attempt.locked;
       CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
+      rest := fence_internal.begin_on_claimants(me, true);
     END IF;
+    -- Nothing wakes an attempt when the lease of an uncommitted claim ends.
+    due_ms := CASE WHEN has_turn AND fence_internal.is_honoured(me) THEN 1000 END;
     patience_ms := fence_internal.patience_ms(began, wait_ms,
-      CASE WHEN has_turn AND NOT fence_internal.is_honoured(me) THEN 0 ELSE 1 END);
+      CASE WHEN has_turn AND due_ms IS NULL THEN 0 ELSE 1 END);
     IF patience_ms <= 0 THEN
       PERFORM fence_internal.refuse_owner(
         CASE left_ms
@@ -217,16 +232,20 @@ BEGIN
         THEN pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key)) END,
       pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END, patience_ms,
         2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
+    IF rest IS NOT NULL THEN
+      locked := false;
+      RETURN;
+    END IF;
   END LOOP;
   IF ticket IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
   END IF;
 
+  locked := true;
   r := attempt.r;
-  me.epoch := r.epoch;
   evicted := 0;
   IF fence_internal.was_asserted(me, r.holder) THEN
-    evicted := fence_internal.evict_holders(me,
+    SELECT * INTO evicted, rest FROM fence_internal.begin_on_holders(me, NULL,
       least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
   END IF;
   IF ahead IS NOT NULL THEN
@@ -234,18 +253,23 @@ BEGIN
   END IF;
 END $$;
 
-CREATE FUNCTION fence.fence_acquire(namespace text, key text,
-  lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT 0)
-RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text, key text,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   minted text := gen_random_uuid();
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, fence_internal.writer_hash(minted));
   r fence_internal.record := fence_internal.read_record(me);
   evicted bigint := 0;
   ticket integer;
+  rest fence_internal.eviction[];
   awaited record;
   taken record;
 BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_acquire(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_acquire(text, text, bigint, bigint)');
+  END IF;
   -- A key that has a record has a valid name.
   IF (lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms
     AND wait_ms BETWEEN 0 AND @most_key_lease_ms AND r.key IS NOT NULL) IS NOT TRUE
@@ -260,7 +284,11 @@ BEGIN
   IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
     PERFORM fence_internal.admit(me, 'own'),
       CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_key(me, wait_ms);
+    awaited := fence_internal.await_turn(me, wait_ms, least(began, clock_timestamp()), due_ms);
+    rest := awaited.rest;
+    IF NOT awaited.locked THEN
+      RETURN ROW(NULL::jsonb, rest);
+    END IF;
     r := awaited.r;
     evicted := awaited.evicted;
     ticket := awaited.ticket;
@@ -270,8 +298,27 @@ BEGIN
   IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
     RAISE NOTICE 'fence_acquire has claimed the key';
   END IF;
-  RETURN jsonb_build_object('epoch', taken.minted::text, 'writer', minted, 'last', taken.last::text,
-    'remaining_ms', lease_ms);
+  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
+    'last', taken.last::text, 'remaining_ms', lease_ms), rest);
+END $$;
+
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_acquire(namespace text, key text,
+  lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.acquire(current_user, namespace, key, lease_ms, wait_ms, began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result;
 END $$;
 
 CREATE FUNCTION fence.try_fence_acquire(namespace text, key text,
