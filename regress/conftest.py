@@ -78,7 +78,12 @@ def shared_server(reuse_new_clusters):
 @pytest.fixture(scope="module")
 def edition(request):
     """Of `server` and `scene`; see app_scene.editions."""
-    return getattr(request, "param", getattr(request.module, "EDITION", "extension"))
+    name = getattr(request, "param", getattr(request.module, "EDITION", "extension"))
+    if name == "sql without grant":
+        with request.getfixturevalue("sql_server").without_grant():
+            yield "sql"
+    else:
+        yield name
 
 
 @pytest.fixture(scope="module")

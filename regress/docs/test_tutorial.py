@@ -6,8 +6,7 @@ from sql_edition import SqlServer
 
 PAGE = transcript.TOP / "docs/tutorial.md"
 # What providers give their customers.
-ADMIN = """CREATE ROLE admin LOGIN CREATEROLE CREATEDB;
-           GRANT pg_signal_backend, pg_read_all_stats TO admin WITH ADMIN OPTION"""
+ADMIN = "CREATE ROLE admin LOGIN CREATEROLE CREATEDB"
 DONE = "-- done --"
 
 

@@ -43,3 +43,10 @@ def expire_lease(scene, leased=True):
     if leased:
         assert renew_many(scene, scene.observer, scene.key, ms=100) == {}
         wait_until(lambda: candidates(scene) == [])
+
+
+def wait_until_idle_for(scene, connection, ms):
+    pid = connection.info.backend_pid
+    wait_until(lambda: scene.ask(
+        "SELECT coalesce(max(state_change) < clock_timestamp() - %s * interval '1 ms', true)"
+        " FROM pg_stat_activity WHERE pid = %s", ms, pid))

@@ -3,10 +3,9 @@ import doctor
 from doctor import Case
 from replica import Replica
 from scene import wait_until
-from sql_edition import APP, INSTALLER, SqlServer
+from sql_edition import APP, EVICTS, INSTALLER, SqlServer
 
 EDITION = "sql"
-EVICTS = "pg_signal_backend, pg_read_all_stats"
 ROLE = 'role "doc App"'
 INSERT = "trigger fence_insert on shop.orders"
 COMMIT = "trigger check_at_commit on fence_internal.assertion"
@@ -99,7 +98,10 @@ OWN = [
     Case("writer_owns_fence", f'GRANT {INSTALLER} TO "doc App";',
          [("warning", ROLE, "is Fence's owner or a member of it")]),
     Case("cannot_evict", f"REVOKE {EVICTS} FROM {INSTALLER};",
-         [("warning", ROLE, "cannot evict")]),
+         [("warning", role, "cannot evict") for role in (ROLE, 'role "doc Two"')],
+         setup="""CREATE ROLE "doc Two" LOGIN; SELECT fence.fence_grant_writer('doc Two', 'two');
+             ALTER ROLE "doc Two" SET idle_in_transaction_session_timeout = '10s';
+             ALTER ROLE "doc Two" SET statement_timeout = '1min';"""),
     refused("catalog_refused", "SELECT ON pg_locks",
             [("warning", f"role {INSTALLER}", "pg_locks is refused")]),
     Case("detection_refused", "SELECT setval('fence_internal.timeline', 0);",

@@ -1,6 +1,10 @@
-"""What the installer needs to evict a session, and what happens without it."""
+"""What the installer needs to evict a session. test_caller_evicts.py does without that."""
+import re
+
 import pytest
+from pgserver import TOP
 from scene import evict
+from sql_edition import EVICTS
 
 EDITION = "sql"
 pytestmark = pytest.mark.expects_in_log("fence terminated process")
@@ -8,13 +12,12 @@ pytestmark = pytest.mark.expects_in_log("fence terminated process")
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'p')"
 CLAIM = "SELECT fence.oplog_metadata_upsert({owner})"
-EVICTS = "pg_signal_backend, pg_read_all_stats"
 
 
 @pytest.mark.parametrize("roles, evicts", [("", False), ("pg_signal_backend", False),
                                            ("pg_read_all_stats", False), ("app", True)])
 @pytest.mark.expects_in_log("is not a member of role", "not been granted")
-def test_eviction_needs_the_installers_privileges(scene, sql_server, roles, evicts):
+def test_a_commit_evicts_only_with_the_installers_privileges(scene, sql_server, roles, evicts):
     scene.configure(evict_after=100, commit_wait=5000 if evicts else 300)
     scene.claim(1)
     sql_server.sql(f"REVOKE {EVICTS} FROM installer;" + (roles and f"GRANT {roles} TO installer"))
@@ -49,8 +52,22 @@ def test_the_doctor_says_what_evicts_a_member_of_the_writer(scene, sql_server):
         sql_server.sql(f"REVOKE app FROM installer; GRANT {EVICTS} TO installer; DROP ROLE web")
 
 
+def test_the_grant_is_only_for_several_login_roles_and_runs_as_written(scene, sql_server):
+    manual = (TOP / "docs/operations/managed.md").read_text()
+    grant, = re.findall(r"^DO .*?\$\$;$", manual, re.M | re.S)
+    reported = "SELECT object FROM fence.fence_doctor() WHERE problem ~ 'cannot evict' ORDER BY 1"
+    with sql_server.without_grant():
+        assert scene.installer.execute(reported).fetchall() == []
+        sql_server.sql("CREATE ROLE web LOGIN NOINHERIT IN ROLE app")
+        assert scene.installer.execute(reported).fetchall() == [("role app",), ("role web",)]
+        sql_server.sql(grant)
+        assert scene.installer.execute(reported).fetchall() == []
+        sql_server.sql(f"DROP ROLE web; REVOKE {EVICTS} FROM installer")
+
+
 @pytest.mark.parametrize("privilege", ["SELECT ON pg_stat_activity",
                                        "EXECUTE ON FUNCTION pg_terminate_backend(integer, bigint)"])
+@pytest.mark.expects_in_log("fence cannot evict process")
 def test_a_takeover_skips_an_eviction_that_the_server_refuses(scene, sql_server, privilege):
     scene.configure(evict_after=100)
     scene.claim(1)

@@ -12,13 +12,14 @@ from sql_edition import APP, INSTALLER
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
 
-def editions(*marks: Any) -> Any:
+def editions(*marks: Any, names: tuple[str, ...] = ("sql",)) -> Any:
     """Runs a test of regress/pg on both editions. The marks are for the SQL edition."""
-    sql = pytest.param("sql", marks=[pytest.mark.sql_edition, *marks])
-    return pytest.mark.parametrize("edition", ["extension", sql], indirect=True)
+    sql = [pytest.param(name, marks=[pytest.mark.sql_edition, *marks]) for name in names]
+    return pytest.mark.parametrize("edition", ["extension", *sql], indirect=True)
 
 
 ON_BOTH_EDITIONS = editions()
+ALSO_WITHOUT_GRANT = editions(names=("sql", "sql without grant"))
 # For a test that sets the extension's parameter fence.evict_after, which the SQL edition ignores.
 EVICTS_ON_BOTH_EDITIONS = editions(pytest.mark.evict_after(200),
                                    pytest.mark.expects_in_log("fence terminated process"))

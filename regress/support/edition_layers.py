@@ -26,6 +26,8 @@ LAYERS = {
                         "superseded record PERFORM fence_internal.check_snapshot(me);": ""},
     "depose_epoch": {"IF epoch <> coalesce(r.epoch, -1) THEN": "IF false THEN"},
     "evict_spares": {"EXCEPT SELECT fence_internal.honoured_claimants(me)": ""},
+    "evicts_as_login": {"set_config('role', 'none', true)": "NULL"},
+    "finishes_own_rows": {"AND h.xmin = a.xmin AND coalesce": "AND coalesce"},
     "honours_open": {"WHERE l.id BETWEEN fence_internal.deadline_lock(0)":
                      "WHERE false AND l.id BETWEEN 0"},
     "idle_grant": {"IF role IS NULL THEN -- see lock_if_idle": "IF false THEN"},
@@ -33,11 +35,14 @@ LAYERS = {
                       "= (r.namespace, r.key, one.epoch);"},
     "job_rechecks": {"job := fence_internal.check_job(me, tick, interval_ms, waited_ms); --": "--"},
     "keeps_line": {"> 0 OR coalesce(ahead, 0) = 0": "> 0 OR true"},
+    "lease_restarts": {"AND l.xmin = a.xmin RETURNING": "AND false RETURNING"},
     "override_ends": {"AND (o.xact, o.began) = (pg_current_xact_id(), now())": ""},
     "override_owner": {"AND fence_internal.caller_owns(o.relation)": ""},
     "passes_silent": {"< CASE WHEN free_ms >=": "< CASE WHEN false AND free_ms >="},
     "purge_keeps_logs": {"AND l.last = -1": ""},
-    "renewal_evicts": {"PERFORM fence_internal.evict_earlier_owners(owners)": "PERFORM"},
+    "renewal_evicts": {"paused := fence_internal.paused_locks();": ""},
+    "renewal_snapshot": {"check_unrestricted(), fence_internal.check_snapshot(me);":
+                         "check_unrestricted();"},
     "renewal_locks": {"RETURN NOT fence_internal.is_claimed(key_lock)": "RETURN true"},
     "restricted": {"WHEN insufficient_privilege THEN RETURN true; END $$; COMMENT":
                    "WHEN insufficient_privilege THEN RETURN false; END $$; COMMENT"},

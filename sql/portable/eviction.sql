@@ -278,7 +278,7 @@ END $$;
 -- The wrapper evicts after the takeover, and that may outlast the new lease. So this starts the
 -- lease again, and adds the evictions to the history. Only this transaction can see its assertion,
 -- so a row with the same xmin is one that it wrote, and that nobody else has seen.
--- [PUBLIC may execute] It changes only rows that this transaction has written.
+-- [PUBLIC may execute] It changes only what belongs to this transaction's takeover.
 CREATE FUNCTION fence_internal.finish_takeover(namespace text, key text, evicted bigint)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
@@ -301,6 +301,8 @@ BEGIN
       AND (h.cause = 'deposed') = (a.writer = '');  -- see depose
     UPDATE fence_internal.handover AS h SET at = clock_timestamp()
     WHERE (h.namespace, h.key, h.epoch) = (a.namespace, a.key, a.epoch) AND h.xmin = a.xmin;
+    -- An evicted session may have locked the winner's place.
+    PERFORM fence_internal.leave_line(ROW(a.namespace, a.key, a.epoch, a.writer), NULL);
   END IF;
   UPDATE fence_internal.lease AS l SET renewed_at = clock_timestamp()
   WHERE (l.namespace, l.key, l.epoch) = (a.namespace, a.key, a.epoch) AND l.xmin = a.xmin

@@ -1,19 +1,13 @@
 """Who is evicted, and who is spared."""
 import psycopg
 import pytest
-from app_scene import ON_BOTH_EDITIONS
-from pg.handovers import HOUR, TAKE, call, candidates, evicts, expire_lease, renew_many, session
+from app_scene import ALSO_WITHOUT_GRANT
+from pg.handovers import (HOUR, TAKE, call, candidates, evicts, expire_lease, renew_many, session,
+                          wait_until_idle_for)
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, wait_until
 
-pytestmark = [pytest.mark.with_asserts, ON_BOTH_EDITIONS]
-
-
-def wait_until_idle_for(scene, connection, ms):
-    pid = connection.info.backend_pid
-    wait_until(lambda: scene.ask(
-        "SELECT coalesce(max(state_change) < clock_timestamp() - %s * interval '1 ms', true)"
-        " FROM pg_stat_activity WHERE pid = %s", ms, pid))
+pytestmark = [pytest.mark.with_asserts, ALSO_WITHOUT_GRANT]
 
 
 @pytest.fixture(name="purge")
@@ -99,9 +93,9 @@ def test_a_purge_skips_a_key_whose_lease_is_being_renewed(scene, purge, leased):
 
 
 @evicts
-@pytest.mark.parametrize("others", [0, 40], ids=["small", "large"])
-@pytest.mark.parametrize("beside", ["renewed", "refused"])
-def test_a_batch_renewal_evicts_an_owner_that_froze_after_the_takeover(scene, others, beside):
+@pytest.mark.parametrize("others, beside", [
+    (0, "renewed"), (0, "refused"), (40, "renewed"), (40, "refused"), (0, "fence_renew")])
+def test_a_renewal_evicts_an_owner_that_froze_after_the_takeover(scene, others, beside):
     make_table(scene.server)
     scene.claim(0)
     write(scene, 0, "before")
@@ -125,7 +119,10 @@ def test_a_batch_renewal_evicts_an_owner_that_froze_after_the_takeover(scene, ot
     pid = old.info.backend_pid
     assert renew_many(scene, new, scene.key, ms=0) == {} and scene.is_alive(pid)
 
-    assert renew_many(scene, new, *keys, scene.key) == refused
+    if beside == "fence_renew":
+        call(scene, new, "fence_renew('n', {key}, 1, {writer})", number=1)
+    else:
+        assert renew_many(scene, new, *keys, scene.key) == refused
     scene.wait_for_exit(pid)
     assert own.execute("COMMIT").statusmessage == "COMMIT"
 

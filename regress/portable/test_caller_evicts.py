@@ -1,0 +1,283 @@
+"""Without the GRANT, a call evicts with its caller's privileges, or says whom it cannot evict."""
+import json
+
+import psycopg
+import pytest
+from pg.handovers import HOUR, candidates, expire_lease, wait_until_idle_for
+from portable.sample import SUPERUSER
+from protected import assert_sql, update_sql, write
+from scene import Background, owner, wait_until
+from sql_edition import APP, INSTALLER
+
+EDITION = "sql without grant"
+pytestmark = [pytest.mark.every_major,
+              pytest.mark.expects_in_log("fence terminated process", "fence cannot evict process")]
+
+# {ms} is the lease. The owner of epoch 2 takes the key from that of epoch 1.
+TAKEOVERS = {"acquire": "fence_acquire('n', {key}, {ms})",
+             "try_acquire": "try_fence_acquire('n', {key}, {ms})",
+             "campaign": "fence_campaign('n', {key}, {writer}, {ms})",
+             "once": "fence_once('n', {key}, {writer}, 1, lease_ms => {ms})",
+             "depose": "fence_depose('n', {key})"}
+LEASES = [name for name in TAKEOVERS if name != "depose"]
+OWNERS = ("jsonb_build_array(jsonb_build_object('namespace', 'n', 'key', {key}, 'epoch', 2,"
+          " 'writer', {writer}))")
+OTHERS = json.dumps([{"namespace": "n", "key": n, "epoch": 1, "writer": owner(1)}
+                     for n in range(20)])
+RENEWALS = {"renew": "fence_renew({owner}, {ms})",
+            "renew_many": f"fence_renew_many({OWNERS}, {{ms}})",
+            "large_batch": f"fence_renew_many({OWNERS} || '{OTHERS}', {{ms}})"}
+AFTER_A_CLAIM = {"evict": "fence_evict({owner})", **RENEWALS}
+CALLS = TAKEOVERS | AFTER_A_CLAIM
+# The login role of the old owner and of the new one. The role web must first SET ROLE.
+LOGINS = {"same role": (APP, APP), "login role": ("web", "web"), "current role": (APP, "web")}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def roles(sql_server):
+    sql_server.sql(f"CREATE ROLE web LOGIN NOINHERIT IN ROLE {APP};"
+                   f"CREATE ROLE other LOGIN IN ROLE {APP}")
+    yield
+    sql_server.sql("DROP OWNED BY other; DROP ROLE web, other")
+
+
+@pytest.fixture(autouse=True)
+def observer_of_all_sessions(scene):
+    scene.observer = scene.connect(user=SUPERUSER)
+
+
+class Session:
+    def __init__(self, scene, user=APP):
+        self.scene, self.db, self.warnings = scene, scene.connect(user=user), []
+        self.pid = self.db.info.backend_pid
+        self.db.add_notice_handler(self.note)
+        if user == "web":
+            self.db.execute(f"SET ROLE {APP}")
+
+    def note(self, notice):
+        if notice.severity_nonlocalized == "WARNING":
+            self.warnings.append(
+                f"{notice.sqlstate} {notice.message_primary}; {notice.message_hint}")
+
+    def call(self, text, ms=HOUR, epoch=2):
+        sql = self.scene.fill(text, epoch).replace("{ms}", str(ms))
+        return self.db.execute(f"SELECT fence.{sql}").fetchone()[0]
+
+    def freeze(self, epoch=1):
+        """In a transaction that has locked a row."""
+        self.db.execute(f"BEGIN; {assert_sql(self.scene, epoch)}; {update_sql(self.scene, 'late')}")
+        return self
+
+    def wait_until_it_waits(self):
+        wait_until(lambda: self.scene.ask(
+            "SELECT wait_event IN ('PgSleep', 'advisory') FROM pg_stat_activity WHERE pid = %s",
+            self.pid))
+
+
+def frozen_owner(scene, name, user=APP, evict_after=100):
+    """The state in which the call of that name should evict the returned session."""
+    scene.configure(evict_after=evict_after)
+    expire_lease(scene)
+    write(scene, 1, "first")
+    old = Session(scene, user).freeze()
+    if name in AFTER_A_CLAIM:
+        scene.claim(2)
+    if name in RENEWALS:
+        wait_until_idle_for(scene, old.db, evict_after + 10)
+    return old
+
+
+def history(scene):
+    return scene.observer.execute("SELECT cause, evicted FROM fence.fence_history"
+                                  " WHERE key = %s AND seq > 0 ORDER BY seq", [scene.key]).fetchall()
+
+
+@pytest.mark.parametrize("logins", LOGINS.values(), ids=LOGINS)
+@pytest.mark.parametrize("name", CALLS)
+def test_a_frozen_owner_is_evicted_and_counted(scene, name, logins):
+    old, new = frozen_owner(scene, name, logins[0]), Session(scene, logins[1])
+    result = new.call(CALLS[name])
+    scene.wait_for_exit(old.pid)
+    assert new.warnings == [] and new.db.execute("SELECT current_user").fetchone() == (APP,)
+    if name == "evict":
+        assert result == 1
+    elif name in TAKEOVERS:
+        assert history(scene) == [("deposed" if name == "depose" else "expired", 1)]
+
+
+@pytest.mark.parametrize("name", LEASES)
+def test_the_lease_starts_after_the_eviction(scene, name):
+    old, new = frozen_owner(scene, name, evict_after=700), Session(scene)
+    idle_since = scene.ask("SELECT state_change FROM pg_stat_activity WHERE pid = %s", old.pid)
+    assert new.call(TAKEOVERS[name], ms=500)["remaining_ms"] == 500
+    assert scene.ask("SELECT renewed_at >= %s + interval '700 ms' FROM fence_internal.lease"
+                     " WHERE key = %s", idle_since, scene.key, by=scene.installer)
+
+
+def test_an_uncommitted_acquire_is_safe_for_the_lease_that_starts_then(scene):
+    old, new = frozen_owner(scene, "acquire", evict_after=700), Session(scene)
+    due = scene.ask("SELECT state_change + interval '700 ms' FROM pg_stat_activity WHERE pid = %s",
+                    old.pid)
+    new.db.execute("BEGIN")
+    new.call(TAKEOVERS["acquire"], ms=500)
+    assert scene.ask("""SELECT count(*) FROM fence_internal.lock WHERE pid = %s
+        AND id - fence_internal.deadline_lock(500 - fence_internal.ms_since(%s)) BETWEEN -1 AND 999
+        """, new.pid, due, by=scene.installer) > 0
+
+
+def test_a_depose_counts_nothing_in_the_row_of_an_earlier_one(scene):
+    old = frozen_owner(scene, "depose", "other")
+    assert Session(scene).call(TAKEOVERS["depose"]) is True
+    assert Session(scene, "other").call(TAKEOVERS["depose"]) is False
+    scene.wait_for_exit(old.pid)
+    assert history(scene) == [("deposed", 0)]
+
+
+def frozen_claimant(scene, held, user=APP):
+    scene.configure(evict_after=300)
+    expire_lease(scene)
+    old = Session(scene, user)
+    old.db.execute("BEGIN")
+    if held == "acquire":
+        old.call(TAKEOVERS["acquire"], ms=100)
+    else:
+        old.db.execute("SAVEPOINT s")
+        assert old.call(RENEWALS["renew_many"].replace("'epoch', 2", "'epoch', 1"), 100, 1) == []
+        old.db.execute("RELEASE s")
+    return old
+
+
+@pytest.mark.parametrize("name, held", [
+    *((name, held) for name in LEASES for held in ("acquire", "batch renewal")),
+    ("depose", "acquire")])
+def test_a_session_that_froze_before_its_commit_is_evicted_after_its_lease(scene, name, held):
+    old, new = frozen_claimant(scene, held, "web"), Session(scene, "web")
+    wait_until_idle_for(scene, old.db, 310)
+    new.call(TAKEOVERS[name])
+    scene.wait_for_exit(old.pid)
+    assert new.warnings == []
+
+
+def test_an_acquire_that_already_waits_evicts_it_and_keeps_its_place(scene):
+    scene.configure(evict_after=100)
+    old, first, second = Session(scene), Session(scene), Session(scene)
+    old.db.execute("BEGIN")
+    old.call(TAKEOVERS["acquire"], ms=1500)
+    waits = []
+    for one in first, second:
+        waits.append(Background(one.call, "fence_acquire('n', {key}, 100, 60000)"))
+        wait_until(lambda: scene.ask("SELECT count(DISTINCT pid) FROM fence_internal.lock"
+                                     " WHERE is_ticket", by=scene.installer) == len(waits)
+                   or waits[0].done())
+    assert [one.get()["epoch"] for one in waits] == ["1", "2"]
+    scene.wait_for_exit(old.pid)
+
+
+def test_a_takeover_behind_a_claim_evicts_no_renewer_of_another_key(scene):
+    old, new, renewer = frozen_claimant(scene, "acquire"), Session(scene), Session(scene)
+    renewer.db.execute("BEGIN; SELECT fence.fence_renew_many('[]')")
+    wait_until_idle_for(scene, renewer.db, 310)
+    new.call(TAKEOVERS["try_acquire"])
+    scene.wait_for_exit(old.pid)
+    assert renewer.db.execute("COMMIT").statusmessage == "COMMIT"
+
+
+@pytest.mark.parametrize("name", RENEWALS)
+def test_a_renewal_spares_its_own_owner_and_waits_for_nobody(scene, name):
+    old, new = frozen_owner(scene, name), Session(scene)
+    own = Session(scene)
+    own.db.execute(f"BEGIN; {assert_sql(scene, 2)}")
+    new.call(RENEWALS[name], ms=0)
+    scene.configure(evict_after=HOUR)
+    new.call(RENEWALS[name], ms=100)
+    assert scene.is_alive(old.pid)
+
+    scene.configure(evict_after=100)
+    wait_until_idle_for(scene, own.db, 400)
+    new.call(RENEWALS[name], ms=100)
+    scene.wait_for_exit(old.pid)
+    assert own.db.execute("COMMIT").statusmessage == "COMMIT"
+
+
+def test_a_renewal_with_an_old_snapshot_does_not_evict_its_successor(scene):
+    scene.configure(evict_after=100)
+    scene.claim(1)
+    write(scene, 1, "first")
+    old = Session(scene)
+    old.db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")
+    scene.claim(2)
+    new = Session(scene).freeze(2)
+    wait_until_idle_for(scene, new.db, 110)
+    assert Background(old.call, RENEWALS["renew"], HOUR, 1).get() == "40001"
+    assert new.db.execute("COMMIT").statusmessage == "COMMIT"
+
+
+def test_the_role_is_the_same_after_a_cancel(scene):
+    old, new = frozen_owner(scene, "acquire", "web", evict_after=HOUR), Session(scene, "web")
+    waiting = Background(new.call, TAKEOVERS["acquire"])
+    new.wait_until_it_waits()
+    new.db.cancel()
+    assert waiting.get() == "57014"
+    assert new.db.execute("SELECT current_user").fetchone() == (APP,)
+    assert old.db.execute("COMMIT").statusmessage == "COMMIT"
+
+
+def assert_named(warnings, old):
+    warning, = warnings
+    assert warning.startswith(f"01Z01 fence cannot evict process {old.pid},")
+    assert f'key "n/{old.scene.key}"' in warning and f"pg_terminate_backend({old.pid})" in warning
+    assert warning.endswith(f"GRANT pg_signal_backend, pg_read_all_stats TO {INSTALLER}")
+    assert old.db.execute("SELECT 1").fetchone() == (1,)
+
+
+@pytest.mark.parametrize("name", CALLS)
+def test_the_session_of_another_login_role_is_named_once(scene, name):
+    old, new = frozen_owner(scene, name, "other"), Session(scene)
+    new.call(CALLS[name])
+    if name in AFTER_A_CLAIM:
+        new.call(CALLS[name])
+    assert_named(new.warnings, old)
+
+
+@pytest.mark.parametrize("name", ["campaign", "try_acquire", "depose"])
+def test_so_is_its_frozen_claim(scene, name):
+    old, new = frozen_claimant(scene, "acquire", "other"), Session(scene)
+    scene.configure(commit_wait=300)
+    wait_until(lambda: not scene.ask("SELECT count(*) FROM fence_internal.honoured()",
+                                     by=scene.installer))
+    if name == "depose":
+        with pytest.raises(psycopg.errors.LockNotAvailable, match=f"held by process {old.pid}\n"):
+            new.call(TAKEOVERS[name])
+    else:
+        assert new.call(TAKEOVERS[name])["owned"] is False
+    assert_named(new.warnings, old)
+
+
+def test_so_is_one_that_only_the_login_role_could_evict_from_a_definer_function(scene):
+    old, new = frozen_owner(scene, "acquire", "web"), Session(scene, "web")
+    Session(scene, "other").db.execute("""CREATE FUNCTION take(key text) RETURNS jsonb
+        SECURITY DEFINER RETURN fence.fence_acquire('n', key)""")
+    assert scene.ask("SELECT take(%s)", scene.key, by=new.db)["epoch"] == "2"
+    assert_named(new.warnings, old)
+
+
+def test_a_healthy_handover_between_login_roles_is_silent(scene):
+    """The old owner's transaction ends as soon as the new one is seen to wait for it."""
+    old, new = frozen_owner(scene, "campaign", "other"), Session(scene)
+    scene.installer.execute("BEGIN; CREATE OR REPLACE FUNCTION fence_internal.grace_ms()"
+                            f" RETURNS bigint RETURN {HOUR}; COMMIT")
+    try:
+        taking = Background(new.call, TAKEOVERS["campaign"])
+        new.wait_until_it_waits()
+        old.db.execute("ROLLBACK")
+        assert taking.get()["owned"] and candidates(scene) == [(0, None)]
+
+        earlier = Session(scene, "other").freeze(2)
+        scene.observer.execute(scene.fill("SELECT fence.oplog_metadata_upsert({owner})", 3))
+        scene.installer.execute("UPDATE fence_internal.handover SET epoch = 3 WHERE key = %s",
+                                [scene.key])
+        new.call(RENEWALS["renew"], epoch=3)
+        assert new.warnings == [] and scene.is_alive(earlier.pid)
+    finally:
+        scene.installer.execute("CREATE OR REPLACE FUNCTION fence_internal.grace_ms()"
+                                " RETURNS bigint RETURN 250")
