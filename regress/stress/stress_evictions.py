@@ -38,7 +38,10 @@ class Actor:
     def transaction(self, block=True):
         """Ends at the first error."""
         self.connect()
-        pid, self.acts = self.db.connection.info.backend_pid, []
+        # Through a pooler only a transaction block can tell its process. Any other transaction is
+        # never idle, so Fence's log would name a process that has no reason to be terminated.
+        pid = None if self.worker.pooled else self.db.connection.info.backend_pid
+        self.acts = []
         self.began, self.idle, self.committed = time.monotonic(), 0, False
         try:
             if block:
@@ -46,6 +49,7 @@ class Actor:
                 # caller's first statement then fails too, and a context manager cannot skip it.
                 with contextlib.suppress(psycopg.OperationalError):
                     self.execute("BEGIN")
+                    pid = pid or self.execute("SELECT pg_backend_pid()")[0][0]
             yield
             commits = not block or self.random.random() < 0.9
             if block:
@@ -56,7 +60,8 @@ class Actor:
             with contextlib.suppress(*ERRORS):
                 self.db.connection.rollback()
         terminated, end = self.db.connection.closed, time.monotonic()
-        self.worker.note("transaction", pid, self.alive, end, self.idle, terminated,
+        self.worker.note("transaction", pid or 0, self.alive, end, self.idle,
+                         terminated and bool(pid),
                          [act._replace(end=min(act.end, end)) for act in self.acts])
         if terminated:
             self.db = None
@@ -111,6 +116,10 @@ class Actor:
     def assert_key(self, owner):
         with self.act("asserted", owner.key, owner.epoch):
             self.use(owner)
+
+    def renew(self, owner):
+        with self.act("asserted", owner.key, owner.epoch):
+            self.call("fence_renew", *owner, 1000 * LONG_LEASE)
 
     def renew_many(self, owner):
         leases = json.dumps([{"namespace": self.worker.NAMESPACE, **owner._asdict()}])
@@ -262,7 +271,7 @@ class Handover(Scene):
             self.start_at(self.deadline + turn * LEASE / 2)
             for owner in self.successors:
                 with actor.transaction(block=False):
-                    actor.renew_many(owner)
+                    self.random.choice([actor.renew, actor.renew_many])(owner)
 
 
 class WithoutEpoch(Scene):

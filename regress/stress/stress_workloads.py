@@ -22,6 +22,14 @@ WRITTEN = """
 
 
 class Writer(Worker):
+    pooled = False  # through PgBouncer in transaction mode
+
+    def open(self):
+        db = super().open()
+        if self.pooled:
+            db.connection.prepare_threshold = None
+        return db
+
     def call(self, function, *arguments):
         return self.db.call(function, "stress", *arguments)
 

@@ -1,4 +1,5 @@
 """Takeovers against writes, from real processes. A run takes at least STRESS_SECONDS."""
+import contextlib
 import os
 import re
 import sqlite3
@@ -6,7 +7,9 @@ import sqlite3
 import log_file
 import pytest
 import variant
-from places import NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE
+from places import NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE, Place
+from pooler import Pooler
+from sql_edition import APP
 from stress import stress_oracle
 from stress.stress_evictions import HANDOVERS, WithoutEpoch
 from stress.stress_workloads import APPENDS, EDITS, LEVELS, RIVALS, SCHEMA, WRITTEN, Rewriter
@@ -19,6 +22,10 @@ CLIENT_FAULTS = {freeze: 0.25, end_session: 1, kill: 2}
 # No session is ended here, so a lost connection shows that a frozen claim was evicted.
 RIVAL_FAULTS = {freeze: 0.12, kill: 3}
 RIVAL_CONF = {"fence.evict_after": 100, "fence.log_refusals": "off"}
+HANDOVER_CONF = {**RIVAL_CONF, "fence.evict_after": int(1000 * stress_oracle.EVICT_AFTER)}
+# A run must meet each of these reasons to terminate a session.
+EVICTIONS = ["an earlier owner", "an idle renewer", "an open claim past its protection",
+             "the owner's session under fence_evict"]
 
 
 def report_of(crew, stopped=False):
@@ -37,6 +44,47 @@ def start_crew(make_place, tmp_path):
     def stress(roles, faults=None, conf=None, without=None):
         return Crew(make_place(without, conf or {}), tmp_path, roles, faults)
     return stress
+
+
+class WorkersPooler(Pooler):
+    def write_settings(self, database, password="", **settings):
+        self.server.sql("ALTER ROLE ALL SET search_path = public, fence")
+        super().write_settings(database, password,
+                               **{**settings, "ignore_startup_parameters": "options"})
+
+
+@pytest.fixture(name="stress_without_grant")
+def start_crew_without_grant(make_place, route, tmp_path):
+    """All workers log in as one role, so no session is out of their reach."""
+    with contextlib.ExitStack() as opened:
+        def stress(roles, faults, conf):
+            place = make_place(None, conf)
+            server = place.server
+            opened.enter_context(server.without_grant())
+            opened.callback(assert_no_01z01, server)
+            if route == "direct":
+                return Crew(place, tmp_path, roles, faults)
+            pooler = opened.enter_context(WorkersPooler(server, connections=60))
+            place = Place(("postgresql", pooler.dsn(user=APP)))
+            place.server = server
+            # 08P01 is how PgBouncer reports a session that the server has ended.
+            return Crew(place, tmp_path, roles, faults, tolerated=["08P01"], pooled=True)
+
+        yield stress
+
+
+def assert_no_01z01(server):
+    assert re.findall(r".*\] 01Z01 .*", server.log()) == []
+
+
+def routes(usual, on_other_majors):
+    """CI has time for one short run on each major. The group `long` has both routes on all."""
+    return pytest.mark.parametrize("engine, route, seconds", [
+        ("sql", usual, SECONDS),
+        pytest.param("sql", on_other_majors, 8, marks=pytest.mark.majors),
+        *(pytest.param("sql", route, 2 * SECONDS, marks=[pytest.mark.long, pytest.mark.every_major])
+          for route in (usual, on_other_majors))], ids=[
+              usual, on_other_majors, f"{usual}-long", f"{on_other_majors}-long"])
 
 
 def run(crew, seconds, until):
@@ -129,15 +177,27 @@ def test_claims_inside_transactions(stress, engine):
 @NOT_ON_SQLITE
 def test_no_innocent_session_is_terminated(stress, engine):
     roles, least = HANDOVERS, dict.fromkeys([
-        "logged", "an earlier owner", "an idle renewer", "an open claim past its protection",
-        "an open claim beside one at a chosen epoch", "the owner's session under fence_evict"], 1)
+        "logged", *EVICTIONS, "an open claim beside one at a chosen epoch"], 1)
     if engine == "postgresql":
         roles, least = [*roles, WithoutEpoch], {**least, "a write without an epoch": 1}
-    crew = stress(roles, conf={**RIVAL_CONF,
-                               "fence.evict_after": int(1000 * stress_oracle.EVICT_AFTER)})
+    crew = stress(roles, conf=HANDOVER_CONF)
     if engine == "postgresql":
         crew.ask("SELECT fence_namespace_set('legacy', 'optional')")
     assert_sound(crew, claims=0, Handover=50, **least)
+
+
+@evicts
+@routes("pooled", "direct")
+def test_claims_inside_transactions_without_the_grant(stress_without_grant, seconds):
+    assert_sound(stress_without_grant(RIVALS, RIVAL_FAULTS, RIVAL_CONF), seconds, refusals=0,
+                 claims=100, logged=1)
+
+
+@evicts
+@routes("direct", "pooled")
+def test_no_innocent_session_is_terminated_without_the_grant(stress_without_grant, seconds):
+    assert_sound(stress_without_grant(HANDOVERS, None, HANDOVER_CONF), seconds, claims=0,
+                 Handover=50, logged=20, **dict.fromkeys(EVICTIONS, 1))
 
 
 @pytest.mark.mutations
