@@ -79,6 +79,8 @@ CALLABLE = """
       AND has_function_privilege('tenant', p.oid, 'EXECUTE') AND p.prorettype <> 'trigger'::regtype
     ORDER BY p.oid"""
 OWNER = {"namespace": "n", "key": "7", "epoch": 1, "writer": A}
+# The key in an eviction: for fence_evict, and for a caller that has the key's lock.
+HOLDERS_OF, TAKEN = "ROW('n', '7', 1, NULL)", "ROW('n', '7', NULL, NULL)"
 # An argument gets the values of the first entry that has its name and type, its name or its type.
 VALUES = {
     "fence_internal.invoker": ["current_user", "session_user"],
@@ -92,6 +94,10 @@ VALUES = {
     "lease_ms": ["60000", "7200000"], "idx": ["2"], "idxs": ["'{2}'"], "from_idx to_idx max": ["1"],
     "run": ["'1/'"], "name label payload value address request_id": ["'name'"],
     "token": [f"'{1:016x}-{1:016x}-{1:016x}'"], "prefix after": ["''"],
+    "me": [HOLDERS_OF, TAKEN], "pids": ["'{0}'"],
+    "began listed_at": ["pg_postmaster_start_time()"],
+    "evictions": [f"ARRAY[ROW({me}, {pids}, now(), 0, 0, 0)]" for me in (HOLDERS_OF, TAKEN)
+                  for pids in ("NULL", "'{0}'")],
     "steps node membership_epoch": ["NULL"], "text[] bigint[] bytea[]": ["'{7}'"],
     "bigint integer": ["1"], "boolean": ["true"], "jsonb": ["'[]'"]}
 
@@ -101,11 +107,11 @@ def called(statement):
     return statement.partition("(SELECT ")[2].partition("(")[0]
 
 
-def values_of(name, kind):
+def values_of(name, kind, values):
     if kind in ("record", "anyelement", '"any"'):
         return ["NULL::public.job" if name.endswith("row") else "7"]
-    found = next((values for wanted in (f"{name}:{kind}", name, kind)
-                  for names, values in VALUES.items() if wanted in names.split()), ["NULL"])
+    found = next((some for wanted in (f"{name}:{kind}", name, kind)
+                  for names, some in values.items() if wanted in names.split()), ["NULL"])
     if kind == "uuid[]":
         return [f"ARRAY[{found[0]}]::uuid[]"]
     return [f"{value}::{kind}" for value in found]
@@ -123,10 +129,12 @@ class Attempts:
         fence.run(USER, STATE)
         fence.run("tenant", TENANT)
 
-    def calls(self, only_definers=False):
+    def calls(self, only_definers=False, **other_values):
         """A query for each function that the tenant may execute, and each choice of arguments."""
+        values = {**other_values, **{names: some for names, some in VALUES.items()
+                                     if names not in other_values}}
         for name, is_definer, is_variadic, arguments in self.fence.run(USER, CALLABLE):
-            choices = itertools.product(*(values_of(*one) for one in arguments))
+            choices = itertools.product(*(values_of(*one, values) for one in arguments))
             for chosen in choices if is_definer or not only_definers else ():
                 listed = ", ".join(chosen).replace("{gone}", str(self.gone))
                 listed = "VARIADIC " * (is_variadic and "[]" in listed) + listed

@@ -46,8 +46,8 @@ MAINTAINED = """
       SELECT tenant.attempt(statement) FROM tenant.attempts WITH NO DATA"""
 OPERATIONS = {"ANALYZE": "ANALYZE tenant.attempts", "REINDEX": "REINDEX TABLE tenant.attempts",
               "REFRESH": "REFRESH MATERIALIZED VIEW tenant.refreshed"}
-# These run as their caller, and return catalog rows that change by themselves.
-UNSTEADY = ("fence_internal.sessions", "fence_internal.tree")
+# These run as their caller, and return the time, or catalog rows that change by themselves.
+UNSTEADY = ("fence_internal.deadline_lock", "fence_internal.sessions", "fence_internal.tree")
 
 
 @pytest.fixture(scope="module")
@@ -135,7 +135,8 @@ def test_a_revoke_closes_the_body_too(fence, revoked, change):
                 if not is_refusal(outcome) and ("::fence_internal.invoker" in statement
                                                 or outcome[1] != state)}
 
-    assert effects() >= {"read_log", "read_keys", "update_list"}
+    assert effects() >= {"read_log", "read_keys", "update_list", "acquire", "run_campaign", "once",
+                         "depose", "evict_others", "is_superseded", "renew", "renew_many"}
     fence.run(fence.installer, f"REVOKE {revoked} FROM tenant")
     assert effects() == set()
 

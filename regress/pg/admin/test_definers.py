@@ -120,7 +120,12 @@ EDITIONS = {
         "ALTER TABLE job ENABLE TRIGGER fence_rows",
         "CREATE TRIGGER again AFTER INSERT ON job FOR EACH ROW EXECUTE FUNCTION report_row()",
         "ALTER TABLE filled SET UNLOGGED", "DROP TABLE filled"],
-    "sql": ["INSERT INTO filled(id) VALUES ('k')", "SELECT fence_internal.not_in_future(now(), 0)"]}
+    "sql": ["INSERT INTO filled(id) VALUES ('k')", "SELECT fence_internal.not_in_future(now(), 0)",
+            # The rest of a takeover, and of fence_evict.
+            "BEGIN; SELECT fence.fence_acquire('n', 'e'); SELECT fence_internal.evict_as_caller("
+            "ARRAY[ROW(ROW('n', 'e', NULL, NULL), NULL, NULL, 0, 0, 0)]"
+            "::fence_internal.eviction[]); COMMIT",
+            "SELECT fence_internal.is_superseded(current_user, 'n', 'e', 1)"]}
 # Only a replication worker fires these on Fence's tables.
 REPLICA_TRIGGERS = """
     CREATE TRIGGER refuse AFTER INSERT ON trap.filled
