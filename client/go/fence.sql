@@ -1153,6 +1153,10 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
+CREATE OR REPLACE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint STABLE LANGUAGE sql
+RETURN least(fence_internal.setting_ms('commit_wait'),
+  nullif(extract(epoch FROM current_setting('lock_timeout')::interval) * 1000, 0));
+
 -- The end of a message about a lock, or NULL.
 CREATE OR REPLACE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGUAGE sql
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
@@ -1180,8 +1184,7 @@ BEGIN
   END IF;
   callers_timeout := current_setting('lock_timeout');
   waited_ms := fence_internal.ms_since(began);
-  slice_ms := coalesce(most_ms, least(fence_internal.setting_ms('commit_wait'),
-    nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
+  slice_ms := coalesce(most_ms, fence_internal.lock_wait_ms()) - waited_ms;
   IF slice_ms <= 0 AND most_ms IS NULL THEN
     RAISE lock_not_available
         USING MESSAGE = format('could not lock key "%s/%s" within %s ms%s',
@@ -1509,8 +1512,9 @@ END $$;
 
 -- The wrapper evicts after the takeover, and that may outlast the new lease. So this starts the
 -- lease again, and adds the evictions to the history. Only this transaction can see its assertion,
--- so a row with the same xmin is one that it wrote, and that nobody else has seen.
--- [PUBLIC may execute] It changes only what belongs to this transaction's takeover.
+-- so a row with the same xmin is one that it wrote, and that nobody else has seen. A caller could
+-- overstate the count of its own takeover, which decides nothing.
+-- [PUBLIC may execute] It does nothing unless this transaction has taken the key.
 CREATE OR REPLACE FUNCTION fence_internal.finish_takeover(namespace text, key text, evicted bigint)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 #variable_conflict use_variable
@@ -2768,10 +2772,7 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  IF lease_ms > 0 AND fence_internal.has_earlier_holders(r.holder) THEN
-    rest := fence_internal.begin_on_earlier_owners(jsonb_build_array(jsonb_build_object(
-      'namespace', namespace, 'key', key, 'epoch', epoch, 'writer', writer)));
-  END IF;
+  rest := CASE WHEN lease_ms > 0 THEN fence_internal.begin_on_predecessors(r, writer) END;
   RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
 END $$;
 
@@ -3489,6 +3490,7 @@ BEGIN
   -- With another session's open claim, the commit of the renewal would have to wait.
   IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
+    rest := fence_internal.begin_on_predecessors(r, writer);
     RETURN ROW(jsonb_build_object('owned', true, 'epoch', r.epoch::text,
       'last', nullif(fence_internal.last_idx(me), -1)::text,
       'remaining_ms', greatest(lease_ms, left_ms)), rest);
@@ -3572,7 +3574,7 @@ END $$;
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.depose(invoker fence_internal.invoker, namespace text,
   key text,
-  epoch bigint, began timestamptz)
+  epoch bigint, began timestamptz, due_ms bigint)
 RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key);
@@ -3605,7 +3607,11 @@ BEGIN
       IF rest IS NOT NULL THEN
         RETURN ROW(NULL::jsonb, rest);
       END IF;
-      locked := fence_internal.lock_key(me, 'take', began);
+      -- The wrapper's victim may be due before the attempt would end.
+      due_ms := fence_internal.ms_since(began) + due_ms + 20;
+      locked := fence_internal.lock_key(me, 'take', began,
+        CASE WHEN due_ms IS NOT NULL AND due_ms < fence_internal.lock_wait_ms() THEN due_ms END);
+      due_ms := NULL;
     END LOOP;
   EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
     RETURN ROW(to_jsonb(false), rest);
@@ -3636,13 +3642,15 @@ CREATE OR REPLACE FUNCTION fence.fence_depose(namespace text, key text, epoch bi
 RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   began pg_catalog.timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
   done fence_internal.outcome;
 BEGIN
-  WHILE done.result IS NULL LOOP
-    done := fence_internal.depose(current_user, namespace, key, epoch, began);
+  LOOP
+    done := fence_internal.depose(current_user, namespace, key, epoch, began, due_ms);
     IF done.evictions IS NOT NULL THEN
-      PERFORM fence_internal.evict_as_caller(done.evictions);
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
     END IF;
+    EXIT WHEN done.result IS NOT NULL;
   END LOOP;
   RETURN pg_catalog.bool(done.result);
 END $$;
@@ -3845,6 +3853,14 @@ BEGIN
   END IF;
   RETURN rest;
 END $$;
+
+-- The same for the owner in one record.
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_predecessors(r fence_internal.record,
+  writer text)
+RETURNS fence_internal.eviction[] LANGUAGE sql
+RETURN CASE WHEN fence_internal.has_earlier_holders(r.holder)
+  THEN fence_internal.begin_on_earlier_owners(jsonb_build_array(jsonb_build_object(
+    'namespace', r.namespace, 'key', r.key, 'epoch', r.epoch, 'writer', writer))) END;
 
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.renew_many(invoker fence_internal.invoker, owners jsonb,
@@ -6356,7 +6372,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
     'fence_internal.escaped(text)',
     'fence_internal.run_campaign(fence_internal.invoker, text, text, text, bigint, text, boolean)',
-    'fence_internal.depose(fence_internal.invoker, text, text, bigint, timestamptz)',
+    'fence_internal.depose(fence_internal.invoker, text, text, bigint, timestamptz, bigint)',
     'fence_internal.keys_listed()',
     'fence_internal.may_list()',
     'fence_internal.list_keys(text)',

@@ -1,4 +1,4 @@
-"""What the installer needs to evict a session. test_caller_evicts.py does without that."""
+"""What the installer needs to evict a session. pg/lease/test_caller_evicts.py does without that."""
 import re
 
 import pytest

@@ -53,6 +53,7 @@ BEGIN
   -- With another session's open claim, the commit of the renewal would have to wait.
   IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
+    rest := fence_internal.begin_on_predecessors(r, writer);
     RETURN ROW(jsonb_build_object('owned', true, 'epoch', r.epoch::text,
       'last', nullif(fence_internal.last_idx(me), -1)::text,
       'remaining_ms', greatest(lease_ms, left_ms)), rest);
@@ -135,7 +136,7 @@ END $$;
 
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.depose(invoker fence_internal.invoker, namespace text, key text,
-  epoch bigint, began timestamptz)
+  epoch bigint, began timestamptz, due_ms bigint)
 RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key);
@@ -165,7 +166,11 @@ BEGIN
       IF rest IS NOT NULL THEN
         RETURN ROW(NULL::jsonb, rest);
       END IF;
-      locked := fence_internal.lock_key(me, 'take', began);
+      -- The wrapper's victim may be due before the attempt would end.
+      due_ms := fence_internal.ms_since(began) + due_ms + 20;
+      locked := fence_internal.lock_key(me, 'take', began,
+        CASE WHEN due_ms IS NOT NULL AND due_ms < fence_internal.lock_wait_ms() THEN due_ms END);
+      due_ms := NULL;
     END LOOP;
   EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
     RETURN ROW(to_jsonb(false), rest);
@@ -196,13 +201,15 @@ CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAUL
 RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   began timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
   done fence_internal.outcome;
 BEGIN
-  WHILE done.result IS NULL LOOP
-    done := fence_internal.depose(current_user, namespace, key, epoch, began);
+  LOOP
+    done := fence_internal.depose(current_user, namespace, key, epoch, began, due_ms);
     IF done.evictions IS NOT NULL THEN
-      PERFORM fence_internal.evict_as_caller(done.evictions);
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
     END IF;
+    EXIT WHEN done.result IS NOT NULL;
   END LOOP;
   RETURN pg_catalog.bool(done.result);
 END $$;

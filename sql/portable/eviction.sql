@@ -277,8 +277,9 @@ END $$;
 
 -- The wrapper evicts after the takeover, and that may outlast the new lease. So this starts the
 -- lease again, and adds the evictions to the history. Only this transaction can see its assertion,
--- so a row with the same xmin is one that it wrote, and that nobody else has seen.
--- [PUBLIC may execute] It changes only what belongs to this transaction's takeover.
+-- so a row with the same xmin is one that it wrote, and that nobody else has seen. A caller could
+-- overstate the count of its own takeover, which decides nothing.
+-- [PUBLIC may execute] It does nothing unless this transaction has taken the key.
 CREATE FUNCTION fence_internal.finish_takeover(namespace text, key text, evicted bigint)
 RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 #variable_conflict use_variable

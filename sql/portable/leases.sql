@@ -280,10 +280,7 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  IF lease_ms > 0 AND fence_internal.has_earlier_holders(r.holder) THEN
-    rest := fence_internal.begin_on_earlier_owners(jsonb_build_array(jsonb_build_object(
-      'namespace', namespace, 'key', key, 'epoch', epoch, 'writer', writer)));
-  END IF;
+  rest := CASE WHEN lease_ms > 0 THEN fence_internal.begin_on_predecessors(r, writer) END;
   RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
 END $$;
 

@@ -171,6 +171,10 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
+CREATE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint STABLE LANGUAGE sql
+RETURN least(fence_internal.setting_ms('commit_wait'),
+  nullif(extract(epoch FROM current_setting('lock_timeout')::interval) * 1000, 0));
+
 -- The end of a message about a lock, or NULL.
 CREATE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGUAGE sql
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
@@ -197,8 +201,7 @@ BEGIN
   END IF;
   callers_timeout := current_setting('lock_timeout');
   waited_ms := fence_internal.ms_since(began);
-  slice_ms := coalesce(most_ms, least(fence_internal.setting_ms('commit_wait'),
-    nullif(extract(epoch FROM callers_timeout::interval) * 1000, 0))) - waited_ms;
+  slice_ms := coalesce(most_ms, fence_internal.lock_wait_ms()) - waited_ms;
   IF slice_ms <= 0 AND most_ms IS NULL THEN
     RAISE lock_not_available
         USING MESSAGE = format('could not lock key "%s/%s" within %s ms%s',

@@ -195,6 +195,13 @@ BEGIN
   RETURN rest;
 END $$;
 
+-- The same for the owner in one record.
+CREATE FUNCTION fence_internal.begin_on_predecessors(r fence_internal.record, writer text)
+RETURNS fence_internal.eviction[] LANGUAGE sql
+RETURN CASE WHEN fence_internal.has_earlier_holders(r.holder)
+  THEN fence_internal.begin_on_earlier_owners(jsonb_build_array(jsonb_build_object(
+    'namespace', r.namespace, 'key', r.key, 'epoch', r.epoch, 'writer', writer))) END;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.renew_many(invoker fence_internal.invoker, owners jsonb,
   lease_ms bigint)

@@ -94,7 +94,8 @@ def test_a_purge_skips_a_key_whose_lease_is_being_renewed(scene, purge, leased):
 
 @evicts
 @pytest.mark.parametrize("others, beside", [
-    (0, "renewed"), (0, "refused"), (40, "renewed"), (40, "refused"), (0, "fence_renew")])
+    (0, "renewed"), (0, "refused"), (40, "renewed"), (40, "refused"), (0, "fence_renew"),
+    (0, "campaign")])
 def test_a_renewal_evicts_an_owner_that_froze_after_the_takeover(scene, others, beside):
     make_table(scene.server)
     scene.claim(0)
@@ -121,6 +122,8 @@ def test_a_renewal_evicts_an_owner_that_froze_after_the_takeover(scene, others, 
 
     if beside == "fence_renew":
         call(scene, new, "fence_renew('n', {key}, 1, {writer})", number=1)
+    elif beside == "campaign":
+        assert call(scene, new, TAKE["campaign"], number=1)["epoch"] == "1"
     else:
         assert renew_many(scene, new, *keys, scene.key) == refused
     scene.wait_for_exit(pid)

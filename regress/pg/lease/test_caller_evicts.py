@@ -1,10 +1,10 @@
-"""Without the GRANT, a call evicts with its caller's privileges, or says whom it cannot evict."""
+"""Without the GRANT, the SQL edition evicts with its caller's privileges, or warns."""
 import json
 
 import psycopg
 import pytest
 from pg.handovers import HOUR, candidates, expire_lease, wait_until_idle_for
-from portable.sample import SUPERUSER
+from pgserver import USER
 from protected import assert_sql, update_sql, write
 from scene import Background, owner, wait_until
 from sql_edition import APP, INSTALLER
@@ -43,7 +43,7 @@ def roles(sql_server):
 
 @pytest.fixture(autouse=True)
 def observer_of_all_sessions(scene):
-    scene.observer = scene.connect(user=SUPERUSER)
+    scene.observer = scene.connect(user=USER)
 
 
 class Session:
@@ -88,8 +88,8 @@ def frozen_owner(scene, name, user=APP, evict_after=100):
 
 
 def history(scene):
-    return scene.observer.execute("SELECT cause, evicted FROM fence.fence_history"
-                                  " WHERE key = %s AND seq > 0 ORDER BY seq", [scene.key]).fetchall()
+    return scene.observer.execute("SELECT cause, evicted FROM fence.fence_history WHERE key = %s"
+                                  " AND seq > 0 ORDER BY seq", [scene.key]).fetchall()
 
 
 @pytest.mark.parametrize("logins", LOGINS.values(), ids=LOGINS)
@@ -156,6 +156,14 @@ def test_a_session_that_froze_before_its_commit_is_evicted_after_its_lease(scene
     new.call(TAKEOVERS[name])
     scene.wait_for_exit(old.pid)
     assert new.warnings == []
+
+
+def test_a_depose_looks_again_when_the_claimant_is_due(scene):
+    """Its attempts otherwise last ever longer, and here the next would end with commit_wait."""
+    old, new = frozen_claimant(scene, "acquire"), Session(scene)
+    scene.configure(evict_after=3500, commit_wait=5000)
+    new.call(TAKEOVERS["depose"])
+    scene.wait_for_exit(old.pid)
 
 
 def test_an_acquire_that_already_waits_evicts_it_and_keeps_its_place(scene):
