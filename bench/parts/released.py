@@ -21,16 +21,18 @@ def call(text: str) -> Work:
     return Work([f"SELECT * FROM fence.{text}"])
 
 
-# Assertions, appends and renewals, which have the stricter target.
+# Assertions and appends, which have the stricter target.
 FREQUENT = {
     "assert": ("assertion", Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})", "COMMIT"])),
     "update": bulk_ordinary.CASES["update"],
     "append": ("append", PAIR["fence"]),
     "block5": ("five appends in a block", in_block(5)["fence"]),
-    "batch100": ("batch of 100", batches(100)["fence"]),
-    "renew": ("renewal", call(f"fence_renew({OWNER})")),
-    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')"))}
+    "batch100": ("batch of 100", batches(100)["fence"])}
 OTHERS = {
+    "renew": ("renewal", call(f"fence_renew({OWNER})")),
+    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')")),
+    "once": ("fence_once by its owner", call(f"fence_once({{namespace}}, 'job', '{WRITER}', 1)")),
+    "depose": ("fence_depose without an owner", call("fence_depose({namespace}, 'nobody')")),
     "assert_many": ("fence_assert_many of one key", bulk_ordinary.asserted(["0"])),
     "acquire": ("acquire and release", acquire.PAIRS["fence"].but(prefix="leased-")),
     "acquire_new": ("acquire of a new key", call("fence_acquire({namespace}, 'new' || {idx})")),

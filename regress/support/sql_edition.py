@@ -40,9 +40,8 @@ def without_short_paths(*paths: str) -> str:
       END LOOP; END $$;"""
 
 
-# append_run is reached only after assert_at_once.
-WITHOUT_SHORT_PATHS = without_short_paths("assert_at_once", "lock_if_idle", "end_brief_hold",
-                                          "renew_at_once")
+# Those of assertions, batches and renewals all begin with repeats_claim.
+WITHOUT_SHORT_PATHS = without_short_paths("repeats_claim", "lock_if_idle", "end_brief_hold")
 
 
 class SqlServer(Server):

@@ -227,35 +227,13 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Like assert_at_once, for a renewal that is at least as long as the stored lease, and has nobody
--- to evict.
--- [no search_path]
-CREATE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint, writer text,
-  lease_ms bigint)
-RETURNS boolean LANGUAGE plpgsql AS $$
-#variable_conflict use_variable
-BEGIN
-  IF pg_current_xact_id_if_assigned() IS NULL AND current_setting('transaction_read_only') = 'off'
-    AND lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms
-  THEN
-    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, lease_ms)
-    SELECT r.namespace, r.key, r.epoch, r.writer, lease_ms FROM fence_internal.record AS r
-    WHERE (r.namespace, r.key) = (ns COLLATE "C", key COLLATE "C")
-      AND CASE WHEN fence_internal.repeats_claim(r, epoch, writer) AND lease_ms >= (
-          SELECT l.length_ms FROM fence_internal.lease AS l
-          WHERE (l.namespace, l.key) = (ns COLLATE "C", key COLLATE "C"))
-          AND NOT fence_internal.has_earlier_holders(r.holder)
-        THEN pg_try_advisory_xact_lock_shared(r.holder) END;
-  END IF;
-  RETURN FOUND;
-END $$;
-
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
 -- successor needs.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.renew(invoker fence_internal.invoker, namespace text, key text,
   epoch bigint, writer text, lease_ms bigint)
 RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+#variable_conflict use_variable
 DECLARE
   me fence_internal.claimant;
   r fence_internal.record;
@@ -266,7 +244,22 @@ BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_renew(text, text, bigint, text, bigint)')
   THEN
     PERFORM fence_internal.refuse_call('fence.fence_renew(text, text, bigint, text, bigint)');
-  ELSIF fence_internal.renew_at_once(namespace, key, epoch, writer, lease_ms) THEN
+  -- Like assert_at_once, for a renewal that is at least as long as the stored lease, and has nobody
+  -- to evict.
+  ELSIF pg_current_xact_id_if_assigned() IS NULL
+    AND current_setting('transaction_read_only') = 'off'
+    AND lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms
+  THEN
+    INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, lease_ms)
+    SELECT one.namespace, one.key, one.epoch, one.writer, lease_ms FROM fence_internal.record AS one
+    WHERE (one.namespace, one.key) = (namespace COLLATE "C", key COLLATE "C")
+      AND CASE WHEN fence_internal.repeats_claim(one, epoch, writer) AND lease_ms >= (
+          SELECT l.length_ms FROM fence_internal.lease AS l
+          WHERE (l.namespace, l.key) = (namespace COLLATE "C", key COLLATE "C"))
+          AND NOT fence_internal.has_earlier_holders(one.holder)
+        THEN pg_try_advisory_xact_lock_shared(one.holder) END;
+  END IF;
+  IF FOUND THEN
     RETURN ROW(jsonb_build_object('remaining_ms', lease_ms), rest);
   ELSIF epoch IS NULL
     OR (lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms) IS NOT TRUE

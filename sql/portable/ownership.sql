@@ -304,6 +304,10 @@ BEGIN
     fence_internal.admit(me, 'own'),
     fence_internal.check_owner(me),
     fence_internal.check_snapshot(me);
+  PERFORM FROM fence_internal.hold AS l WHERE l.held = fence_internal.holder_lock(me.ns, me.key, 0);
+  IF NOT FOUND THEN
+    RETURN ROW('0'::jsonb, NULL::fence_internal.eviction[]);
+  END IF;
   begun := fence_internal.begin_on_holders(me, me.epoch, 0);
   RETURN ROW(to_jsonb(begun.evicted), begun.rest);
 END $$;

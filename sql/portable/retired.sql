@@ -89,3 +89,7 @@ BEGIN
   evicted := awaited.evicted;
   ticket := awaited.ticket;
 END $$;
+
+CREATE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint, writer text,
+  lease_ms bigint)
+RETURNS boolean LANGUAGE sql RETURN false;
