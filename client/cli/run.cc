@@ -9,6 +9,7 @@
 #include "client/cli/views.h"
 #include "client/src/attempts.h"
 #include "client/src/failure.h"
+#include "client/src/warnings.h"
 #include "core/base/writer.h"
 #include "core/lease/lease.h"
 #include "fence/session.h"
@@ -244,7 +245,7 @@ Exit wait_and_run(const Arguments& arguments) {
   // The session also logs a loss, which ends this command with a message of its own.
   std::atomic<bool> tells_wait = !plan.skip_status;
   plan.session.log = [&](const std::string& line) {
-    if (tells_wait) {
+    if (tells_wait || says_cannot_evict(line)) {
       warn(arguments, line);
     }
   };

@@ -14,6 +14,7 @@ type Fleet struct {
 	work          ShardWork
 	drain, warmup time.Duration
 	turns         chan struct{} // one element for each write under way
+	writing       sync.Map      // the *Owner of each of those writes, by its context
 	waiting       atomic.Int32  // for a turn
 	toldOfWait    atomic.Bool   // since that was 0
 

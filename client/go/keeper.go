@@ -35,7 +35,10 @@ func (s *Session) keep(conn *sql.Conn) {
 		rest = renewable(rest)
 		var err error
 		if conn != nil {
-			if rest, err = s.renew(conn, rest); err == nil {
+			if rest, err = s.renew(conn, rest); err == nil && len(rest) == 0 {
+				err = s.runErrand(conn, round)
+			}
+			if err == nil {
 				continue
 			}
 			if s.warn("could not renew its leases", err); s.sqlite && isPassing(err) {

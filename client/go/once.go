@@ -135,8 +135,7 @@ func (o *Owner) outlast(tx *sql.Tx) {
 	defer o.mu.Unlock()
 	o.asserted, o.outlasted = tx, true
 	go func() {
-		// Given a foreign statement, Stmt sends nothing and only says whether tx has ended.
-		for !errors.Is(tx.Stmt(new(sql.Stmt)).Close(), sql.ErrTxDone) {
+		for !hasEnded(tx) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		// It has ended as soon as its commit begins, and pgx commits with its context.

@@ -29,6 +29,7 @@ type Owner struct {
 
 	appending sync.Mutex
 	last      atomic.Int64 // the log's highest idx
+	watched   atomic.Bool  // see watch
 
 	mu        sync.Mutex
 	stopWork  func(cause error) // cancels the context of Work

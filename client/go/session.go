@@ -45,6 +45,9 @@ type Session struct {
 	stopped  chan struct{} // closed when the keeper has returned its connection
 	renewing sync.Mutex    // held by the keeper during a renewal; see letKeeperFirst
 
+	diagnosing sync.Mutex
+	errands    chan errand // for the keeper; see diagnose
+
 	mu     sync.Mutex
 	owners map[*Owner]struct{} // nil after Close
 	fleets map[*Fleet]struct{} // nil after Close
@@ -60,7 +63,8 @@ func WithLease(lease time.Duration) SessionOption { return func(s *Session) { s.
 // WithLabel names this process in fence_candidates, in up to 255 bytes. The default is host:pid.
 func WithLabel(label string) SessionOption { return func(s *Session) { s.label = label } }
 
-// WithLogger sets where losses, outages and long waits are logged. The default is log.Printf.
+// WithLogger sets where losses, outages, long waits and sessions that cannot be evicted are logged.
+// The default is log.Printf.
 func WithLogger(logf func(format string, values ...any)) SessionOption {
 	return func(s *Session) { s.logf = logf }
 }
@@ -76,7 +80,8 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 	host, _ := os.Hostname()
 	s := &Session{db: db, lease: 30 * time.Second, label: fmt.Sprintf("%s:%d", host, os.Getpid()),
 		logf: log.Printf, connected: make(chan struct{}), outage: outage{begun: true},
-		stopped: make(chan struct{}), owners: map[*Owner]struct{}{}, fleets: map[*Fleet]struct{}{}}
+		stopped: make(chan struct{}), owners: map[*Owner]struct{}{}, fleets: map[*Fleet]struct{}{},
+		errands: make(chan errand)}
 	for _, option := range options {
 		option(s)
 	}

@@ -47,13 +47,15 @@ func (o *Owner) inTurn(ctx context.Context) (context.Context, context.CancelFunc
 	slow := time.AfterFunc(5*time.Second, func() {
 		if !f.toldOfWait.Swap(true) {
 			f.session.log("fencedb: %v is waiting for a connection, because the fleet's"+
-				" transactions share %d", o, cap(f.turns))
+				" transactions share %d%s", o, cap(f.turns), f.uses())
 		}
 	})
 	select {
 	case f.turns <- struct{}{}:
+		f.writing.Store(turn, o)
 		go func() {
 			<-turn.Done()
+			f.writing.Delete(turn)
 			<-f.turns
 		}()
 	case <-turn.Done(): // the write reports why
@@ -62,4 +64,15 @@ func (o *Owner) inTurn(ctx context.Context) (context.Context, context.CancelFunc
 		f.toldOfWait.Store(false)
 	}
 	return context.WithValue(ctx, f, true), func() { free(); cancel() }
+}
+
+// uses describes a few of the writes that have a turn.
+func (f *Fleet) uses() (text string) {
+	left := 4
+	f.writing.Range(func(turn, owner any) bool {
+		text += "; " + owner.(*Owner).use(turn.(context.Context))
+		left--
+		return left > 0
+	})
+	return text
 }

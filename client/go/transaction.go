@@ -39,6 +39,7 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 			return loss
 		}
 		o.releaseIn(tx)
+		o.watch(tx)
 		_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
 			return nil, o.assert(ctx, tx)
 		})
@@ -56,6 +57,7 @@ func (o *Owner) Assertion() (query string, values []any, err error) {
 	if loss := o.Err(); loss != nil {
 		return "", nil, loss
 	}
+	o.watch(nil)
 	return o.name.session.dialect(assert), o.with(), nil
 }
 
@@ -89,6 +91,7 @@ func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx
 	}); err != nil {
 		return o.explained(ctx, err)
 	}
+	defer o.watch(tx)()
 	if o.job != nil {
 		defer o.job.own.Delete(tx)
 	}

@@ -2,8 +2,10 @@
 // What the keys of one member of a fleet share: the connections for their transactions.
 const { warn } = require('./errors');
 const { Queue } = require('./queue');
+const { SQL } = require('./sql');
 
 /** @import { Connection } from './connection' */
+/** @import { Lease } from './lease' */
 /** @import { Roster } from './roster' */
 
 const CONNECTIONS = 2;
@@ -11,6 +13,8 @@ const LONG_WAIT = 5000;
 
 class Group {
   turns = new Queue(CONNECTIONS);
+  /** The keys that have a turn. @type {Set<Lease>} */
+  holders = new Set();
   /** The cancellations of statements that are under way. @type {Set<unknown>} */
   cancels = new Set();
   #roster;
@@ -34,13 +38,23 @@ class Group {
     wait.then(ended, ended);
   }
 
-  #report = () => {
+  #report = async () => {
     const { label, sqlite } = this.#roster.link;
     if (this.#reported) return;
     this.#reported = true;
-    warn(`${label} has been waiting for a connection for ${LONG_WAIT / 1000} s: the transactions of`
-      + ` ${this.#roster} share ${sqlite ? 'one' : 'two; for long ones, use assertOn or wrap'}`);
+    const uses = await Promise.all([...this.holders].map((lease) => this.#useBy(lease)));
+    const problem = `${label} has been waiting for a connection for ${LONG_WAIT / 1000} s: the`
+      + ` transactions of ${this.#roster} share ${sqlite ? 'one' : 'two'}`;
+    warn([problem, ...uses, ...sqlite ? [] : ['for long ones, use assertOn or wrap']].join('; '));
   };
+
+  /** Names the key, and what its transaction waits for if the server tells. @param {Lease} lease */
+  async #useBy(lease) {
+    const { link, namespace, key } = lease;
+    const row = !link.sqlite
+      && await link.call(SQL.waitsFor, [namespace, key]).then(({ rows }) => rows[0], () => null);
+    return `one is used for ${lease}${row ? `, where ${row[0]}` : ''}`;
+  }
 
   /** Ends the transaction of a key that was released or lost. @param {Connection} connection */
   interrupt(connection) {

@@ -116,7 +116,8 @@ class Link {
   }
 
   /** A connection for a transaction, and the function that returns it. @param {Lease} lease */
-  async borrow({ group, signal }) {
+  async borrow(lease) {
+    const { group, signal } = lease;
     // A fleet's nested transaction takes no turn, because it could wait for its caller's.
     const shared = transacting().some((outer) => outer.group === group) ? undefined : group?.turns;
     const turns = this.alone ? this.calls.queue : this.sqlite ? this.#sqliteWriters : shared;
@@ -134,7 +135,9 @@ class Link {
     if (this.sqlite) await this.keeper.catchUp();
     const connection = this.#idle.pop() ?? this.#connection();
     if (!this.#further.includes(connection)) this.#further.push(connection);
+    if (turns) group?.holders.add(lease);
     const giveBack = () => {
+      group?.holders.delete(lease);
       connection.giveBack();
       if (this.#idle.length < MOST_IDLE) this.#idle.push(connection);
       else this.#further.splice(this.#further.indexOf(connection), 1)[0].close();

@@ -1,7 +1,7 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
 const { cancel } = require('./cancel');
-const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('./errors');
+const { SetupError, Unconfirmed, isFatal, lost, refusalIn, warnOnce } = require('./errors');
 const { quoted } = require('./lease');
 const { SQL } = require('./sql');
 
@@ -13,6 +13,7 @@ const { SQL } = require('./sql');
 // Results are read as text and skip the application's type parsers, which could round an epoch.
 const types = { getTypeParser: () => String };
 
+const CANNOT_EVICT = '01Z01';
 const INSTALL = 'install the server package postgresql-MAJOR-fence';
 /** @type {Record<string, string>} */
 const SETUP = {
@@ -63,8 +64,7 @@ class Postgresql {
     this.#listeners = [
       // Without a listener, an eviction would end the process.
       [db, 'error', (error) => this.#connection.close(error.message)],
-      // The warning of a cancelled wait has no SQLSTATE, and its text is translated.
-      [db, 'notice', (notice) => { this.#unconfirmed ||= notice.routine === 'SyncRepWaitForLSN'; }],
+      [db, 'notice', (notice) => this.#takeNotice(notice)],
       [db.connection, 'readyForQuery', (ready) => { this.#status = ready.status; }],
     ];
     for (const [source, event, listener] of this.#listeners) source?.on(event, listener);
@@ -74,6 +74,13 @@ class Postgresql {
       // pg has no public way to ask first.
       if (!/already been connected/.test(String(error))) throw error;
     }
+  }
+
+  /** @param {any} notice */
+  #takeNotice(notice) {
+    // The warning of a cancelled wait has no SQLSTATE, and its text is translated.
+    this.#unconfirmed ||= notice.routine === 'SyncRepWaitForLSN';
+    if (notice.code === CANNOT_EVICT) warnOnce(notice.message, notice.hint);
   }
 
   /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */

@@ -82,6 +82,12 @@ const SQL = {
   // With OR in place of the union, it would read every shard.
   locate: read(`SELECT key, label, since ${OWNERS} AND key >= 'member'`
     + ` UNION ALL SELECT key, label, since ${OWNERS} AND key = ? ORDER BY since, key`),
+  // What the owner's open transaction waits for. After SET ROLE, only its locks may be visible.
+  waitsFor: read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 0"
+    + " THEN ' waits for a lock of process ' || array_to_string(blockers, ' or ')"
+    + " WHEN idle_since IS NOT NULL THEN ' waits for the application' ELSE ' waits for no lock' END"
+    + ` FROM fence.fence_holders, pg_blocking_pids(pid) AS blockers ${OF_KEY} AND state = 'current'`
+    + ' ORDER BY cardinality(blockers) DESC, since LIMIT 1'),
   xid: read(`SELECT ${XID}`),
   status: read('SELECT pg_catalog.pg_xact_status(?::xid8)'),
   begin: each('BEGIN', 'BEGIN IMMEDIATE'),

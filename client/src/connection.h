@@ -9,6 +9,7 @@
 
 #include "client/src/clock.h"
 #include "client/src/url.h"
+#include "client/src/warnings.h"
 #include "fence/database.h"
 
 namespace fence {
@@ -52,6 +53,8 @@ class Connection {
 
   // Asked while run() waits. Once it says true, the wait ends soon, as at the deadline.
   std::function<bool()> abandoned;
+  // For log_cannot_evict, while run() waits.
+  Logger log;
 
  protected:
   // Leaves time for an answer that is on its way.

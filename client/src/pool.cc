@@ -73,6 +73,7 @@ class Pool::Loan {
       connection_ = pool->connect(now() + timeout_);
     }
     connection_->abandoned = terms.abandoned;
+    connection_->log = terms.log;
   }
 
   ~Loan() {
@@ -178,6 +179,7 @@ class Pool::Loan {
       pool_->drop_idle();
     }
     connection_->abandoned = nullptr;
+    connection_->log = nullptr;
     if (sound && reserved_ != nullptr) {
       *reserved_ = std::move(connection_);
     } else if (sound) {

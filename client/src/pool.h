@@ -31,6 +31,7 @@ struct Terms {
   std::unique_ptr<Connection>* reserved = nullptr;
   // In transact(): is given the answer to the assertion.
   std::function<void(const Value&)> on_asserted = nullptr;
+  Logger log = nullptr;  // see Connection
 };
 
 class Pool : public ProcessLocal {

@@ -171,6 +171,15 @@ class Postgresql final : public Connection {
     if (source != nullptr && std::string_view(source) == "SyncRepWaitForLSN") {
       static_cast<Postgresql*>(self)->unconfirmed_ = true;
     }
+    run_reported(
+        [&] {
+          if (field(notice, PG_DIAG_SQLSTATE) == "01Z01") {
+            log_cannot_evict(field(notice, PG_DIAG_MESSAGE_PRIMARY),
+                             field(notice, PG_DIAG_MESSAGE_HINT),
+                             static_cast<Postgresql*>(self)->log);
+          }
+        },
+        nullptr);
   }
 
   [[noreturn]] void lose(const std::string& why) const {

@@ -21,8 +21,9 @@ struct SessionOptions {
   Duration lease{30000};
   // Names this process in fence_candidates and to waiters: at most 255 bytes. Empty: host:pid.
   std::string label;
-  // Gets one line for each loss, overtaken tick and wait that becomes long, and without on_error
-  // for the first failure of an outage. From any thread. By default they go to standard error.
+  // Gets one line for each loss, overtaken tick, wait that becomes long and session that cannot be
+  // evicted, and without on_error for the first failure of an outage. From any thread; it must not
+  // call this session. By default they go to standard error.
   std::function<void(const std::string&)> log;
   // Told of failures that are retried or cannot be thrown, and of what a callback throws. From any
   // thread; it must not block.

@@ -7,7 +7,9 @@ import re
 # The characters that core/base/escape.cc escapes: controls, line separators and direction marks.
 CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 LONG_WAIT = 5  # seconds until a call says what it waits for
+MOST_TOLD = 4096
 logger = logging.getLogger("fencedb")
+told: dict[str, object] = {}
 
 
 def escape(text: str) -> str:
@@ -26,6 +28,14 @@ def summary(error: BaseException) -> str:
 def warn(message: str, *values: object) -> None:
     """The values can come from other processes, so they are escaped."""
     logger.warning(message, *(escape(str(value)) for value in values), stacklevel=2)
+
+
+def warn_once(message: str, remedy: str) -> None:
+    """The server repeats it on every connection. This takes no lock, which a fork could copy."""
+    if len(told) >= MOST_TOLD:
+        told.clear()
+    if told.setdefault(message, mine := object()) is mine:
+        warn("%s; %s", message, remedy)
 
 
 class Outage:

@@ -72,8 +72,7 @@ class Member:
         roster = await read_first(self.core, self.namespace, self.shards)
         self.core.require_open()
         self.pool = self.core.pool
-        # SQLite has one writer at a time, and its lock has no queue.
-        self.turns = Turns(self.runtime, 1 if self.pool.sqlite else 2, self.name)
+        self.turns = Turns(self.pool, self.name)
         self.core.members.add(self)
         return roster
 

@@ -10,7 +10,7 @@ from . import _sql as sql
 from ._connection import Connection, GiveUp, never
 from ._errors import (ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed, is_disconnect,
                       refusal_in, sqlstate)
-from ._log import escape
+from ._log import escape, warn_once
 from ._runtime import Runtime, now
 from ._sql import Sql
 
@@ -27,6 +27,7 @@ READ_ONLY = "the connection is read-only; connect to the primary, without a read
 IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
 FATAL_ERROR = 7
+CANNOT_EVICT = "01Z01"
 
 
 async def discard(runtime: Runtime, db: Any) -> None:
@@ -69,6 +70,8 @@ class PostgresConnection(Connection):
     def take_notice(self, notice: Any) -> None:
         # The warning of a cancelled wait has no SQLSTATE, and its text is translated.
         self.unconfirmed |= notice.source_function == "SyncRepWaitForLSN"
+        if notice.sqlstate == CANNOT_EVICT:
+            warn_once(notice.message_primary, notice.message_hint)
 
     async def settle(self, limit: float) -> None:
         """Lets an interrupted call end, so that a resignation cannot overtake its campaign."""

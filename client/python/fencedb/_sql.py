@@ -99,4 +99,12 @@ ASSERT_IN_FLEET = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
 # Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
 CANCEL = Read("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
               " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")
+# What the owner's open transaction waits for. After SET ROLE, only its locks may be visible.
+WAITS_FOR = Read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 0"
+                 " THEN ' waits for a lock of process ' || array_to_string(blockers, ' or ')"
+                 " WHEN idle_since IS NOT NULL THEN ' waits for the application'"
+                 " ELSE ' waits for no lock' END"
+                 " FROM fence_holders, pg_blocking_pids(pid) AS blockers"
+                 " WHERE namespace = ? AND key = ? AND state = 'current'"
+                 " ORDER BY cardinality(blockers) DESC, since LIMIT 1")
 STATUS = Read("SELECT txid_status(?)")

@@ -3,13 +3,17 @@ from __future__ import annotations
 
 import threading
 from collections import deque
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import Protocol
 
+from . import _sql as sql
+from ._connection import first
 from ._lease import Lease
-from ._log import LONG_WAIT, warn
+from ._log import LONG_WAIT, describe, warn
+from ._pool import Pool
 from ._resigner import Cancel
-from ._runtime import Runtime, now, wake
+from ._runtime import now, wake
 
 last_turn: ContextVar[object] = ContextVar("fencedb_turn", default=object())
 
@@ -25,8 +29,10 @@ class Turns:
 
     Each taker maps to the token of its turn, or to None if it needs none."""
 
-    def __init__(self, runtime: Runtime, most: int, name: str) -> None:
-        self.runtime, self.most, self.name = runtime, most, name
+    def __init__(self, pool: Pool, name: str) -> None:
+        self.pool, self.runtime, self.name = pool, pool.runtime, name
+        # SQLite has one writer at a time, and its lock has no queue.
+        self.most = 1 if pool.sqlite else 2
         self.holders: dict[Taker, object] = {}
         self.line: dict[Taker, object] = {}
         self.told = False  # of a long wait, since the line was last empty
@@ -47,17 +53,28 @@ class Turns:
         while taker not in self.holders:
             lease.require()
             if now() >= tell_at:
-                self.tell(taker)
+                await self.tell(taker)
             await self.runtime.sleep(1, lease.sleepers,
                                      lambda: taker in self.holders or lease.error)
 
-    def tell(self, taker: Taker) -> None:
+    async def tell(self, taker: Taker) -> None:
         with self.lock:
             if self.told or taker not in self.line:
                 return
             self.told = True
+            leases = [holder.lease for holder, turn in self.holders.items() if turn]
+        uses = [await self.use_by(lease, taker.lease) for lease in leases]
         warn("a call has been waiting for a connection for %s s, because the transactions of %s"
-             " share %s", LONG_WAIT, self.name, "two" if self.most == 2 else "one")
+             " share %s: %s", LONG_WAIT, self.name, "two" if self.most == 2 else "one",
+             "; ".join(uses))
+
+    async def use_by(self, holder: Lease, waiter: Lease) -> str:
+        """Names the holder's key, and what its transaction waits for if the server tells."""
+        row = None
+        if not self.pool.sqlite:
+            with suppress(Exception):
+                row = first(await self.pool.call(sql.WAITS_FOR, holder.name, waiter.loss))
+        return f"one is used for {describe(*holder.name)}" + (f", where {row[0]}" if row else "")
 
     def give(self, taker: Taker) -> None:
         with self.lock:

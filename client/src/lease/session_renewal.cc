@@ -120,7 +120,7 @@ bool SessionState::renew(const Owners& due, Duration timeout) {
 Value SessionState::send_renewal(const Statement& statement, Duration timeout) {
   const std::lock_guard lock(renewing_);
   const Terms terms{std::min(timeout, pool->options.timeout), [this] { return is_closed(); },
-                    &connection_};
+                    &connection_, nullptr, channel->log};
   return pool->run_all({statement}, Effect::commits, terms).at(0).value();
 }
 

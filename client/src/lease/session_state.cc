@@ -2,7 +2,6 @@
 #include "client/src/lease/session_state.h"
 
 #include <climits>
-#include <cstdio>
 #include <cstring>
 
 #include "client/src/access.h"
@@ -72,7 +71,9 @@ SessionState::SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_op
     : pool(std::move(in_pool)),
       options(std::move(with_options)),
       for_one_key(is_for_one_key),
-      channel(std::make_shared<Channel>(pool, options.lease)) {}
+      // The log of a lone Owner's session may discard its lines.
+      channel(std::make_shared<Channel>(pool, options.lease, for_one_key ? nullptr : options.log)) {
+}
 
 bool SessionState::adopt(const std::shared_ptr<OwnerState>& owner) {
   {
@@ -230,7 +231,7 @@ void SessionState::log(const std::string& line) const {
   if (options.log) {
     run_reported([&] { options.log(line); }, options.on_error);
   } else {
-    std::fprintf(stderr, "fence: %s\n", line.c_str());
+    log_to_stderr(line);
   }
 }
 

@@ -49,10 +49,11 @@ class Channel::Turn {
   std::list<std::condition_variable>::iterator place_;
 };
 
-Channel::Channel(std::shared_ptr<Pool> pool, Duration lease)
+Channel::Channel(std::shared_ptr<Pool> pool, Duration lease, Logger with_log)
     : timeout(pool->engine == Engine::sqlite  // which is never silent
                   ? pool->options.timeout
                   : std::min(pool->options.timeout, std::max(lease / 3, least_timeout))),
+      log(std::move(with_log)),
       pool_(std::move(pool)) {}
 
 std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, Effect effect,
@@ -71,7 +72,9 @@ std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, E
       throw Busy("the session's connection is busy with other calls");
     }
   }
-  return pool_->run_all(statements, effect, Terms{shorter.value_or(limit), abandoned});
+  Terms terms{shorter.value_or(limit), abandoned};
+  terms.log = log;
+  return pool_->run_all(statements, effect, terms);
 }
 
 }  // namespace client

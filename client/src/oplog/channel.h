@@ -11,10 +11,11 @@ inline namespace client {
 
 class Channel {
  public:
-  Channel(std::shared_ptr<Pool> pool, Duration lease);
+  Channel(std::shared_ptr<Pool> pool, Duration lease, Logger with_log);
 
   // For one call. After that its connection counts as silent.
   const Duration timeout;
+  const Logger log;  // see Connection
 
   // Pool::run_all. Throws Busy if it gets no turn. abandoned: see Connection; may be empty.
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,
