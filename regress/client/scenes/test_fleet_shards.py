@@ -1,5 +1,6 @@
 """What a member of a fleet may do with a shard, and how it gives the shard up."""
 import itertools
+import re
 import time
 
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, printed,
@@ -179,12 +180,19 @@ def test_transactions_that_hang_delay_no_poll_and_keep_no_turn_after_a_release(s
     for release in releases:
         release()
     wait_until(lambda: len(printed(a, "gained")) == 3)
-    hanging = [a.send(f"write {shard} late pause").paused() for shard in (1, 2)]
+    stage.database.rows("ALTER TABLE work ADD CHECK"
+                        " (note <> 'locked' OR pg_advisory_xact_lock(7)::text = '')")
+    locker = stage.one("SELECT pg_backend_pid(), pg_advisory_lock(7)")
+    paused, locked = a.send("write 1 late pause").paused(), a.send("write 2 locked")
+    wait_until(lambda: stage.one("SELECT count(*) FROM pg_locks WHERE objid = 7 AND NOT granted"))
     write = a.send("write 0 next")
-    a.program.wait_until_it_says("waiting for a connection")
+    line, = wait_until(lambda: re.findall("waiting for a connection.*\n", a.said()))
+    for key, wait in (1, "the application"), (2, f"a lock of process {locker}"):
+        assert re.search(rf"""['"]{key}['"][^;]*, where process \d+ waits for {wait}\b""", line)
 
     fleet.take("member/3/98")
     fleet.take("member/3/99")
     assert write.answer() == "ok"
     fleet.settle(a=1)
-    assert ([order.go() for order in hanging], stage.notes()) == (["refused"] * 2, ["next"])
+    assert (paused.go(), locked.answer(), stage.notes()) == ("refused", "refused", ["next"])
+    assert "cannot evict" not in a.said()  # Go has read fence_holders for these long transactions

@@ -198,6 +198,7 @@ func main() {
 		options = append(options, fencedb.WithLazyConnect())
 	}
 	db = drivers.Open(os.Args[1])
+	db.SetMaxOpenConns(int(number(os.Getenv("MOST_CONNECTIONS"))))
 	if session, err = fencedb.NewSession(context.Background(), db, options...); err != nil {
 		log.Fatal(err)
 	}
