@@ -132,9 +132,10 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
         SELECT proname FROM pg_proc WHERE pronamespace = 'fence_internal'::regnamespace
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
         ORDER BY 1""").fetchall() == [(name,) for name in (
-            "check_row list_exemptions list_keys may_replicate not_in_future own_protection"
-            " owned_columns passes pending_trim read_keys read_log require_protection update_list"
-            " update_mode").split()]
+            "acquire check_row depose evict_others finish_takeover is_superseded list_exemptions"
+            " list_keys may_replicate not_in_future once own_protection owned_columns passes"
+            " pending_trim read_keys read_log renew renew_many require_protection run_campaign"
+            " update_list update_mode").split()]
     for call in "register('job')", "store_mode('job', 'warn')", "own_protection('job')", \
             "declare_settings('job', 'n', '{}', 'anyone')":
         assert scene.run(scene.observer, "SELECT fence_internal." + call) == "42501", call
@@ -149,16 +150,20 @@ def test_every_function_that_a_session_enters_fixes_its_search_path(scene):
         """).fetchall()
     # These run as their caller; see the next test.
     assert sorted(name for name, fixed in paths if not fixed) == [
-        "asserted_keys", "check_delete", "check_insert", "exemptions", "is_exempt_update"]
+        "asserted_keys", "check_delete", "check_insert", "exemptions", "fence_acquire",
+        "fence_campaign", "fence_depose", "fence_evict", "fence_once", "fence_renew",
+        "fence_renew_many", "is_exempt_update"]
 
 
 def test_a_function_without_a_search_path_qualifies_every_name(scene):
     for name, source in scene.observer.execute("""
             SELECT proname, prosrc FROM pg_proc WHERE proconfig IS NULL AND prosqlbody IS NULL
-              AND oid IN (SELECT refobjid FROM pg_depend WHERE classid = 'pg_trigger'::regclass)
+              AND (pronamespace = 'fence'::regnamespace
+                OR oid IN (SELECT refobjid FROM pg_depend WHERE classid = 'pg_trigger'::regclass))
             """):
         # No operator, cast or unqualified call is left.
-        rest = re.sub(r"(fence_internal|pg_catalog)\.\w+\(?|:=|[\w\s,;)\[\]]", "", source)
+        rest = re.sub(r"(fence_internal|pg_catalog)\.\w+\(?|(?<!\w)\(|:=|[\w\s,.;)\[\]]", "",
+                      source)
         assert rest == "", name
 
 
