@@ -250,7 +250,7 @@ def test_the_session_of_another_login_role_is_named_once(scene, name):
 @pytest.mark.parametrize("name", ["campaign", "try_acquire", "depose"])
 def test_so_is_its_frozen_claim(scene, name):
     old, new = frozen_claimant(scene, "acquire", "other"), Session(scene)
-    scene.configure(commit_wait=300)
+    scene.configure(commit_wait=1500)
     wait_until(lambda: not scene.ask("SELECT count(*) FROM fence_internal.honoured()",
                                      by=scene.installer))
     if name == "depose":
