@@ -7,15 +7,19 @@
 --
 -- Each definition stands once, and its marks stand above it:
 --
---   [PUBLIC may execute]  Any role may call it. Other functions are for the installer, and for the
---                         readers and writers that fence_internal.traits() names.
---   [no search_path]      It uses its caller's, because setting one would cost more than its work.
---                         Such a function is never SECURITY DEFINER. Unless it qualifies every
---                         name, Fence calls it only from functions that have set the search_path.
+--   [PUBLIC may execute], [PUBLIC may select]
+--       PUBLIC has that privilege. Other objects are for the installer, except that readers and
+--       writers get those that fence_internal.traits() lists.
+--   [no search_path]
+--       The function uses its caller's, and is never SECURITY DEFINER. Either the mark says that it
+--       qualifies every name, or Fence calls it only after it has set the search_path.
 --
 -- A function with RETURN or BEGIN ATOMIC in place of AS resolves its names when it is created. Any
 -- other function without the mark gets search_path = pg_catalog, pg_temp after the definitions.
 -- fence_pin_search_path() gives it to all.
+--
+-- Loops create overloads for other argument types. Each only casts and calls the function of the
+-- same name, and has its privileges. File names in comments refer to sql/ in Fence's sources.
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');
@@ -1502,7 +1506,7 @@ BEGIN
       USING ERRCODE = '01Z01',
       HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
           ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
-          ' pg_read_all_stats TO %s',
+          ' pg_read_all_stats TO %s; docs/operations/managed.md lists other causes',
         pid,
         (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n
           WHERE n.nspname = 'fence_internal'));
@@ -6243,7 +6247,7 @@ BEGIN ATOMIC
 END;
 COMMENT ON FUNCTION fence_internal.traits() IS
 'Returns who may use each function and view, which have overloads, and which Citus routes';
--- Who may use it. Nothing is PUBLIC's. Under Citus the rights are those of each node, and so are
+-- The grants of readers and writers. Under Citus the rights are those of each node, and so are
 -- the GRANTs that go with them. The SQL edition includes this file.
 
 CREATE OR REPLACE FUNCTION fence_internal.privileges(may_write boolean)
@@ -7918,15 +7922,23 @@ RETURN pg_has_role(role, victim, 'USAGE')
   OR pg_has_role(role, 'pg_signal_backend', 'USAGE')
     AND pg_has_role(role, 'pg_read_all_stats', 'USAGE');
 
--- A role can evict its own sessions, so only another writer may be unable to.
+-- A role can evict its own sessions, so only another writer of a namespace may be unable to. From
+-- PostgreSQL 16, a role's creator is a member that can neither use nor set it.
 CREATE OR REPLACE FUNCTION fence_internal.eviction_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  WITH server AS (SELECT current_setting('server_version_num')::integer >= 160000 AS is_16),
+    writes AS (
+      SELECT w.oid, w.name, a.namespace FROM fence_internal.writer AS w, server
+      JOIN fence_internal.access AS a ON a.may_write
+      WHERE pg_has_role(w.oid, a.role, CASE WHEN is_16 THEN 'USAGE, SET' ELSE 'MEMBER' END))
   SELECT 'cannot_evict', format('role %I', w.name), NULL,
-    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
-  FROM fence_internal.writer AS w
-  WHERE NOT fence_internal.may_evict(fence_internal.fence_owner(), w.oid)
-    AND EXISTS (SELECT FROM fence_internal.writer AS other
-      WHERE NOT fence_internal.may_evict(other.oid, w.oid))
+    format('GRANT pg_signal_backend, pg_read_all_stats TO %I' || CASE WHEN r.rolinherit THEN ''
+      WHEN is_16 THEN ' WITH INHERIT TRUE' ELSE '; ALTER ROLE %1$I INHERIT' END, r.rolname)
+  FROM writes AS w, server JOIN pg_roles AS r ON r.oid = fence_internal.fence_owner()
+  WHERE NOT fence_internal.may_evict(r.oid, w.oid)
+    AND EXISTS (SELECT FROM writes AS other
+      WHERE (other.namespace = w.namespace) IS NOT FALSE
+        AND NOT fence_internal.may_evict(other.oid, w.oid))
 $$;
 
 -- A provider may refuse any catalog. That costs the findings of one finder, and not the others.
@@ -8068,8 +8080,7 @@ LANGUAGE sql AS $$SELECT fence_internal.lacks('shard_release')::text::bigint$$;
 CREATE OR REPLACE FUNCTION fence.shard_rebalance(space text)
 RETURNS bigint
 LANGUAGE sql AS $$SELECT fence_internal.lacks('shard_rebalance')::text::bigint$$;
-COMMENT ON FUNCTION fence.fence_distribute() IS 'Requires the extension. The SQL edition raises'
-  ' ZF012.';
+COMMENT ON FUNCTION fence.fence_distribute() IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_install() IS
 'Completes a schema-only copy by registering each table that has the triggers of fence_protect,'
   ' with its original settings but in mode refuse. It changes nothing in other databases, and'
@@ -8096,41 +8107,33 @@ COMMENT ON FUNCTION fence.fence_lineage_accept() IS
   ' and only after a planned switchover that lost no commits. After a failover or point-in-time'
   ' recovery it could revive superseded owners.';
 COMMENT ON FUNCTION fence.fence_namespace_set(text, text, boolean,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+  text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_purge(text, bigint) IS
 'Removes up to 1000 keys that were deleted at least older_than_ms ago and are not in use, and'
   ' returns their number; call it until it returns 0. Their highest floor becomes the namespace''s'
   ' floor, above which every new key must be claimed. It must run outside a transaction block, and'
   ' if any session is waiting for a record lock in this scope, all record lock waits end with'
   ' ZF016.';
-COMMENT ON FUNCTION fence.fence_reset(text, text,
-  bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
+COMMENT ON FUNCTION fence.fence_reset(text, text, bigint) IS 'Requires the extension (ZF012).';
 COMMENT ON VIEW fence.fence_namespaces IS 'Namespaces that were configured or purged. floor is the'
   ' highest epoch of any purged key.';
-COMMENT ON FUNCTION fence.fence_policy_set(text) IS 'Requires the extension. The SQL edition'
-  ' raises ZF012.';
+COMMENT ON FUNCTION fence.fence_policy_set(text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.delegation_grant(text, text, text, bigint, bigint, text, text,
-  bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
+  bigint) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.delegation_renew(text, text, text, text,
-  bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.delegation_renew_all(text,
-  bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
+  bigint) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.delegation_renew_all(text, bigint) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.delegation_release(text, text, text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.delegation_release_all(text) IS 'Requires the extension. The SQL edition'
-  ' raises ZF012.';
-COMMENT ON FUNCTION fence.delegation_recall(text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+  text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.delegation_release_all(text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.delegation_recall(text, text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.delegation_assert(text, text, text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+  text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.delegation_accept(text, text, text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.delegation_pending(text) IS 'Requires the extension. The SQL edition'
-  ' raises ZF012.';
-COMMENT ON FUNCTION fence.delegation_scope_set(text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.membership_drain_status() IS 'Requires the extension. The SQL edition'
-  ' raises ZF012.';
+  text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.delegation_pending(text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.delegation_scope_set(text, text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.membership_drain_status() IS 'Requires the extension (ZF012).';
 COMMENT ON VIEW fence.delegations IS
 'Current delegations, with the holder''s fingerprint, the latest token and the time left. recovery'
   ' is true if the previous holder did not release the key. The view is empty on a standby,'
@@ -8138,17 +8141,13 @@ COMMENT ON VIEW fence.delegations IS
 COMMENT ON VIEW fence.delegation_waiters IS 'Sessions that are waiting for a record lock, and how'
   ' long each has waited.';
 COMMENT ON FUNCTION fence.membership_install(bigint, jsonb,
-  jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
+  jsonb) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.membership_stage(bigint, jsonb,
-  jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.membership_activate(bigint,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.membership_current() IS 'Requires the extension. The SQL edition raises'
-  ' ZF012.';
-COMMENT ON FUNCTION fence.home_set_name(text) IS 'Requires the extension. The SQL edition raises'
-  ' ZF012.';
-COMMENT ON FUNCTION fence.home_of(text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+  jsonb) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.membership_activate(bigint, text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.membership_current() IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.home_set_name(text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.home_of(text, text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_doctor() IS
 'Returns one finding for each condition that weakens the protection, with SQL that repairs it.'
   ' Severity error means that the protection does not hold, warning that it could be removed or a'
@@ -8161,8 +8160,7 @@ COMMENT ON VIEW fence.fence_refusals IS
 COMMENT ON VIEW fence.fence_stat IS
 'Number of times that each ZF error was raised in this database since the server started. count is'
   ' NULL if Fence cannot store the counters, and the server log then gives the reason.';
-COMMENT ON FUNCTION fence.fence_verify(text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+COMMENT ON FUNCTION fence.fence_verify(text, text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_campaign(text, text, text, bigint, text) IS
 'Takes a key for lease_ms (100 to 86400000) if it is free and the writer is first in line, and'
   ' returns {"owned": true, "epoch", "last", "remaining_ms"}. Otherwise it keeps a place in line,'
@@ -8242,7 +8240,7 @@ COMMENT ON FUNCTION fence.fenced_remove(text, text, bigint, text, text) IS
 'Removes a named value and returns whether it existed. Raises the ownership errors of'
   ' fenced_append.';
 COMMENT ON FUNCTION fence.fenced_publish(text, text, bigint, text, text, text,
-  bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
+  bigint) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.oplog_keys(text, text, text, bigint) IS
 'Returns up to max undeleted keys of the namespace (1000 if NULL) that start with prefix, in byte'
   ' order, from the caller''s snapshot. To get the next page, pass the last key as after.';
@@ -8304,8 +8302,7 @@ COMMENT ON FUNCTION fence.fence_evict(text, text, bigint, text) IS
   ' committing session and an uncommitted acquire, campaign or depose that is still safe from'
   ' eviction, and only a superuser can evict a superuser. The caller must own the key or its'
   ' shard.';
-COMMENT ON FUNCTION fence.fence_guard_ddl(boolean) IS 'Requires the extension. The SQL edition'
-  ' raises ZF012.';
+COMMENT ON FUNCTION fence.fence_guard_ddl(boolean) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_protect(regclass, text, jsonb, text, text, text) IS
 'Protects a table and all of its partitions, so that TRUNCATE, and any write to a row whose key'
   ' the transaction has not asserted, raises ZF005. A row''s key comes from key_columns (a JSON'
@@ -8330,7 +8327,7 @@ COMMENT ON FUNCTION fence.fence_assert_many(text, jsonb, bigint, text) IS
 COMMENT ON FUNCTION fence.fence_assert_keys(text, text[], bigint, text) IS
 'Asserts several keys like fence_assert_many, taking an SQL array of keys.';
 COMMENT ON FUNCTION fence.fence_assert_shard(text, integer, bigint,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+  text) IS 'Requires the extension (ZF012).';
 COMMENT ON VIEW fence.fence_protected IS 'Protected tables, with the arguments that were given to'
   ' fence_protect.';
 COMMENT ON FUNCTION fence.fence_protect_columns(regclass, jsonb, text) IS
@@ -8352,22 +8349,18 @@ COMMENT ON VIEW fence.fence_protected_settings IS
 'Protected tables, with the settings of fence_protect_columns and fence_protect_mode. warned_at is'
   ' about when a write without an assertion last committed in mode warn.';
 COMMENT ON FUNCTION fence.shard_space_create(text, bigint, bigint,
-  bigint) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.shard_of(text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
+  bigint) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.shard_of(text, text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_shard(text, integer) IS
 'Returns the shard of a key, from 0 to shards - 1, as the clients compute it for a fleet.'
 ' Raises ZF010 for NULL, an invalid key, or shards below 1.';
 COMMENT ON FUNCTION fence.executor_register(text, text, text, text,
-  jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
+  jsonb) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.executor_renew(text, text, jsonb,
-  jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.executor_deregister(text,
-  text) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.shard_release(text, text,
-  jsonb) IS 'Requires the extension. The SQL edition raises ZF012.';
-COMMENT ON FUNCTION fence.shard_rebalance(text) IS 'Requires the extension. The SQL edition raises'
-  ' ZF012.';
+  jsonb) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.executor_deregister(text, text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.shard_release(text, text, jsonb) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.shard_rebalance(text) IS 'Requires the extension (ZF012).';
 COMMENT ON VIEW fence.shard_assignments IS
 'Owner and epoch of each shard, with executors and writers as fingerprints; epoch is NULL if the'
   ' shard never had an owner. remaining_ms is the time left on the owner''s lease (NULL if it was'

@@ -110,7 +110,7 @@ function from_extension(earlier,    i, name, refusal, result, query, lacking, te
     match(text, /fence\.[a-z_]+./)
     if (index(earlier, substr(text, 1, RSTART + RLENGTH - 1))) continue
     name = substr(text, RSTART + 6, RLENGTH - 7)
-    if (name in lacking) sub(/ IS[ \n]'.*/, " IS 'Requires the extension. The SQL edition raises ZF012.';", text)
+    if (name in lacking) sub(/ IS[ \n]'.*/, " IS 'Requires the extension (ZF012).';", text)
     sql = sql wrap_all(expand_line(text))
   }
   return sql

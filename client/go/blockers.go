@@ -102,7 +102,8 @@ func (o *Owner) logBlocker(pid int, installer string) {
 	remedy := fmt.Sprintf("if it is paused, run SELECT pg_terminate_backend(%d) as its role", pid)
 	if installer != "" {
 		remedy += "; to let Fence do that, have all owners log in as one role, or" +
-			" GRANT pg_signal_backend, pg_read_all_stats TO " + installer
+			" GRANT pg_signal_backend, pg_read_all_stats TO " + installer +
+			"; docs/operations/managed.md lists other causes"
 	}
 	if isNew(message) {
 		o.name.session.log("fencedb: %s; %s", message, remedy)

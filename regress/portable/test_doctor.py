@@ -99,7 +99,7 @@ OWN = [
          [("warning", ROLE, "is Fence's owner or a member of it")]),
     Case("cannot_evict", f"REVOKE {EVICTS} FROM {INSTALLER};",
          [("warning", role, "cannot evict") for role in (ROLE, 'role "doc Two"')],
-         setup="""CREATE ROLE "doc Two" LOGIN; SELECT fence.fence_grant_writer('doc Two', 'two');
+         setup="""CREATE ROLE "doc Two" LOGIN; SELECT fence.fence_grant_writer('doc Two', 'shop');
              ALTER ROLE "doc Two" SET idle_in_transaction_session_timeout = '10s';
              ALTER ROLE "doc Two" SET statement_timeout = '1min';"""),
     refused("catalog_refused", "SELECT ON pg_locks",

@@ -4,7 +4,7 @@ import re
 import pytest
 from pgserver import TOP
 from scene import evict
-from sql_edition import EVICTS
+from sql_edition import EVICTS, SqlServer
 
 EDITION = "sql"
 pytestmark = pytest.mark.expects_in_log("fence terminated process")
@@ -63,6 +63,23 @@ def test_the_grant_is_only_for_several_login_roles_and_runs_as_written(scene, sq
         sql_server.sql(grant)
         assert scene.installer.execute(reported).fetchall() == []
         sql_server.sql(f"DROP ROLE web; REVOKE {EVICTS} FROM installer")
+
+
+@pytest.mark.every_major
+def test_the_doctor_counts_only_writers_of_one_namespace_and_its_repair_inherits():
+    reported = "SELECT DISTINCT repair FROM fence.fence_doctor() WHERE problem ~ 'cannot evict'"
+    with SqlServer() as server:
+        server.sql(f"REVOKE {EVICTS} FROM installer; ALTER ROLE installer NOINHERIT;"
+                   "SELECT fence.fence_revoke_writer('app'); CREATE ROLE admin LOGIN CREATEROLE;"
+                   "SET ROLE admin; CREATE ROLE one LOGIN; CREATE ROLE two LOGIN; RESET ROLE;"
+                   "SELECT fence.fence_grant_writer('one', 'x');"
+                   "SELECT fence.fence_grant_writer('two', 'y')")
+        assert server.sql(reported) == ""
+        server.sql("SELECT fence.fence_grant_writer('two')")
+        repair = server.sql(reported)
+        assert "INHERIT" in repair
+        server.sql(repair)
+        assert server.sql(reported) == ""
 
 
 @pytest.mark.parametrize("privilege", ["SELECT ON pg_stat_activity",

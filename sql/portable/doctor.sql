@@ -244,15 +244,23 @@ RETURN pg_has_role(role, victim, 'USAGE')
   OR pg_has_role(role, 'pg_signal_backend', 'USAGE')
     AND pg_has_role(role, 'pg_read_all_stats', 'USAGE');
 
--- A role can evict its own sessions, so only another writer may be unable to.
+-- A role can evict its own sessions, so only another writer of a namespace may be unable to. From
+-- PostgreSQL 16, a role's creator is a member that can neither use nor set it.
 CREATE FUNCTION fence_internal.eviction_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  WITH server AS (SELECT current_setting('server_version_num')::integer >= 160000 AS is_16),
+    writes AS (
+      SELECT w.oid, w.name, a.namespace FROM fence_internal.writer AS w, server
+      JOIN fence_internal.access AS a ON a.may_write
+      WHERE pg_has_role(w.oid, a.role, CASE WHEN is_16 THEN 'USAGE, SET' ELSE 'MEMBER' END))
   SELECT 'cannot_evict', format('role %I', w.name), NULL,
-    format('GRANT pg_signal_backend, pg_read_all_stats TO %I', current_user)
-  FROM fence_internal.writer AS w
-  WHERE NOT fence_internal.may_evict(fence_internal.fence_owner(), w.oid)
-    AND EXISTS (SELECT FROM fence_internal.writer AS other
-      WHERE NOT fence_internal.may_evict(other.oid, w.oid))
+    format('GRANT pg_signal_backend, pg_read_all_stats TO %I' || CASE WHEN r.rolinherit THEN ''
+      WHEN is_16 THEN ' WITH INHERIT TRUE' ELSE '; ALTER ROLE %1$I INHERIT' END, r.rolname)
+  FROM writes AS w, server JOIN pg_roles AS r ON r.oid = fence_internal.fence_owner()
+  WHERE NOT fence_internal.may_evict(r.oid, w.oid)
+    AND EXISTS (SELECT FROM writes AS other
+      WHERE (other.namespace = w.namespace) IS NOT FALSE
+        AND NOT fence_internal.may_evict(other.oid, w.oid))
 $$;
 
 -- A provider may refuse any catalog. That costs the findings of one finder, and not the others.

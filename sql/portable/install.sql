@@ -7,15 +7,19 @@
 --
 -- Each definition stands once, and its marks stand above it:
 --
---   [PUBLIC may execute]  Any role may call it. Other functions are for the installer, and for the
---                         readers and writers that fence_internal.traits() names.
---   [no search_path]      It uses its caller's, because setting one would cost more than its work.
---                         Such a function is never SECURITY DEFINER. Unless it qualifies every
---                         name, Fence calls it only from functions that have set the search_path.
+--   [PUBLIC may execute], [PUBLIC may select]
+--       PUBLIC has that privilege. Other objects are for the installer, except that readers and
+--       writers get those that fence_internal.traits() lists.
+--   [no search_path]
+--       The function uses its caller's, and is never SECURITY DEFINER. Either the mark says that it
+--       qualifies every name, or Fence calls it only after it has set the search_path.
 --
 -- A function with RETURN or BEGIN ATOMIC in place of AS resolves its names when it is created. Any
 -- other function without the mark gets search_path = pg_catalog, pg_temp after the definitions.
 -- fence_pin_search_path() gives it to all.
+--
+-- Loops create overloads for other argument types. Each only casts and calls the function of the
+-- same name, and has its privileges. File names in comments refer to sql/ in Fence's sources.
 DO $fence$
 DECLARE
   callers_path pg_catalog.text := pg_catalog.current_setting('search_path');

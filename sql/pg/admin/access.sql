@@ -1,4 +1,4 @@
--- Who may use it. Nothing is PUBLIC's. Under Citus the rights are those of each node, and so are
+-- The grants of readers and writers. Under Citus the rights are those of each node, and so are
 -- the GRANTs that go with them. The SQL edition includes this file.
 
 CREATE FUNCTION fence_internal.privileges(may_write boolean)
