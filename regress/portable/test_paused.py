@@ -153,7 +153,6 @@ def test_nothing_moves_the_check_away_from_the_commit(scene, detour):
                          ids=["message", "do_block"])
 @pytest.mark.expects_in_log("fence terminated process")
 def test_two_early_checks_in_one_message_lock_the_key_until_the_session_is_evicted(scene, steps):
-    scene.configure(evict_after=100)
     old = scene.connect()
     pause(scene, old, LEVELS[0], [APPEND, "SAVEPOINT s", *steps])
     assert scene.run(old, "INSERT INTO job VALUES ({key}, 1, 'late')") == "ZF005"
@@ -161,6 +160,7 @@ def test_two_early_checks_in_one_message_lock_the_key_until_the_session_is_evict
     stored = succeed(scene, False)
     assert (scene.run(old, "COMMIT"), scene.content()) == ("ZF001", stored)
 
+    scene.configure(evict_after=100)  # only now, or the successor's renewal above could evict
     pause(scene, old, LEVELS[0], [APPEND, *steps])
     assert scene.claim(2, by=scene.connect()) == 3
     assert scene.run(old, "COMMIT") in ("57P01", "closed")
