@@ -120,7 +120,8 @@ func timed[T any](ctx context.Context, timeout time.Duration, lost <-chan struct
 	}()
 	select {
 	case err := <-done:
-		broken := isBroken(err) || is(err, io.EOF, context.DeadlineExceeded) // connect_timeout
+		broken := isBroken(err) ||
+			is(err, io.EOF, context.DeadlineExceeded) && !isRejected(err) // connect_timeout
 		if err == nil || limited.Err() == nil && !broken {
 			return result, FromDriver(err)
 		} else if limited.Err() == nil {

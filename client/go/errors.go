@@ -1,16 +1,10 @@
 package fencedb
 
 import (
-	"context"
-	"database/sql"
-	"database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"reflect"
-	"regexp"
 	"strings"
 )
 
@@ -72,16 +66,18 @@ func join(own, cause error, writer string) error {
 var kinds = map[string]error{
 	"ZF001": ErrRefused, "ZF002": ErrRefused, "ZF003": ErrRefused, "ZF004": ErrRefused,
 	"ZF007": ErrRefused, "ZF009": ErrRefused, "ZF020": ErrRefused,
-	"ZF012": ErrSetup, "ZF013": ErrConflict, "ZF016": ErrContended,
+	"ZF012": ErrSetup, "ZF013": ErrConflict, "ZF016": ErrContended, "ZF017": ErrContended,
 }
 
 // FromDriver converts a driver's error that has one of Fence's codes into an *Error, and returns
 // any other error as it is. Owner.Explain also recognises an eviction.
 func FromDriver(err error) error {
-	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
+	for _, cause := range causes(err) {
 		code, message, detail := sqlState(cause), cause.Error(), ""
 		if _, converted := cause.(*Error); converted {
 			break
+		} else if _, several := cause.(joinedErrors); several { // its message has all of theirs
+			continue
 		} else if code == "" && len(message) > 5 && strings.HasPrefix(message, "ZF0") { // SQLite
 			code = message[:5]
 			if at := strings.LastIndex(message, ` {"code":"ZF`); at >= 0 {
@@ -98,69 +94,4 @@ func FromDriver(err error) error {
 		return refusal
 	}
 	return err
-}
-
-func sqlState(err error) string {
-	if server, ok := err.(interface{ SQLState() string }); ok {
-		return server.SQLState()
-	}
-	return ""
-}
-
-// stateIn returns the SQLSTATE of the server's error that err wraps, or "".
-func stateIn(err error) (state string) {
-	for ; err != nil && state == ""; err = errors.Unwrap(err) {
-		state = sqlState(err)
-	}
-	return state
-}
-
-var (
-	// PgBouncer gives all its errors the SQLSTATE 08P01.
-	refusedLogin = regexp.MustCompile(`authentication failed|no such (user|database)|` +
-		`login rejected|unsupported startup parameter|SSL required`)
-	lockedFile = regexp.MustCompile(`database (table |schema )?is locked`)
-)
-
-// isBroken tells whether err says that the connection ended, or that none could be made for now.
-func isBroken(err error) bool {
-	var network *net.OpError
-	var lookup *net.DNSError
-	state := stateIn(err)
-	return errors.As(err, &network) || errors.As(err, &lookup) ||
-		is(err, ErrConnectionLost, driver.ErrBadConn, sql.ErrConnDone, io.ErrUnexpectedEOF) ||
-		strings.HasPrefix(state, "08") && !refusedLogin.MatchString(err.Error()) ||
-		strings.HasPrefix(state, "57P") || state == "25P03" || state == "53300" ||
-		err != nil && strings.HasSuffix(err.Error(), "conn closed") // pgx 4 has no value for this
-}
-
-func isReadOnly(err error) bool {
-	state := stateIn(err)
-	return state == "25006" || errors.Is(err, errReadOnly) ||
-		state == "0A000" && strings.Contains(err.Error(), "during recovery") // see begin
-}
-
-// isCancelled tells whether err is how a driver reports that a statement's context was cancelled.
-func isCancelled(err error) bool {
-	return is(err, context.Canceled, sql.ErrTxDone) || stateIn(err) == "57014"
-}
-
-func isLocked(err error) bool { return err != nil && lockedFile.MatchString(err.Error()) }
-
-// isPassing tells whether the same call may succeed in a moment; see docs/guide/drivers.md.
-func isPassing(err error) bool {
-	switch stateIn(err) {
-	case "40001", "40P01", "55P03", "57014":
-		return true
-	}
-	return isBroken(err) || isReadOnly(err) || isLocked(err)
-}
-
-func is(err error, targets ...error) bool {
-	for _, target := range targets {
-		if errors.Is(err, target) {
-			return true
-		}
-	}
-	return false
 }

@@ -118,7 +118,9 @@ func (s *Session) findPrimary() (server, error) {
 func (s *Session) checkConnection() (server, error) {
 	check := func(ctx context.Context) (server, error) {
 		conn, err := s.db.Conn(ctx)
-		if err != nil {
+		if isReadOnly(err) { // found by target_session_attrs
+			return server{}, errReadOnly
+		} else if err != nil {
 			return server{}, err
 		}
 		defer conn.Close()

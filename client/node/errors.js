@@ -27,7 +27,7 @@ class Unconfirmed extends ConnectionLost {}
 /** @type {Record<string, typeof FenceError>} */
 const TYPES = {
   ZF001: Refused, ZF002: Refused, ZF003: Refused, ZF004: Refused, ZF007: Refused, ZF009: Refused,
-  ZF020: Refused, ZF012: SetupError, ZF013: Conflict, ZF016: Contended,
+  ZF020: Refused, ZF012: SetupError, ZF013: Conflict, ZF016: Contended, ZF017: Contended,
 };
 
 // The characters that core/base/escape.cc escapes. They could forge a line or steer a terminal.
@@ -115,8 +115,10 @@ const isBusy = (error) => /^SQLITE_BUSY/.test(error?.code);
 
 // Which errors pass: see docs/guide/drivers.md.
 const PASSING =
-  /^(08...|57P0[1-5]|25P03|53300|25006|40001|40P01|55P03|57014)$|^SQLITE_(BUSY|LOCKED)/;
-// PgBouncer has one code, 08P01, for all its errors.
+  /^(08...|57P0[1-5]|25P0[34]|53300|25006|40001|40P01|55P03|57014)$|^SQLITE_(BUSY|LOCKED)/;
+// PgBouncer has one code, 08P01, for all its errors. PostgreSQL gives it to a wrong number of
+// parameters.
+const WRONG_PARAMETERS = /^bind message /;
 const POOLER_REFUSES = new RegExp('authentication failed|no such (user|database)|does not exist'
   + '|login rejected|^not allowed|SSL required|unsupported startup parameter');
 /** The ConnectionLost errors of refused logins. */
@@ -124,21 +126,23 @@ const final = new WeakSet();
 
 /** Whether the same call can succeed later. @type {(error: any) => boolean} */
 const isPassing = (error) => error instanceof ConnectionLost ? !final.has(error)
-  : PASSING.test(error?.code) && !(error.code === '08P01' && POOLER_REFUSES.test(error.message));
+  : PASSING.test(error?.code) && !(error.code === '08P01'
+    && (POOLER_REFUSES.test(error.message) || WRONG_PARAMETERS.test(error.message)));
 
 /** The severity is translated, so the codes are needed too. @type {(error: any) => boolean} */
-const isFatal = (error) =>
-  error?.severity === 'FATAL' || /^(08...|57P0.|25P0[34])$/.test(error?.code);
+const isFatal = (error) => error?.severity === 'FATAL'
+  || /^(08...|57P0.|25P0[34])$/.test(error?.code) && !WRONG_PARAMETERS.test(error.message);
 const BROKEN = /(Connection terminated|Client .* not queryable|database connection is not open)/;
 /** @type {(error: any) => boolean} */
 const isBreak = (error) => isFatal(error) || Boolean((error?.errors?.[0] ?? error)?.syscall)
+  || error?.code === 'ECONNRESET'  // it has no syscall during the TLS handshake
   || BROKEN.test(error?.message);
 
 /** Whether an error of the application's work passes. @param {unknown} thrown */
 function isOutage(thrown) {
   const error = driverError(thrown);
   return error instanceof UnknownOutcome || isPassing(error)
-    || isFatal(error) && !/^(08|28|3D)/.test(error.code)  // those left are refused logins
+    || isFatal(error) && !/^(08|22|28|3D|42|55)/.test(error.code)  // refused logins and settings
     || /^(Connection terminated unexpectedly|Client has encountered)/.test(error?.message);
 }
 

@@ -24,9 +24,10 @@ Code code_of(std::string_view state) {
   return Code::none;
 }
 
-// A code of a newer version is a refusal as well: stopping is always safe.
 ErrorKind kind_of(Code code) {
   switch (code) {
+    case Code::none:  // of a later release. As a refusal, it would have a leader campaign for ever
+      return ErrorKind::database;
     case Code::not_asserted:
     case Code::cannot_prepare:
     case Code::out_of_range:
@@ -159,7 +160,8 @@ bool Error::passing() const noexcept {
     return kind_ == ErrorKind::connection || kind_ == ErrorKind::unknown;
   }
   return kind_ != ErrorKind::programming &&
-         begins_with_any(detail_.state, {"08", "25006", "25P03", "53300", "57014", "57P0"});
+         begins_with_any(detail_.state,
+                         {"08", "25006", "25P03", "25P04", "53300", "55P03", "57014", "57P0"});
 }
 
 std::string escaped(std::string_view text) { return written_by(put_escaped, text); }

@@ -65,12 +65,20 @@ class Unconfirmed(ConnectionLost):
 
 TYPES: dict[str, type[FenceError]] = {
     **dict.fromkeys(("ZF001", "ZF002", "ZF003", "ZF004", "ZF007", "ZF009", "ZF020"), Refused),
-    "ZF012": SetupError, "ZF013": Conflict, "ZF016": Contended}
-# libpq gives no SQLSTATE for a failed login. These are its own words, PostgreSQL's and PgBouncer's.
+    "ZF012": SetupError, "ZF013": Conflict, "ZF016": Contended, "ZF017": Contended}
+# libpq gives no SQLSTATE for a failed login, so only the words tell. Unknown ones are transient,
+# because the server may be saying in another language that it is starting.
 REFUSED_LOGIN = re.compile(
-    "authentication failed|no password supplied|pg_hba.conf|not permitted to log in"
-    '|(role|database) ".*" (does not exist|is not currently accepting)|no such (user|database)'
-    "|permission denied for database|login rejected")
+    # PostgreSQL's, about the role, the database and a setting
+    "authentication failed|pg_hba.conf|not permitted to log in"
+    '|(role|database) ".*" (does not exist|is not currently accepting)'
+    "|permission denied (for database|to set)|invalid command-line argument|requires a value"
+    '|(configuration|value for|range for|FATAL: +) parameter "'
+    # PgBouncer's
+    "|no such (user|database)|login rejected|: +not allowed|SSL required|unsupported startup"
+    # libpq's own
+    "|no password supplied|server certificate|certificate (verify failed|file)|SSL was required"
+    r"|alert (.*certificate|unknown ca)|channel binding|invalid (\w+ value|port number)")
 
 
 def driver_error(error: BaseException) -> Any:
@@ -88,7 +96,9 @@ def is_disconnect(error: BaseException) -> bool:
     """Whether an error of any supported driver says that its connection broke."""
     error = driver_error(error)
     if state := sqlstate(error):
-        return state.startswith(("08", "57P", "25P03"))
+        # A wrong number of parameters has the code of PgBouncer's errors, 08P01.
+        return (state.startswith(("08", "57P", "25P03", "25P04"))
+                and "bind message" not in str(error))
     return isinstance(error, ConnectionLost) or (
         type(error).__module__.startswith(("psycopg", "asyncpg"))
         and type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError"))

@@ -1,0 +1,137 @@
+package fencedb
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"io"
+	"net"
+	"regexp"
+	"strings"
+)
+
+// causes returns err and every error that it wraps or joins, depth first. From 5.6 on, pgx joins
+// one error for each address that it has tried. errors.As would find only the first of them.
+func causes(err error) []error {
+	if err == nil {
+		return nil
+	}
+	all := []error{err}
+	if several, ok := err.(joinedErrors); ok {
+		for _, one := range several.Unwrap() {
+			all = append(all, causes(one)...)
+		}
+	}
+	return append(all, causes(errors.Unwrap(err))...)
+}
+
+type joinedErrors interface{ Unwrap() []error }
+
+func sqlState(err error) string {
+	if server, ok := err.(interface{ SQLState() string }); ok {
+		return server.SQLState()
+	}
+	return ""
+}
+
+// stateIn returns the SQLSTATE of the first server's error among the causes of err, or "".
+func stateIn(err error) string {
+	for _, cause := range causes(err) {
+		if state := sqlState(cause); state != "" {
+			return state
+		}
+	}
+	return ""
+}
+
+var (
+	contention  = map[string]bool{"40001": true, "40P01": true, "55P03": true, "57014": true}
+	brokenState = regexp.MustCompile(`^(08...|57P..|25P0[34]|53300)$`)
+	// PgBouncer gives all its errors the SQLSTATE 08P01. PostgreSQL gives it to a wrong number of
+	// parameters.
+	final08P01 = regexp.MustCompile(`authentication failed|no such (user|database)|does not exist|` +
+		`login rejected|: not allowed|unsupported startup parameter|SSL required|bind message`)
+	// The second form is the server's objection to the client's certificate.
+	badCertificate = regexp.MustCompile(`^x509: |^tls: .*certificate`)
+	// pgx has only these words for a host that target_session_attrs rules out.
+	notPrimary = regexp.MustCompile(`^(read only connection|server is in standby mode)$`)
+	lockedFile = regexp.MustCompile(`database (table |schema )?is locked`)
+)
+
+// endsConnection tells whether a server says with this very error that it is unavailable.
+func endsConnection(cause error) bool {
+	state := sqlState(cause)
+	return brokenState.MatchString(state) &&
+		!(state == "08P01" && final08P01.MatchString(cause.Error()))
+}
+
+// isRejected tells whether a server or a certificate has failed in a way that waiting does not
+// repair. That outweighs the other addresses that were down.
+func isRejected(err error) bool {
+	var barred, unavailable bool
+	for _, cause := range causes(err) {
+		switch state := sqlState(cause); {
+		case endsConnection(cause) || notPrimary.MatchString(cause.Error()):
+			unavailable = true
+		case state == "28000":
+			barred = true
+		case state != "" && !contention[state] && state != "25006",
+			badCertificate.MatchString(cause.Error()):
+			return true
+		}
+	}
+	// After any failure with TLS, sslmode=prefer tries without, which pg_hba.conf may forbid.
+	return barred && !unavailable
+}
+
+// isBroken tells whether err says that the connection ended, or that none could be made for now.
+func isBroken(err error) bool {
+	if is(err, ErrConnectionLost, driver.ErrBadConn, sql.ErrConnDone) {
+		return true
+	}
+	for _, cause := range causes(err) {
+		var network *net.OpError
+		var lookup *net.DNSError
+		if errors.As(cause, &network) || errors.As(cause, &lookup) || endsConnection(cause) ||
+			errors.Is(cause, io.ErrUnexpectedEOF) ||
+			strings.HasSuffix(cause.Error(), "conn closed") { // pgx 4 has no value for this
+			return !isRejected(err)
+		}
+	}
+	return false
+}
+
+func isReadOnly(err error) bool {
+	for _, cause := range causes(err) {
+		if notPrimary.MatchString(cause.Error()) {
+			return !isRejected(err)
+		}
+	}
+	state := stateIn(err)
+	return state == "25006" || errors.Is(err, errReadOnly) ||
+		state == "0A000" && strings.Contains(err.Error(), "during recovery") // see begin
+}
+
+// isCancelled tells whether err is how a driver reports that a statement's context was cancelled.
+func isCancelled(err error) bool {
+	return is(err, context.Canceled, sql.ErrTxDone) || stateIn(err) == "57014"
+}
+
+func isLocked(err error) bool { return err != nil && lockedFile.MatchString(err.Error()) }
+
+// isPassing tells whether the same call may succeed in a moment; see docs/guide/drivers.md.
+func isPassing(err error) bool {
+	return contention[stateIn(err)] || isBroken(err) || isReadOnly(err) || isLocked(err)
+}
+
+func is(err error, targets ...error) bool {
+	for _, cause := range causes(err) { // errors.Is enters joined errors only from Go 1.20 on
+		for _, target := range targets {
+			if errors.Is(cause, target) {
+				return true
+			}
+		}
+	}
+	return false
+}
