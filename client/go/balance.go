@@ -46,7 +46,7 @@ func (b *balancer) untilNext(poll census) time.Duration {
 }
 
 // run returns nil when the member is to leave, or an error that does not pass.
-func (b *balancer) run(poll census) (err error) {
+func (b *balancer) run(poll census, err error) error {
 	for {
 		if err == nil {
 			b.silent.Store(false)

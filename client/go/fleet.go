@@ -61,8 +61,10 @@ func WithWarmup(warmup time.Duration) JoinOption { return func(f *Fleet) { f.war
 // The fleet's Transact, Append and Open share two connections, or one on SQLite. If SetMaxOpenConns
 // was called before, they share all but two, which are left for renewals and polls.
 //
-// The error is ErrSetup if the fleet has another number of shards, the database has Fence 0.2, or
-// Citus distributes it. It can also be ErrConnectionLost, or that of ctx.
+// In an outage it logs that, and returns a fleet without shards that keeps trying. To start in one,
+// the session needs WithLazyConnect. Only final errors are returned, by Wait if they come later:
+// ErrSetup if the fleet has another number of shards, the database has Fence 0.2, or Citus
+// distributes it, or the driver's for a refused login. The error can also be that of ctx.
 func (s *Session) Join(ctx context.Context, namespace string, shards int, work ShardWork,
 	options ...JoinOption) (*Fleet, error) {
 	f := &Fleet{space: space{s, namespace, shards}, work: work, drain: 10 * time.Second,
@@ -73,16 +75,13 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 	}
 	if f.drain < 0 || f.warmup < 0 {
 		return nil, failure(nil, "WithDrain and WithWarmup cannot be negative")
-	} else if err := f.check(ctx); err != nil {
-		return nil, err
-	} else if err := s.refuseCitus(ctx); err != nil {
+	}
+	first, err := f.readFirst(ctx)
+	if isPassing(err) {
+		s.warn("could not join the fleet "+quoted(namespace), err)
+	} else if err != nil {
 		return nil, err
 	}
-	first, err := f.read(ctx, everyKey)
-	if err != nil {
-		return nil, err
-	}
-	f.turns = make(chan struct{}, s.writesAtOnce())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fleets == nil {
@@ -90,8 +89,20 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 	}
 	s.fleets[f] = struct{}{}
 	f.ctx, f.leave = context.WithCancel(ctx)
-	go f.run(first)
+	go f.run(first, err)
 	return f, nil
+}
+
+// readFirst is the first poll. It also finds out whether the database can have a fleet, and how
+// many writes it takes at once.
+func (f *Fleet) readFirst(ctx context.Context) (census, error) {
+	if err := f.check(ctx); err != nil {
+		return census{}, err
+	} else if err := f.session.refuseCitus(ctx); err != nil {
+		return census{}, err
+	}
+	f.turns = make(chan struct{}, f.session.writesAtOnce())
+	return f.read(ctx, everyKey)
 }
 
 func (s *Session) writesAtOnce() int {
@@ -116,9 +127,13 @@ func (s *Session) refuseCitus(ctx context.Context) error {
 	return err
 }
 
-func (f *Fleet) run(first census) {
-	b := newBalancer(f)
-	f.err = b.run(first)
+// run takes the result of readFirst.
+func (f *Fleet) run(first census, err error) {
+	for isPassing(err) && sleep(f.ctx, f.interval()/2) {
+		first, err = f.readFirst(f.ctx)
+	}
+	b := newBalancer(f) // the warmup begins
+	f.err = b.run(first, err)
 	f.leave()
 	if b.member != nil { // first, or the others would leave its shards to it
 		f.handOn(b.member)

@@ -4,7 +4,7 @@
 const { randomInt } = require('node:crypto');
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { Contended, SetupError, isOutage, warn } = require('./errors');
+const { Contended, SetupError, isOutage, isPassing, warn } = require('./errors');
 const { Group } = require('./group');
 const { shardOf } = require('./hash');
 const { Lease } = require('./lease');
@@ -20,7 +20,7 @@ const LONGEST_PAUSE = 32;  // in poll intervals, before failed work is tried aga
 const SILENT = 1000;  // how long a member that leaves waits for the answer to its poll
 
 class Fleet {
-  #roster; #link; #work; #drain; #warmAt; #interval; #group;
+  #roster; #link; #work; #drain; #warmup; #interval; #group;
   /** @type {Promise<void>} */
   #left;
   #leaving = new AbortController();
@@ -36,6 +36,8 @@ class Fleet {
   #quota;
   /** The members of the previous poll, or null after the warmup. @type {Member[] | null} */
   #warming = [];
+  /** When the warmup ends, which begins at the first answer. @type {number | undefined} */
+  #warmAt;
   /** When the next poll is due. */
   #dueAt = 0;
   /** @type {NodeJS.Timeout | undefined} */
@@ -43,18 +45,17 @@ class Fleet {
 
   /** @param {Roster} roster @param {JoinOptions} options @param {Work} [work] */
   static async join(roster, options, work) {
-    const { calls, closing } = roster.link, members = await roster.members(closing);
-    if (calls.old) await calls.queue.run(() => calls.probe());  // it has been upgraded since
-    if (calls.distributed) {
-      throw new SetupError('a fleet cannot use a database that Citus distributes, because it needs'
-        + ' two keys on one node; use shard spaces');
-    }
-    closing.throwIfAborted();
+    const { link } = roster, members = await readFirst(roster, link.closing).catch((error) => {
+      if (!isPassing(error)) throw error;
+      link.complain(`is waiting to join ${roster}: ${error}`);
+      return undefined;
+    });
+    link.closing.throwIfAborted();
     return new Fleet(roster, members, options, work);
   }
 
   /**
-   * @param {Roster} roster @param {Member[]} members the answer to the first poll
+   * @param {Roster} roster @param {Member[] | undefined} members the first poll, if it was answered
    * @param {JoinOptions} options @param {Work} [work]
    */
   constructor(roster, members, { drain = 10_000, warmup = 10_000 }, work) {
@@ -62,7 +63,7 @@ class Fleet {
     this.#link = roster.link;
     this.#work = work;
     this.#drain = drain;
-    this.#warmAt = now() + warmup;
+    this.#warmup = warmup;
     this.#interval = Math.min(this.#link.lease / 10, 1000);
     this.#group = new Group(roster, this.#leaving.signal);
     this.#link.closing.addEventListener('abort', this.#stop);
@@ -119,7 +120,7 @@ class Fleet {
     if (member) this.#resigned = this.#link.release(member);
   }
 
-  /** Settles when the member has left. @param {Member[]} first */
+  /** Settles when the member has left. @param {Member[]} [first] */
   async #run(first) {
     try {
       await this.#poll(first);
@@ -138,11 +139,13 @@ class Fleet {
   /** Returns when the member is to leave, or throws a final error. @param {Member[]} [first] */
   async #poll(first) {
     const link = this.#link, { signal } = this.#leaving;
-    for (let failed = false; !signal.aborted; first = undefined) {
+    for (let failed = !first; !signal.aborted; first = undefined) {
       // A newcomer must be a member before the others have twice seen the gap that it is to fill.
       const interval = this.#interval / (this.#warming ? 2 : 1);
       try {
-        const members = first ?? await this.#roster.members(signal);
+        const members = first ?? await (this.#warmAt === undefined ? readFirst(this.#roster, signal)
+          : this.#roster.members(signal));
+        this.#warmAt ??= now() + this.#warmup;
         this.#dueAt = now() + interval;
         await this.#balance(members);
         if (failed) failed = link.failing = false;
@@ -199,7 +202,8 @@ class Fleet {
   /** Takes a member key, unless the warmup goes on. @param {Member[]} members */
   async #enter(members) {
     const roster = this.#roster, before = this.#warming;
-    if (before && now() < this.#warmAt && before.every((one) => indexOf(members, one) >= 0)) {
+    const early = now() < (this.#warmAt ?? Infinity);
+    if (before && early && before.every((one) => indexOf(members, one) >= 0)) {
       this.#warming = members;
       if ((await roster.freeShards(this.#leaving.signal)).length < roster.shards) return;
     }
@@ -233,6 +237,20 @@ class Fleet {
       if (now() >= this.#dueAt) return;
     }
   }
+}
+
+/**
+ * The first poll, which also finds out whether the database can have a fleet.
+ * @param {Roster} roster @param {AbortSignal} signal
+ */
+async function readFirst(roster, signal) {
+  const { calls } = roster.link, members = await roster.members(signal);
+  if (calls.old) await calls.queue.run(() => calls.probe());  // it has been upgraded since
+  if (calls.distributed) {
+    throw new SetupError('a fleet cannot use a database that Citus distributes, because it needs'
+      + ' two keys on one node; use shard spaces');
+  }
+  return members;
 }
 
 /** @type {(members: Member[], one: {key: string, epoch: string | bigint}) => number} */

@@ -184,7 +184,8 @@ export class Session<Db extends Connection = Connection> {
 
   /**
    * Joins the processes that divide the namespace's shards among themselves. It returns after one
-   * read, and balances in the background, also through outages.
+   * read, and balances in the background, also through outages. If that read meets one, the fleet
+   * has no shards and keeps trying, and `wait` throws any final error that comes later.
    * @param namespace 1 to 255 bytes, for this fleet only
    * @param shards 1 to 4,096, and the same in every member
    * @param work is called for each gained shard, and must end when `shard.stopping` aborts. If it
@@ -193,7 +194,7 @@ export class Session<Db extends Connection = Connection> {
    * @throws {TypeError} if `work` is a generator function.
    * @throws {SetupError} if the oldest member has another number of shards, Fence is missing or
    *   older than 0.3, or Citus distributes the database.
-   * @throws {ConnectionLost} if the first read fails.
+   * @throws {ConnectionLost} if the login is refused.
    */
   join(namespace: string, shards: number, work?: (shard: Shard<Db>) => unknown): Promise<Fleet<Db>>;
   join(namespace: string, shards: number, options: JoinOptions,

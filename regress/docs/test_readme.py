@@ -82,11 +82,14 @@ def test_the_scheduled_job_runs_on_one_of_three_hosts(run):
 
 
 @pytest.mark.slow
-def test_the_fleet_hands_its_shards_on(run):
+def test_the_fleet_waits_for_the_database_and_hands_its_shards_on(set_up, run):
     def has_all(member):
         return set(re.findall(r"working on shard (\d+)", member.said())) == set("0123")
 
+    set_up.sql("ALTER ROLE app CONNECTION LIMIT 0")
     first = run("member.py")
+    first.wait_until_it_says("will try again")
+    set_up.sql("ALTER ROLE app CONNECTION LIMIT -1")
     wait_until(lambda: has_all(first))
     second = run("member.py")
     first.process.terminate()

@@ -22,14 +22,27 @@ class Balancer:
     def __init__(self, member: Member, drainer: Drainer) -> None:
         self.member, self.drainer, self.workers = member, drainer, Workers(member)
 
-    async def run(self, first: Roster) -> None:
+    async def run(self, first: Roster | None) -> None:
         member = self.member
         try:
-            await self.keep_polling(first)
+            if first := first or await self.await_database():
+                await self.keep_polling(first)
         finally:
             member.start_leaving()
             await self.drainer.settle()  # a poll may have won a key since the drainer last did
             member.advance(State.POLLS_ENDED)
+
+    async def await_database(self) -> Roster | None:
+        """Repeats the first poll until it is answered, or the member must leave."""
+        member = self.member
+        while True:
+            await member.runtime.sleep(member.interval / 2, member.sleepers, member.must_leave)
+            if member.must_leave():
+                return None
+            try:
+                return await member.read_first()
+            except Exception as error:
+                self.outlast(error)
 
     async def keep_polling(self, first: Roster) -> None:
         member = self.member

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Callable
 
 from ._arguments import Duration, label_text, lease_seconds
+from ._connection import GiveUp, never
 from ._errors import ReadOnly, SetupError
 from ._keeper import Keeper
 from ._lease import Terms
@@ -68,7 +69,7 @@ class Core:
         if self.closed:
             raise RuntimeError("the session is closed")
 
-    async def connect(self) -> Terms:
+    async def connect(self, give_up: GiveUp = never) -> Terms:
         self.require_open()
         self.keeper.follow_loop()
         asked_at = now()
@@ -76,7 +77,7 @@ class Core:
             pass
         try:
             if not self.terms:
-                await self.pool.open(asked_at)
+                await self.pool.open(asked_at, give_up)
                 self.terms = Terms(self.seconds, self.label, self.pool.sqlite)
                 self.keeper.start()
             return self.terms

@@ -10,6 +10,7 @@ from typing import Any, Callable
 
 from ._arguments import Duration, fleet_namespace, seconds, shard_count
 from ._core import Core
+from ._errors import is_passing
 from ._lease import Lease
 from ._log import escape, logger, summary
 from ._roster import Roster, read_first
@@ -64,17 +65,27 @@ class Member:
         wake(self.watchers)
         wake(self.sleepers)
 
-    async def join(self) -> Roster:
-        """Returns the first poll."""
+    async def join(self) -> Roster | None:
+        """Returns the first poll, or None in an outage."""
         if self.state is not State.NEW:
             raise RuntimeError("a member joins only once; ask the session again")
         self.advance(State.JOINED)
-        roster = await read_first(self.core, self.namespace, self.shards)
+        roster = None
+        try:
+            roster = await self.read_first()
+        except Exception as error:
+            self.core.require_open()
+            if not is_passing(error):
+                raise
+            self.core.pool.outage.report(f"join {self.name}", error)
         self.core.require_open()
         self.pool = self.core.pool
         self.turns = Turns(self.pool, self.name)
         self.core.members.add(self)
         return roster
+
+    async def read_first(self) -> Roster:
+        return await read_first(self.core, self.namespace, self.shards, self.must_leave)
 
     def is_leaving(self) -> bool:
         return self.state >= State.LEAVING

@@ -56,14 +56,14 @@ class Pool:
         self.files.add(connection := SqliteConnection())
         return connection
 
-    async def open(self, asked_at: float) -> None:
+    async def open(self, asked_at: float, give_up: GiveUp) -> None:
         """Opens both connections, so that an owner never lacks one to renew on."""
         try:
-            if not self.sqlite and not await self.dialer.open(self.renewing, self.patience, never,
+            if not self.sqlite and not await self.dialer.open(self.renewing, self.patience, give_up,
                                                               asked_at):
                 self.sqlite = True
                 self.renewing = self.create()  # the thread that renews opens it
-            await self.give(await self.take())
+            await self.give(await self.take(0, give_up))
         except BaseException:
             await self.renewing.close()
             raise

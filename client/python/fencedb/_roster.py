@@ -68,11 +68,12 @@ async def read(pool: Pool, query: Sql, namespace: str, shards: int, *values: obj
     return Roster(namespace, shards, await twice(rows))
 
 
-async def read_first(core: Core, namespace: str, shards: int) -> Roster:
-    await core.open()
-    if not core.pool.sqlite and (await core.pool.ask(sql.DISTRIBUTED))[0]:
+async def read_first(core: Core, namespace: str, shards: int, give_up: GiveUp) -> Roster:
+    await core.connect(give_up)
+    pool = core.pool
+    if not pool.sqlite and (await twice(lambda: pool.call(sql.DISTRIBUTED, (), give_up)))[0][0]:
         raise SetupError(DISTRIBUTED)
-    return await read(core.pool, sql.OWNERS, namespace, shards)
+    return await read(pool, sql.OWNERS, namespace, shards, give_up=give_up)
 
 
 async def locate(core: Core, namespace: str, shards: int, key: Key) -> str | None:

@@ -117,8 +117,10 @@ class Session(Generic[Connection]):
         seconds; its open transaction is then cancelled. Unless members are missing, a new process
         takes nothing for `warmup` seconds.
 
-        Raises ConnectionLost, or SetupError if the fleet has another number of shards, Fence is
-        older than 0.3, or Citus distributes the database."""
+        In an outage it logs that, and returns a fleet without shards that keeps trying. It raises
+        only final errors, which `wait` raises if they come later: ConnectionLost for a refused
+        login, or SetupError if the fleet has another number of shards, Fence is older than 0.3, or
+        Citus distributes the database."""
         member = Member(self._core, namespace, shards, work, drain, warmup,
                         partial(shard_for, Shard))
         finish(start(member))

@@ -31,13 +31,17 @@ class Turns:
 
     def __init__(self, pool: Pool, name: str) -> None:
         self.pool, self.runtime, self.name = pool, pool.runtime, name
-        # SQLite has one writer at a time, and its lock has no queue.
-        self.most = 1 if pool.sqlite else 2
         self.holders: dict[Taker, object] = {}
         self.line: dict[Taker, object] = {}
         self.told = False  # of a long wait, since the line was last empty
         self.cancels: deque[Cancel] = deque()  # any thread may cut, but the member sends them
         self.lock = threading.RLock()
+
+    @property
+    def most(self) -> int:
+        """SQLite has one writer at a time, and its lock has no queue. After a join in an outage,
+        the engine is known only later."""
+        return 1 if self.pool.sqlite else 2
 
     async def take(self, taker: Taker) -> None:
         """Raises the taker's loss. Call `give` afterwards, also after an error."""
