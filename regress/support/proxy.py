@@ -4,11 +4,15 @@
 
 It listens beside the server's socket, or on 127.0.0.1 (for a network namespace: whoever reaches it is
 a superuser). It prints its port, answers each line of its input with a number, and ends with its
-input. The first three orders are spent on the next request with TEXT in it:
+input. The first four orders are spent on the next request with TEXT in it:
 
     cut-before TEXT   the connection ends, and the server never sees the request
     cut-after TEXT    it ends when the server has answered, and the client never sees the answer
     hold TEXT         the request stays here, also when its client has gone
+    fatal STATE MESSAGE at TEXT
+                      as cut-before, but the client is first sent that error
+    refuse STATE MESSAGE
+                      every login is answered with that error, until `admit`
     free              sends what is held, and waits for the server's answer
     silence           every existing connection stays open, but passes nothing more, not even its end
     cut               every existing connection ends, also a silent one
@@ -28,6 +32,12 @@ READY = b"Z\0\0\0\5"
 
 def in_background(work, *arguments):
     threading.Thread(target=work, args=arguments, daemon=True).start()
+
+
+def fatal(error):
+    """The server's message for "STATE MESSAGE"."""
+    fields = "SFATAL\0VFATAL\0C{}\0M{}\0\0".format(*error.split(" ", 1)).encode()
+    return b"E" + (len(fields) + 4).to_bytes(4, "big") + fields
 
 
 class Link:
@@ -60,7 +70,7 @@ class Proxy:
     def __init__(self, target):
         self.target = target
         self.orders, self.held, self.syncs = [], [], 0
-        self.links = set()
+        self.links, self.refusal = set(), None
         self.lock = threading.Lock()
 
     def accept(self, listener):
@@ -84,12 +94,19 @@ class Proxy:
 
     def pass_requests(self, link):
         with contextlib.suppress(OSError):
+            if refusal := self.refusal:
+                link.client.recv(1 << 16)
+                link.client.sendall(refusal)
+                raise ConnectionRefusedError
             link.server.connect(self.target)
             in_background(link.pass_answers)
             while not link.mute and (request := link.client.recv(1 << 20)):
                 if link.silent:
                     continue
                 fate = self.fate_of(request, link)
+                if isinstance(fate, bytes):
+                    link.client.sendall(fate)
+                    break
                 if fate == "cut-before":
                     break
                 if fate == "hold":
@@ -114,6 +131,11 @@ class Proxy:
                 for link in self.links:
                     link.silent = order == "silence"
                     link.pass_end()
+            elif order in ("refuse", "admit"):
+                self.refusal = text and fatal(text)
+            elif order == "fatal":
+                error, _, text = text.rpartition(" at ")
+                self.orders.append((fatal(error), text.encode()))
             elif text:
                 self.orders.append((order, text.encode()))
             return self.syncs if order == "syncs" else len(self.orders)

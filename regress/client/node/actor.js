@@ -37,8 +37,16 @@ function keep(owner) {
 
 const execute = (db, sql, values = []) => file ? db.prepare(sql.replace(/\$\d/g, '?')).run(values)
   : db.query(sql, values);
-const insert = (db, owner, note) => execute(db,
-  'INSERT INTO work(key, epoch, note) VALUES ($1, $2, $3)', [owner.key, owner.epoch, note]);
+
+async function insert(db, owner, note) {
+  const query = 'INSERT INTO work(key, epoch, note) VALUES ($1, $2, $3)';
+  try {
+    await execute(db, query, [owner.key, owner.epoch, note]);
+  } catch (cause) {
+    if (!owner.key.startsWith('wrapped')) throw cause;
+    throw Object.assign(new Error(`Failed query: ${cause.message}`, { cause }), { query });
+  }
+}
 
 function pauseOf(id) {
   console.log(id, 'paused');

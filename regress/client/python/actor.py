@@ -181,8 +181,14 @@ class Order:
             say(self.id, "error", kind_of(error), getattr(error, "code", None) or "-", error)
 
     async def insert(self, db, owner, note, pause=None):
-        await do(db.execute(f"INSERT INTO work VALUES ({MARK}, {MARK}, {MARK})",
-                            (owner.key, owner.epoch, note)))
+        try:
+            await do(db.execute(f"INSERT INTO work VALUES ({MARK}, {MARK}, {MARK})",
+                                (owner.key, owner.epoch, note)))
+        except psycopg.Error as error:
+            if not owner.key.startswith("wrapped"):
+                raise
+            from django.db import DatabaseError
+            raise DatabaseError(*error.args) from error
         if pause:
             await self.pause()
 

@@ -85,7 +85,7 @@ func (o *order) write(ctx context.Context, owner *fencedb.Owner, note string, fi
 		if err == nil && finish {
 			err = owner.Finish(ctx, tx)
 		}
-		return err
+		return wrapped(o.words[1], err)
 	}
 	if shard, _ := shards.Load(o.words[1]); shard != nil {
 		return shard.(*fencedb.Shard).Transact(ctx, work)
@@ -197,7 +197,9 @@ func main() {
 	if len(os.Args) > 4 { // late
 		options = append(options, fencedb.WithLazyConnect())
 	}
-	db = drivers.Open(os.Args[1])
+	if db = drivers.Open(os.Args[1]); os.Args[3] == "joined" {
+		db = sql.OpenDB(joining{db.Driver(), os.Args[1]})
+	}
 	db.SetMaxOpenConns(int(number(os.Getenv("MOST_CONNECTIONS"))))
 	if session, err = fencedb.NewSession(context.Background(), db, options...); err != nil {
 		log.Fatal(err)
