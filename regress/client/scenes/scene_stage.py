@@ -113,6 +113,8 @@ class Stage:
     def url(self, **address):
         """`address`: what differs from the database's own, such as a proxy's port."""
         address = {**self.address, **address}
+        if self.client == "go_pq":  # lib/pq would send it to the server, as a setting
+            address.pop("target_session_attrs", None)
         return (f"sqlite:{self.place[1]}" if self.sqlite else
                 f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
 

@@ -4,9 +4,12 @@ import re
 import subprocess
 import uuid
 
+from client.scenes.error_cases import over_tls, server_with_tls
+from client.scenes.fleet_stage import NEVER, Fleet, held_by
 from client.scenes.scene_stage import (EVERYWHERE, ON_POSTGRESQL, SHORT, holds_for, plays,
                                        stage_on)
 from databases import open_database
+from pghost import LOOPBACK
 from pgserver import USER
 from pooler import Pooler
 from program import wait_until
@@ -91,6 +94,82 @@ def test_a_full_server_passes_and_a_wrong_login_is_final(client, own, start):
         holds_for(1, lambda: not order.reply())
         own.sql(f"ALTER ROLE {APP} CONNECTION LIMIT -1")
         assert order.answer() == "ran"
+
+
+@plays("sql", without={"cpp"})
+def test_leaders_and_members_outlast_a_stopped_a_full_and_a_read_only_server(client, own, start):
+    def allow(connections):
+        own.sql(f"ALTER ROLE {APP} CONNECTION LIMIT {connections}")
+
+    def read_only(value):
+        own.conf(default_transaction_read_only=value)
+
+    def start_both(name):
+        leader, member = (stage.actor(name, SHORT, late=True, target_session_attrs="read-write")
+                          for _ in range(2))
+        assert member.ask(f"join 2 {NEVER} 0 idle") == "ok", member.said()
+        orders.extend([leader.send(f"lead {name}"), member.send("wait")])
+        return leader, member
+
+    def all_work(terms):
+        return all(len(leader.terms()) > terms.get(leader, 0) for leader, _ in pairs) and sum(
+            len(held_by(member)) for _, member in pairs) == 2
+
+    with stage_on(own, client, start) as stage:
+        pass
+    orders, pairs = [], []
+    # Each outage meets a new leader and member, and those that the earlier ones have left.
+    for begin, end in [(own.stop, own.start), (lambda: allow(0), lambda: allow(-1)),
+                       (lambda: read_only("on"), lambda: read_only(None))]:
+        terms = {leader: len(leader.terms()) for leader, _ in pairs}
+        begin()
+        if pairs:
+            own.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+                    f" WHERE usename = '{APP}'")
+        pairs.append(start_both(f"k{len(pairs)}"))
+        holds_for(0.5, lambda: not any(order.reply() for order in orders))
+        wait_until(lambda: not any(held_by(member) for _, member in pairs))
+        end()
+
+        wait_until(lambda: all_work(terms))
+        assert not any(order.reply() for order in orders)
+
+
+@plays("postgresql", "sql", without={"cpp"})
+def test_a_member_that_joins_in_an_outage(stage):
+    fleet = Fleet(stage, 2)
+    fleet.alone()
+    port, order = stage.proxy()
+    order("refuse 57P03 the database system is starting up")
+    warming, leaving = (fleet.join(label, warmup=2000, port=port, late=True) for label in "bc")
+    misfit = Fleet(stage, 3).join("d", port=port, late=True)
+    waiting = misfit.send("wait")
+    assert leaving.ask("leave") == "ok"
+    holds_for(2, lambda: not waiting.reply() and not held_by(warming))
+    assert warming.said().count("starting up") == 1
+    began = stage.one("SELECT clock_timestamp()")
+    order("admit")
+
+    assert waiting.answer() == "setup"
+    fleet.settle(a=1, b=1)
+    assert stage.one("SELECT min(since) >= ? + interval '2 s' FROM fence_candidates"
+                     " WHERE label = 'b'", began), "the warmup starts at the first answer"
+
+
+@plays("sql")
+def test_a_wrong_password_certificate_or_setting_ends_leaders_and_members(client, engine, start):
+    misspelt = {"options": "--statment_timeout=1s"}
+    with server_with_tls() as server, Pooler(server) as pooler, stage_on(
+            server, client, start) as stage:
+        for address, complaint in [
+                ({"host": LOOPBACK, "password": "wrong"}, "password authentication failed"),
+                (over_tls(server), "certificate"),
+                (misspelt, "unrecognized configuration parameter"),
+                ({**misspelt, "host": pooler.folder, "port": pooler.port}, "unsupported startup")]:
+            actor = stage.actor(late=True, **address)
+            for order in ["lead k", *[f"join 2 {NEVER} 0 idle"] * (client != "cpp")]:
+                reply = " ".join(wait_until(actor.send(order).reply))
+                assert reply.startswith("error") and complaint in reply
 
 
 @ON_POSTGRESQL
