@@ -32,15 +32,18 @@ std::string fault_in(const std::string& word, bool lacks_value) {
   return without_value(word) + (known_letter ? " takes no value" : " is not a valid option");
 }
 
-// Adds up parts such as 1h and 0.5m. None if it is malformed or above the limit.
+// Adds up parts such as 1h and 0.5m. None if it is malformed or above the limit. Python and Node
+// read the same texts: see regress/conformance/vectors/durations.json.
 std::optional<Duration> parse_duration(std::string_view text, Duration most) {
   static const std::map<std::string_view, int64_t> units = {
       {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", most_ms}};
   constexpr const char* digits = "0123456789";
+  // Less than a millisecond must not become 0, which means no wait or no interval.
+  const Duration least(text.find_first_of("123456789") == std::string_view::npos ? 0 : 1);
   Duration sum(0);
   do {
-    if (text.size() > 1 && text[0] == '0' &&
-        std::isdigit(static_cast<unsigned char>(text[1])) != 0) {
+    while (text.size() > 1 && text[0] == '0' &&
+           std::isdigit(static_cast<unsigned char>(text[1])) != 0) {
       text.remove_prefix(1);  // `fence status` prints 2h03m
     }
     const size_t point = std::min(text.find_first_not_of(digits), text.size());
@@ -60,7 +63,7 @@ std::optional<Duration> parse_duration(std::string_view text, Duration most) {
     sum += Duration(count.value * unit->second + fraction_ms);
     text.remove_prefix(end);
   } while (!text.empty() && sum <= most);
-  return sum <= most ? std::optional(sum) : std::nullopt;
+  return sum <= most ? std::optional(std::max(sum, least)) : std::nullopt;
 }
 
 }  // namespace

@@ -40,6 +40,9 @@ void warn_anew(const Arguments& arguments, const std::exception& error) {
   last_seen = now();
 }
 
+// Only so that no sum overflows. The database treats all that are this long alike.
+constexpr std::chrono::hours longest_interval(24 * 100'000'000LL);
+
 // What the flags ask for.
 struct Plan {
   explicit Plan(const Arguments& arguments) {
@@ -59,8 +62,8 @@ struct Plan {
     if (arguments.has("tick")) {
       schedule.tick = arguments.number("tick", 0, INT64_MIN);
     }
-    schedule.min_interval = arguments.duration("min-interval", Duration(1), Bare::refused,
-                                               std::chrono::hours(24 * 366));
+    schedule.min_interval =
+        arguments.duration("min-interval", Duration(1), Bare::refused, longest_interval);
     if (arguments.has("skip-status")) {
       skip_status = static_cast<Exit>(arguments.number("skip-status", 0, 0, 255));
     }

@@ -49,6 +49,9 @@ func (s *Session) once(ctx context.Context, namespace, key string, tick sql.Null
 		return false, err
 	} else if r.interval < 0 || r.interval == 0 && !tick.Valid {
 		return false, failure(nil, "the interval must be positive, not %v", r.interval)
+	} else if r.interval < time.Second && r.interval%time.Millisecond != 0 { // a number without a unit
+		s.log("fencedb: the interval of %v is in nanoseconds, so it is only %v; multiply it by a unit,"+
+			" as in %d * time.Second", r.name, r.interval, int64(r.interval))
 	}
 	r.job = &job{tick: tick, steps: map[string]*sql.Tx{}}
 	o, err := s.campaign(ctx, r)

@@ -313,7 +313,8 @@ def test_a_command_uses_the_terminal_and_follows_job_control(run, database, pipe
       for text in ("", "30", "0", "99ms", "25h", "0.099s", "-1s", "s", "1d1ms", "1h30", "1h,5m",
                    "1hm", "1.5d", ".5s", "1.5.5s", "1.5", f"{2**63 - 1}h", f"1s{2**63 - 1}ms")),
     ("n k --max-hold 0 -- true", "from 1ms to 24h"),
-    *((f"n k --min-interval {text} -- true", "from 1ms to 366d") for text in ("60", "0s", "367d")),
+    *((f"n k --min-interval {text} -- true", "from 1ms to 100000000d")
+      for text in ("60", "0s", "100000001d")),
     *((f"n k --tick={text} -- true", "--tick must be an integer") for text in ("", "1.5", "1x")),
     ("n k --skip-status 256 -- true", "from 0 to 255"),
     ("n k --wait 5 -- true", "from 0ms to 24h"),

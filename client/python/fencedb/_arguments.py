@@ -9,14 +9,15 @@ from datetime import datetime, timedelta
 from typing import Union
 from uuid import UUID
 
-from ._log import logger
+from ._log import logger, warn_once
 
 Duration = Union[float, str, timedelta]
 Key = Union[str, int, UUID]
 Tick = Union[int, datetime]
 
 UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
-PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+# Node and the command read the same texts: see regress/conformance/vectors/durations.json.
+PART = r"(\d+(?:\.\d*)?)(ms|s|m|h|d)"
 
 
 def parse_duration(name: str, value: Duration | None) -> float:
@@ -24,7 +25,7 @@ def parse_duration(name: str, value: Duration | None) -> float:
     if value is None:
         return math.inf
     if isinstance(value, str):
-        if not re.fullmatch(f"({PART})+", value):
+        if not re.fullmatch(f"0|({PART})+", value):
             raise ValueError(f"{name} must be a duration such as '30s' or '1h30m', not {value!r}")
         value = sum(float(number) * UNITS[unit] for number, unit in re.findall(PART, value))
     elif isinstance(value, timedelta):
@@ -118,4 +119,9 @@ def schedule(tick: Tick | None, min_interval: Duration | None) -> tuple[int | No
     interval_ms = parse_duration("min_interval", min_interval) * 1000
     if not 0 < interval_ms < 2**63:
         raise ValueError(f"min_interval must be positive and finite, not {min_interval}")
+    # Whole minutes in milliseconds are seldom a round time in seconds.
+    if isinstance(min_interval, (int, float)) and min_interval % 60_000 == 0:
+        warn_once(f"min_interval={min_interval} is in seconds, so the job runs at most once in"
+                  f" {min_interval / UNITS['d']:.1f} days",
+                  f"write '{min_interval:.0f}ms' or '{min_interval:.0f}s' to say which you mean")
     return None if tick is None else tick_number(tick), max(round(interval_ms), 1)

@@ -31,7 +31,7 @@ def warn(message: str, *values: object) -> None:
 
 
 def warn_once(message: str, remedy: str) -> None:
-    """The server repeats it on every connection. This takes no lock, which a fork could copy."""
+    """For what every connection or call repeats. This takes no lock, which a fork could copy."""
     if len(told) >= MOST_TOLD:
         told.clear()
     if told.setdefault(message, mine := object()) is mine:
