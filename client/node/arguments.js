@@ -1,10 +1,17 @@
 'use strict';
 // Checks of the public calls' arguments.
 const { inspect } = require('node:util');
+const { SetupError } = require('./errors');
 
 /** @import { JoinOptions, LeadOptions, OnceOptions } from './index' */
 
 const DAY = 86_400_000;
+/** @type {Record<string, number>} */
+const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY };
+// Python and the command read the same texts: see regress/conformance/vectors/durations.json.
+const PART = /(\d+(?:\.\d*)?)(ms|s|m|h|d)/g;
+const DURATION = new RegExp(`^(0|(${PART.source})+)$`);
+const FORMS = "milliseconds, as a number or as text such as '30s' or '1h30m'";
 
 /** @type {(value: unknown) => boolean} */
 const isInteger = (value) => Number.isSafeInteger(value)
@@ -59,11 +66,28 @@ function integer(name, value) {
     + ` not ${inspect(value)}`);
 }
 
-/** @type {(low: number, high?: number) => (name: string, value: unknown) => void} */
+/** In milliseconds, or NaN if it is no duration. @param {unknown} value */
+function duration(value) {
+  if (typeof value === 'number') return value;
+  if (typeof value !== 'string' || !DURATION.test(value)) return NaN;
+  let sum = 0;
+  for (const [, count, unit] of value.matchAll(PART)) sum += Number(count) * UNITS[unit];
+  return sum && Math.max(Math.round(sum), 1);
+}
+
+/** One that was computed from a deadline may be negative. @param {unknown} value */
+function timeout(value) {
+  const ms = duration(value);
+  if (!Number.isNaN(ms)) return ms;
+  throw new TypeError(`timeout must be ${FORMS}, not ${inspect(value)}`);
+}
+
+/** @type {(low: number, high?: number) => (name: string, value: unknown) => number} */
 const milliseconds = (low, high = Infinity) => (name, value) => {
-  if (typeof value === 'number' && value >= low && value <= high) return;
+  const ms = duration(value);
+  if (ms >= low && ms <= high) return ms;
   const range = high === Infinity ? `at least ${low}` : `${low} to ${high}`;
-  throw new RangeError(`${name} must be ${range} milliseconds, not ${inspect(value)}`);
+  throw new RangeError(`${name} must be ${range} ${FORMS}, not ${inspect(value)}`);
 };
 
 /** @type {(type: string) => (name: string, value: unknown) => void} */
@@ -71,7 +95,10 @@ const ofType = (type) => (name, value) => {
   if (typeof value !== type) throw new TypeError(`${name} must be a ${type}`);
 };
 
-/** @type {Record<string, (name: string, value: any) => void>} */
+/**
+ * Each may return the value in another form.
+ * @type {Record<string, (name: string, value: any) => unknown>}
+ */
 const OPTIONS = {
   lease: milliseconds(100, DAY),
   wait: milliseconds(0),
@@ -83,6 +110,11 @@ const OPTIONS = {
   handleSignals: ofType('boolean'),
   label(name, value) {
     if (Buffer.byteLength(text(name, value)) > 255) throw new RangeError('label is over 255 bytes');
+  },
+  logger(name, value) {
+    if (typeof value?.warn !== 'function') {
+      throw new TypeError('logger must be an object with a method warn, such as console');
+    }
   },
   writer: text,
   signal(name, value) {
@@ -96,8 +128,19 @@ function options(given = {}, ...allowed) {
   for (const name of Object.keys(given).filter((name) => !allowed.includes(name))) {
     throw new TypeError(`there is no option ${name}; use ${allowed.join(', ')}`);
   }
-  for (const name of allowed) if (given[name] !== undefined) OPTIONS[name](name, given[name]);
-  return given;
+  return Object.fromEntries(allowed.filter((name) => given[name] !== undefined)
+    .map((name) => [name, OPTIONS[name](name, given[name]) ?? given[name]]));
+}
+
+/** Refuses a connection to a supported engine through another driver. @param {any} db */
+function driver(db) {
+  const other = typeof db?.execProtocol === 'function' ? 'PGlite'
+    : typeof db?.loadExtension === 'function' && typeof db.pragma !== 'function'
+      && 'another SQLite driver, such as node:sqlite or bun:sqlite';
+  if (other) {
+    throw new SetupError('fencedb supports the drivers pg and better-sqlite3, but connect returned'
+      + ` a database of ${other}; use one of those two, or call Fence's SQL functions yourself`);
+  }
 }
 
 /**
@@ -114,5 +157,6 @@ function optionsAndWork([first, second], needsWork = false) {
 }
 
 module.exports = {
-  integer, key, names, namespace, notGenerator, options, optionsAndWork, shards, text,
+  driver, integer, key, names, namespace, notGenerator, options, optionsAndWork, shards, text,
+  timeout,
 };

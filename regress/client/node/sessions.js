@@ -300,7 +300,7 @@ test('bad arguments of a session are named', async (t) => {
   const mine = session(t), owner = await own(t), idle = await open(t), busy = await open(t);
   await column(busy, 'BEGIN');
   for (const [call, message] of [
-    [() => new Session(connect, { lease: '30s' }), /lease must be 100 to .* not '30s'/],
+    [() => new Session(connect, { lease: '30' }), /lease must be 100 to .* not '30'/],
     [() => new Session(connect, { lease: true }), /lease must be/],
     [() => new Session(connect, { label: 'é'.repeat(128) }), /label is over 255 bytes/],
     [() => new Session(new (require('pg').Pool)()), /function that returns .* pool.connect/],
