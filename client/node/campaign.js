@@ -3,7 +3,6 @@
 const { randomUUID } = require('node:crypto');
 const {
   ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor, isBusy, isPassing,
-  warn,
 } = require('./errors');
 const { handed } = require('./job');
 const { Link } = require('./link');
@@ -93,7 +92,8 @@ class Campaign {
         link.complain(`is waiting for ${lease}: ${obstacle.message}`);
       } else if (!warned && now() >= began + LONG_WAIT) {
         warned = true;
-        warn(`${link.label} is waiting for ${lease}: ${obstacle.message}`);
+        link.log.warn('waiting', `${link.label} is waiting for ${lease}: ${obstacle.message}`,
+          { subject: lease, error: obstacle });
       }
       const floor = obstacle.code === 'ZF016' ? 2 * this.#position : 50;
       const ms = Math.min(Math.max((now() - this.#movedAt) / 10, floor), 500);

@@ -1,6 +1,7 @@
 'use strict';
 // One connection that is opened on demand, and opened again after it broke. Its engine is known
 // only once `connect` has returned. postgresql.js and sqlite.js have the two kinds.
+const check = require('./arguments');
 const { Dialer } = require('./dialer');
 const {
   ConnectionLost, FenceError, driverError, isBreak, isFatal, lost, refusalIn,
@@ -48,13 +49,17 @@ class Connection {
   #probed = false;
   #readCommitted = true;
 
-  /** @param {() => unknown} connect @param {number} deadline in milliseconds */
-  constructor(connect, deadline, dialer = new Dialer()) {
+  /**
+   * @param {() => unknown} connect @param {number} deadline in milliseconds
+   * @param {import('./log').Log} log
+   */
+  constructor(connect, deadline, log, dialer = new Dialer()) {
     if (typeof connect !== 'function') {
       throw new TypeError(`connect must be a function that returns ${FORMS}`);
     }
     this.#connect = connect;
     this.deadline = deadline;
+    this.log = log;
     this.#dialer = dialer;
   }
 
@@ -98,6 +103,7 @@ class Connection {
 
   /** @param {any} db */
   async #adopt(db) {
+    check.driver(db);
     this.sqlite = Sqlite.accepts(db);
     if (!this.sqlite && !Postgresql.accepts(db) || taken.has(db)) {
       throw new TypeError(`connect must return ${FORMS},`

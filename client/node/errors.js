@@ -157,28 +157,8 @@ function lost(error, login = error.code === '08P01') {
   return result;
 }
 
-/** @param {string} message @param {any} [error] whose stack is shown too */
-function warn(message, error) {
-  const detail = String(error?.stack).match(/^ +at .*/gm)?.map(escape).join('\n');
-  process.emitWarning(escape(message), { type: 'FenceWarning', detail });
-}
-
-const MOST_TOLD = 4096;
-const told = new Set();
-
-/**
- * For what the server repeats on every connection.
- * @param {string} message @param {string} remedy
- */
-function warnOnce(message, remedy) {
-  if (told.has(message)) return;
-  if (told.size >= MOST_TOLD) told.clear();
-  told.add(message);
-  warn(`${message}; ${remedy}`);
-}
-
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
   driverError, errorFor, escape, hide, inDoubt, isBreak, isBusy, isFatal, isOutage, isPassing, lost,
-  refusalIn, warn, warnOnce,
+  refusalIn,
 };

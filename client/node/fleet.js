@@ -4,7 +4,7 @@
 const { randomInt } = require('node:crypto');
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { Contended, SetupError, isOutage, isPassing, warn } = require('./errors');
+const { Contended, SetupError, isOutage, isPassing } = require('./errors');
 const { Group } = require('./group');
 const { shardOf } = require('./hash');
 const { Lease } = require('./lease');
@@ -70,7 +70,8 @@ class Fleet {
     this.#left = this.#run(members).finally(() => this.#link.fleets.delete(this.#left));
     this.#link.fleets.add(this.#left);
     // The application need not call `wait`.
-    this.#left.catch((error) => warn(`${this.#link.label} has left ${roster}: ${error}`));
+    this.#left.catch((error) => this.#link.log.warn('left-fleet',
+      `${this.#link.label} has left ${roster}: ${error}`, { subject: roster, error }));
   }
 
   get shards() {
@@ -88,7 +89,7 @@ class Fleet {
   /** @param {SignalOptions} [options] */
   async wait(options) {
     const unlisten = onSignals(check.options(options, 'signal', 'handleSignals'),
-      () => this.leave(), { label: this.#link.label, stopped: `left ${this.#roster}`,
+      () => this.leave(), { link: this.#link, stopped: `left ${this.#roster}`,
         call: 'wait' });
     await this.#left.finally(unlisten);
   }

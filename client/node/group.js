@@ -1,6 +1,5 @@
 'use strict';
 // What the keys of one member of a fleet share: the connections for their transactions.
-const { warn } = require('./errors');
 const { Queue } = require('./queue');
 const { SQL } = require('./sql');
 
@@ -39,13 +38,14 @@ class Group {
   }
 
   #report = async () => {
-    const { label, sqlite } = this.#roster.link;
+    const { label, log, sqlite } = this.#roster.link;
     if (this.#reported) return;
     this.#reported = true;
     const uses = await Promise.all([...this.holders].map((lease) => this.#useBy(lease)));
     const problem = `${label} has been waiting for a connection for ${LONG_WAIT / 1000} s: the`
       + ` transactions of ${this.#roster} share ${sqlite ? 'one' : 'two'}`;
-    warn([problem, ...uses, ...sqlite ? [] : ['for long ones, use assertOn or wrap']].join('; '));
+    const parts = [problem, ...uses, ...sqlite ? [] : ['for long ones, use assertOn or wrap']];
+    log.warn('waiting-for-connection', parts.join('; '), { subject: this.#roster });
   };
 
   /** Names the key, and what its transaction waits for if the server tells. @param {Lease} lease */

@@ -15,6 +15,11 @@ export type Connect<Db> = () => Db | PromiseLike<Db>;
 export type Key = string | number | bigint;
 /** The scheduled time of a job, not the clock's. A Date counts as whole Unix seconds. */
 export type Tick = number | bigint | Date;
+/**
+ * Milliseconds, or text with the units ms, s, m, h and d, such as `'1h30m'`. Every call accepts
+ * both. A variable for options that hold text needs a type such as `SessionOptions<Duration>`.
+ */
+export type Duration = number | string;
 export type Work<Db, T> = (owner: Owner<Db>) => T | PromiseLike<T>;
 
 /** Runs a statement in an open transaction, and returns its rows as objects, or `{ rows }`. */
@@ -26,44 +31,66 @@ export type RunStatement = (text: string, values: string[]) => unknown;
 export type OpenTransaction =
   Connection | RunStatement | { isTransaction?: boolean } | { rollback(): unknown };
 
-export interface SessionOptions {
-  /** The length of each lease, 100 to 86,400,000 ms. The default is 30,000. */
-  lease?: number;
-  /** Names this process to others, in up to 255 bytes. The default is `host:pid`. */
-  label?: string;
+export interface Warning {
+  /** Later releases may add events. */
+  event: 'lost' | 'outage' | 'waiting' | 'not-released' | 'cannot-evict' | 'overtaken'
+    | 'implausible-interval' | 'work-failed' | 'drain-expired' | 'waiting-for-connection'
+    | 'left-fleet' | 'still-running' | string & {};
+  /** One line, with control characters escaped. Its wording may change. */
+  message: string;
+  /** The session's. */
+  label: string;
+  namespace?: string;
+  key?: string;
+  /** That of the error behind it, such as `ZF001`. */
+  code?: string;
+  /** Where a shard's work threw. */
+  trace?: string;
 }
 
-export interface HoldOptions {
-  /** Renewals stop after this many milliseconds, so that stuck work loses its key. */
-  maxHold?: number;
+/** Such as `console`. If `warn` throws or rejects, the warning becomes a process warning. */
+export interface Logger { warn(warning: Warning): unknown }
+
+export interface SessionOptions<D = number> {
+  /** The length of each lease, 100 to 86,400,000 ms. The default is 30,000. */
+  lease?: D;
+  /** Names this process to others, in up to 255 bytes. The default is `host:pid`. */
+  label?: string;
+  /** Gets the session's warnings. By default they are process warnings named `FenceWarning`. */
+  logger?: Logger;
+}
+
+export interface HoldOptions<D = number> {
+  /** Renewals stop after this long, so that stuck work loses its key. */
+  maxHold?: D;
   /** Ends the wait with the signal's reason. It has no effect once the key is acquired. */
   signal?: AbortSignal;
 }
 
-export interface ClaimOptions extends HoldOptions {
+export interface ClaimOptions<D = number> extends HoldOptions<D> {
   /** Only for a namespace that is bound to shards, which accepts no other than the executor's. */
   writer?: string;
 }
 
-export interface AcquireOptions extends HoldOptions {
+export interface AcquireOptions<D = number> extends HoldOptions<D> {
   /**
-   * How many milliseconds to wait for the key, and for a database that is unavailable. The default
-   * is no limit, but then a session that has never reached the database fails at once.
+   * How long to wait for the key, and for a database that is unavailable. The default is no
+   * limit, but then a session that has never reached the database fails at once.
    */
-  wait?: number;
+  wait?: D;
 }
 
-export interface OnceOptions extends AcquireOptions {
+export interface OnceOptions<D = number> extends AcquireOptions<D> {
   /**
-   * Skips the job if a run that succeeded began less than this many milliseconds ago. It needs
-   * Fence 0.4 in the database.
+   * Skips the job if a run that succeeded began less than this long ago. It needs Fence 0.4 in the
+   * database. A number that looks like seconds or hours logs a warning.
    */
-  minInterval?: number;
+  minInterval?: D;
   /** Called if the job is skipped because a later tick is done. The default logs a warning. */
   onOvertaken?: (storedTick: bigint) => unknown;
 }
 
-export interface Options extends SessionOptions, AcquireOptions {}
+export interface Options<D = number> extends SessionOptions<D>, AcquireOptions<D> {}
 
 export interface SignalOptions {
   /** Stops leading, or leaves the fleet, as SIGTERM does. */
@@ -72,19 +99,19 @@ export interface SignalOptions {
   handleSignals?: boolean;
 }
 
-export interface LeadOptions extends SessionOptions, HoldOptions, SignalOptions {}
+export interface LeadOptions<D = number> extends SessionOptions<D>, HoldOptions<D>, SignalOptions {}
 
-export interface JoinOptions {
+export interface JoinOptions<D = number> {
   /**
    * How long a stopping shard waits for its work and admissions before it is released, 0 to
    * 86,400,000 ms. The default is 10,000.
    */
-  drain?: number;
+  drain?: D;
   /**
    * How long a new process waits before it is a member, 0 to 86,400,000 ms. The default is 10,000.
    * The wait ends early if a member leaves, or if no shard is taken.
    */
-  warmup?: number;
+  warmup?: D;
 }
 
 /** The statement that asserts a key. Its values include the writer, which is a secret. */
@@ -132,11 +159,10 @@ export function shardOf(key: Key, shards: number): number;
 
 /**
  * Owns any number of keys on two connections, or one on SQLite. It connects at its first call, and
- * keeps the process alive until it is closed. Losses and long waits are logged as process warnings
- * named `FenceWarning`.
+ * keeps the process alive until it is closed. Losses and long waits go to its `logger`.
  */
 export class Session<Db extends Connection = Connection> {
-  constructor(connect: Connect<Db>, options?: SessionOptions);
+  constructor(connect: Connect<Db>, options?: SessionOptions<Duration>);
 
   /**
    * Waits in line for a key. With `work`, it calls that, releases the key however it ends, and
@@ -151,18 +177,19 @@ export class Session<Db extends Connection = Connection> {
    *   That uncovers a refusal which an ORM has wrapped.
    */
   acquire<T>(namespace: string, key: Key, work: Work<Db, T>): Promise<T>;
-  acquire<T>(namespace: string, key: Key, options: AcquireOptions, work: Work<Db, T>): Promise<T>;
-  acquire(namespace: string, key: Key, options?: AcquireOptions): Promise<Owner<Db>>;
+  acquire<T>(namespace: string, key: Key, options: AcquireOptions<Duration>,
+    work: Work<Db, T>): Promise<T>;
+  acquire(namespace: string, key: Key, options?: AcquireOptions<Duration>): Promise<Owner<Db>>;
 
   /**
    * Like `acquire`, but takes the key without waiting, at an epoch that a queue or a shard assigned.
    * @throws {Refused} if the key has had this epoch or a higher one.
    */
   claim<T>(namespace: string, key: Key, epoch: number | bigint, work: Work<Db, T>): Promise<T>;
-  claim<T>(namespace: string, key: Key, epoch: number | bigint, options: ClaimOptions,
+  claim<T>(namespace: string, key: Key, epoch: number | bigint, options: ClaimOptions<Duration>,
     work: Work<Db, T>): Promise<T>;
   claim(namespace: string, key: Key, epoch: number | bigint,
-    options?: ClaimOptions): Promise<Owner<Db>>;
+    options?: ClaimOptions<Duration>): Promise<Owner<Db>>;
 
   /**
    * Like `acquire`, unless this tick or a later one is done, also during the wait. The tick is done
@@ -174,12 +201,14 @@ export class Session<Db extends Connection = Connection> {
    * @throws {SetupError} also if the stored tick is days ahead of the clock and this one is not.
    */
   once<T>(namespace: string, key: Key, tick: Tick, work: Work<Db, T>): Promise<T | undefined>;
-  once<T>(namespace: string, key: Key, tick: Tick, options: OnceOptions,
+  once<T>(namespace: string, key: Key, tick: Tick, options: OnceOptions<Duration>,
     work: Work<Db, T>): Promise<T | undefined>;
   /** With `minInterval`, the tick may be null or left out. */
   once<T>(namespace: string, key: Key, tick: Tick | null | undefined,
-    options: OnceOptions & { minInterval: number }, work: Work<Db, T>): Promise<T | undefined>;
-  once<T>(namespace: string, key: Key, options: OnceOptions & { minInterval: number },
+    options: OnceOptions<Duration> & { minInterval: Duration },
+    work: Work<Db, T>): Promise<T | undefined>;
+  once<T>(namespace: string, key: Key,
+    options: OnceOptions<Duration> & { minInterval: Duration },
     work: Work<Db, T>): Promise<T | undefined>;
 
   /**
@@ -197,7 +226,7 @@ export class Session<Db extends Connection = Connection> {
    * @throws {ConnectionLost} if the login is refused.
    */
   join(namespace: string, shards: number, work?: (shard: Shard<Db>) => unknown): Promise<Fleet<Db>>;
-  join(namespace: string, shards: number, options: JoinOptions,
+  join(namespace: string, shards: number, options: JoinOptions<Duration>,
     work?: (shard: Shard<Db>) => unknown): Promise<Fleet<Db>>;
 
   /**
@@ -228,11 +257,12 @@ export class Session<Db extends Connection = Connection> {
 export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
   work: Work<Db, T>): Promise<T | undefined>;
 export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
-  options: LeadOptions, work: Work<Db, T>): Promise<T | undefined>;
+  options: LeadOptions<Duration>, work: Work<Db, T>): Promise<T | undefined>;
 
 /**
  * Owns one key, and renews its lease in the background. Calls run one at a time, in order. After
- * the key is lost, every call rejects with `loss` and sends nothing.
+ * the key is lost, every call rejects with `loss` and sends nothing. Write `Owner<pg.Client>` to
+ * have the `db` of `transaction` checked: no other default than `any` fits every driver.
  */
 export class Owner<Db = any> {
   private constructor(...internal: never[]);
@@ -247,7 +277,8 @@ export class Owner<Db = any> {
    * @throws {ConnectionLost} as `Session.acquire` does.
    */
   static acquire<Db extends Connection>(
-    connect: Connect<Db>, namespace: string, key: Key, options?: Options): Promise<Owner<Db>>;
+    connect: Connect<Db>, namespace: string, key: Key,
+    options?: Options<Duration>): Promise<Owner<Db>>;
 
   /**
    * Acquires a key as `acquire` does, calls `work`, and releases the key however `work` ends.
@@ -256,7 +287,7 @@ export class Owner<Db = any> {
   static run<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
     work: Work<Db, T>): Promise<T>;
   static run<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
-    options: Options, work: Work<Db, T>): Promise<T>;
+    options: Options<Duration>, work: Work<Db, T>): Promise<T>;
 
   readonly namespace: string;
   readonly key: string;
@@ -273,9 +304,9 @@ export class Owner<Db = any> {
 
   /**
    * Waits for the key to be lost, and returns `loss`.
-   * @param timeout in milliseconds; the default is no limit
+   * @param timeout the default is no limit
    */
-  waitForLoss(timeout?: number): Promise<FenceError | null>;
+  waitForLoss(timeout?: Duration): Promise<FenceError | null>;
 
   /**
    * Asks the database whether the key is still owned.
@@ -341,7 +372,7 @@ export class Owner<Db = any> {
 
   /**
    * Gives the key up after the calls already made. An owner from `Owner.acquire` also closes its
-   * connections. If the database cannot be reached, this emits a process warning, and tries again
+   * connections. If the database cannot be reached, this logs a warning, and tries again
    * in the background.
    */
   release(): Promise<void>;
@@ -395,9 +426,9 @@ export interface Shard<Db = any> extends Owner<Db> {
 
   /**
    * Waits for `stopping`, and returns whether it is aborted.
-   * @param timeout in milliseconds; the default is no limit
+   * @param timeout the default is no limit
    */
-  waitForStop(timeout?: number): Promise<boolean>;
+  waitForStop(timeout?: Duration): Promise<boolean>;
 
   /**
    * Takes a key of this shard, and returns its owner: the same one until that is released or

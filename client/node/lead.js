@@ -48,7 +48,7 @@ async function serve(lease, owner, work) {
 async function lead(connect, namespace, key, ...rest) {
   const [options, work] = check.optionsAndWork(rest, true);
   const { signal, handleSignals, ...given } =
-    check.options(options, 'lease', 'label', 'maxHold', 'signal', 'handleSignals');
+    check.options(options, 'lease', 'label', 'logger', 'maxHold', 'signal', 'handleSignals');
   const names = check.names(namespace, key), link = new Link(connect, given);
 
   function stop() {
@@ -56,7 +56,7 @@ async function lead(connect, namespace, key, ...rest) {
     return link.close();
   }
 
-  const unlisten = onSignals({ signal, handleSignals }, () => void stop(), { label: link.label,
+  const unlisten = onSignals({ signal, handleSignals }, () => void stop(), { link,
     stopped: `stopped campaigning for ${new Lease(link, ...names)}`, call: 'lead' });
   try {
     while (!link.closing.aborted) {

@@ -1,7 +1,7 @@
 'use strict';
 // One ownership of one key: who holds it, until when, and why it ended.
 const { setMaxListeners } = require('node:events');
-const { Conflict, Refused, escape, warn } = require('./errors');
+const { Conflict, Refused, escape } = require('./errors');
 const { SQL } = require('./sql');
 const { now, pause } = require('./time');
 
@@ -71,9 +71,6 @@ class Lease {
 
   /** Waits for the loss, or for a signal that the loss aborts too. @param {number} timeout */
   async wait(timeout, signal = this.signal) {
-    if (typeof timeout !== 'number' || Number.isNaN(timeout)) {
-      throw new TypeError('timeout must be a number of milliseconds');
-    }
     const end = now() + timeout;
     do await pause(Math.min(end, this.lostAt) - now(), signal);
     while (!this.loss && !signal.aborted && now() < end);
@@ -93,7 +90,8 @@ class Lease {
     this.reported = !quietly;
     // Once there is a successor, the refusal no longer mentions a depose.
     const early = error.code === 'ZF001' && now() < this.lostAt && this.lostAt < Infinity;
-    if (!quietly) warn(`${this.link.label} lost ${this}: ${error.message}${early ? EARLY : ''}`);
+    const message = `${this.link.label} lost ${this}: ${error.message}${early ? EARLY : ''}`;
+    if (!quietly) this.link.log.warn('lost', message, { subject: this, error });
     this.link.keeper.remove(this);
     this.#lost?.abort(error);
     return error;

@@ -5,8 +5,9 @@ const { hostname } = require('node:os');
 const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
 const { Connection } = require('./connection');
 const { Dialer } = require('./dialer');
-const { ConnectionLost, FenceError, Unconfirmed, isPassing, warn } = require('./errors');
+const { ConnectionLost, FenceError, Unconfirmed, isPassing } = require('./errors');
 const { Keeper } = require('./keeper');
+const { Log } = require('./log');
 const { Queue } = require('./queue');
 const { transacting } = require('./scope');
 const { SQL } = require('./sql');
@@ -53,9 +54,11 @@ class Link {
    * @param {() => unknown} connect @param {import('./index').SessionOptions} options
    * @param {boolean} [alone] it serves one owner, whose transactions need no further connection
    */
-  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}` }, alone = false) {
+  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}`, logger },
+    alone = false) {
     this.lease = Math.round(lease);
     this.label = label;
+    this.log = new Log(label, logger);
     this.alone = alone;
     this.deadline = Math.min(Math.max(lease / 3, 5000), 30_000);
     this.#connect = connect;
@@ -72,11 +75,13 @@ class Link {
     return this.sqlite || this.#sharing && this.calls.queue.idle ? this.calls : this.#renewals;
   }
 
-  #connection(limit = this.deadline) { return new Connection(this.#connect, limit, this.#dialer); }
+  #connection(limit = this.deadline) {
+    return new Connection(this.#connect, limit, this.log, this.#dialer);
+  }
 
   /** Logs the first failure of an outage. @param {string} problem */
   complain(problem) {
-    if (!this.failing) warn(`${this.label} ${problem}`);
+    if (!this.failing) this.log.warn('outage', `${this.label} ${problem}`);
     this.failing = true;
   }
 
@@ -161,7 +166,8 @@ class Link {
       await this.call(...Link.farewell(lease), { ...RELEASE, guard });
     } catch (error) {
       if (lease.epoch && !failed.has(ending) && !lease.reported) {
-        warn(`${this.label} could not release ${lease}: ${error}`);
+        this.log.warn('not-released', `${this.label} could not release ${lease}: ${error}`,
+          { subject: lease, error });
       }
       if (ending.aborted && mayPass(error)) failed.add(ending);
       if (mayPass(error)) this.giveUpLater(lease);

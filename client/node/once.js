@@ -1,6 +1,6 @@
 'use strict';
 // One run of a scheduled job. The database decides whether it is due, and whether it is done.
-const { SetupError, warn } = require('./errors');
+const { SetupError } = require('./errors');
 const older = require('./older');
 const { SQL, isTrue, portable } = require('./sql');
 const { after } = require('./time');
@@ -55,7 +55,8 @@ class Run {
     this.tick = tick;
     this.minInterval = minInterval === undefined ? null : Math.ceil(minInterval);
     this.#onOvertaken = onOvertaken ?? ((/** @type {bigint} */ stored) =>
-      warn(`${lease.link.label} skipped tick ${tick} of ${lease}, because tick ${stored} is done`));
+      lease.link.log.warn('overtaken', `${lease.link.label} skipped tick ${tick} of ${lease},`
+        + ` because tick ${stored} is done`, { subject: lease }));
   }
 
   /** Returns the campaign's answer, or null if the job is not due. @param {Poll} poll */

@@ -61,7 +61,7 @@ class Owner {
 
   /** @type {(connect: () => any, namespace: string, key: Key, options?: any) => Promise<any>} */
   static async acquire(connect, namespace, key, options) {
-    const given = check.options(options, 'lease', 'label', 'wait', 'maxHold', 'signal');
+    const given = check.options(options, 'lease', 'label', 'logger', 'wait', 'maxHold', 'signal');
     const names = check.names(namespace, key), link = new Link(connect, given, true);
     const lease = new Lease(link, ...names);
     try {
@@ -89,8 +89,9 @@ class Owner {
   toJSON() { return { namespace: this.namespace, key: this.key, epoch: String(this.epoch) }; }
   [Symbol.for('nodejs.util.inspect.custom')]() { return escape(`Owner ${JSON.stringify(this)}`); }
 
+  /** @param {import('./index').Duration} [timeout] */
   async waitForLoss(timeout = Infinity) {
-    await this.#lease.wait(timeout);
+    await this.#lease.wait(check.timeout(timeout));
     return this.loss;
   }
 

@@ -121,7 +121,7 @@ function wrap(job, pool) {
 
   async function connect() {
     lease.limits.guard();
-    const connection = new Connection(() => pool.connect(), lease.link.deadline);
+    const connection = new Connection(() => pool.connect(), lease.link.deadline, lease.link.log);
     // The pool may be full, so only the key's loss ends this wait.
     await unlessAborted(connection.open(Infinity), lease.signal).catch((error) => {
       job.run?.attempt();

@@ -1,7 +1,7 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
 const { cancel } = require('./cancel');
-const { SetupError, Unconfirmed, isFatal, lost, refusalIn, warnOnce } = require('./errors');
+const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('./errors');
 const { quoted } = require('./lease');
 const { SQL } = require('./sql');
 
@@ -80,7 +80,8 @@ class Postgresql {
   #takeNotice(notice) {
     // The warning of a cancelled wait has no SQLSTATE, and its text is translated.
     this.#unconfirmed ||= notice.routine === 'SyncRepWaitForLSN';
-    if (notice.code === CANNOT_EVICT) warnOnce(notice.message, notice.hint);
+    if (notice.code !== CANNOT_EVICT) return;
+    this.#connection.log.warnOnce('cannot-evict', notice.message, notice.hint, { error: notice });
   }
 
   /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */

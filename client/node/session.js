@@ -10,14 +10,14 @@ const { Run } = require('./once');
 const { Owner, within } = require('./owner');
 const { Roster } = require('./roster');
 
-/** @import { Key } from './index' */
+/** @import { Duration, Key, SessionOptions } from './index' */
 
 class Session {
   #link;
 
-  /** @param {() => unknown} connect @param {import('./index').SessionOptions} [options] */
+  /** @param {() => unknown} connect @param {SessionOptions<Duration>} [options] */
   constructor(connect, options) {
-    this.#link = new Link(connect, check.options(options, 'lease', 'label'));
+    this.#link = new Link(connect, check.options(options, 'lease', 'label', 'logger'));
   }
 
   /** @type {(namespace: string, key: Key, ...rest: any[]) => Promise<any>} */
@@ -40,9 +40,21 @@ class Session {
     const omitted = rest[0]?.minInterval !== undefined, tick = omitted ? null : rest.shift();
     const [options, work] = check.optionsAndWork(rest, true), lease = this.#lease(namespace, key);
     const given = check.options(options, 'wait', 'maxHold', 'signal', 'minInterval', 'onOvertaken');
+    this.#doubtInterval(lease, /** @type {any} */ (options)?.minInterval);
     const none = given.minInterval && (tick ?? null) === null;
     const run = new Run(lease, none ? null : check.integer('tick', tick), given);
     return this.#own(lease, { ...given, run }, work);
+  }
+
+  /**
+   * Warns of a number that looks like hours, or like half hours in seconds.
+   * @param {Lease} lease @param {unknown} given
+   */
+  #doubtInterval(lease, given) {
+    if (typeof given !== 'number' || given >= 1000 && (given % 1800 || given % 1000 === 0)) return;
+    this.#link.log.warnOnce('implausible-interval',
+      `minInterval: ${given} is in milliseconds, so the job can run again after ${given / 1000} s`,
+      `write '${given}ms', '${given}s' or '${given}h' to say which you mean`, { subject: lease });
   }
 
   /** @type {(namespace: string, shards: number, ...rest: any[]) => Promise<Fleet>} */

@@ -3,7 +3,7 @@
 const { setMaxListeners } = require('node:events');
 const { inspect } = require('node:util');
 const check = require('./arguments');
-const { Refused, driverError, hide, isOutage, refusalIn, warn } = require('./errors');
+const { Refused, driverError, hide, isOutage, refusalIn } = require('./errors');
 const { shardOf } = require('./hash');
 const { OpenedKeys } = require('./opened');
 const { Owner } = require('./owner');
@@ -32,8 +32,9 @@ class Shard extends Owner {
   get number() { return this.#tenure.number; }
   get stopping() { return this.#tenure.stopping; }
 
+  /** @param {import('./index').Duration} [timeout] */
   async waitForStop(timeout = Infinity) {
-    await this.#lease.wait(timeout, this.stopping);
+    await this.#lease.wait(check.timeout(timeout), this.stopping);
     return this.stopping.aborted;
   }
 
@@ -76,8 +77,8 @@ class Tenure {
     const drained = aborted(this.stopping).then(async () => {
       await pause(drain, this.#drained.signal);
       if (this.#users === 0) return;
-      warn(`${link.label} gave up the shard with ${lease}, whose work or admissions did not end`
-        + ` within its drain of ${drain} ms`);
+      link.log.warn('drain-expired', `${link.label} gave up the shard with ${lease}, whose work or`
+        + ` admissions did not end within its drain of ${drain} ms`, { subject: lease });
     });
     this.released = Promise.race([drained, aborted(signal)]).then(() => link.release(lease));
     /** The work of a lost shard may still run, so only after this can it be taken again. */
@@ -116,8 +117,10 @@ class Tenure {
       const expected = lease.loss && (refusal instanceof Refused || error === lease.loss)
         || this.stopping.aborted && error?.name === 'AbortError';
       if (!expected) {
-        warn(`${lease.link.label} stopped the shard with ${lease}, because its work failed: `
-          + (error instanceof Error ? error : inspect(error)), isOutage(error) ? null : error);
+        const message = `${lease.link.label} stopped the shard with ${lease}, because its work`
+          + ` failed: ${error instanceof Error ? error : inspect(error)}`;
+        lease.link.log.warn('work-failed', message,
+          { subject: lease, error, traced: !isOutage(error) });
       }
       ended(expected || isOutage(error) ? 'interrupted' : 'failed');
       this.stop();

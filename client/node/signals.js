@@ -1,6 +1,5 @@
 'use strict';
 // What stops a leader or a member of a fleet: SIGTERM, SIGINT, or the application's AbortSignal.
-const { warn } = require('./errors');
 
 const SIGNALS = ['SIGTERM', 'SIGINT'];
 const LINGERING = 5000;  // a process that runs for this long after it has stopped is told why
@@ -8,9 +7,9 @@ const LINGERING = 5000;  // a process that runs for this long after it has stopp
 /**
  * Calls `stop` at the first signal, and returns the function that ends the listening.
  * @param {import('./index').SignalOptions} options @param {() => Promise<void> | void} stop
- * @param {{label: string, stopped: string, call: string}} words for the warning
+ * @param {{link: import('./link').Link, stopped: string, call: string}} words for the warning
  */
-function onSignals({ signal, handleSignals = true }, stop, { label, stopped, call }) {
+function onSignals({ signal, handleSignals = true }, stop, { link, stopped, call }) {
   function unlisten() {
     for (const name of SIGNALS) process.off(name, onSignal);
     signal?.removeEventListener('abort', end);
@@ -25,8 +24,9 @@ function onSignals({ signal, handleSignals = true }, stop, { label, stopped, cal
   /** @param {string} name */
   async function onSignal(name) {
     await end();
-    setTimeout(warn, LINGERING, `${label} is still running, but ${stopped} at ${name}; when ${call}`
-      + ' returns, close your servers and pools, or pass handleSignals: false').unref();
+    const message = `${link.label} is still running, but ${stopped} at ${name}; when ${call}`
+      + ' returns, close your servers and pools, or pass handleSignals: false';
+    setTimeout(() => link.log.warn('still-running', message), LINGERING).unref();
   }
 
   if (handleSignals) for (const name of SIGNALS) process.on(name, onSignal);

@@ -27,7 +27,7 @@ def node(*words, **variables):
 def passes(database, variables, names=()):
     database.rows("CREATE TABLE note(key text NOT NULL, text text, UNIQUE (key, text))")
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
-    shared = "both", "sessions", "jobs", "outages"
+    shared = "both", "sessions", "jobs", "outages", "options"
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
     frozen = "written_for_0_2_0", "written_for_0_3_0", "written_for_0_4_0"
     for name in names or [*frozen, *shared, *own]:
@@ -103,6 +103,28 @@ def test_a_module_imports_it_by_name_without_its_library(tmp_path, library, advi
     status, output = node(tmp_path / "main.mjs")
     assert status == 0 and output.startswith("true ") and advice in output
     assert "SetupError: fencedb was installed without the SQL edition" in output
+
+
+@pytest.mark.parametrize("runtime, driver, kind", [
+    ("node-newest/bin/node", "node:sqlite", "DatabaseSync"), ("bun/bin/bun", "bun:sqlite", "Database"),
+    (None, "@electric-sql/pglite", "PGlite")])
+def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver, kind):
+    if runtime and not variant.built(runtime).exists():
+        pytest.skip(f"{variant.built(runtime)} is not installed; run `scripts/deps ci`")
+    link_modules(tmp_path)
+    (tmp_path / "main.cjs").write_text(f"""
+        const {{ Owner, Session, lead }} = require('fencedb');
+        const Kind = require('{driver}').{kind};
+        Kind.setCustomSQLite?.('libsqlite3.so.0');  // conda-forge's Bun finds none by itself
+        const db = new Kind('{tmp_path / "app.db" if runtime else ""}'), connect = () => db;
+        Promise.allSettled([Owner.acquire(connect, 'app', 1), lead(connect, 'app', 1, () => {{}}),
+          new Session(connect).join('app', 1)]).then((results) => {{
+          for (const {{ reason }} of results) console.log(`${{reason}}`);
+          process.exit();
+        }});""")
+    output = succeed("timeout", "120", variant.built(runtime) if runtime else "node",
+                     tmp_path / "main.cjs")
+    assert output.count("SetupError: fencedb supports the drivers pg and better-sqlite3") == 3, output
 
 
 def test_types(tmp_path):

@@ -1,7 +1,9 @@
 // Only compiled: index.d.ts must fit the implementation, and the drivers' own types.
 import Database = require('better-sqlite3');
 import { Client, Pool } from 'pg';
-import { Fleet, Owner, Session, lead, load, shardOf, sqlEdition } from '../../../client/node';
+import {
+  Duration, Fleet, Owner, Session, SessionOptions, Shard, lead, load, shardOf, sqlEdition,
+} from '../../../client/node';
 // Beside index.d.ts, index.js cannot be imported, so these are the modules that it exports from.
 import errors = require('../../../client/node/errors');
 import extension = require('../../../client/node/extension');
@@ -60,4 +62,22 @@ export async function useFleet(session: Session<Client>): Promise<bigint | strin
   await fleet.admit(7, (shard) => shard.number === shardOf(7, 64));
   return fleet.admit<bigint | string | null>(7n, async (shard) =>
     shard ? (await shard.open('actors', 7n)).append('x') : session.locate('workers', 64, 7n));
+}
+
+export async function useOptions(session: Session<Client>, numbers: SessionOptions) {
+  const texts: SessionOptions<Duration> = { lease: '30s', logger: console };
+  await Owner.run(() => new Client(), 'jobs', 7, texts, (owner) => owner.waitForLoss('1s'));
+  await session.once('jobs', 7, { minInterval: '22h', wait: 0, maxHold: '1h' }, () => {});
+  await session.join('workers', 8, { drain: '1s', warmup: '0' }, (shard) => shard.waitForStop('1s'));
+  new Session(() => new Client(), { logger: { warn: ({ event, key }) => event === 'lost' && key } });
+  return (numbers.lease ?? 30_000) / 3;  // programs for 0.4.0 compute with their options
+}
+
+// Programs for 0.4.0 do all of this with a plain Owner or Shard, so its `db` must stay `any`.
+export async function usePlainly(typed: Owner<Client>, shard: Shard) {
+  const plain: Owner = typed;
+  await plain.transaction((db: Client & { tenant(): string }) => db.tenant());
+  await shard.transaction((db: Database.Database) => db.prepare('SELECT 1'));
+  // @ts-expect-error: with the driver's type, a misspelt method is found
+  await typed.transaction((db) => db.qurey('SELECT 1'));
 }
