@@ -104,11 +104,12 @@ def test_a_poolers_refusal_is_final_and_its_outage_is_logged_once(place, databas
 @pytest.fixture(name="build_leader")
 def build_outside(tmp_path):
     """In a module of its own, with a copy of the client. Debian's drivers are no modules, so the
-    program is built in two steps: without them as a module, and with them in GOPATH mode."""
+    program is built in two steps: without them as a module, and with them in GOPATH mode.
+    Debian has no pgx 5, so pgx 4 takes its place."""
     def build(*replacements):
         go("version")
         source = readme_leader.save("leader.go", tmp_path, GUIDE)
-        text = source.read_text()
+        text = source.read_text().replace("/pgx/v5/", "/pgx/v4/")
         assert text.partition("func main() {\n")[2].partition("\n}\n")[0].count("\n") < 20
         shutil.copytree(MODULE, tmp_path / "fence/client/go")
         source.write_text(text.replace('_ "github.com/jackc/pgx/v4/stdlib"', ""))
