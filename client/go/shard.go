@@ -55,13 +55,13 @@ func (sh *Shard) start() {
 	f := sh.fleet
 	sh.stopping, sh.stop = sh.workContext(context.WithValue(f.ctx, sh, true))
 	f.running.Add(1)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.held[sh.number] = sh // first, so that its work finds it in Shards and Admit
 	if f.work != nil {
 		sh.use(1)
 		go sh.work()
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.held[sh.number] = sh
 	go sh.drain()
 }
 
