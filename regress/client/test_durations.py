@@ -1,6 +1,7 @@
 """Python, Node and the command read the same texts as the same durations, and Python doubts a
 number in the wrong unit."""
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -64,7 +65,7 @@ def command(url, jobs):
 def test_the_vectors(parser, url, place):
     valid = [*(("min_interval", text) for text in INTERVALS), *(("wait", text) for text in ZEROS)]
     jobs = [*valid, *(("min_interval", text) for text in ZEROS),
-            *((option, text) for option in ("min_interval", "wait") for text in VECTORS["malformed"])]
+            *itertools.product(["min_interval", "wait"], VECTORS["malformed"])]
     before = len(place.server.log())
     accepted = parser(f"{url}&options=-clog_statement%3Dall", jobs)
 

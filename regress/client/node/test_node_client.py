@@ -106,8 +106,8 @@ def test_a_module_imports_it_by_name_without_its_library(tmp_path, library, advi
 
 
 @pytest.mark.parametrize("runtime, driver, kind", [
-    ("node-newest/bin/node", "node:sqlite", "DatabaseSync"), ("bun/bin/bun", "bun:sqlite", "Database"),
-    (None, "@electric-sql/pglite", "PGlite")])
+    ("node-newest/bin/node", "node:sqlite", "DatabaseSync"),
+    ("bun/bin/bun", "bun:sqlite", "Database"), (None, "@electric-sql/pglite", "PGlite")])
 def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver, kind):
     if runtime and not variant.built(runtime).exists():
         pytest.skip(f"{variant.built(runtime)} is not installed; run `scripts/deps ci`")
@@ -124,7 +124,7 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
         }});""")
     output = succeed("timeout", "120", variant.built(runtime) if runtime else "node",
                      tmp_path / "main.cjs")
-    assert output.count("SetupError: fencedb supports the drivers pg and better-sqlite3") == 3, output
+    assert output.count("SetupError: fencedb supports the drivers pg and better-sqlite3") == 3
 
 
 def test_types(tmp_path):
