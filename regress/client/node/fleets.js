@@ -61,7 +61,7 @@ test('a member, its shards and their opened keys', async (t) => {
     [() => fleet.admit(key), /admit needs a function/],
     [() => fleet.admit(key, function* () {}), /not a generator/],
     [() => fleet.wait(1000), /options must be an object/],
-    [() => shard.waitForStop('1s'), /timeout must be a number/],
+    [() => shard.waitForStop('1'), /timeout must be milliseconds/],
     [() => shard.open(name, key), /RangeError: the fleet's own namespace/],
     [() => other.open('app', key), /RangeError: the key belongs to shard/],
     [() => fleet.admit(key, () => { throw new Error('mine'); }), /mine/],
