@@ -26,7 +26,7 @@ SETUP = {"58P01": f"the server cannot find Fence's library; {INSTALL}",
 READ_ONLY = "the connection is read-only; connect to the primary, without a read-only default"
 IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
-FATAL_ERROR = 7
+FATAL_ERROR, PIPELINE_SYNC = 7, 10  # libpq's result status
 CANNOT_EVICT = "01Z01"
 
 
@@ -81,10 +81,13 @@ class PostgresConnection(Connection):
             await self.close()
 
     async def run(self, query: Sql, values: Sequence[object], limit: float,
-                  give_up: GiveUp = never) -> Any:
+                  give_up: GiveUp = never, begin: Sql | None = None) -> Any:
+        """With `begin`, the query is the first one of the transaction which that begins."""
         self.unconfirmed = False
         try:
-            if self.lent and values:
+            if begin:
+                rows = await self.begin_with(begin, query, values, limit, give_up)
+            elif self.lent and values:
                 rows = await self.run_beside_application(query, values, limit, give_up)
             elif self.read_committed or not values:
                 rows = await self.exchange(query, values, limit, give_up)
@@ -136,16 +139,40 @@ class PostgresConnection(Connection):
         finally:
             db.lock.release()
 
+    async def begin_with(self, begin: Sql, query: Sql, values: Sequence[object], limit: float,
+                         give_up: GiveUp) -> Any:
+        """In one round trip. Both precede one Sync, so the server skips the query if BEGIN fails,
+        and a pooler gives both to one backend."""
+        pgconn, psycopg = self.db.pgconn, sys.modules["psycopg"]
+        if not psycopg.Pipeline.is_supported():  # before libpq 14
+            await self.exchange(begin, (), limit, give_up)
+            return await self.exchange(query, values, limit, give_up)
+        try:
+            pgconn.enter_pipeline_mode()
+            self.send(begin, ())
+            self.send(query, values)
+            pgconn.pipeline_sync()
+            return self.rows_of(await self.receive(limit, give_up, replies=3))
+        finally:
+            try:
+                pgconn.exit_pipeline_mode()
+            except psycopg.OperationalError:  # replies are outstanding, which `settle` cannot read
+                pgconn.finish()
+
     async def exchange(self, query: Sql, values: Sequence[object], limit: float,
                        give_up: GiveUp) -> Any:
+        self.send(query, values)
+        self.result = await self.receive(limit, give_up)
+        return None if query is sql.APPEND else self.rows_of(self.result)
+
+    def send(self, query: Sql, values: Sequence[object]) -> None:
         binary = [type(value) is bytes for value in values]
         self.db.pgconn.send_query_params(
             query.numbered.encode(),
             [value if type(value) is bytes or value is None else str(value).encode(self.encoding)
              for value in values], param_formats=binary, result_format=1)
-        self.result = result = await self.receive(limit, give_up)
-        if query is sql.APPEND:
-            return None
+
+    def rows_of(self, result: Any) -> Any:
         types = [result.ftype(column) for column in range(result.nfields)]
         return [tuple(self.decode(result.get_value(row, column), kind)
                       for column, kind in enumerate(types)) for row in range(result.ntuples)]
@@ -157,10 +184,11 @@ class PostgresConnection(Connection):
             return int.from_bytes(value, "big", signed=True)
         return value[kind == JSONB:].decode(self.encoding)  # jsonb begins with its version
 
-    async def receive(self, limit: float, give_up: GiveUp) -> Any:
+    async def receive(self, limit: float, give_up: GiveUp, replies: int = 1) -> Any:
+        """Raises the first error, or returns the last result. A pipeline's Sync has a reply too."""
         pgconn, last, error = self.db.pgconn, None, None
         assert self.sock
-        while True:
+        while replies:
             while (unsent := pgconn.flush()) or pgconn.is_busy():
                 end = now() + limit
                 while not await self.runtime.ready(self.sock, bool(unsent), min(limit, 0.25)):
@@ -168,13 +196,15 @@ class PostgresConnection(Connection):
                         raise ConnectionLost("the database did not answer in time")
                 pgconn.consume_input()
             if (result := pgconn.get_result()) is None:
-                if error:
-                    raise error
-                return last
-            last = result
-            if result.status == FATAL_ERROR and not error:
+                replies -= 1
+            elif result.status == FATAL_ERROR and not error:
                 error = sys.modules["psycopg"].errors.error_from_result(result, self.encoding)
                 self.unconfirmed |= error.sqlstate == "08007"
+            elif result.status != PIPELINE_SYNC:
+                last = result
+        if error:
+            raise error
+        return last
 
     async def commit(self, limit: float, give_up: GiveUp) -> bool:
         await self.run(sql.COMMIT, (), limit, give_up)

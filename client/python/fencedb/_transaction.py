@@ -2,13 +2,15 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from typing import Any
 
 from . import _sql as sql
-from ._connection import Connection
+from ._connection import Connection, first
 from ._errors import ConnectionLost, FenceError, is_disconnect, sqlstate
 from ._lease import State
 from ._ownership import Ownership, require_transaction
 from ._pool import twice
+from ._postgresql import PostgresConnection
 from ._resigner import Cancel
 
 IGNORED = "the transaction was rolled back after an ignored error"
@@ -17,9 +19,9 @@ IGNORED = "the transaction was rolled back after an ignored error"
 class Transaction:
     connection: Connection
 
-    def __init__(self, ownership: Ownership, first: sql.Sql | None = None) -> None:
+    def __init__(self, ownership: Ownership, opening: sql.Sql | None = None) -> None:
         self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.core.pool
-        self.first, self.last_at_begin = first, ownership.last
+        self.opening, self.last_at_begin = opening, ownership.last
 
     async def begin(self) -> Connection:
         ownership = self.ownership
@@ -30,32 +32,44 @@ class Transaction:
             if ownership.turns:
                 await ownership.turns.take(ownership)
             await ownership.core.keeper.make_way()
-            connection = self.connection = ownership.connection = await twice(self.borrow)
+            await twice(self.borrow)
         except BaseException as error:
-            self.ownership.end_turn()
+            if ownership.connection:
+                raise await self.abort(error)
+            ownership.end_turn()
             raise (self.lease.error or error) if isinstance(error, ConnectionLost) else error
-        if self.pool.sqlite:
-            self.pool.note_writing(lambda: connection.lent and connection.in_transaction())
+        return self.connection
+
+    async def borrow(self) -> None:
+        """Takes a connection, begins and asserts. After ConnectionLost it can be repeated."""
+        ownership = self.ownership
+        ownership.require_key()
+        self.connection = ownership.connection = await self.pool.take(0, self.lease.loss, lend=True)
         try:
             if ownership.turns and not self.pool.sqlite:
-                pid, txid, _ = await ownership.ask(sql.ASSERT_IN_FLEET, *self.lease.me)
+                pid, txid, _ = await self.begin_with(sql.ASSERT_IN_FLEET, *self.lease.me)
                 ownership.cancel = Cancel(*self.lease.name, pid, txid)
             else:
-                await ownership.assert_with(ownership.ask)
-        except BaseException as error:
-            raise await self.abort(error)
-        return connection
-
-    async def borrow(self) -> Connection:
-        self.ownership.require_key()
-        connection = await self.pool.take(0, self.lease.loss, lend=True)
-        try:
-            await self.pool.run(connection, self.first or sql.begin(connection.db), (), 0,
-                                self.lease.loss)
-        except BaseException:
-            await self.pool.give(connection)
+                await ownership.assert_with(self.begin_with)
+        except ConnectionLost:
+            ownership.connection = None
+            await self.pool.give(self.connection)
             raise
-        return connection
+
+    async def begin_with(self, query: sql.Sql, *values: object) -> Any:
+        """Returns the first row of the transaction's first statement."""
+        ownership, connection = self.ownership, self.connection
+        begin = self.opening or sql.begin(connection.db)
+        if not isinstance(connection, PostgresConnection):
+            await self.pool.run(connection, begin, (), 0, self.lease.loss)
+            self.pool.note_writing(lambda: connection.lent and connection.in_transaction())
+            return await ownership.ask(query, *values)
+        ownership.require_key()
+        try:
+            return first(await connection.run(query, values, self.pool.patience, self.lease.loss,
+                                              begin))
+        except FenceError as error:
+            raise ownership.noted(error)
 
     async def give_back(self, close: bool = False) -> None:
         try:
