@@ -39,6 +39,8 @@ class Connection {
   hasOnce = false;
   /** Citus distributes the keys. */
   distributed = false;
+  /** The database has PostgreSQL's extension, not the SQL edition. */
+  extension = false;
   queue = new Queue();
   #connect; #dialer;
   /** Null while it is closed. @type {Engine | null} */
@@ -66,6 +68,10 @@ class Connection {
   /** A pg.Client or a better-sqlite3 Database, or null while there is none. @returns {any} */
   get db() { return this.#engine?.db ?? null; }
   get inTransaction() { return this.#engine?.inTransaction ?? false; }
+  /** The engine, if it can send two statements in one round trip. */
+  get pairing() {
+    return this.#engine instanceof Postgresql && this.#engine.canPair ? this.#engine : null;
+  }
 
   /** @returns {Promise<void>} */
   async open(deadline = this.deadline) {
@@ -133,7 +139,7 @@ class Connection {
     }
     [this.old, this.hasOnce] = [!isTrue(row[0]), isTrue(row[1])];
     this.#readCommitted = this.sqlite || row[2] === 'read committed';
-    this.distributed = isTrue(row[3]);
+    [this.distributed, this.extension] = [isTrue(row[3]), isTrue(row[4])];
     this.#probed = true;
   }
 
