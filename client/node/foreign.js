@@ -11,6 +11,16 @@ const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.clie
 
 const ignore = () => {};
 
+/** Marks a client of a wrapped pool. */
+const WRAPPED = Symbol.for('fencedb.wrapped');
+
+/**
+ * Whether a statement on it may get a transaction of its own, with BEGIN and COMMIT. No server can
+ * tell that from the application's transaction.
+ * @type {(db: any) => boolean}
+ */
+const mayWrap = (db) => !db.isTransaction && (typeof db === 'function' || unwrap(db)[WRAPPED]);
+
 /** Knex's parent transaction outlasts a nested one. @type {(trx: any) => any} */
 const stillOpen = (trx) =>
   trx.isCompleted() && trx.parentTransaction ? stillOpen(trx.parentTransaction) : trx;
@@ -84,4 +94,4 @@ function foreign(lease, db) {
   };
 }
 
-module.exports = { foreign };
+module.exports = { WRAPPED, foreign, mayWrap };

@@ -4,7 +4,7 @@
 const {
   ConnectionLost, FenceError, Refused, SetupError, driverError, hide, inDoubt, isBreak, refusalIn,
 } = require('./errors');
-const { foreign } = require('./foreign');
+const { foreign, mayWrap } = require('./foreign');
 const { SQL, asQuery, numbered, portable } = require('./sql');
 const { after, now } = require('./time');
 
@@ -75,6 +75,7 @@ class Job {
     return (async () => {
       lease.limits.guard();
       // Only the extension refuses an assertion outside a transaction block.
+      if (lease.link.calls.extension && !mayWrap(db)) return remember(await this.assert(query));
       const [xid] = await query(SQL.xid.pg, []);
       if (await this.assert(query) === xid) return remember(xid);
       this.run?.attempt();

@@ -85,8 +85,7 @@ class OpenedKeys {
     const transaction = new Transaction(new Job(shard), connection, giveBack);
     try {
       // At a higher level, a transaction cannot take over an existing key.
-      await transaction.begin(SQL.beginReadCommitted, true);
-      await transaction.assert();
+      await transaction.beginAsserted(SQL.beginReadCommitted);
       const { rows } = await transaction.call(SQL.acquire, [lease.namespace, lease.key, 0]);
       await transaction.commit();
       const { epoch, writer, last } = JSON.parse(rows[0][0]);

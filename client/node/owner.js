@@ -276,8 +276,7 @@ class Owner {
       const transaction = new Transaction(job, connection, giveBack), { last } = lease;
       const scope = { transaction, lease, queue: new Queue() };
       try {
-        await transaction.begin(SQL.begin, true);
-        await transaction.assert();
+        await transaction.beginAsserted();
         // The server's last message can arrive together with the reply.
         if (!connection.db) throw new ConnectionLost('the connection broke');
         this.#scope = scope;
@@ -285,8 +284,7 @@ class Owner {
           this.#scope = null;
           return scope.queue.enter();  // waits for calls that the callback did not await
         });
-        await transaction.verify();
-        await transaction.commit();
+        await transaction.commitVerified();
         return result;
       } catch (thrown) {
         const error = await transaction.abort(thrown);

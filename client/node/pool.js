@@ -2,6 +2,7 @@
 // A view of a pg.Pool in which every transaction asserts a key.
 const { Connection } = require('./connection');
 const { ConnectionLost } = require('./errors');
+const { WRAPPED } = require('./foreign');
 const { unlessAborted } = require('./time');
 const { Transaction } = require('./transaction');
 
@@ -131,6 +132,7 @@ function wrap(job, pool) {
     const client = new Client(job, connection), { queue } = connection;
     let released = false;
     return overlay(connection.db, {
+      [WRAPPED]: true,
       query: likePg(async (...words) => {
         if (released) throw new TypeError('the client has been released to its pool');
         return queue.run(() => client.query(words));

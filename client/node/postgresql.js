@@ -3,6 +3,7 @@
 const { cancel } = require('./cancel');
 const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('./errors');
 const { quoted } = require('./lease');
+const { Pair } = require('./pair');
 const { SQL } = require('./sql');
 
 /** @import { Connection, Limits } from './connection' */
@@ -59,6 +60,8 @@ class Postgresql {
     return (this.db.connection ? this.#status : this.db.getTransactionStatus?.()) !== 'I';
   }
 
+  get canPair() { return Pair.suits(this.db); }
+
   async attach() {
     const { db } = this;
     this.#listeners = [
@@ -67,7 +70,8 @@ class Postgresql {
       [db, 'notice', (notice) => this.#takeNotice(notice)],
       [db.connection, 'readyForQuery', (ready) => { this.#status = ready.status; }],
     ];
-    for (const [source, event, listener] of this.#listeners) source?.on(event, listener);
+    // First, because pg's own listener submits the next query, which may depend on the status.
+    for (const [source, event, hear] of this.#listeners) source?.prependListener(event, hear);
     try {
       if (!db.release) await db.connect();
     } catch (error) {
@@ -86,10 +90,36 @@ class Postgresql {
 
   /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */
   run(sql, values, limits) {
+    return this.#send({ text: sql.pg, values, types, rowMode: 'array' }, sql, values, limits);
+  }
+
+  /**
+   * Begins a transaction with that statement, in one round trip.
+   * @param {Sql} begin @param {Sql} sql @param {unknown[]} values @param {Limits} limits
+   */
+  beginWith(begin, sql, values, limits) {
+    const pair = new Pair({ text: begin.pg, values: [] }, { text: sql.pg, values }, () => true);
+    return this.#send(pair, sql, values, limits);
+  }
+
+  /**
+   * Runs that statement, and in the same round trip COMMIT, which an error makes the server skip.
+   * COMMIT is left out unless the transaction is sound, and `commits` then agrees.
+   * @param {Sql} sql @param {unknown[]} values @param {Limits} limits
+   * @param {() => boolean} commits
+   */
+  commitAfter(sql, values, limits, commits) {
+    const pair = new Pair({ text: sql.pg, values }, { text: SQL.commit.pg, values: [] },
+      () => this.#status === 'T' && commits());
+    return this.#send(pair, sql, values, limits);
+  }
+
+  /** @param {object} query @param {Sql} sql @param {unknown[]} values @param {Limits} limits */
+  #send(query, sql, values, limits) {
     this.#unconfirmed = false;
     const { db } = this;
     return this.#watchdog.wait(limits.deadline ?? this.#connection.deadline, (done) => {
-      db.query({ text: sql.pg, values, types, rowMode: 'array' },
+      db.query(query,
         (/** @type {any} */ error, /** @type {any} */ result) => {
           if (this.#connection.db !== db) return;
           this.#watchdog.disarm();  // or a close in #failure would replace the error

@@ -46,6 +46,7 @@ const has = (name) => `EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '$
 // Looking the view up by its name would need a privilege on its schema.
 const DISTRIBUTED = "EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
   + " AND relnamespace = pg_catalog.to_regnamespace('fence_internal'))::text";
+const EXTENSION = "EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname = 'fence')::text";
 const OWNERS = 'FROM fence.fence_candidates WHERE namespace = ? AND position = 0';
 /** @type {(text: unknown) => boolean} */
 const isTrue = (text) => text === 'true' || `${text}` === '1';
@@ -53,7 +54,7 @@ const isTrue = (text) => text === 'true' || `${text}` === '1';
 const SQL = {
   // Campaigns came with fence_depose, and on SQLite with format 6.
   probe: read(`SELECT ${has('fence_depose')}, ${has('fence_once')},`
-    + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}`,
+    + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}, ${EXTENSION}`,
   "SELECT json_extract(fence_capabilities(), '$.format') + 0 >= 6,"
     + " EXISTS (SELECT 1 FROM pragma_function_list WHERE name = 'fence_once')"),
   once: answer('fence_once', 8),
@@ -89,6 +90,9 @@ const SQL = {
     + ` FROM fence.fence_holders, pg_blocking_pids(pid) AS blockers ${OF_KEY} AND state = 'current'`
     + ' ORDER BY cardinality(blockers) DESC, since LIMIT 1'),
   xid: read(`SELECT ${XID}`),
+  // Fails with 22P02 in any other transaction than the given one. Plain SQL has no RAISE.
+  requireXid: read("SELECT CASE WHEN pg_catalog.pg_current_xact_id()::text = ? THEN '0'"
+    + " ELSE 'the transaction of fencedb has ended early' END::integer"),
   status: read('SELECT pg_catalog.pg_xact_status(?::xid8)'),
   begin: each('BEGIN', 'BEGIN IMMEDIATE'),
   beginReadCommitted: each('BEGIN ISOLATION LEVEL READ COMMITTED', 'BEGIN IMMEDIATE'),

@@ -53,21 +53,34 @@ class Transaction {
     return this.#connection.run(sql, values, limits);
   }
 
-  async begin(sql = SQL.begin, reconnect = false) {
+  /** @param {Sql} sql */
+  begin(sql) { return this.#run(sql); }
+
+  /** Connects if necessary, begins, and asserts the key. */
+  async beginAsserted(begin = SQL.begin) {
+    const lease = this.#lease;
     const attempt = async () => {
-      this.#lease.limits.guard();
-      if (reconnect) await this.#connection.open();
-      return this.#run(sql);
+      lease.limits.guard();
+      await this.#connection.open();
+      let { pairing } = this.#connection;
+      if (!pairing) await this.begin(begin);
+      await this.assert(async (sql, values) => {
+        if (!pairing) return this.call(sql, values);
+        lease.limits.guard();
+        const result = pairing.beginWith(begin, sql, values, lease.limits);
+        pairing = null;  // before Fence 0.4, a job's step takes several statements
+        return result.catch((error) => { throw lease.note(error); });
+      });
     };
     // An idle connection may have been closed unnoticed.
-    return attempt().catch((error) => {
-      if (reconnect && error instanceof ConnectionLost) return attempt();
+    await attempt().catch((error) => {
+      if (error instanceof ConnectionLost) return attempt();
       throw error;
     });
   }
 
-  async assert() {
-    this.xid = await this.#job.assert(asQuery((sql, values) => this.call(sql, values)));
+  async assert(call = this.call.bind(this)) {
+    this.xid = await this.#job.assert(asQuery(call));
     if (this.#connection.sqlite) await this.#run(SQL.savepoint);
   }
 
@@ -90,13 +103,41 @@ class Transaction {
     }
   }
 
-  async commit() {
+  /** Deferred triggers can make a commit slow. */
+  get #commitLimits() {
     const { link, limits } = this.#lease;
-    limits.guard();
+    return { ...limits, deadline: Math.max(link.deadline, Math.min(link.lease, 60_000)) };
+  }
+
+  /** `verify` and `commit`, if possible in one round trip. */
+  async commitVerified() {
+    const lease = this.#lease, { pairing } = this.#connection;
+    if (!pairing) return this.verify().then(() => this.commit());
+    lease.limits.guard();
+    // Statements that the application has not awaited come first, and a loss must still cut them.
+    const commits = () => this.committing = !lease.loss && !this.#over;
+    try {
+      const result = await pairing.commitAfter(SQL.requireXid, [this.xid], this.#commitLimits,
+        commits);
+      if (this.committing) return this.#committed(result);
+    } catch (/** @type {any} */ error) {
+      // Even a COMMIT that fails ends the transaction, so this one was skipped.
+      if (this.#connection.inTransaction) this.committing = false;
+      if (this.committing) throw error;
+      if (error.code === '22P02') throw endedEarly();
+      if (error.code !== '25P02') throw lease.note(error);
+    }
+    return this.commit();
+  }
+
+  async commit() {
+    this.#lease.limits.guard();
     this.committing = Boolean(this.#connection.db);
-    // Deferred triggers can make a commit slow.
-    const deadline = Math.max(link.deadline, Math.min(link.lease, 60_000));
-    const result = await this.#connection.run(SQL.commit, [], { ...limits, deadline });
+    return this.#committed(await this.#connection.run(SQL.commit, [], this.#commitLimits));
+  }
+
+  /** @param {{command?: string}} result of COMMIT */
+  async #committed(result) {
     this.#end();
     // PostgreSQL reports a rollback as a success.
     if (result.command !== 'ROLLBACK') return result;
