@@ -18,6 +18,7 @@ input. The first four orders are spent on the next request with TEXT in it:
     cut               every existing connection ends, also a silent one
     unspent           how many of those orders still wait for their request
     syncs             how many Sync messages have passed
+    trips             how many round trips have begun: requests that follow an answer
 """
 import contextlib
 import os
@@ -43,7 +44,7 @@ def fatal(error):
 class Link:
     def __init__(self, client):
         self.client, self.server = client, socket.socket(socket.AF_UNIX)
-        self.mute = self.silent = False
+        self.mute = self.silent = self.asking = False
         self.freed, self.answered = threading.Event(), threading.Event()
 
     def cut(self):
@@ -59,6 +60,7 @@ class Link:
     def pass_answers(self):
         with contextlib.suppress(OSError):
             while answer := self.server.recv(1 << 16):
+                self.asking = False
                 if READY in answer:
                     self.answered.set()
                 if not (self.mute or self.silent):
@@ -69,7 +71,7 @@ class Link:
 class Proxy:
     def __init__(self, target):
         self.target = target
-        self.orders, self.held, self.syncs = [], [], 0
+        self.orders, self.held, self.syncs, self.trips = [], [], 0, 0
         self.links, self.refusal = set(), None
         self.lock = threading.Lock()
 
@@ -83,6 +85,8 @@ class Proxy:
     def fate_of(self, request, link):
         with self.lock:
             self.syncs += request.count(SYNC)
+            self.trips += not link.asking
+            link.asking = True
             for fate, text in self.orders:
                 if text in request:
                     self.orders.remove((fate, text))
@@ -138,7 +142,7 @@ class Proxy:
                 self.orders.append((fatal(error), text.encode()))
             elif text:
                 self.orders.append((order, text.encode()))
-            return self.syncs if order == "syncs" else len(self.orders)
+            return {"syncs": self.syncs, "trips": self.trips}.get(order, len(self.orders))
 
 
 def main():

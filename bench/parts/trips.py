@@ -1,0 +1,89 @@
+"""Round trips of each client's usual calls vs the bare driver, counted on the wire."""
+# The modules of bench/ have no annotations and are not on the path that mypy searches.
+# mypy: disable-error-code=import
+import os
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Callable, Iterator, Sequence
+from urllib.parse import urlencode
+
+from parts.sql_edition import APP, SqlStage
+from pgserver import TOP, Server
+from psycopg.conninfo import conninfo_to_dict
+from report import Report
+from scale import Scale
+from stage import Stage
+
+# Each program of bench/trips/ takes a URL, makes the call that a line of its input names, and
+# answers "ok", or "-" if its client has no such call. Its lease is too long to be renewed.
+CALLS = {"bare_statement": "bare driver: one statement", "acquire": "acquire", "append": "append",
+         "read": "read a short log",
+         "bare_transaction": "bare driver: BEGIN, one statement, COMMIT",
+         "transaction": "the owner's transaction with one statement",
+         "asserted": "the application's, with an assertion", "release": "release"}
+NAMESPACE = "trips"
+TABLE = "CREATE TABLE trip(n int); GRANT INSERT ON trip TO PUBLIC"
+# The first rounds connect, and psycopg prepares a statement when it runs for the sixth time.
+ROUNDS = 8
+Command = Sequence[object]
+
+
+def programs(build: Path) -> dict[str, Command]:
+    python = ["env", f"PYTHONPATH={build}/python-package", sys.executable,
+              TOP / "bench/trips/calls.py"]
+    return {"python": python, "asyncio": [*python, "--async"],
+            "node": ["env", f"NODE_PATH={build}/node-pg/node_modules:{build}/node-package", "node",
+                     TOP / "bench/trips/calls.js"],
+            "go": [TOP / "scripts/go", "run", "./bench/trips/go"], "cpp": [build / "bench/trips"]}
+
+
+@contextmanager
+def started(*command: object) -> Iterator[Callable[[str], str]]:
+    """Yields a function that sends a line, unless it is empty, and reads a line."""
+    with subprocess.Popen(list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          text=True, cwd=TOP) as process:
+        def ask(line: str) -> str:
+            assert process.stdin and process.stdout
+            if line:
+                print(line, file=process.stdin, flush=True)
+            if not (answer := process.stdout.readline().strip()):
+                raise RuntimeError(f"{command} has ended without an answer to {line!r}")
+            return answer
+        yield ask
+
+
+def count(command: Command, dsn: str) -> dict[str, int]:
+    """The round trips of each call that the program has, on connections that are warm."""
+    address = conninfo_to_dict(dsn)
+    socket = os.path.join(str(address["host"]), f".s.PGSQL.{address['port']}")
+    with started(sys.executable, TOP / "regress/support/proxy.py", socket) as relay:
+        query = urlencode({"host": address["host"], "port": relay(""), "user": address["user"]},
+                          safe="/")
+        with started(*command, f"postgresql:///{address['dbname']}?{query}") as program:
+            found = {}
+            for call in list(CALLS) * ROUNDS:
+                before = int(relay("trips"))
+                if program(call) == "ok":
+                    found[call] = int(relay("trips")) - before
+            return found
+
+
+def run(server: Server, scale: Scale, report: Report) -> None:
+    commands = programs(server.build)
+    if not (server.build / "node-pg/built").exists():
+        del commands["node"]
+    if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode != 0:
+        del commands["go"]
+    for edition, title, kind in (("extension", "the extension", Stage),
+                                 ("sql", "the SQL edition", SqlStage)):
+        with kind(server) as stage:
+            stage.sql(TABLE)
+            if edition == "sql":
+                stage.sql("SELECT fence.fence_grant_writer(%s, %s)", APP, NAMESPACE)
+            found = {name: count(command, stage.dsn) for name, command in commands.items()}
+        report.table(f"Round trips on {title}", ("call", *found), [
+            [text, *(report.note(f"trips.{edition}.{name}.{call}", trips[call])
+                     if call in trips else "-" for name, trips in found.items())]
+            for call, text in CALLS.items()])

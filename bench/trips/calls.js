@@ -1,0 +1,41 @@
+'use strict';
+// Node's calls for the part `trips`:  calls.js URL
+const { createInterface } = require('node:readline');
+const { URL } = require('node:url');
+const { Session } = require('fencedb');
+const { Client } = require('pg');
+
+// Older versions of pg ignore the host and port of a query string.
+const { pathname, searchParams } = new URL(process.argv[2]);
+const address = { database: pathname.slice(1), ...Object.fromEntries(searchParams) };
+const connect = () => new Client(address);
+const insert = (db) => db.query('INSERT INTO trip VALUES ($1)', [1]);
+
+async function main() {
+  const session = new Session(connect, { lease: 3_600_000 }), db = connect();
+  await db.connect();
+  let owner;
+  const inTransaction = async (first) => {
+    await db.query('BEGIN');
+    await first?.();
+    await insert(db);
+    await db.query('COMMIT');
+  };
+  const calls = {
+    acquire: async () => { owner = await session.acquire('trips', process.pid); },
+    release: () => owner.release(),
+    append: () => owner.append('x'),
+    read: async () => { for (const entries = owner.read(); !(await entries.next()).done;); },
+    transaction: () => owner.transaction(insert),
+    asserted: () => inTransaction(() => owner.assertOn(db)),
+    bare_statement: () => insert(db),
+    bare_transaction: () => inTransaction(),
+  };
+  for await (const call of createInterface({ input: process.stdin })) {
+    await calls[call]();
+    console.log('ok');
+  }
+  await Promise.all([session.close(), db.end()]);
+}
+
+main();
