@@ -24,7 +24,7 @@ WARNS = pytest.mark.expects_in_log("there is no transaction in progress|fence te
 
 
 def test_gofmt_and_vet():
-    go("vet", "fencedb", "./regress/client/go/...", "./bench/go_append")
+    go("vet", "fencedb", "./regress/client/go/...", "./bench/go_append", "./bench/trips/go")
     assert succeed("gofmt", "-l", *sources.files(".go")) == ""
 
 
