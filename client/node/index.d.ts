@@ -330,6 +330,32 @@ export class Owner<Db = any> {
   read(fromIdx?: bigint | number): AsyncGenerator<Entry, void, undefined>;
 
   /**
+   * Stores a named value of the key, which its next owner gets too, and replaces any earlier one.
+   * Inside `transaction` it commits with the transaction. It is safe to call again after an error.
+   * @param name 1 to 255 bytes
+   * @param value bytes, or a string, which is stored as UTF-8
+   * @throws {Refused} if the key is lost.
+   * @throws {ConnectionLost} if nothing was stored.
+   * @throws {UnknownOutcome} if the reply is lost and a resend fails too.
+   */
+  put(name: string, value: string | Uint8Array): Promise<void>;
+
+  /**
+   * Reads a named value from the primary, or inside `transaction` in the transaction.
+   * @returns its bytes, which may be empty, or null if there is no value of that name
+   * @throws {Refused} if the key is no longer owned.
+   */
+  get(name: string): Promise<Entry['payload'] | null>;
+
+  /**
+   * Removes the start of the key's log for good. The next append continues after the last idx, even
+   * if no entry is left. It commits and throws as `put` does.
+   * @param throughIdx the highest idx to remove, at least 0
+   * @returns the number of entries removed
+   */
+  trim(throughIdx: bigint | number): Promise<number>;
+
+  /**
    * Runs `work` in a transaction that has asserted the key. It rolls back if `work` throws or the
    * key is lost, and commits otherwise.
    * @param work gets the driver's connection, which it must not keep, commit or close

@@ -12,6 +12,7 @@ const { inside, refuseNesting, scopes } = require('./scope');
 const { SQL } = require('./sql');
 const { now, unlessAborted } = require('./time');
 const { Transaction } = require('./transaction');
+const { get, put, trim } = require('./values');
 
 /** @import { Key } from './index' */
 
@@ -212,6 +213,13 @@ class Owner {
     throw new FenceError(`the log of ${lease} was not read up to idx ${stored}, which was stored;`
       + ' send reads to the primary, and run fence_doctor there');
   }
+
+  /** @param {string} name @param {string | Uint8Array} value */
+  async put(name, value) { return this.#turn(put(this.#lease, name, value)); }
+  /** @param {string} name */
+  async get(name) { return this.#turn(get(this.#lease, name)); }
+  /** @param {bigint | number} throughIdx */
+  async trim(throughIdx) { return this.#turn(trim(this.#lease, throughIdx)); }
 
   /** @param {string | Uint8Array} payload */
   append(payload) {

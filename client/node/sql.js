@@ -68,6 +68,13 @@ const SQL = {
   release: action('fence_release', 4),
   check: action('fence_check', 4),
   append: action('fenced_append', 6),
+  put: action('fenced_put', 6),
+  trim: action('fenced_drop_prefix', 5),
+  // A standby raises 25006 for the second column. The check that follows cannot do that for it,
+  // because a pooler may send the two statements to different servers.
+  get: read(`SELECT (SELECT pg_catalog.encode(value, 'base64') FROM fence.fenced_values ${OF_KEY}`
+    + ' AND name = ?), CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.txid_current() END',
+  `SELECT (SELECT value FROM fenced_values ${OF_KEY} AND name = ?)`),
   last: read(`SELECT CAST(last_idx AS text) FROM fence.oplog_status ${OF_KEY}`),
   // Gives a row if the log has reached an idx, and has been trimmed through it.
   trimmed: read(`SELECT key FROM fence.oplog_status ${OF_KEY} AND last_idx >= ?`

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any, AsyncIterator, Awaitable, Callable, Generic, Iterator, NamedTuple, TypeVar
 
 from . import _sql as sql
+from . import _values
 from ._arguments import Duration, Key, seconds
 from ._block import assert_on, finish_on, leave
 from ._campaign import acquire
@@ -30,13 +31,13 @@ class Entry(NamedTuple):
     payload: bytes
 
 
-def as_bytes(payload: bytes | str) -> bytes:
+def as_bytes(payload: bytes | str, name: str = "payload") -> bytes:
     if isinstance(payload, str):
         return payload.encode()
     try:
         return bytes(memoryview(payload))
     except TypeError:
-        raise TypeError(f"payload must be bytes or a str, not {type(payload).__name__}") from None
+        raise TypeError(f"{name} must be bytes or a str, not {type(payload).__name__}") from None
 
 
 class Base:
@@ -202,6 +203,28 @@ class Owner(Base, Generic[Connection]):
             yield from page
             from_idx = page[-1].idx + 1
 
+    def put(self, name: str, value: bytes | str) -> None:
+        """Stores a value under a name of 1 to 255 bytes, and replaces any earlier one. A str is
+        stored as UTF-8. The values belong to the key, so its next owner gets them.
+
+        Inside `transaction()` it commits with the transaction. Raises Refused, ConnectionLost if
+        nothing was stored, or UnknownOutcome if a resend fails too. It is safe to call again."""
+        with self._turn:
+            finish(_values.put(self._ownership, name, as_bytes(value, "value")))
+
+    def get(self, name: str) -> bytes | None:
+        """Returns the value of that name, or None if there is none. It reads from the primary, or
+        inside `transaction()` in the transaction. Raises Refused if the key is no longer owned."""
+        with self._turn:
+            return finish(_values.get(self._ownership, name))
+
+    def trim(self, through_idx: int) -> int:
+        """Removes the log's entries up to and including `through_idx` for good, and returns their
+        number. The next append continues after the last idx, even if no entry is left. It commits
+        and raises as `put` does."""
+        with self._turn:
+            return finish(_values.trim(self._ownership, through_idx))
+
     @contextmanager
     def transaction(self) -> Iterator[Connection]:
         """Yields a connection in a transaction that has asserted the key, and commits at the end.
@@ -270,6 +293,18 @@ class AsyncOwner(Base, Generic[Connection]):
             for entry in page:
                 yield entry
             from_idx = page[-1].idx + 1
+
+    async def put(self, name: str, value: bytes | str) -> None:
+        async with self._turn.lock():
+            await _values.put(self._ownership, name, as_bytes(value, "value"))
+
+    async def get(self, name: str) -> bytes | None:
+        async with self._turn.lock():
+            return await _values.get(self._ownership, name)
+
+    async def trim(self, through_idx: int) -> int:
+        async with self._turn.lock():
+            return await _values.trim(self._ownership, through_idx)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[Connection]:

@@ -165,6 +165,19 @@ const verbs = {
     for await (const { payload } of owners.get(key).read(BigInt(from))) payloads.push(payload);
     return payloads.join() || '-';
   },
+  put: (id, key, name, text) => owners.get(key).put(name, text.replaceAll("'", '')),
+  async get(id, key, name) {
+    const value = await owners.get(key).get(name);
+    return value === null ? '-' : `${value}` || "''";
+  },
+  trim: (id, key, through) => owners.get(key).trim(BigInt(through)),
+  snapshot: (id, key, text, through, end) => owners.get(key).transaction(async () => {
+    await verbs.put(id, key, 'snapshot', text);
+    const answer = [await verbs.trim(id, key, through), await verbs.get(id, key, 'snapshot')];
+    if (end === 'fail') throw new Error('thrown');
+    if (end === 'pause') await pauseOf(id);
+    return answer.join();
+  }),
   write: (id, key, note, pause) => write(id, owners.get(key), note, pause),
   once: async (id, key, tick, wait, pause) =>
     await session.once('scene', key, BigInt(tick), { wait: limit(wait) },

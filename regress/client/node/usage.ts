@@ -25,6 +25,9 @@ export async function use(): Promise<bigint> {
   await using owner = await Owner.acquire(async () => new Client(), 'jobs', 7n);
   // @ts-expect-error: the callback gets a pg.Client
   await owner.transaction((db) => db.prepare('SELECT 1'));
+  await owner.put('state', await owner.get('state') ?? `${await owner.trim(7n) + 1}`);
+  // @ts-expect-error: the value may be missing
+  (await owner.get('state')).toString();
   return owner.transaction(async (db) => owner.append((await db.query('SELECT 1')).command));
 }
 

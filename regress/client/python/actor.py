@@ -222,6 +222,26 @@ class Order:
         entries = [entry async for entry in read] if AWAITS else read
         return ",".join(entry.payload.decode() for entry in entries) or "-"
 
+    async def put(self, key, name, text):
+        await do(owners[key].put(name, text.strip("'")))
+
+    async def get(self, key, name):
+        value = await do(owners[key].get(name))
+        return "-" if value is None else value.decode() or "''"
+
+    async def trim(self, key, through_idx):
+        return await do(owners[key].trim(int(through_idx)))
+
+    async def snapshot(self, key, text, through_idx, end):
+        async with inside(owners[key].transaction()):
+            await self.put(key, "snapshot", text)
+            answer = f"{await self.trim(key, through_idx)},{await self.get(key, 'snapshot')}"
+            if end == "fail":
+                raise RuntimeError("thrown")
+            if end == "pause":
+                await self.pause()
+        return answer
+
     async def write(self, key, note, pause=None):
         async with inside(owners[key].transaction()) as db:
             await self.insert(db, owners[key], note, pause)

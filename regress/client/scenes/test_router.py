@@ -50,12 +50,15 @@ def test_a_tick_runs_once(stage):
 
 
 @RELEASES
-@plays("postgresql", "sql", without={"python", "python_async", "node", "go", "go_pq"})
+@ON_POSTGRESQL
 def test_a_new_owner_gets_the_last_value(stage):
     a, b = stage.actor("a"), stage.actor("b")
 
     assert [a.ask("once k 9 0"), b.ask("acquire k 0"), b.ask("get k fence.tick")] == [
         "ran", "2", "9"]
+    if stage.client != "cpp":
+        assert [b.ask("put k v 1"), b.ask("get k v"), b.ask("append k x")] == ["ok", "1", "1"]
+        assert [b.ask("snapshot k s 0 commit"), b.ask("trim k 1")] == ["0,s", "1"]
 
 
 @RELEASES

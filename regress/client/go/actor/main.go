@@ -138,6 +138,14 @@ func (o *order) obey() (any, error) {
 			return "-", err
 		}
 		return strings.Join(payloads, ","), err
+	case "put":
+		return "", owner.Put(ctx, words[2], []byte(strings.Trim(words[3], "'")))
+	case "get":
+		return shown(owner.Get(ctx, words[2]))
+	case "trim":
+		return owner.Trim(ctx, number(words[2]))
+	case "snapshot":
+		return o.snapshot(owner, words[2], number(words[3]), words[4])
 	case "write":
 		return "", o.write(ctx, owner, words[2], false)
 	case "once":
