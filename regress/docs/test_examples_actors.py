@@ -1,10 +1,11 @@
-"""examples/recipes/actors: two of three workers are frozen in the middle of requests."""
+"""examples/recipes/actors: workers that are frozen in the middle of requests, and snapshots."""
 import http.client
 import json
 import re
 import signal
 import sys
 import time
+import uuid
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -41,14 +42,18 @@ def add(addresses, actor, request):
     raise TimeoutError(request)
 
 
+def start_worker(start, variables, *before):
+    program = start(sys.executable, *before, RECIPE / "worker.py", 0,
+                    environment={**variables, **transcript.packages()})
+    program.address = wait_until(lambda: re.search(r"serving at (\S+)\n", program.said()))[1]
+    return program
+
+
 def play(server, start, fence, actors, variables):
     """Each actor gets one request. Returns how often each is in the logs, and the last worker."""
     def worker(*stop):
-        program = start(sys.executable, *stop and [variant.TOP / "regress/docs/stop_at.py", *stop],
-                        RECIPE / "worker.py", 0,
-                        environment={**variables, **transcript.packages(), "FENCE": fence})
-        program.address = wait_until(lambda: re.search(r"serving at (\S+)\n", program.said()))[1]
-        return program
+        return start_worker(start, {**variables, "FENCE": fence},
+                            *stop and [variant.TOP / "regress/docs/stop_at.py", *stop])
 
     def shares():
         return sorted(map(int, server.sql(
@@ -96,3 +101,40 @@ def test_without_fence_a_request_is_stored_twice(page_server, start):
     stored, _ = play(page_server, start, "off", 150, page_server.variables())
 
     assert max(stored.values()) >= 2
+
+
+# Runs the worker, and prints where each read begins and how many entries it gets.
+COUNTING = """
+import runpy, sys, fencedb
+def read(owner, *arguments, read=fencedb.Owner.read):
+    entries = list(read(owner, *arguments))
+    print("read", *arguments, len(entries), flush=True)
+    return entries
+fencedb.Owner.read = read
+runpy.run_path(sys.argv.pop(1), run_name="__main__")
+"""
+
+
+@pytest.mark.parametrize("kind", [Server, pytest.param(SqlServer, marks=pytest.mark.long)])
+def test_an_actor_with_100000_events_reopens_from_its_snapshot(kind, start):
+    def serve(*requests):
+        """Returns the totals, and the first idx and number of entries of the actor's opening."""
+        worker = start_worker(start, variables, "-c", COUNTING)
+        totals = [add([worker.address], 0, request) for request in requests]
+        worker.process.send_signal(signal.SIGTERM)
+        assert worker.process.wait(LONGEST) == 0
+        return totals, re.search(r"^read (.*)", worker.said(), re.M)[1]
+
+    with kind() as server:
+        variables = {**server.variables(), **({"PGUSER": APP} if kind is SqlServer else {})}
+        me = f"'actors', 'a0', 1, '{uuid.uuid4()}'"
+        server.sql(f"SELECT fence.oplog_metadata_upsert({me})")
+        server.sql(f"""SELECT fence.fenced_append_many({me}, array_agg(idx::bigint),
+                         array_agg(convert_to(format('["r%s", 1]', idx), 'UTF8')))
+                       FROM generate_series(1, 100000) AS idx
+                       GROUP BY idx / 1000 ORDER BY idx / 1000""")
+
+        assert serve("r100000", "x", "y") == ([100000, 100001, 100002], "1 100000")
+        assert server.sql("SELECT first_idx || ' ' || length FROM fence.oplog_status"
+                          " WHERE key = 'a0'").strip() == "100001 2"
+        assert serve("z", "x", "r99001") == ([100003, 100001, 99001], "100001 2")

@@ -1,7 +1,8 @@
 """worker.py PORT: serves durable counters, together with every other running copy.
 
 `POST /ACTOR/REQUEST/AMOUNT` adds to an actor's total and answers with the new total. A request
-that is sent again, to any worker, gets the same answer and adds nothing."""
+that is sent again, to any worker, gets the same answer and adds nothing, as long as it is among
+the actor's last 1,000."""
 import http.client
 import json
 import os
@@ -17,28 +18,45 @@ import fencedb
 import psycopg
 
 SHARDS, PATIENCE = 64, 60
+SNAPSHOT_EVERY, REMEMBERED = 100, 1000  # events, and requests whose answers a snapshot keeps
 left = threading.Event()
 
 
 class Actor:
     def __init__(self) -> None:
         self.turn, self.replayed = threading.Lock(), False
-        self.total = 0
+        self.total = self.idx = self.saved = 0  # the last idx that is applied, and in the snapshot
         self.answers: dict[str, int] = {}
 
-    def apply(self, request: str, amount: int) -> None:
+    def apply(self, idx: int, request: str, amount: int) -> None:
         self.answers[request] = self.total = self.total + amount
+        self.idx = idx
+
+    def replay(self, log: Any) -> None:
+        if snapshot := log.get("snapshot"):
+            self.saved, self.total, self.answers = json.loads(snapshot)
+            self.idx = self.saved
+        for idx, _, payload in log.read(self.idx + 1):
+            self.apply(idx, *json.loads(payload))
+        self.replayed = True
+
+    def save(self, log: Any) -> None:
+        self.answers = dict(list(self.answers.items())[-REMEMBERED:])
+        with log.transaction():
+            log.put("snapshot", json.dumps([self.idx, self.total, self.answers]))
+            log.trim(self.idx)
+        self.saved = self.idx
 
     def add(self, log: Any, request: str, amount: int) -> int:
         with self.turn:
             if not self.replayed:
-                for _, _, payload in list(log.read()):
-                    self.apply(*json.loads(payload))
-                self.replayed = True
+                self.replay(log)
             if request not in self.answers:
-                log.append(json.dumps([request, amount]))
-                self.apply(request, amount)
-            return self.answers[request]
+                self.apply(log.append(json.dumps([request, amount])), request, amount)
+            answer = self.answers[request]
+            if self.idx - self.saved >= SNAPSHOT_EVERY:
+                self.save(log)
+            return answer
 
 
 # After a refusal or a move, `open` gives a new owner, so its actor starts from the log again.
