@@ -61,8 +61,7 @@ async function change(lease, via, sql, values) {
     // Like an append, this is no step of the owner's job.
     const transaction = new Transaction(new Job(lease), connection, giveBack);
     try {
-      await transaction.begin(SQL.beginReadCommitted, true);
-      await transaction.assert();
+      await transaction.beginAsserted(SQL.beginReadCommitted);
       answers.push((await transaction.call(sql, values)).rows[0][0]);
       await transaction.commit();
     } catch (error) {
