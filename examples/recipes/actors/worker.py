@@ -119,7 +119,8 @@ class Handler(BaseHTTPRequestHandler):
 if __name__ == "__main__":
     server = Server(("127.0.0.1", int(sys.argv[1])), Handler)
     label = f"127.0.0.1:{server.server_port}"
-    with fencedb.Session[object](psycopg.connect, lease=5, label=label) as session:
+    # `with session` would connect at once, and so fail in an outage.
+    with closing(fencedb.Session[object](psycopg.connect, lease=5, label=label)) as session:
         fleet = session.join("workers", SHARDS, warmup=1)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         print("serving at", label, flush=True)
