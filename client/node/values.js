@@ -29,9 +29,10 @@ function get(lease, name) {
 
 /** @type {(lease: Lease, name: unknown, value: unknown) => Call} */
 function put(lease, name, value) {
-  const bytes = typeof value === 'string' ? Buffer.from(value) : value;
-  if (!(bytes instanceof Uint8Array)) throw new TypeError('value must be a string or a Uint8Array');
-  const values = [...lease.me, valueName(name), bytes];
+  if (typeof value !== 'string' && !(value instanceof Uint8Array)) {
+    throw new TypeError('value must be a string or a Uint8Array');
+  }
+  const values = [...lease.me, valueName(name), Buffer.from(value)];  // a copy, since it may wait
   return async (via) => { await change(lease, via, SQL.put, values); };
 }
 

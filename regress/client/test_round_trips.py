@@ -1,4 +1,4 @@
-"""Python and Node send BEGIN with the assertion, and Node its last check with COMMIT: how many
+"""Python and Node send BEGIN with the assertion, and their last check with COMMIT: how many
 round trips that leaves, and that no failure passes for a success, on any route."""
 import asyncio
 import contextlib
@@ -7,6 +7,7 @@ import os
 import sys
 import uuid
 
+import psycopg
 import pytest
 import variant
 from client.python.either import connector, do, fencedb, in_loop, inside, on_postgresql
@@ -116,6 +117,26 @@ async def test_a_refused_assertion_leaves_the_connection_fit_for_use(stage, awai
             await write(owner, "kept")
         assert backends <= stage.backends()
     assert stage.database.rows("TABLE note") == [("b", "kept")]
+
+
+@ROUTES
+@on_postgresql
+@pytest.mark.expects_in_log("there is no transaction in progress")  # pgpool-II has rolled back
+@in_loop
+async def test_python_takes_no_failure_for_a_success(stage, awaits):
+    async with session_on(stage, awaits, **stage.route) as session:
+        async with inside(session.acquire("app", "a")) as owner:
+            for ending in "ROLLBACK AND CHAIN", "COMMIT AND CHAIN":
+                with pytest.raises(fencedb.FenceError, match="already ended"):
+                    async with inside(owner.transaction()) as db:
+                        await do(db.execute(ending))
+                        await do(db.execute("INSERT INTO plain VALUES ('1')"))
+            await write(owner, "kept")
+            with pytest.raises(psycopg.errors.InvalidTextRepresentation):  # the check's own code
+                async with inside(owner.transaction()) as db:
+                    await do(db.execute("INSERT INTO plain VALUES ('late')"))
+    assert stage.database.rows("TABLE plain") == []
+    assert stage.database.rows("TABLE note") == [("a", "kept")]
 
 
 @pytest.mark.parametrize("route", ["direct"])

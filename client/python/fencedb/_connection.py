@@ -8,6 +8,7 @@ from typing import Any, Callable, ContextManager, Sequence
 from ._sql import Sql
 
 GiveUp = Callable[[], object]
+ENDED = "the transaction has already ended; do not commit it, roll it back or ignore its errors"
 
 
 def never() -> bool:
@@ -41,8 +42,9 @@ class Connection:
         `give_up()` holds during a silence."""
         raise NotImplementedError
 
-    async def commit(self, limit: float, give_up: GiveUp) -> bool:
-        """False if PostgreSQL rolled back instead, which it reports as a success."""
+    async def commit(self, limit: float, give_up: GiveUp, txid: int | None = None) -> bool:
+        """False if PostgreSQL rolled back instead, which it reports as a success. With `txid`, it
+        raises instead of committing any other transaction."""
         raise NotImplementedError
 
     def in_transaction(self) -> bool:

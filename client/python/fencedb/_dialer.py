@@ -18,6 +18,14 @@ def timed_out(limit: float) -> ConnectionLost:
     return ConnectionLost(f"no connection to the database within {limit:.3g} s")
 
 
+def in_full(error: Exception) -> str:
+    """psycopg 3.1 drops libpq's words up to the first colon, which may name the wrong setting."""
+    words = getattr(getattr(error, "pgconn", None), "error_message", b"")
+    if words and str(error).startswith("connection is bad: "):
+        return str(words.decode(errors="replace").strip())
+    return str(error)
+
+
 class Dialer:
     """Makes one attempt at a time, and pauses for longer after each failure."""
 
@@ -114,7 +122,7 @@ class Dialer:
                     db = db.close()
                 ends.append(db)
             except Exception as error:
-                ends.append(ConnectionLost(f"no connection to the database: {error}")
+                ends.append(ConnectionLost(f"no connection to the database: {in_full(error)}")
                             if is_disconnect(error) or "Timeout" in type(error).__name__ else error)
             wake(sleepers)
             if db and ends[0] is not db:

@@ -5,7 +5,7 @@ from typing import Any
 
 from . import _sql as sql
 from ._arguments import Duration, Key, key_text, seconds, text, timeout_seconds
-from ._connection import Connection, first
+from ._connection import ENDED, Connection, first
 from ._core import Core
 from ._errors import (Conflict, ConnectionLost, FenceError, Refused, UnknownOutcome, is_disconnect,
                       refusal_in)
@@ -30,8 +30,7 @@ def require_transaction(connection: Connection) -> None:
     if connection.is_broken():
         raise ConnectionLost("the connection of this transaction broke")
     if not connection.in_transaction():
-        raise FenceError("the transaction has already ended; do not commit it, roll it back"
-                         " or ignore its errors")
+        raise FenceError(ENDED)
 
 
 class Ownership:

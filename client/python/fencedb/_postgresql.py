@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any, Sequence
 
 from . import _sql as sql
-from ._connection import Connection, GiveUp, never
+from ._connection import ENDED, Connection, GiveUp, never
 from ._errors import (ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed, is_disconnect,
                       refusal_in, sqlstate)
 from ._log import escape, warn_once
@@ -28,6 +28,7 @@ IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
 FATAL_ERROR, PIPELINE_SYNC = 7, 10  # libpq's result status
 CANNOT_EVICT = "01Z01"
+Statement = tuple[Sql, Sequence[object]]
 
 
 async def discard(runtime: Runtime, db: Any) -> None:
@@ -81,12 +82,12 @@ class PostgresConnection(Connection):
             await self.close()
 
     async def run(self, query: Sql, values: Sequence[object], limit: float,
-                  give_up: GiveUp = never, begin: Sql | None = None) -> Any:
-        """With `begin`, the query is the first one of the transaction which that begins."""
+                  give_up: GiveUp = never, after: Statement | None = None) -> Any:
+        """`after` is a statement that is sent first, in the same round trip."""
         self.unconfirmed = False
         try:
-            if begin:
-                rows = await self.begin_with(begin, query, values, limit, give_up)
+            if after:
+                rows = await self.exchange_two(after, query, values, limit, give_up)
             elif self.lent and values:
                 rows = await self.run_beside_application(query, values, limit, give_up)
             elif self.read_committed or not values:
@@ -139,20 +140,21 @@ class PostgresConnection(Connection):
         finally:
             db.lock.release()
 
-    async def begin_with(self, begin: Sql, query: Sql, values: Sequence[object], limit: float,
-                         give_up: GiveUp) -> Any:
-        """In one round trip. Both precede one Sync, so the server skips the query if BEGIN fails,
-        and a pooler gives both to one backend."""
+    async def exchange_two(self, first: Statement, query: Sql, values: Sequence[object],
+                           limit: float, give_up: GiveUp) -> Any:
+        """Both precede one Sync, so the server skips the query if the first statement fails, and a
+        pooler gives both to one backend."""
         pgconn, psycopg = self.db.pgconn, sys.modules["psycopg"]
         if not psycopg.Pipeline.is_supported():  # before libpq 14
-            await self.exchange(begin, (), limit, give_up)
+            await self.exchange(*first, limit, give_up)
             return await self.exchange(query, values, limit, give_up)
         try:
             pgconn.enter_pipeline_mode()
-            self.send(begin, ())
+            self.send(*first)
             self.send(query, values)
             pgconn.pipeline_sync()
-            return self.rows_of(await self.receive(limit, give_up, replies=3))
+            self.result = await self.receive(limit, give_up, replies=3)
+            return self.rows_of(self.result)
         finally:
             try:
                 pgconn.exit_pipeline_mode()
@@ -206,8 +208,19 @@ class PostgresConnection(Connection):
             raise error
         return last
 
-    async def commit(self, limit: float, give_up: GiveUp) -> bool:
-        await self.run(sql.COMMIT, (), limit, give_up)
+    async def commit(self, limit: float, give_up: GiveUp, txid: int | None = None) -> bool:
+        status = self.db.pgconn.transaction_status
+        if status == ACTIVE:
+            raise FenceError("the transaction was not committed, because one of its statements"
+                             " was interrupted or still runs")
+        check = (sql.SAME_TRANSACTION, [txid]) if txid and status == INTRANS else None
+        try:
+            await self.run(sql.COMMIT, (), limit, give_up, check)
+        except Exception as error:
+            # Even a COMMIT that fails ends the transaction, so this one was skipped.
+            if sqlstate(error) == "22P02" and self.in_transaction():
+                raise FenceError(ENDED) from None
+            raise
         return bool(self.result.command_status != b"ROLLBACK")
 
     def in_transaction(self) -> bool:

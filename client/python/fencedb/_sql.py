@@ -96,6 +96,11 @@ DISTRIBUTED = Read("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname
 JOIN = Sql("", "SELECT txid_current(), fence.fence_assert(?, ?, ?, ?)::text")
 ASSERT_IN_FLEET = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
                           " fence.fence_assert(?, ?, ?, ?)::text")
+ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current()")
+# These fail in any later transaction, on PostgreSQL with 22P02. Plain SQL has no RAISE.
+SAME_TRANSACTION = Read("", "SELECT CASE WHEN txid_current() = ? THEN '0'"
+                            " ELSE 'the transaction of fencedb has ended early' END::int8")
+SAVEPOINT, RELEASE_SAVEPOINT = Sql("SAVEPOINT fence_owner"), Sql("RELEASE fence_owner")
 # Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
 CANCEL = Read("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
               " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")

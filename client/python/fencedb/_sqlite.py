@@ -79,7 +79,7 @@ class SqliteConnection(Connection):
                 raise
         raise converted
 
-    async def commit(self, limit: float, give_up: GiveUp) -> bool:
+    async def commit(self, limit: float, give_up: GiveUp, txid: int | None = None) -> bool:
         await self.run(sql.COMMIT, (), limit)
         return True
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from . import _sql as sql
-from ._connection import Connection, first
+from ._connection import ENDED, Connection, first
 from ._errors import ConnectionLost, FenceError, is_disconnect, sqlstate
 from ._lease import State
 from ._ownership import Ownership, require_transaction
@@ -22,6 +22,10 @@ class Transaction:
     def __init__(self, ownership: Ownership, opening: sql.Sql | None = None) -> None:
         self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.core.pool
         self.opening, self.last_at_begin = opening, ownership.last
+        # How the commit tells that the application has ended this transaction and begun another.
+        # A job's steps tell that already.
+        self.checked = not opening and not ownership.job
+        self.txid: int | None = None
 
     async def begin(self) -> Connection:
         ownership = self.ownership
@@ -49,8 +53,13 @@ class Transaction:
             if ownership.turns and not self.pool.sqlite:
                 pid, txid, _ = await self.begin_with(sql.ASSERT_IN_FLEET, *self.lease.me)
                 ownership.cancel = Cancel(*self.lease.name, pid, txid)
+                self.txid = txid if self.checked else None
+            elif self.checked and not self.pool.sqlite:
+                _, self.txid = await self.begin_with(sql.ASSERT_WITH_ID, *self.lease.me)
             else:
                 await ownership.assert_with(self.begin_with)
+                if self.checked:
+                    await self.connection.run(sql.SAVEPOINT, (), 0)
         except ConnectionLost:
             ownership.connection = None
             await self.pool.give(self.connection)
@@ -67,7 +76,7 @@ class Transaction:
         ownership.require_key()
         try:
             return first(await connection.run(query, values, self.pool.patience, self.lease.loss,
-                                              begin))
+                                              (begin, ())))
         except FenceError as error:
             raise ownership.noted(error)
 
@@ -84,9 +93,11 @@ class Transaction:
         try:
             self.ownership.require_key()
             require_transaction(connection)
+            if self.checked and self.pool.sqlite:
+                await self.release_savepoint()
             sent = True
             if not await connection.commit(max(patience, self.lease.terms.seconds),
-                                           self.lease.loss):
+                                           self.lease.loss, self.txid):
                 sent = False
                 await connection.run(sql.CHECK, self.lease.me, patience)
                 raise FenceError(IGNORED)
@@ -94,6 +105,14 @@ class Transaction:
             raise await self.abort(error, sent)
         self.ownership.connection = None
         await self.give_back()
+
+    async def release_savepoint(self) -> None:
+        try:
+            await self.connection.run(sql.RELEASE_SAVEPOINT, (), 0)
+        except Exception as error:
+            if "no such savepoint" in str(error):
+                raise FenceError(ENDED) from None
+            raise
 
     async def abort(self, error: BaseException, committing: bool = False) -> BaseException:
         """Rolls the transaction back, and returns what to raise for the error that ended it."""

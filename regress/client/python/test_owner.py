@@ -110,6 +110,11 @@ async def test_an_error_rolls_back_and_stays_the_callers_own(own, database):
             async with inside(owner.transaction()) as db:
                 await do(db.rollback())
                 await do(owner.append("outside"))
+        with pytest.raises(fencedb.FenceError, match="already ended"):
+            async with inside(owner.transaction()) as db:
+                await do(db.rollback())
+                await do(db.execute("BEGIN"))
+                await do(owner.append("in another transaction"))
         assert await do(owner.append("kept")) == 1
     assert stored(database) == ([], [b"kept"])
 

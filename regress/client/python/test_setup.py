@@ -29,6 +29,15 @@ def test_postgresql(place, database, change, user, advice):
     assert raised.value.__context__ is None
 
 
+@pytest.mark.parametrize("setting", ["sslmode", "target_session_attrs", "gssencmode"])
+def test_a_leader_fails_at_once_on_a_misspelt_value(setting, tmp_path):
+    def connect():
+        return psycopg.connect(host=str(tmp_path), **{setting: "requir"})
+
+    with pytest.raises(fencedb.ConnectionLost, match=f"invalid {setting} value"):
+        fencedb.lead(connect, "app", "k", print)
+
+
 def test_an_unreachable_server_fails_at_once(tmp_path):
     with pytest.raises(fencedb.ConnectionLost, match="No such file"):
         acquire(lambda: psycopg.connect(host=tmp_path))
