@@ -30,7 +30,9 @@ def roles_that_cannot_evict(stage, engine):
     server, name, role = stage.place.server, stage.address["dbname"], unique("role")
     server.sql(f"CREATE ROLE {role} LOGIN; SELECT fence.fence_grant_writer('{role}');"
                f"GRANT pg_read_all_data, pg_write_all_data TO {role}", name)
-    return (role, APP) if engine == "sql" else (stage.address["user"], role)
+    yield (role, APP) if engine == "sql" else (stage.address["user"], role)
+    # The server is shared, and the doctor reports such a member in every database.
+    server.sql(f"REVOKE pg_read_all_data, pg_write_all_data FROM {role}", "postgres")
 
 
 def add_jobs(stage, *keys):
