@@ -3238,8 +3238,8 @@ RETURN greatest(wait_ms,
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
 -- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, wait_ms bigint,
-  began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
+CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
+  wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
   OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -3269,6 +3269,12 @@ BEGIN
     ELSE
       PERFORM fence_internal.check_home(me.ns);
       missed_ms := fence_internal.missed_ms(r);
+      -- A key that is used without leases has none to miss.
+      IF missed_ms > 0 AND lease_ms = 0 THEN
+        PERFORM FROM fence_internal.lease AS l
+        WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
+        missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
+      END IF;
     END IF;
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
     free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
@@ -3383,7 +3389,8 @@ BEGIN
   IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
     PERFORM fence_internal.admit(me, 'own'),
       CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_turn(me, wait_ms, least(began, clock_timestamp()), due_ms);
+    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
+      due_ms);
     rest := awaited.rest;
     IF NOT awaited.locked THEN
       RETURN ROW(NULL::jsonb, rest);
@@ -6099,10 +6106,10 @@ CREATE OR REPLACE FUNCTION fence_internal.await_key(me fence_internal.claimant, 
 LANGUAGE plpgsql AS $$
 DECLARE
   began pg_catalog.timestamptz := clock_timestamp();
-  awaited pg_catalog.record := fence_internal.await_turn(me, wait_ms, began, NULL);
+  awaited pg_catalog.record := fence_internal.await_turn(me, NULL, wait_ms, began, NULL);
 BEGIN
   WHILE NOT awaited.locked LOOP
-    awaited := fence_internal.await_turn(me, wait_ms, began, 1000);
+    awaited := fence_internal.await_turn(me, NULL, wait_ms, began, 1000);
   END LOOP;
   r := awaited.r;
   evicted := awaited.evicted;
@@ -6555,7 +6562,7 @@ DECLARE
     'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint, text,'
       ' bigint)',
     'fence_internal.lock_if_idle(fence_internal.record)',
-    'fence_internal.await_turn(fence_internal.claimant, bigint, timestamptz, bigint)',
+    'fence_internal.await_turn(fence_internal.claimant, bigint, bigint, timestamptz, bigint)',
     'fence.fence_acquire(text, text, bigint, bigint)',
     'fence_internal.latest_protection(regclass)',
     'fence_internal.is_overridden(regclass)'

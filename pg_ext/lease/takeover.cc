@@ -61,7 +61,10 @@ bool Takeover::is_free() {
   const Record owner = record_.ownership();
   // A claim of this term has ended whatever lease the key had.
   const bool claimed_here = owner.state != RecordState::none && !owner.outdated;
-  remaining_ms_ = missed_ms_ = claimed_here ? 0 : missed_lease_ms(most_key_lease_ms);
+  // A key that is used without leases has none to miss.
+  const bool leased =
+      lease_ms_ > 0 || (lease_.lease.length_ms > 0 && lease_.lease.owner.epoch == record_.epoch);
+  remaining_ms_ = missed_ms_ = claimed_here || !leased ? 0 : missed_lease_ms(most_key_lease_ms);
   if (owner.state == RecordState::live && !is_released_here(name_, owner.epoch)) {
     clock_ = count_from_arrival(begin_lease_clock());
     remaining_ms_ = std::max(

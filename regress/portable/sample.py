@@ -120,8 +120,8 @@ def append(key, epoch, writer, idx, payload="new"):
     return f"SELECT fenced_append('orders', '{key}', {epoch}, '{writer}', {idx}, '{payload}')"
 
 
-def acquire(key):
-    return f"SELECT try_fence_acquire('orders', '{key}', 0)"
+def acquire(key, lease_ms=0):
+    return f"SELECT try_fence_acquire('orders', '{key}', {lease_ms})"
 
 
 def assert_fenced(database, epoch=7, writer=A):

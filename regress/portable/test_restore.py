@@ -109,10 +109,10 @@ def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
         assert target.ask(INSTALLER, "SELECT fence_adopt()") == 2
         assert target.ask(INSTALLER, "INSERT INTO part VALUES (1, 'z')") == "ZF005"
         assert [outcome(db, call) for call in (calls[0], claim("o-1", 7, A))] == ["ZF007"] * 2
-        assert 0 < outcome(db, acquire("new"))["remaining_ms"] <= MINUTE
+        assert 0 < outcome(db, acquire("new", 100))["remaining_ms"] <= MINUTE
         assert target.ask(INSTALLER, "SELECT fence_lineage_accept()") == 2
         assert outcome(db, calls[0]) == "ZF007"
-        assert 2**50 < int(outcome(db, acquire("new"))["epoch"]) < 2**53
+        assert 2**50 < int(outcome(db, acquire("new", 100))["epoch"]) < 2**53
         assert outcome(db, calls[1]) == 12
     assert_fenced(target, 8, B)
 
@@ -252,16 +252,16 @@ def test_a_promoted_standby(primary):
             assert outcome(db, calls[3]) == "ZF007"
             db.execute("ROLLBACK")
             assert [outcome(db, calls[n]) for n in (0, 1, 3)] == ["ZF007"] * 3
-            assert MINUTE / 2 < outcome(db, acquire("trimmed"))["remaining_ms"] <= MINUTE
+            assert MINUTE / 2 < outcome(db, acquire("trimmed", 100))["remaining_ms"] <= MINUTE
             standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 200)")
-            minted = outcome(db, "SELECT fence_acquire('orders', 'released', 0, 30000)")
+            minted = outcome(db, "SELECT fence_acquire('orders', 'released', 100, 30000)")
             assert int(minted["epoch"]) > max(lost, 2**50)
             assert outcome(db, acquire("leased"))["remaining_ms"] > MINUTE
 
             standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 60000)")
-            assert outcome(db, acquire("new"))["code"] == "ZF016"
+            assert outcome(db, acquire("new", 100))["code"] == "ZF016"
             assert standby.ask(INSTALLER, "SELECT fence_lineage_accept()") == 1
-            assert outcome(db, acquire("new"))["owned"] is True
+            assert outcome(db, acquire("new", 100))["owned"] is True
             assert outcome(db, calls[0]) == 13
     finally:
         replica.stop()

@@ -80,10 +80,10 @@ CREATE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms big
 LANGUAGE plpgsql AS $$
 DECLARE
   began timestamptz := clock_timestamp();
-  awaited record := fence_internal.await_turn(me, wait_ms, began, NULL);
+  awaited record := fence_internal.await_turn(me, NULL, wait_ms, began, NULL);
 BEGIN
   WHILE NOT awaited.locked LOOP
-    awaited := fence_internal.await_turn(me, wait_ms, began, 1000);
+    awaited := fence_internal.await_turn(me, NULL, wait_ms, began, 1000);
   END LOOP;
   r := awaited.r;
   evicted := awaited.evicted;

@@ -152,8 +152,8 @@ RETURN greatest(wait_ms,
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
 -- [no search_path]
-CREATE FUNCTION fence_internal.await_turn(me fence_internal.claimant, wait_ms bigint,
-  began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
+CREATE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
+  wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
   OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -183,6 +183,12 @@ BEGIN
     ELSE
       PERFORM fence_internal.check_home(me.ns);
       missed_ms := fence_internal.missed_ms(r);
+      -- A key that is used without leases has none to miss.
+      IF missed_ms > 0 AND lease_ms = 0 THEN
+        PERFORM FROM fence_internal.lease AS l
+        WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
+        missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
+      END IF;
     END IF;
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
     free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
@@ -284,7 +290,8 @@ BEGIN
   IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
     PERFORM fence_internal.admit(me, 'own'),
       CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_turn(me, wait_ms, least(began, clock_timestamp()), due_ms);
+    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
+      due_ms);
     rest := awaited.rest;
     IF NOT awaited.locked THEN
       RETURN ROW(NULL::jsonb, rest);

@@ -16,6 +16,7 @@ from pg.locks import Lock, make_table, outcome
 from pgserver import Server
 from replica import ColdCopy, Replica
 from scene import owner, wait_until
+from sql_edition import SqlServer
 
 PORTS = itertools.count(5560)
 HOUR = 3_600_000
@@ -31,6 +32,10 @@ def session(server, wait_ms=None, database="fence"):
 
 def acquire(db, key, lease_ms=0, wait_ms=0):
     return answer(db, f"SELECT fence.try_fence_acquire('n', '{key}', {lease_ms}, {wait_ms})")
+
+
+def lease(db, key, wait_ms=0):
+    return acquire(db, key, 100, wait_ms)
 
 
 def as_owner(db, call, key, owned):
@@ -166,15 +171,40 @@ def test_what_is_minted_is_above_what_was_lost(past, successor):
 
 def test_a_missed_lease_on_a_key_is_waited_out(successor):
     with session(successor, HOUR) as db:
-        tried = acquire(db, "missed")
+        tried = lease(db, "missed")
         assert (tried["code"], HOUR // 2 < tried["remaining_ms"] <= HOUR) == ("ZF016", True)
         with pytest.raises(psycopg.Error, match="failover or restore may have lost a lease"):
             db.execute("SELECT fence.fence_acquire('n', 'missed')")
         before = boot_ms()
-        passed = HOUR - acquire(db, "missed")["remaining_ms"]
+        passed = HOUR - lease(db, "missed")["remaining_ms"]
         db.execute(f"SET fence.failover_wait = {passed + 300}")
-        assert acquire(db, "missed", wait_ms=30_000)["owned"] is True
+        assert lease(db, "missed", wait_ms=30_000)["owned"] is True
         assert boot_ms() >= before + 298
+
+
+@pytest.mark.parametrize("kind", [Server, SqlServer])
+def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kind):
+    def past_of(key, *calls):
+        for call in calls:
+            answer(db, "SELECT fence." + call.format(f"'n', '{key}'", f"'{owner(1)}'"))
+        return key
+
+    claim, renew = "oplog_metadata_upsert({}, 1, {})", "fence_renew({}, 1, {}, 100)"
+    release, delete = "fence_release({}, 1, {})", "fenced_delete({}, 1, {})"
+    with kind() as server, session(server) as db:
+        free = [past_of("new"), past_of("claimed", claim), past_of("acquired", "fence_acquire({}, 0)"),
+                past_of("released", claim, release), past_of("deleted", claim, delete),
+                past_of("checked", claim, "fence_renew({}, 1, {}, 0)"),
+                past_of("leased earlier", claim, renew, "oplog_metadata_upsert({}, 2, {})")]
+        waiting = [past_of("leased", "fence_acquire({}, 100)"), past_of("renewed", claim, renew),
+                   past_of("leased and released", claim, renew, release),
+                   past_of("leased and deposed", claim, renew, "fence_depose({})")]
+        assert db.execute("SELECT count(*) FROM fence.oplog_status").fetchone()[0] >= 9
+        db.execute("SELECT fence.fence_declare_restore()")
+        for key in free + waiting:
+            assert lease(db, key)["remaining_ms"] > 1000, key
+        assert [key for key in free + waiting if acquire(db, key)["owned"]] == free
+        assert [lease(db, key)["owned"] for key in free] == [True] * len(free)
 
 
 def test_a_missed_lease_in_an_external_scope_is_waited_out(successor):
@@ -199,7 +229,7 @@ def test_shards_of_a_missed_executor_are_withheld(past, successor):
                        + f", '{previous}')")
         assert (first.shards, again["shards"], space.renew(executor).shards) == ({}, [], {})
         # No lease in the space is longer than lease_ms, and a renewal notices when that is over.
-        space.set_times(HOUR - acquire(db, "probe")["remaining_ms"] + 300)
+        space.set_times(HOUR - lease(db, "probe")["remaining_ms"] + 300)
         wait_until(lambda: len(space.renew(executor).shards) == 4)
 
 
@@ -228,14 +258,14 @@ def test_an_outdated_owner_can_release_its_lease(past, successor):
     with session(successor, 0) as db:
         for key, block in ("leased", False), ("leased too", True):
             owned = past.leased[key]
-            assert acquire(db, key)["remaining_ms"] > HOUR // 2
+            assert lease(db, key)["remaining_ms"] > HOUR // 2
             assert answer(db, f"SELECT epoch FROM fence.fence_leases WHERE key = '{key}'") == 1
             assert as_owner(db, "fence_release", key, {**owned, "writer": owner(9)}) is False
             with db.transaction() if block else ExitStack():
                 assert as_owner(db, "fence_release", key, owned) is True
             with session(successor, HOUR) as careful:  # its successor may have been missed
-                assert acquire(careful, key)["code"] == "ZF016"
-            assert acquire(db, key)["owned"] is True
+                assert lease(careful, key)["code"] == "ZF016"
+            assert lease(db, key)["owned"] is True
 
 
 def test_siblings_mint_in_the_order_of_their_promotions(past):
@@ -265,14 +295,14 @@ def test_the_wait_counts_from_the_promotion_and_no_restart_repeats_it(past):
     frozen.execute("BEGIN")  # the first caller blocks nobody, and its rollback undoes nothing
     assert Log(frozen, "open").claim(1) is None
     with session(standby, HOUR) as db:
-        passed = HOUR - acquire(db, "missed")["remaining_ms"]
+        passed = HOUR - lease(db, "missed")["remaining_ms"]
         assert 200 <= passed <= boot_ms() - before + 20
         assert Log(db, "k").claim(1) is None
     noted = boot_ms()
     standby.stop()
     with session(standby.start(), HOUR) as db:
         before = boot_ms()
-        assert HOUR - acquire(db, "missed")["remaining_ms"] >= before - noted
+        assert HOUR - lease(db, "missed")["remaining_ms"] >= before - noted
         assert Log(db, "k").append(1, 1) == 1
     remove(standby)
 
@@ -281,7 +311,7 @@ def test_the_wait_counts_from_the_promotion_and_no_restart_repeats_it(past):
 def test_an_accepted_change_keeps_everything_and_waits_for_nothing(past, take_over):
     server = take_over(past)
     with session(server) as db, session(server, database="data") as data:
-        assert acquire(db, "known")["code"] == "ZF016"
+        assert lease(db, "known")["code"] == "ZF016"
         for one in (session(server), data):
             one.execute("SELECT fence.fence_lineage_accept()")
         assert (acquire(db, "known")["epoch"], Log(db, "claimed").append(1, 1)) == ("2", 1)
@@ -313,12 +343,12 @@ def test_quorum_spares_the_wait_only_where_it_has_covered_everything(past):
     second = follow(past, first)
     with session(first) as db:
         db.execute("SELECT fence.fence_policy_set('quorum')")
-        assert acquire(db, "new")["code"] == "ZF016"  # it was set too late
+        assert lease(db, "new")["code"] == "ZF016"  # it was set too late
     remove(first)
     second.promote()
     third = follow(past, second)
     with session(second) as db:
-        assert acquire(db, "new")["code"] == "ZF016"  # the earlier wait had not ended
+        assert lease(db, "new")["code"] == "ZF016"  # the earlier wait had not ended
         db.execute("SELECT fence.fence_lineage_accept()")
         backup = past.make(of=second, standby=False)
         owned = acquire(db, "unknown", HOUR)
@@ -326,8 +356,8 @@ def test_quorum_spares_the_wait_only_where_it_has_covered_everything(past):
     third.promote()
     fourth = follow(past, third)
     with session(third) as db:
-        assert acquire(db, "new")["owned"] is True
-        assert acquire(db, "unknown")["remaining_ms"] > HOUR // 2
+        assert lease(db, "new")["owned"] is True
+        assert lease(db, "unknown")["remaining_ms"] > HOUR // 2
         assert as_owner(db, "fence_renew", "unknown", owned) == "ZF007"
         assert as_owner(db, "fence_release", "unknown", owned) is True
         assert int(acquire(db, "unknown")["epoch"]) > int(owned["epoch"])
@@ -335,7 +365,7 @@ def test_quorum_spares_the_wait_only_where_it_has_covered_everything(past):
     backup.recover(restore_command="false", recovery_target="immediate")
     backup.start().wait_for_end_of_recovery()
     with session(backup) as db:
-        assert acquire(db, "unknown")["code"] == "ZF016"
+        assert lease(db, "unknown")["code"] == "ZF016"
     remove(backup)
 
 
@@ -349,7 +379,7 @@ def primary(past):
 def test_a_restored_dump_mints_above_and_waits(past, primary):
     with session(primary, database="restored") as db:
         db.execute("SELECT fence.fence_adopt()")
-        assert acquire(db, "unknown")["code"] == "ZF016"
+        assert lease(db, "unknown")["code"] == "ZF016"
         session(primary, database="restored").execute("SELECT fence.fence_lineage_accept()")
         assert Log(db, "claimed").append(1, 1) == "ZF007"
         assert_above(mint(db, past), past.minted)
