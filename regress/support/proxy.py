@@ -13,6 +13,8 @@ input. The first four orders are spent on the next request with TEXT in it:
                       as cut-before, but the client is first sent that error
     refuse STATE MESSAGE
                       every login is answered with that error, until `admit`
+    bar TEXT          as cut-before, for every such request until `admit`
+    barred            how many requests that has met
     free              sends what is held, and waits for the server's answer
     silence           every existing connection stays open, but passes nothing more, not even its end
     cut               every existing connection ends, also a silent one
@@ -72,7 +74,7 @@ class Proxy:
     def __init__(self, target):
         self.target = target
         self.orders, self.held, self.syncs, self.trips = [], [], 0, 0
-        self.links, self.refusal = set(), None
+        self.links, self.refusal, self.bars, self.barred = set(), None, [], 0
         self.lock = threading.Lock()
 
     def accept(self, listener):
@@ -87,6 +89,9 @@ class Proxy:
             self.syncs += request.count(SYNC)
             self.trips += not link.asking
             link.asking = True
+            if any(text in request for text in self.bars):
+                self.barred += 1
+                return "cut-before"
             for fate, text in self.orders:
                 if text in request:
                     self.orders.remove((fate, text))
@@ -136,13 +141,16 @@ class Proxy:
                     link.silent = order == "silence"
                     link.pass_end()
             elif order in ("refuse", "admit"):
-                self.refusal = text and fatal(text)
+                self.refusal, self.bars = text and fatal(text), []
+            elif order == "bar":
+                self.bars.append(text.encode())
             elif order == "fatal":
                 error, _, text = text.rpartition(" at ")
                 self.orders.append((fatal(error), text.encode()))
             elif text:
                 self.orders.append((order, text.encode()))
-            return {"syncs": self.syncs, "trips": self.trips}.get(order, len(self.orders))
+            counts = {"syncs": self.syncs, "trips": self.trips, "barred": self.barred}
+            return counts.get(order, len(self.orders))
 
 
 def main():

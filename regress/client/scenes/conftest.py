@@ -2,6 +2,7 @@ import contextlib
 import functools
 
 import pytest
+from client.scenes.failover_stage import FailoverStage
 from client.scenes.scene_stage import Stage
 from pgserver import Server
 from router import Router
@@ -17,6 +18,12 @@ def stage_on_shared_server(client, place, database, start):
 def own_server(engine):
     with (SqlServer if engine == "sql" else Server)() as server:
         yield server
+
+
+@pytest.fixture(name="stage_with_standby")
+def failover_stage(own, client, start):
+    with contextlib.closing(FailoverStage(own, client, start)) as stage:
+        yield stage
 
 
 @pytest.fixture(name="router_of", scope="module")

@@ -74,6 +74,9 @@ class Order:
         self.actor.program.wait_until_it_says(f"{self.id} paused\n")
         return self
 
+    def woke(self):
+        return f"{self.id} woke\n" in self.actor.said()
+
     def go(self):
         self.actor.ask(f"go {self.id}")
         return self.answer()
@@ -94,6 +97,16 @@ class Actor:
 
     def terms(self):
         return [int(epoch) for epoch in re.findall(r"^leading \S+ (\d+)\n", self.said(), re.M)]
+
+    def lead(self, words):
+        """Returns the order once its first term has begun."""
+        order = self.send(f"lead {words}")
+        wait_until(self.terms)
+        return order
+
+    def hang(self, words):
+        """Returns the order once the work hangs."""
+        return self.send(f"hang {words}").paused()
 
     def close(self):
         self.program.process.stdin.close()
@@ -118,10 +131,12 @@ class Stage:
         return (f"sqlite:{self.place[1]}" if self.sqlite else
                 f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
 
-    def actor(self, label="a", lease=STEADY, client=None, late=False, busy_ms=20000, **address):
+    def actor(self, label="a", lease=STEADY, client=None, late=False, busy_ms=20000, max_stall=None,
+              **address):
         # Linux's autogroup scheduler gives an equal share of the CPU to each process that has
         # called setsid(), as every backend has. Actors that divide pytest's would renew too late.
         command, variables = cast.command_of(client or self.client)
+        variables = {**variables, **({"MAX_STALL_MS": str(max_stall)} if max_stall else {})}
         arguments = [self.url(**address), lease, label, *["late"] * late]
         actor = Actor(self.start(*command, *arguments,
                                  environment={**variables, "BUSY_MS": str(busy_ms)},
@@ -170,6 +185,10 @@ class Stage:
         """The labels of the owner and of those who wait."""
         return [label for label, in self.database.rows(
             "SELECT label FROM fence_candidates WHERE key = ? ORDER BY position", key)]
+
+    def epoch(self, key, namespace="scene"):
+        return self.one("SELECT epoch FROM oplog_status WHERE namespace = ? AND key = ?",
+                        namespace, key)
 
     def leases(self):
         return self.one("SELECT count(*) FROM fence_leases WHERE namespace = 'scene'")

@@ -2,15 +2,12 @@
 import contextlib
 import shutil
 
-import pytest
 import variant
-from client.scenes.fleet_stage import Fleet
 from client.scenes.scene_stage import (ON_POSTGRESQL, STEADY, Stage, holds_for, plays,
                                        stage_of_release, stage_on)
 from databases import answer, open_database
 from pgserver import TOP
 from program import wait_until
-from replica import Replica
 
 
 @ON_POSTGRESQL
@@ -34,55 +31,17 @@ def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
     assert [a.ask("append k x"), a.ask("release k"), waiting.answer(15)] == ["1", "ok", "2"]
 
 
-@pytest.fixture(name="standby")
-def standby_behind_port_5430(own, engine):
-    """A standby with the method `fail_over`. Port 5430 leads to whichever server is the primary."""
-    if engine == "sql":
-        own.sql("SELECT fence.fence_config('failover_wait', 1000)")
-    else:
-        own.conf(fence__failover_wait="1s")
-    address = own.folder / ".s.PGSQL.5430"
-    address.symlink_to(f".s.PGSQL.{own.port}")
-    standby = Replica(own, "standby", 5433).start()
-
-    def fail_over():
-        standby.catch_up()
-        own.stop("immediate")
-        address.unlink()
-        address.symlink_to(".s.PGSQL.5433")
-        standby.promote()
-
-    standby.fail_over = fail_over
-    yield standby
-    standby.stop()
-
-
 @ON_POSTGRESQL
-def test_after_a_failover_owners_are_refused_and_a_leader_leads_again(client, own, start, standby):
-    with stage_on(own, client, start) as stage:
-        a, leader = stage.actor("a", port=5430), stage.actor("b", port=5430)
-        assert [a.ask("acquire k 0"), a.ask("append k x")] == ["1", "1"]
-        leader.send("lead j")
-        wait_until(stage.notes)
-    standby.fail_over()
+def test_after_a_failover_an_owner_is_refused_and_acquires_again(stage_with_standby):
+    stage = stage_with_standby
+    stage.set_failover_wait(1000)
+    a = stage.actor()
+    assert [a.ask("acquire k 0"), a.ask("append k x")] == ["1", "1"]
+    stage.fail_over()
 
     wait_until(a.losses)
     assert a.ask("append k late") == "refused"
-    wait_until(lambda: standby.ask("SELECT max(epoch) FROM work") > 10**15)
     assert int(a.ask("acquire k 20000")) > 10**15
-    assert a.ask("append k y") == "2"
-
-
-@plays("postgresql", "sql", without={"cpp"})
-def test_after_a_failover_a_fleet_takes_its_shards_and_keys_again(client, own, start, standby):
-    with stage_on(own, client, start) as stage:
-        a = Fleet(stage, 1).alone("write", port=5430)
-        assert [a.ask("open 0 k"), a.ask("append k x")] == ["1", "1"]
-    standby.fail_over()
-
-    wait_until(lambda: standby.ask("SELECT coalesce(max(epoch), 0) FROM work") > 10**15)
-    assert a.ask("append k late") == "refused"
-    assert int(a.ask("open 0 k")) > 10**15
     assert a.ask("append k y") == "2"
 
 

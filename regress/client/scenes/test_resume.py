@@ -1,0 +1,279 @@
+"""Leaders and fleets after a failover, a restore or a restart. docs/operations/failover.md has the
+rules. Unless a scene sets it, failover_wait is 60 s, which is longer than anything is waited for."""
+import contextlib
+
+import pytest
+from client.scenes.fleet_stage import NEVER, Fleet, held_by
+from client.scenes.scene_stage import SHORT, STEADY, holds_for, plays, stage_on
+from databases import answer, open_database
+from program import wait_until
+
+ON_POSTGRESQL = plays("postgresql", "sql", without={"cpp"})
+LONG = plays("postgresql", "sql", without={"cpp"}, group=pytest.mark.long)
+
+
+def restore(stage):
+    """To Fence this is a failover, and it needs no second server."""
+    stage.one("SELECT fence_declare_restore()")
+
+
+def failover_wait_runs(stage, key="new"):
+    tried = answer(stage.database, "SELECT try_fence_acquire('scene', ?)", key)
+    return not tried["owned"]
+
+
+def write_again(stage, epochs):
+    """Waits for a row of each key above its epoch in `epochs`, and returns the new ones."""
+    def written():
+        found = dict(stage.database.rows("SELECT key, max(epoch) FROM work GROUP BY key"))
+        return all(found.get(key, 0) > epoch for key, epoch in epochs.items()) and found
+    return wait_until(written)
+
+
+def has_no_owner(stage, key="k"):
+    return stage.one("SELECT writer IS NULL FROM oplog_status WHERE key = ?", key)
+
+
+def waits(stage, actor):
+    """The leader of the key k, at epoch 1, campaigns again and has not ended the key's wait."""
+    wait_until(lambda: stage.epoch("k") > 1 or stage.one(
+        "SELECT count(*) FROM fence_candidates WHERE key = 'k' AND position > 0"))
+    holds_for(1, lambda: stage.epoch("k") == 1)
+    return actor.terms() == [1]
+
+
+@ON_POSTGRESQL
+def test_leaders_and_fleets_resume_after_two_promotions(stage_with_standby):
+    stage = stage_with_standby
+    leaders = stage.actor("b", 60000), stage.actor("c", 60000, max_stall=60000)
+    member = Fleet(stage, 2).alone("write", lease=60000)
+    orders = leaders[0].lead("j"), leaders[1].lead("k"), member.send("wait")
+    assert [member.ask("open 0 x"), member.ask("append x 1")] == ["1", "1"]
+    epochs = write_again(stage, dict.fromkeys("jk01", 0))
+
+    for idx in 2, 3:
+        stage.fail_over()
+        epochs = write_again(stage, epochs)
+        assert member.ask("append x late") == "refused"
+        assert int(member.ask("open 0 x")) > 10**15
+        assert member.ask("append x y") == str(idx)
+        assert failover_wait_runs(stage) and not any(order.reply() for order in orders)
+        if idx == 2:
+            stage.add_standby()
+
+
+@ON_POSTGRESQL
+def test_a_leader_that_sends_nothing_and_idle_shards_resume(stage):
+    port, proxy = stage.proxy()
+    leader, fleet = stage.actor("b", 2 * STEADY), Fleet(stage, 3)
+    fleet.alone("return", lease=NEVER, port=port)  # so no renewal is due
+    leader.lead("k quiet")
+    restore(stage)
+    proxy("cut")
+
+    wait_until(lambda: len(leader.terms()) == 2)
+    wait_until(lambda: [epoch > 10**15 for _, epoch in fleet.owners().values()] == [True] * 3)
+    assert failover_wait_runs(stage)
+
+
+@LONG
+def test_they_resume_if_the_old_connections_fall_silent(stage_with_standby):
+    stage = stage_with_standby
+    port, proxy = stage.proxy()
+    leader = stage.actor("b", 30000, port=port)
+    Fleet(stage, 2).alone("write", lease=30000, port=port)
+    leader.lead("k")
+    epochs = write_again(stage, dict.fromkeys("k01", 0))
+    proxy("silence")
+    stage.fail_over()
+
+    write_again(stage, epochs)
+    assert failover_wait_runs(stage)
+
+
+@ON_POSTGRESQL
+def test_after_an_outage_that_outlasts_trust_the_key_waits_for_failover_wait(stage_with_standby):
+    stage = stage_with_standby
+    a = stage.actor(lease=SHORT)
+    leading = a.lead("k")
+    stage.stop_primary()
+    wait_until(a.losses)
+    stage.promote()
+
+    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
+    assert waits(stage, a) and not leading.reply()
+
+
+@LONG
+def test_with_a_failover_wait_of_0_they_resume_after_any_outage(stage_with_standby):
+    stage = stage_with_standby
+    stage.set_failover_wait(0)
+    leader, member = stage.actor("b", SHORT), Fleet(stage, 2).alone("write", lease=SHORT)
+    leader.lead("k")
+    write_again(stage, dict.fromkeys("k01", 0))
+    stage.stop_primary()
+    wait_until(lambda: leader.losses() and not held_by(member))
+    stage.promote()
+
+    write_again(stage, dict.fromkeys("k01", 10**15))
+
+
+@plays("postgresql", without={"cpp"})
+def test_under_quorum_they_outlast_a_primary_without_a_named_standby(stage_with_standby):
+    stage = stage_with_standby
+
+    def name_the_standby():
+        stage.database.rows("ALTER SYSTEM SET synchronous_standby_names = '*'")
+        stage.one("SELECT pg_reload_conf()")
+        wait_until(lambda: stage.one("SELECT min(sync_state) FROM pg_stat_replication") == "sync")
+
+    name_the_standby()
+    stage.one("SELECT fence_policy_set('quorum')")
+    leader, member = stage.actor("b", SHORT), Fleet(stage, 2).alone("write", lease=SHORT)
+    orders = leader.lead("k"), member.send("wait")
+    stage.stop_primary()
+    wait_until(lambda: leader.losses() and not held_by(member))
+    stage.promote()
+
+    assert stage.actor("late").ask("lead j") == "setup", "before a good start it is final"
+    holds_for(1, lambda: not any(order.reply() for order in orders))
+    stage.add_standby()
+    name_the_standby()
+    write_again(stage, dict.fromkeys("k01", 10**15))
+    assert not any(order.reply() for order in orders)
+
+
+@LONG
+def test_a_restart_moves_few_shards(client, own, start):
+    def labels():
+        return {shard: label for shard, (label, _) in fleet.settle(a=4, b=4, c=4).items()}
+
+    with stage_on(own, client, start) as stage:
+        fleet = Fleet(stage, 12)
+        members = fleet.grow(*"abc", work="write", lease=30000)
+        before = labels()
+    own.stop()
+    holds_for(3, lambda: all(member.program.process.poll() is None for member in members))
+    own.start()
+
+    with contextlib.closing(open_database(stage.place, administrator=True)) as stage.database:
+        rows = stage.database.rows
+        counts = dict(rows("SELECT key, count(*) FROM work GROUP BY key"))
+        wait_until(lambda: all(count > counts[key] + 5 for key, count in rows(
+            "SELECT key, count(*) FROM work GROUP BY key")))
+        assert len(labels().items() - before.items()) <= 2
+
+
+# The claim that ends a key's wait is never sent in the scenes below. Each has mutants.
+@ON_POSTGRESQL
+def test_no_claim_without_a_failover(stage):
+    a = stage.actor()
+    a.lead("k")
+    assert a.ask("release k") == "ok"
+
+    wait_until(lambda: len(a.terms()) == 2)
+    assert a.terms() == [1, 2]
+
+
+@ON_POSTGRESQL
+def test_no_claim_by_an_owner_that_was_frozen_beyond_its_trust(stage):
+    a = stage.actor(lease=SHORT)
+    a.lead("k quiet")
+    a.program.freeze()
+    wait_until(lambda: stage.leases() == 0)
+    restore(stage)
+    a.program.thaw()
+
+    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
+    assert waits(stage, a)
+
+
+@LONG
+def test_no_claim_by_an_owner_that_had_stalled(stage):
+    port, proxy = stage.proxy()
+    a = stage.actor(max_stall=STEADY, port=port)
+    a.lead("k")
+    proxy("bar fence_release")
+    a.hang("k until-loss")
+    a.program.wait_until_it_says("has stalled")
+    proxy("bar fence_campaign")
+    restore(stage)
+    wait_until(lambda: proxy("barred"))
+    proxy("admit")
+
+    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
+    assert waits(stage, a)
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("loss", ["fence_depose('scene', 'k')",
+                                  "oplog_metadata_upsert('scene', 'k', 2, gen_random_uuid()::text)"],
+                         ids=["ZF003", "ZF001"])
+def test_no_claim_after_a_refusal_whose_cause_the_failover_has_lost(stage_with_standby, loss):
+    stage = stage_with_standby
+    a = stage.actor(lease=NEVER)
+    a.lead("k")
+    hang = a.hang("k stuck")
+    stage.stop_standby()
+    stage.one(f"SELECT {loss}")
+    assert a.ask("write k late") == "refused"
+    stage.fail_over()
+    hang.go()
+
+    assert waits(stage, a)
+
+
+@ON_POSTGRESQL
+def test_no_claim_after_a_release_that_went_unanswered(stage):
+    port, proxy = stage.proxy()
+    a = stage.actor(lease=NEVER, port=port)
+    a.lead("k quiet")
+    proxy("bar fence_release")
+    a.send("release k")
+    wait_until(lambda: proxy("barred"))
+    restore(stage)
+    proxy("admit")
+
+    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)  # so it was retried
+    assert waits(stage, a)
+
+
+@ON_POSTGRESQL
+def test_no_second_claim_after_one_that_went_unanswered(stage):
+    port, proxy = stage.proxy()
+    a = stage.actor(lease=NEVER, port=port)
+    a.lead("k")
+    proxy("cut-before oplog_metadata_upsert")
+    restore(stage)
+
+    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
+    assert waits(stage, a) and not proxy("unspent")
+
+
+@ON_POSTGRESQL
+def test_no_claim_for_other_keys(stage):
+    a = Fleet(stage, 1).alone("return", lease=NEVER)
+    assert [a.ask("acquire k 0"), a.ask("open 0 x")] == ["1", "1"]
+    job = a.send("once j 1 0 pause").paused()
+    restore(stage)
+
+    assert [a.ask("append k late"), a.ask("append x late"), job.go()] == ["refused"] * 3
+    assert [a.ask("release k"), a.ask("release x")] == ["ok"] * 2
+    wait_until(lambda: all(has_no_owner(stage, key) or stage.epoch(key) > 1 for key in "jk"))
+    assert [stage.epoch("j"), stage.epoch("k"), stage.epoch("x", "actors")] == [1] * 3
+    assert failover_wait_runs(stage, "k") and failover_wait_runs(stage, "j")
+
+
+@ON_POSTGRESQL
+def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage):
+    me = "'scene', 'k', 1, '00000000-0000-4000-8000-000000000001'"
+    stage.one(f"SELECT oplog_metadata_upsert({me}), fence_renew({me})")
+    a, b = stage.actor("a"), stage.actor("b")
+    assert [a.ask("acquire free 0"), a.ask("release free")] == ["1", "ok"]
+    restore(stage)
+    assert stage.one(f"SELECT fence_release({me})")
+
+    assert [a.ask(f"acquire {key} 0") for key in ("k", "free", "new")] == ["contended"] * 3
+    b.send("lead k")
+    wait_until(lambda: stage.line() == ["b"])
+    holds_for(1, lambda: not b.terms())
