@@ -51,10 +51,11 @@ class FailoverStage(Stage):
         self.standby.catch_up()
         self.standby.stop("fast")
 
-    def stop_primary(self):
+    def stop_primary(self, mode="immediate"):
+        """In the mode fast, the standby first receives every commit."""
         if self.standby.process:
             self.standby.catch_up()
-        self.primary.stop("immediate")
+        self.primary.stop(mode)
 
     def promote(self):
         self.primary = self.standby if self.standby.process else self.standby.start()
@@ -62,6 +63,6 @@ class FailoverStage(Stage):
         self.primary.promote()
         self.reconnect()
 
-    def fail_over(self):
-        self.stop_primary()
+    def fail_over(self, mode="immediate"):
+        self.stop_primary(mode)
         self.promote()

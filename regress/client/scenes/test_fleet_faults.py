@@ -1,15 +1,17 @@
-"""A fleet of all clients among random kills, freezes, cut connections and server crashes."""
+"""A fleet and a leader of each client among random kills, freezes, hangs, cut connections, server
+crashes and promotions."""
 import contextlib
 import itertools
 import os
 import random
+import shutil
 import time
 from collections import Counter
 
 import pytest
+from client.scenes.failover_stage import FailoverStage
 from client.scenes.fleet_stage import Fleet, held_by
-from client.scenes.scene_stage import ENGINES, EVICTS, SHORT, stage_on
-from databases import open_database
+from client.scenes.scene_stage import ENGINES, EVICTS, SHORT
 from pgserver import Server
 from program import wait_until
 from sql_edition import SqlServer
@@ -25,7 +27,10 @@ class Member:
 
     def __init__(self, fleet, client):
         self.client, self.thaws_at = client, None
-        self.actor = fleet.join(client, "write", drain=1000, warmup=500, lease=SHORT, client=client)
+        options = {"lease": SHORT, "max_stall": SHORT, "client": client}
+        self.actor = fleet.join(client, "write", drain=1000, warmup=500, **options)
+        self.leader = fleet.stage.actor(client, **options)
+        self.leading = self.leader.send("lead leader")
         self.gained, self.opened, self.sent = [], [], {}
 
     def send(self, keys):
@@ -50,7 +55,7 @@ class Member:
                     yield order[1], int(words[2]), order[2]
 
 
-def disturb(stage, server):
+def disturb(stage):
     """Returns the acknowledged entries, once the fleet has settled again."""
     fleet, acknowledged, faults = Fleet(stage, SHARDS), set(), Counter()
     keys = [list(itertools.islice(fleet.keys_of(shard), 2)) for shard in range(SHARDS)]
@@ -59,24 +64,42 @@ def disturb(stage, server):
 
     def kill(member):
         member.actor.program.kill()
+        member.leader.program.kill()
         acknowledged.update(member.acknowledged())
         members[members.index(member)] = Member(fleet, member.client)
 
     def freeze(member):
         if not member.thaws_at:
             stage.freeze(member.actor)
+            stage.freeze(member.leader)
             member.thaws_at = time.monotonic() + random.choice([0.3, 1.5, 3, 5])
 
+    def hang(member):
+        how = random.choice(["until-loss", *["statement"] * (not stage.sqlite)])
+        member.leader.send(f"hang leader {how}")
+        if member.gained:
+            member.actor.send(f"hang {member.gained[-1]} {how}")
+
     def cut(_):
-        server.sql(f"SELECT pg_terminate_backend(pid) FROM unnest(ARRAY{[0, *stage.backends()]})"
-                   " JOIN pg_stat_activity ON pid = unnest WHERE random() < 0.3")
+        with stage.server.connect(port=stage.primary.port) as db:
+            db.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+                       " WHERE pid = ANY(%s) AND random() < 0.3", [[0, *stage.backends()]])
 
     def crash(_):
-        server.restart("immediate")
-        stage.database.close()
-        stage.database = open_database(stage.place, administrator=True)
+        stage.primary.stop("immediate")
+        stage.primary.start()
+        stage.reconnect()
 
-    kinds = [kill, freeze] + ([kill, freeze, freeze, cut, cut, crash] if server else [])
+    def promote(_):
+        old = stage.primary
+        wait_until(lambda: stage.one("SELECT count(*) FROM pg_stat_replication"))
+        stage.fail_over("fast")
+        if old is not stage.server:
+            shutil.rmtree(old.folder)
+        stage.add_standby()
+
+    kinds = [kill, freeze, hang] + [kill, freeze, freeze, hang, cut, cut, crash, promote] * (
+        not stage.sqlite)
     end = time.monotonic() + SECONDS
     for fault in itertools.chain.from_iterable(
             random.sample(kinds, len(kinds)) for _ in itertools.count()):
@@ -86,8 +109,10 @@ def disturb(stage, server):
         while (now := time.monotonic()) < due:
             for member in members:
                 assert member.actor.program.process.poll() is None, member.actor.said()[-3000:]
+                assert not member.leading.reply()
                 if member.thaws_at and member.thaws_at < now:
                     member.actor.program.thaw()
+                    member.leader.program.thaw()
                     member.thaws_at = None
                 acknowledged.update(member.acknowledged())
                 if len(member.sent) < 20:
@@ -101,6 +126,9 @@ def disturb(stage, server):
     print("faults:", dict(faults), "entries:", len(acknowledged))
     wait_until(lambda: all(len(held_by(member.actor)) >= SHARDS // len(members)
                            for member in members) and len(fleet.owners()) == SHARDS)
+    rows = len(stage.notes("leader"))
+    wait_until(lambda: len(stage.notes("leader")) > rows)
+    assert any("has stalled" in actor.said() for actor in stage.actors)
     return acknowledged
 
 
@@ -123,8 +151,10 @@ def check(stage, acknowledged, commit_order):
 def test_no_acknowledged_entry_is_lost_and_no_stale_row_is_stored(client, engine, start, request):
     if engine == "sqlite":
         stage = request.getfixturevalue("stage")
-        return check(stage, disturb(stage, None), "rowid")
-    with (SqlServer if engine == "sql" else Server)(conf={"track_commit_timestamp": "on"}) as own:
-        with stage_on(own, client, start) as stage, contextlib.ExitStack() as stack:
-            stack.callback(lambda: stage.database.close())
-            check(stage, disturb(stage, own), "pg_xact_commit_timestamp(xmin)")
+        return check(stage, disturb(stage), "rowid")
+    conf = {"track_commit_timestamp": "on", "wal_keep_size": "128MB",
+            "wal_retrieve_retry_interval": "100ms"}
+    with (SqlServer if engine == "sql" else Server)(conf=conf) as own:
+        with contextlib.closing(FailoverStage(own, client, start)) as stage:
+            stage.set_failover_wait(SHORT)
+            check(stage, disturb(stage), "pg_xact_commit_timestamp(xmin)")

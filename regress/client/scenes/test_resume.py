@@ -1,5 +1,5 @@
 """Leaders and fleets after a failover, a restore or a restart. docs/operations/failover.md has the
-rules. Unless a scene sets it, failover_wait is 60 s, which is longer than anything is waited for."""
+rules. Unless a scene sets it, failover_wait is 60 s, which outlasts every wait of a scene."""
 import contextlib
 
 import pytest
@@ -206,9 +206,9 @@ def test_no_claim_by_an_owner_that_had_stalled(stage):
 
 
 @ON_POSTGRESQL
-@pytest.mark.parametrize("loss", ["fence_depose('scene', 'k')",
-                                  "oplog_metadata_upsert('scene', 'k', 2, gen_random_uuid()::text)"],
-                         ids=["ZF003", "ZF001"])
+@pytest.mark.parametrize("loss", [
+    "fence_depose('scene', 'k')", "oplog_metadata_upsert('scene', 'k', 2, gen_random_uuid()::text)"
+], ids=["ZF003", "ZF001"])
 def test_no_claim_after_a_refusal_whose_cause_the_failover_has_lost(stage_with_standby, loss):
     stage = stage_with_standby
     a = stage.actor(lease=NEVER)

@@ -51,7 +51,7 @@ def test_progress_keeps_a_key_and_nothing_else_does(stage):
 @pytest.mark.timeout(300)
 def test_without_the_option_hung_work_is_logged_and_keeps_its_key(stage):
     port, proxy = stage.proxy()
-    hung, silent, owner = stage.actor("hung"), stage.actor("silent", port=port), stage.actor("owner")
+    hung, owner, silent = stage.actor("hung"), stage.actor(), stage.actor("silent", port=port)
     content, member = stage.actor("content", max_stall="inf"), Fleet(stage, 1).alone("write")
     for actor, key in (hung, "hung"), (silent, "silent"), (content, "content"):
         actor.lead(key)

@@ -192,7 +192,8 @@ def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kin
     claim, renew = "oplog_metadata_upsert({}, 1, {})", "fence_renew({}, 1, {}, 100)"
     release, delete = "fence_release({}, 1, {})", "fenced_delete({}, 1, {})"
     with kind() as server, session(server) as db:
-        free = [past_of("new"), past_of("claimed", claim), past_of("acquired", "fence_acquire({}, 0)"),
+        free = [past_of("new"), past_of("claimed", claim),
+                past_of("acquired", "fence_acquire({}, 0)"),
                 past_of("released", claim, release), past_of("deleted", claim, delete),
                 past_of("checked", claim, "fence_renew({}, 1, {}, 0)"),
                 past_of("leased earlier", claim, renew, "oplog_metadata_upsert({}, 2, {})")]
