@@ -4,7 +4,8 @@
 //     actor writer|holder|owner|claimer URL NAME ADDRESS HISTORY [ORDER]
 //
 // An order, also a line on its input, is `STOP|KILL before|inside|after TEXT`: it sends itself that
-// signal at its next statement with TEXT. It ends with its input.
+// signal at its next statement with TEXT. After `HANG`, an owner's work hangs until `WAKE`. It ends
+// with its input.
 #include <fcntl.h>
 #include <libpq-fe.h>
 #include <sqlite3.h>
@@ -63,6 +64,19 @@ void reach(
     first();
     note("signal " + log_in_work);
     raise(std::exchange(order, {}).signal == "STOP" ? SIGSTOP : SIGKILL);
+  }
+}
+
+void hang_if_ordered() {
+  const auto is_ordered = [] {
+    const std::lock_guard lock(mutex);
+    return order.signal == "HANG";
+  };
+  if (is_ordered()) {
+    note("signal rows/leased");
+  }
+  while (is_ordered()) {
+    std::this_thread::sleep_for(10ms);
   }
 }
 
@@ -191,6 +205,7 @@ void hold_locks(const fence::Database& database) {
 void own_key(const fence::Database& database) {
   fence::OwnerOptions options;
   options.lease = 1s;
+  options.max_stall = 2s;
   options.on_error = note_error;
   work_on("rows/leased");
   repeat([&](int round) {
@@ -199,6 +214,7 @@ void own_key(const fence::Database& database) {
     do {
       const int64_t last =
           database.query("SELECT coalesce(max(idx), 0) FROM turn").value().integer();
+      hang_if_ordered();
       insert(owner, "rows/leased", to_string(owner.epoch()),
              "INSERT INTO turn VALUES (" + to_string(last + 1) + ", $1, $2, $3) RETURNING idx");
       append(owner.log(), 1);

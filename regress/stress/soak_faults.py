@@ -17,6 +17,11 @@ def wait_for_error(since, *texts):
     wait_until(lambda: any(text in " ".join(event.words) for event in since("error") for text in texts))
 
 
+def is_written(log, since):
+    tried = {event.words[0] for event in since("try") if event.words[1] == log}
+    return any(event.words[0] in tried for event in since("ack"))
+
+
 def freeze(role, where, world, random, fresh=False):
     """Until another process has written what it was working on. SQLite has one writer a file: where
     it is frozen with that lock, until the others have given up waiting."""
@@ -28,16 +33,22 @@ def freeze(role, where, world, random, fresh=False):
     world.actors[seat].wait_until_stopped()
     log, since = before("signal")[0].words[0], world.from_now_on()
 
-    def is_overtaken():
-        tried = {event.words[0] for event in since("try") if event.words[1] == log}
-        return any(event.words[0] in tried for event in since("ack"))
-
     def blocks_the_file():
         return world.engine == "sqlite" and any(event.words[0] == "busy" for event in since("error"))
-    wait_until(lambda: is_overtaken() or blocks_the_file())
-    if is_overtaken():
+    wait_until(lambda: is_written(log, since) or blocks_the_file())
+    if is_written(log, since):
         world.forbid_unstored(world.actors[seat].output.name, {log, log.replace("rows/", "oplog/")})
     world.actors[seat].thaw()
+
+
+def hang(world, random):
+    """Its client would renew for ever, so only max_stall lets another process write."""
+    actor, before = world.actors[seat_of("owner", random)], world.from_now_on()
+    actor.order("HANG")
+    wait_until(lambda: before("signal"))
+    since = world.from_now_on()
+    wait_until(lambda: is_written("rows/leased", since))
+    actor.order("WAKE")
 
 
 def kill_client(world, random):
@@ -135,6 +146,7 @@ ON_BOTH = {
     "SIGSTOP inside fence_campaign": partial(freeze, "owner", "inside fence_campaign"),
     "SIGSTOP inside fence_renew": partial(freeze, "owner", "inside fence_renew"),
     "SIGSTOP inside fence_release": partial(freeze, "owner", "inside fence_release"),
+    "hang of an owner's work": hang,
     "kill -9 of a client": kill_client,
     "kill -9 inside a commit": partial(kill_in_commit, "inside"),
     "kill -9 behind a commit": partial(kill_in_commit, "after"),
