@@ -85,10 +85,22 @@ class Pool::Loan {
   std::vector<Result> run(const std::vector<Statement>& statements, Effect effect,
                           std::optional<Duration> timeout = {}) {
     std::for_each(statements.begin(), statements.end(), require_sendable);
+    if (!connection_) {
+      throw ConnectionError("the transaction was rolled back, because its key is no longer owned");
+    }
     if (reserved_ == nullptr && !connection_->in_transaction()) {
       end_stranded();
     }
     return send(statements, effect, timeout);
+  }
+
+  // Closes the connection, which rolls its transaction back.
+  void discard() {
+    connection_.reset();
+    if (watched) {
+      const std::lock_guard lock(pool_->mutex_);
+      pool_->stranded_.insert(*watched);
+    }
   }
 
   // The transaction to end by another connection if this one fails.
@@ -170,6 +182,9 @@ class Pool::Loan {
       [[maybe_unused]] const Connection* the_parents = connection_.release();
       return;
     }
+    if (!connection_) {
+      return;
+    }
     const auto roll_back = [this] {
       connection_->run({{"ROLLBACK", {}}}, Effect::none, now() + timeout_);
     };
@@ -184,9 +199,8 @@ class Pool::Loan {
       *reserved_ = std::move(connection_);
     } else if (sound) {
       pool_->take_back(std::move(connection_));
-    } else if (watched) {
-      const std::lock_guard lock(pool_->mutex_);
-      pool_->stranded_.insert(*watched);
+    } else {
+      discard();
     }
   }
 
@@ -208,7 +222,7 @@ class Pool::Loan {
 class Pool::OpenTransaction final : public Transaction {
  public:
   OpenTransaction(Pool* pool, const std::optional<Statement>& assertion, const Terms& terms)
-      : pool_(pool), loan_(pool, terms) {
+      : pool_(pool), loan_(pool, terms), breaker_(terms.breaker) {
     // A transaction that begins by reading could be refused the write lock for good (517).
     std::vector<Statement> begin = {
         {pool->engine == Engine::sqlite ? "BEGIN IMMEDIATE" : "BEGIN", {}}};
@@ -229,11 +243,16 @@ class Pool::OpenTransaction final : public Transaction {
       loan_.watched = {identity[0].text(), identity[1].text()};
     }
     transacting.push_back(pool);
+    arm();
   }
 
-  ~OpenTransaction() override { transacting.pop_back(); }
+  ~OpenTransaction() override {
+    disarm();
+    transacting.pop_back();
+  }
 
   Result query(const std::string& sql, const Values& values) override {
+    const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { arm(); });
     return send({sql, values}, Effect::none);
   }
 
@@ -253,7 +272,21 @@ class Pool::OpenTransaction final : public Transaction {
   bool was_refused() const noexcept { return failure_ && failure_->kind() == ErrorKind::refused; }
 
  private:
+  // The child of a fork() must not touch the breaker's mutex.
+  void arm() {
+    if (breaker_ != nullptr && !pool_->inherited()) {
+      breaker_->arm([this] { run_reported([this] { loan_.discard(); }, nullptr); });
+    }
+  }
+
+  void disarm() {
+    if (breaker_ != nullptr && !pool_->inherited()) {
+      breaker_->disarm();
+    }
+  }
+
   Result send(const Statement& statement, Effect effect) {
+    disarm();
     require_unbroken();
     try {
       std::vector<Result> results = loan_.run({statement}, effect, pool_->options.timeout);
@@ -274,6 +307,7 @@ class Pool::OpenTransaction final : public Transaction {
 
   Pool* pool_;
   Loan loan_;
+  Breaker* breaker_;
   Awaited holds_locks_;
   std::optional<Error> failure_;
 };

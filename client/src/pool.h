@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "client/src/breaker.h"
 #include "client/src/connection.h"
 #include "client/src/lease/unreleased.h"
 #include "client/src/open_logs.h"
@@ -31,7 +32,8 @@ struct Terms {
   std::unique_ptr<Connection>* reserved = nullptr;
   // In transact(): is given the answer to the assertion.
   std::function<void(const Value&)> on_asserted = nullptr;
-  Logger log = nullptr;  // see Connection
+  Logger log = nullptr;        // see Connection
+  Breaker* breaker = nullptr;  // of transact()
 };
 
 class Pool : public ProcessLocal {

@@ -141,7 +141,8 @@ class Sqlite final : public Connection {
   // A call that did not get the lock still reads whether its caller is stale. That is not cut
   // short.
   static int is_overdue(void* self) noexcept {
-    const auto* connection = static_cast<Sqlite*>(self);
+    auto* connection = static_cast<Sqlite*>(self);
+    connection->deadline_ = connection->shortened(connection->deadline_);
     return now() >= connection->deadline_ && !connection->gave_up_waiting_ ? 1 : 0;
   }
 

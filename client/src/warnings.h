@@ -21,6 +21,9 @@ inline bool says_cannot_evict(const std::string& line) {
   return line.rfind("fence cannot evict ", 0) == 0;
 }
 
+// In the line that tells of a stall, before its duration.
+constexpr const char* stall_mark = " has stalled for ";
+
 }  // namespace client
 }  // namespace fence
 

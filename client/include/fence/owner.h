@@ -27,21 +27,30 @@ struct OwnerOptions {
 
 // Renews when a third of the lease has passed. The key is lost, for good, when
 //   - the database refuses a renewal or a write, or the log latches for another reason; or
-//   - only a quarter of the lease is left. That quarter is the time to stop work that the database
-//     cannot fence, before another caller can acquire the key.
+//   - only a quarter of the lease is left, because renewals fail or the work has stalled. That
+//     quarter is the time to stop work that the database cannot fence, before another caller can
+//     acquire the key.
 // The lease is counted on CLOCK_BOOTTIME, from when the last successful request was sent.
 class Owner {
  public:
   // Session::acquire (session.h) on a session of its own, for this one key. wait: 0 to 24 h, or
   // none for no limit. It also waits for an Owner that this thread got from the same call, which
   // another thread may have by now.
-  // A loss, an outage and a long wait are logged to standard error, unless on_error is set.
+  // A stall, a loss, an outage and a long wait are logged to standard error, unless on_error is
+  // set.
   static Owner acquire(const Database& database, const std::string& ns, const std::string& key,
                        OwnerOptions options = {}, std::optional<Duration> wait = std::nullopt);
   // The same, but returns none instead of throwing ZF016, and by default does not wait.
   static std::optional<Owner> try_acquire(const Database& database, const std::string& ns,
                                           const std::string& key, OwnerOptions options = {},
                                           Duration wait = {});
+  // Both with the max_stall of a Session.
+  static Owner acquire(const Database& database, const std::string& ns, const std::string& key,
+                       OwnerOptions options, std::optional<Duration> wait,
+                       std::optional<Duration> max_stall);
+  static std::optional<Owner> try_acquire(const Database& database, const std::string& ns,
+                                          const std::string& key, OwnerOptions options,
+                                          Duration wait, std::optional<Duration> max_stall);
 
   Owner(Owner&&) noexcept = default;
   // Releases the key that this owner had before.
@@ -65,8 +74,14 @@ class Owner {
   // The same in a transaction of its own.
   void finish() const;
 
+  // Restarts the clock of max_stall, and sends nothing. So do the acquire, the start and the commit
+  // of transact(), a commit of the log's entries, and any time in wait_for_loss(). After a stall it
+  // comes too late.
+  void progress() const;
+
   // Why the key is no longer owned: the refusal, or a Refused without a code if the lease is about
-  // to expire, max_hold is over or it was released. None while it is owned. Sends nothing.
+  // to expire, the work has stalled, max_hold is over or it was released. None while it is owned.
+  // Sends nothing.
   std::optional<Error> loss() const;
   // Waits up to timeout (0 to 24 h, else ProgrammingError) for a loss, and returns loss().
   std::optional<Error> wait_for_loss(Duration timeout) const;

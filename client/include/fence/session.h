@@ -16,14 +16,15 @@ inline namespace client {
 
 class SessionState;
 
+// Compiled programs fix the layout of the options, so later ones, such as max_stall, are arguments.
 struct SessionOptions {
   // How long other callers are kept out after each renewal: 100 ms to 24 h.
   Duration lease{30000};
   // Names this process in fence_candidates and to waiters: at most 255 bytes. Empty: host:pid.
   std::string label;
-  // Gets one line for each loss, overtaken tick, wait that becomes long and session that cannot be
-  // evicted, and without on_error for the first failure of an outage. From any thread; it must not
-  // call this session. By default they go to standard error.
+  // Gets one line for each stall, loss, overtaken tick, wait that becomes long and session that
+  // cannot be evicted, and without on_error for the first failure of an outage. From any thread; it
+  // must not call this session. By default they go to standard error.
   std::function<void(const std::string&)> log;
   // Told of failures that are retried or cannot be thrown, and of what a callback throws. From any
   // thread; it must not block.
@@ -104,6 +105,10 @@ class Session {
   // ConnectionError, and ProgrammingError for an option out of range or a Database without
   // Fencing::required.
   explicit Session(const Database& database, SessionOptions options = {});
+  // The same, but a key is no longer renewed once its work has gone without Owner::progress for
+  // max_stall, which is at least the lease. Any loss or release then also ends the key's open
+  // transact(). None, or Duration::max(): no limit.
+  Session(const Database& database, SessionOptions options, std::optional<Duration> max_stall);
   Session(Session&&) noexcept = default;
   // Closes the session that this object had before.
   Session& operator=(Session&& other) noexcept;

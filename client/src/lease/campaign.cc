@@ -274,6 +274,9 @@ Owner Campaign::claim(int64_t epoch) {
 std::shared_ptr<OwnerState> Campaign::make_owner(int64_t epoch, int64_t last_idx, bool evicted) {
   const auto log = make_local<LogState>(session_->pool, ns_, key_, epoch, writer_);
   log->set_acquired(last_idx, evicted, session_->channel);
+  if (session_->max_stall != Duration::max()) {
+    log->end_transaction_at_latch();
+  }
   undo_ = log->call("fence_release");
   return make_local<OwnerState>(session_, log, options_);
 }
@@ -300,6 +303,7 @@ bool Campaign::confirm(OwnerState* owner) {
 Owner Campaign::hand_out(const std::shared_ptr<OwnerState>& owner) {
   require_uncancelled();
   acquired.add(owner);
+  owner->log->note_progress();
   if (!session_->adopt(owner)) {
     throw Cancelled("the session was closed");
   }

@@ -12,7 +12,8 @@ namespace {
 template <typename Take>
 std::optional<Owner> take_alone(const Database& database, const std::string& ns,
                                 const std::string& key, OwnerOptions options,
-                                std::optional<Duration> wait, Take take) {
+                                std::optional<Duration> wait, std::optional<Duration> max_stall,
+                                Take take) {
   SessionOptions alone;
   alone.lease = options.lease;
   alone.on_error = std::move(options.on_error);
@@ -22,7 +23,7 @@ std::optional<Owner> take_alone(const Database& database, const std::string& ns,
   AcquireOptions acquiring;
   acquiring.wait = wait;
   acquiring.on_lost = std::move(options.on_lost);
-  const auto session = SessionState::open(database, std::move(alone), true);
+  const auto session = SessionState::open(database, std::move(alone), max_stall, true);
   try {
     if (std::optional<Owner> owner = std::invoke(take, Campaign(session, ns, key, acquiring))) {
       return owner;
@@ -45,16 +46,28 @@ OwnerState::OwnerState(std::shared_ptr<SessionState> in_session, std::shared_ptr
       hold_end_(options.max_hold ? now() + *options.max_hold : Instant::max()) {}
 
 void OwnerState::leased(Instant sent) {
-  const Instant expiry = sent + session->options.lease;
-  const Instant lapse = expiry - session->options.lease / 4;
-  if (log->set_lapse(std::min(lapse, hold_end_),
-                     lapse < hold_end_ ? "the lease was not renewed in time and may expire"
-                                       : "the key was held for longer than max_hold")) {
-    expiry_ = expiry;
-  }
+  set_expiry(sent + session->options.lease, "the lease was not renewed in time and may expire");
 }
 
-Instant OwnerState::renewal_time() const { return expiry_.load() - session->options.lease * 2 / 3; }
+bool OwnerState::stall() {
+  stalled_ = true;
+  return set_expiry(expiry_, "the work stalled for longer than max_stall") && !loss();
+}
+
+// False if the time of the loss has come already.
+bool OwnerState::set_expiry(Instant expiry, const char* reason) {
+  const Instant lapse = expiry - session->options.lease / 4;
+  if (!log->set_lapse(std::min(lapse, hold_end_),
+                      lapse < hold_end_ ? reason : "the key was held for longer than max_hold")) {
+    return false;
+  }
+  expiry_ = expiry;
+  return true;
+}
+
+Instant OwnerState::renewal_time() const {
+  return stalled_ ? Instant::max() : expiry_.load() - session->options.lease * 2 / 3;
+}
 
 Instant OwnerState::loss_time() const {
   return std::min(expiry_.load() - session->options.lease / 4, hold_end_);
@@ -69,9 +82,26 @@ Statement OwnerState::renewal() const {
   return log->call("fence_renew", {session->options.lease.count()});
 }
 
+Duration OwnerState::time_without_progress() const {
+  return waits_ > 0 ? Duration(0) : now() - log->last_progress();
+}
+
 std::optional<Error> OwnerState::loss() {
   const std::optional<Latch> latch = log->latch();
   return latch ? std::optional(latch->why) : std::nullopt;
+}
+
+std::optional<Error> OwnerState::wait_for_loss(Duration timeout) {
+  const Instant end = now() + timeout;
+  ++waits_;
+  const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) {
+    log->note_progress();
+    --waits_;
+  });
+  while (!loss() && now() < end) {
+    log->wait(end, [] { return false; });
+  }
+  return loss();
 }
 
 std::optional<Release> OwnerState::stop() {
@@ -99,13 +129,25 @@ void OwnerState::release_later() {
 
 Owner Owner::acquire(const Database& database, const std::string& ns, const std::string& key,
                      OwnerOptions options, std::optional<Duration> wait) {
-  return *take_alone(database, ns, key, std::move(options), wait, &Campaign::acquire);
+  return acquire(database, ns, key, std::move(options), wait, std::nullopt);
+}
+
+Owner Owner::acquire(const Database& database, const std::string& ns, const std::string& key,
+                     OwnerOptions options, std::optional<Duration> wait,
+                     std::optional<Duration> max_stall) {
+  return *take_alone(database, ns, key, std::move(options), wait, max_stall, &Campaign::acquire);
 }
 
 std::optional<Owner> Owner::try_acquire(const Database& database, const std::string& ns,
                                         const std::string& key, OwnerOptions options,
                                         Duration wait) {
-  return take_alone(database, ns, key, std::move(options), wait, &Campaign::try_acquire);
+  return try_acquire(database, ns, key, std::move(options), wait, std::nullopt);
+}
+
+std::optional<Owner> Owner::try_acquire(const Database& database, const std::string& ns,
+                                        const std::string& key, OwnerOptions options, Duration wait,
+                                        std::optional<Duration> max_stall) {
+  return take_alone(database, ns, key, std::move(options), wait, max_stall, &Campaign::try_acquire);
 }
 
 Owner& Owner::operator=(Owner&& other) noexcept {
@@ -122,18 +164,14 @@ Owner::~Owner() {
 int64_t Owner::epoch() const { return usable(state_)->log->epoch; }
 const std::string& Owner::writer() const { return usable(state_)->log->writer; }
 Log Owner::log() const { return Access::log(usable(state_)->log); }
+void Owner::progress() const { usable(state_)->log->note_progress(); }
 std::optional<Error> Owner::loss() const { return usable(state_)->loss(); }
 Duration Owner::remaining() const { return usable(state_)->remaining(); }
 bool Owner::release() { return usable(state_)->release(); }
 
 std::optional<Error> Owner::wait_for_loss(Duration timeout) const {
   require_range("timeout", timeout);
-  const auto owner = usable(state_);
-  const Instant end = now() + timeout;
-  while (!owner->loss() && now() < end) {
-    owner->log->wait(end, [] { return false; });
-  }
-  return owner->loss();
+  return usable(state_)->wait_for_loss(timeout);
 }
 
 }  // namespace client

@@ -30,12 +30,16 @@ class OwnerState : public ProcessLocal {
 
   // sent: when the request was sent that has leased the key.
   void leased(Instant sent);
+  // Ends the renewals for good. False if the key is lost or released already.
+  bool stall();
   Instant renewal_time() const;
   Instant loss_time() const;
   Duration remaining();
   Statement renewal() const;
 
+  Duration time_without_progress() const;
   std::optional<Error> loss();
+  std::optional<Error> wait_for_loss(Duration timeout);
   // The part of a release that sends nothing. Returns the rest, to the first caller only.
   std::optional<Release> stop();
   bool release();
@@ -43,8 +47,12 @@ class OwnerState : public ProcessLocal {
   void release_later();
 
  private:
+  bool set_expiry(Instant expiry, const char* reason);
+
   const Instant hold_end_;
   std::atomic<Instant> expiry_ = Instant();
+  std::atomic<bool> stalled_ = false;
+  std::atomic<int> waits_ = 0;  // threads in wait_for_loss()
 };
 
 // Runs the job of an owner that has a run, and returns if that is then done.

@@ -6,7 +6,11 @@ namespace fence {
 inline namespace client {
 
 Session::Session(const Database& database, SessionOptions options)
-    : state_(SessionState::open(database, std::move(options), false)) {}
+    : Session(database, std::move(options), std::nullopt) {}
+
+Session::Session(const Database& database, SessionOptions options,
+                 std::optional<Duration> max_stall)
+    : state_(SessionState::open(database, std::move(options), max_stall, false)) {}
 
 Session& Session::operator=(Session&& other) noexcept {
   Session taken(std::move(other));

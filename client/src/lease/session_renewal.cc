@@ -38,7 +38,8 @@ void SessionState::renew_keys() {
   const Backoff backoff{0, Duration(10), std::min(options.lease / 20, Duration(2000))};
   bool answered = true;
   for (int failures = 0; !closed_;) {
-    const Owners due = await_due(failures == 0 ? now() : now() + pause_after(failures, backoff));
+    const Owners due =
+        without_stalled(await_due(failures == 0 ? now() : now() + pause_after(failures, backoff)));
     // Between a renewal and the loss lie 5/12 of the lease. The first try leaves half of that to a
     // new connection. A server that is merely slow gets more time in the second.
     const Duration timeout = options.lease / (answered ? 5 : 2) + Duration(due.size() / 10);
@@ -75,6 +76,21 @@ SessionState::Owners SessionState::await_due(Instant earliest) {
     next_renewal_ = now() + options.lease / 20;
   }
   return due;
+}
+
+SessionState::Owners SessionState::without_stalled(const Owners& due) const {
+  Owners working;
+  for (const auto& owner : due) {
+    const Duration quiet = owner->time_without_progress();
+    if (quiet < max_stall) {
+      working.push_back(owner);
+    } else if (owner->stall()) {
+      log(escaped(options.label) + " stops renewing the key " +
+          name_of(owner->log->ns, owner->log->key) + ", whose work" + stall_mark +
+          std::to_string(quiet.count()) + " ms");
+    }
+  }
+  return working;
 }
 
 bool SessionState::renew(const Owners& due, Duration timeout) {

@@ -38,11 +38,18 @@ bool found_missing(Pool* pool, const Error& error, const char* function) {
 }
 
 std::shared_ptr<SessionState> SessionState::open(const Database& database, SessionOptions options,
+                                                 std::optional<Duration> max_stall,
                                                  bool for_one_key) {
   const std::shared_ptr<Pool> pool = Access::pool(database);
   pool->require_fencing(for_one_key ? "an Owner" : "a Session");
   require_range(for_one_key ? "OwnerOptions::lease" : "SessionOptions::lease", options.lease,
                 Duration(least_key_lease_ms));
+  if (max_stall && *max_stall < options.lease) {
+    local_error(Code::out_of_range, "max_stall must be at least the lease of " +
+                                        std::to_string(options.lease.count()) +
+                                        " ms, or a short outage would count as a stall")
+        .raise();
+  }
   if (options.label.empty()) {
     options.label = host_and_pid();
   }
@@ -51,7 +58,8 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
     local_error(Code::out_of_range, "label must be at most 255 bytes of UTF-8, without NUL")
         .raise();
   }
-  auto session = make_local<SessionState>(pool, std::move(options), for_one_key);
+  auto session = make_local<SessionState>(pool, std::move(options),
+                                          max_stall.value_or(Duration::max()), for_one_key);
   try {
     if (!for_one_key && pool->is_open()) {  // else its campaign does it, with retries
       session->prepare();
@@ -67,9 +75,10 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
 }
 
 SessionState::SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options,
-                           bool is_for_one_key)
+                           Duration with_max_stall, bool is_for_one_key)
     : pool(std::move(in_pool)),
       options(std::move(with_options)),
+      max_stall(with_max_stall),
       for_one_key(is_for_one_key),
       // The log of a lone Owner's session may discard its lines.
       channel(std::make_shared<Channel>(pool, options.lease, for_one_key ? nullptr : options.log)) {

@@ -18,11 +18,13 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
  public:
   // for_one_key: it belongs to one Owner, and ends with that owner's release.
   static std::shared_ptr<SessionState> open(const Database& database, SessionOptions options,
-                                            bool for_one_key);
-  SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options, bool is_for_one_key);
+                                            std::optional<Duration> max_stall, bool for_one_key);
+  SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options, Duration with_max_stall,
+               bool is_for_one_key);
 
   const std::shared_ptr<Pool> pool;
   const SessionOptions options;
+  const Duration max_stall;  // the largest: no limit
   const bool for_one_key;
   const std::shared_ptr<Channel> channel;
   Outage outage;
@@ -53,6 +55,7 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
   void retry_releases();
 
   Owners await_due(Instant earliest);
+  Owners without_stalled(const Owners& due) const;
   // Returns whether all are settled: renewed or lost.
   bool renew(const Owners& due, Duration timeout);
   Value send_renewal(const Statement& statement, Duration timeout);

@@ -147,6 +147,7 @@ void LogState::send(const std::vector<LogState*>& logs) {
 void LogState::settle() {
   if (!buffer_.empty()) {
     committed_ = buffer_.back().idx;
+    note_progress();
   }
   buffer_.clear();
   buffered_bytes_ = 0;

@@ -134,6 +134,9 @@ void LogState::set_latch(const Error& reason) {
   const auto listener = std::exchange(on_latch_, nullptr);
   changed_.notify_all();
   lock.unlock();
+  if (breaker_) {
+    breaker_->trip();
+  }
   if (listener) {
     listener(why);
   }
@@ -277,6 +280,7 @@ void LogState::transact(const Work& work) {
   require_open();
   Terms terms =
       channel_ ? Terms{channel_->timeout, [this] { return latch().has_value(); }} : Terms{};
+  terms.breaker = breaker_.get();
   if (step_) {
     terms.on_asserted = [this](const Value& steps) { steps_ = steps.text(); };
   }
@@ -284,10 +288,12 @@ void LogState::transact(const Work& work) {
     pool->transact(
         is_fenced() ? std::optional(step_ ? step_(steps_) : call("fence_assert")) : std::nullopt,
         [&](Transaction& transaction) {
+          note_progress();
           work(transaction);
           require_open();
         },
         terms);
+    note_progress();
   } catch (const Error& error) {
     if (ends_handle(error)) {
       set_latch(error);

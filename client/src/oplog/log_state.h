@@ -46,6 +46,8 @@ class LogState : public ProcessLocal {
   // Instead of open(), for a key that a session has taken. Call it before sharing the handle.
   // evicted: taking it has ended the frozen transactions of earlier owners.
   void set_acquired(int64_t last_idx, bool evicted, std::shared_ptr<Channel> channel);
+  // Also before sharing it. Otherwise a transact() whose work hangs keeps its locks until evicted.
+  void end_transaction_at_latch() { breaker_ = std::make_unique<Breaker>(); }
   // From then on it is latched for this reason, whichever thread looks first. False if the time
   // that was set before has come: that is final.
   bool set_lapse(Instant time, const char* reason);
@@ -61,6 +63,9 @@ class LogState : public ProcessLocal {
   Result read_as_owner(const Statement& reading);
 
   int64_t committed() const noexcept { return committed_; }
+  // For max_stall. An assertion and a commit note it, too.
+  void note_progress() noexcept { last_progress_ = now(); }
+  Instant last_progress() const noexcept { return last_progress_; }
   std::optional<Latch> latch();
   void require_open();
   // The first reason stays.
@@ -97,6 +102,8 @@ class LogState : public ProcessLocal {
   void settle();
 
   std::shared_ptr<Channel> channel_;
+  std::unique_ptr<Breaker> breaker_;
+  std::atomic<Instant> last_progress_ = Instant();
 
   // Held across statements; guards the six below. Taken before mutex_.
   std::mutex turn_;

@@ -31,6 +31,14 @@ std::optional<Duration> time_at(const Words& words, size_t place) {
   return Duration(std::stoll(words[place]));
 }
 
+std::optional<Duration> max_stall() {
+  const std::string text = fence::Value(std::getenv("MAX_STALL_MS")).text();
+  if (text.empty()) {
+    return std::nullopt;
+  }
+  return text == "inf" ? Duration::max() : Duration(std::stoll(text));
+}
+
 std::string kind_of(const fence::Error& error) {
   switch (error.kind()) {
     case fence::ErrorKind::refused:
@@ -85,10 +93,24 @@ std::string read(const fence::Log& log, int64_t from_idx) {
   return payloads.empty() ? "-" : payloads.substr(1);
 }
 
+// The library has no wait without a timeout.
+bool rest(const Owner& owner, std::optional<Duration> timeout) {
+  while (!timeout && !owner.loss()) {
+    std::this_thread::sleep_for(Duration(5));
+  }
+  return owner.wait_for_loss(timeout.value_or(Duration(0))).has_value();
+}
+
+const char* slow_statement(fence::Engine engine) {
+  return engine == fence::Engine::postgresql
+             ? "SELECT pg_sleep(600)"
+             : "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n";
+}
+
 // The steps of the order `job`.
 class Job {
  public:
-  explicit Job(const Order& order) : order_(order) {}
+  Job(const Order& order, fence::Engine engine) : order_(order), engine_(engine) {}
   Job(const Job&) = delete;
   ~Job() { returned_.cancel(); }
 
@@ -140,6 +162,9 @@ class Job {
       insert(transaction, owner.log(), order_.words[1]);
     } else if (step == "finish:o") {
       owner.finish(transaction);
+    } else if (step == "slow:o") {
+      say(order_.id + " paused");
+      transaction.query(slow_statement(engine_));
     } else {
       transaction.query(statements.at(step));
     }
@@ -163,6 +188,7 @@ class Job {
   }
 
   const Order& order_;
+  const fence::Engine engine_;
   const fence::Cancellation returned_;
   std::future<void> open_;
 };
@@ -170,7 +196,9 @@ class Job {
 class Actor {
  public:
   Actor(const fence::Database& database, const fence::SessionOptions& options)
-      : session_(database, options), label_(options.label) {}
+      : session_(database, options, max_stall()),
+        engine_(database.engine()),
+        label_(options.label) {}
 
   // Until the end of the input.
   void obey() {
@@ -229,6 +257,9 @@ class Actor {
     if (verb == "get") {
       return owner_of(key)->log().get(words.at(1)).value_or("-");
     }
+    if (verb == "rest") {
+      return rest(*owner_of(key), time_at(words, 1)) ? "lost" : "-";
+    }
     if (verb == "once") {
       return once(order) ? "ran" : "skipped";
     }
@@ -254,6 +285,8 @@ class Actor {
       });
     } else if (verb == "release") {
       owner_of(key)->release();
+    } else if (verb == "progress") {
+      owner_of(key)->progress();
     } else if (verb == "lead") {
       lead(key);
     } else {
@@ -284,7 +317,7 @@ class Actor {
     schedule.min_interval = time_at(words, 2);
     fence::AcquireOptions options;
     options.wait = time_at(words, 3);
-    Job steps(order);
+    Job steps(order, engine_);
     const auto run = [&](Owner& owner) { steps.run(owner); };
     std::string skip = "skipped";
     const auto on_overtaken = [&](int64_t tick) { skip = "overtaken:" + std::to_string(tick); };
@@ -332,6 +365,7 @@ class Actor {
   }
 
   const fence::Session session_;
+  const fence::Engine engine_;
   const std::string label_;
   std::mutex mutex_;
   std::map<std::string, Order> orders_;
