@@ -92,9 +92,12 @@ void Arguments::parse(int count, char** words) {
     options.push_back(
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
-  // These abbreviations were released before --tick, --timeline and --since existed.
+  // These abbreviations were released before --tick, --timeline, --since and --max-stall existed.
   for (const char* abbreviation : {"t", "ti", "tim", "time"}) {
     options.push_back({abbreviation, required_argument, nullptr, 't'});
+  }
+  for (const char* abbreviation : {"ma", "max", "max-"}) {
+    options.push_back({abbreviation, required_argument, nullptr, 'H'});
   }
   options.push_back({"s", required_argument, nullptr, 'S'});
   options.emplace_back();

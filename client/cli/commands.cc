@@ -3,7 +3,7 @@
 namespace fence::cli {
 
 const std::vector<Command> commands = {
-    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmSHL", run_command,
+    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmSHMPL", run_command,
      "run a command as the only owner of a key",
      "Waits until it can acquire the key, then runs COMMAND with FENCE_NAMESPACE, FENCE_KEY, "
      "FENCE_EPOCH and FENCE_WRITER set. Renews the lease and forwards signals while the command "
@@ -13,7 +13,9 @@ const std::vector<Command> commands = {
      "busy, or 3 if ownership was lost. With --tick or --min-interval, hosts that run the same "
      "line "
      "run COMMAND once: the others wait, and skip it with status 0 when it has succeeded. A run "
-     "does not count if COMMAND fails, or exits after a signal was forwarded to it."},
+     "does not count if COMMAND fails, or exits after a signal was forwarded to it. With "
+     "--max-stall and --progress-file, COMMAND shows progress by creating the file or changing its "
+     "modification time, as touch does. If it stalls, renewals stop and ownership is lost."},
     {"status", "[NAMESPACE] [KEY]", "n", status, "show each key's owner, lease and log length",
      "Also shows each owner's label, how long it has held the key, the campaigns that wait, the "
      "engine, the versions and whether fencing is available. Times are measured by the database's "
@@ -109,6 +111,8 @@ const std::vector<Flag> flags = {
     {"min-interval", 'm', "TIME", "skip if a successful run began less than TIME ago"},
     {"skip-status", 'S', "N", "exit silently with N after a skip or a wait that ran out"},
     {"max-hold", 'H', "TIME", "end the command, with status 3, after TIME"},
+    {"max-stall", 'M', "TIME", "stop renewing after TIME without progress; at least --lease"},
+    {"progress-file", 'P', "PATH", "the file that the command touches to show progress"},
     {"label", 'L', "TEXT", "name shown by status and to waiters (default: HOST:PID)"},
     {"yes", 'y', "", "confirm that the original database is out of service"},
     {"edition", 'e', "NAME", "extension, or sql for managed PostgreSQL (default: extension)"},

@@ -6,6 +6,7 @@
 #include <mutex>
 
 #include "client/cli/process_group.h"
+#include "client/cli/progress_file.h"
 #include "client/cli/views.h"
 #include "client/src/attempts.h"
 #include "client/src/failure.h"
@@ -43,6 +44,9 @@ void warn_anew(const Arguments& arguments, const std::exception& error) {
 // Only so that no sum overflows. The database treats all that are this long alike.
 constexpr std::chrono::hours longest_interval(24 * 100'000'000LL);
 
+// A stall can be found this much too early or too late.
+constexpr Duration longest_progress_poll{100};
+
 // What the flags ask for.
 struct Plan {
   explicit Plan(const Arguments& arguments) {
@@ -57,6 +61,15 @@ struct Plan {
                          ? Duration(0)
                          : arguments.duration("wait", Duration(0), Bare::refused);
     acquiring.max_hold = arguments.duration("max-hold", Duration(1), Bare::refused);
+    max_stall = arguments.duration("max-stall", Duration(1), Bare::refused, longest_interval);
+    if (max_stall ? arguments.text("progress-file").empty() : arguments.has("progress-file")) {
+      throw ProgrammingError("--max-stall TIME and --progress-file PATH must be used together");
+    }
+    if (max_stall && *max_stall < session.lease) {
+      throw ProgrammingError("--max-stall must be at least the lease of " +
+                             std::to_string(session.lease.count()) +
+                             "ms; hint: raise it, or lower --lease");
+    }
     acquiring.on_lost = [](const Error& /*loss*/) { ProcessGroup::wake(); };
     acquiring.cancellation = cancellation;
     if (arguments.has("tick")) {
@@ -73,6 +86,7 @@ struct Plan {
 
   Cancellation cancellation;
   SessionOptions session;
+  std::optional<Duration> max_stall;
   AcquireOptions acquiring;
   Schedule schedule;
   std::optional<Exit> skip_status;
@@ -159,12 +173,17 @@ Instant kill_time(const Owner& owner, Duration lease) {
 
 // Returns when the group is gone, with the loss if that came before the command's end. What the
 // command leaves behind in its group is ended in the same way as after a loss.
-std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration lease) {
+std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration lease,
+                               std::optional<ProgressFile>& file) {
+  const Duration nap = file ? std::min(lease / 20, longest_progress_poll) : lease / 20;
   const Duration grace = std::min<Duration>(lease / 4 - lease / 10, std::chrono::seconds(10));
   std::optional<Error> loss;
   std::optional<Instant> end;
   do {
     const Instant before = now();
+    if (file && file->has_changed()) {
+      owner.progress();
+    }
     const Instant limit = kill_time(owner, lease);
     loss = group->status() ? loss : owner.loss();
     if (!end && (loss || group->status())) {
@@ -174,7 +193,7 @@ std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration
     // After a refusal the key is gone already, and the command may as well clean up.
     const bool refused = loss && loss->code() != Code::none;
     group->set_deadline(refused ? *end : std::min(limit, end.value_or(limit)));
-    ProcessGroup::wait(before + lease / 20);
+    ProcessGroup::wait(before + nap);
   } while (group->supervise());
   return loss;
 }
@@ -182,7 +201,10 @@ std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration
 // Outlasts a short outage, since without the record the next host runs the job again.
 void record_success(const Owner& owner, Duration lease) {
   const Instant end = now() + lease;
-  const auto finish = [&] { owner.finish(); };
+  const auto finish = [&] {
+    owner.progress();  // the command has ended, so it cannot stall
+    owner.finish();
+  };
   try {
     attempt({INT32_MAX, Duration(10), Duration(500)}, finish,
             [&](const Error& error) { return error.passing() && now() < end; });
@@ -194,13 +216,16 @@ void record_success(const Owner& owner, Duration lease) {
 }
 
 // The library's advice is for its callers, so the command gives its own.
-std::string explained(const Error& loss, Engine engine) {
+std::string explained(const Error& loss, Engine engine, const std::optional<ProgressFile>& file) {
   std::string problem = problem_of(loss);
   if (loss.code() != Code::none) {
     return problem;
   }
   if (problem.find("max_hold") != std::string::npos) {
     return "the command ran for longer than --max-hold";
+  }
+  if (file && problem.find("max_stall") != std::string::npos) {
+    return "the command stalled: " + file->silence();
   }
   return engine != Engine::sqlite
              ? problem
@@ -213,9 +238,13 @@ Exit run_as_owner(ProcessGroup* group, Owner* owner, Engine engine, const Argume
                   const Plan& plan) {
   const std::vector<std::string> command(arguments.operands().begin() + 2,
                                          arguments.operands().end());
+  std::optional<ProgressFile> file;
+  if (plan.max_stall) {
+    file.emplace(arguments.text("progress-file"));
+  }
   group->set_deadline(kill_time(*owner, plan.session.lease));
   group->start(command, variables_of(*owner));
-  std::optional<Error> loss = supervise(group, *owner, plan.session.lease);
+  std::optional<Error> loss = supervise(group, *owner, plan.session.lease, file);
   if (!loss && group->missed_deadline()) {
     loss = Refused("the lease was not renewed in time and may expire");
   }
@@ -231,7 +260,7 @@ Exit run_as_owner(ProcessGroup* group, Owner* owner, Engine engine, const Argume
   bool released = true;
   run_reported([&] { released = owner->release(); }, plan.session.on_error);
   if (loss) {
-    throw Refused("ownership was lost: " + explained(*loss, engine), loss->detail());
+    throw Refused("ownership was lost: " + explained(*loss, engine, file), loss->detail());
   }
   if (!released) {
     throw Refused(
@@ -248,7 +277,7 @@ Exit wait_and_run(const Arguments& arguments) {
   // The session also logs a loss, which ends this command with a message of its own.
   std::atomic<bool> tells_wait = !plan.skip_status;
   plan.session.log = [&](const std::string& line) {
-    if (tells_wait || says_cannot_evict(line)) {
+    if (tells_wait || says_cannot_evict(line) || line.find(stall_mark) != std::string::npos) {
       warn(arguments, line);
     }
   };
@@ -257,7 +286,7 @@ Exit wait_and_run(const Arguments& arguments) {
   std::optional<Owner> owner;
   ProcessGroup group;
   const Database database = arguments.open_to_run();
-  session.emplace(database, plan.session);
+  session.emplace(database, plan.session, plan.max_stall);
   require_not_nested(database, arguments, plan);
   owner = await_turn(*session, arguments, plan);
   tells_wait = false;

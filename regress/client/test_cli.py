@@ -409,7 +409,7 @@ def test_manual_and_completion_know_every_command():
     assert set(COMMANDS) <= set(offered("")) & set(re.findall(r"^ {7}(\w+)", page.stdout, re.M))
     assert offered("completion", "z") == ["zsh"]
     assert (offered("install", "--e"), offered("install", "--edition", "s")) == (["--edition"], ["sql"])
-    for flag in "--tick", "--min-interval", "--skip-status", "--max-hold", "--label":
+    for flag in "--tick", "--min-interval", "--skip-status", "--max-hold", "--max-stall", "--progress-file", "--label":
         assert flag in offered("run", "--") and flag in page.stdout and flag in fence("run --help")
     assert (offered("tail", "--f"), offered("status", "--f")) == (["--follow"], [])
 
