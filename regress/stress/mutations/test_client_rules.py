@@ -72,9 +72,25 @@ RULES = {
     "release is repeated": ("session_state", "pool->unreleased.add(release);", "", "FailedRelease"),
     "renewal goes first": ("pool", "pool_->renewing_ > 0", "false", "DoesNotStarve*sqlite"),
     "locked stays": ("locks_keeper", "|| !slot.line.empty()", "", "RecalledKey"),
+    "stall covers a lease": ("session_state", "*max_stall < options.lease", "false", "LessThanTheLease"),
+    "stall ends renewals": ("session_renewal", "quiet < max_stall", "true", "OnlyProgress"),
+    "stall is final": ("owner", "stalled_ = true;", "", "OnlyProgress"),
+    "acquire is progress": ("campaign", "owner->log->note_progress();", "", "OnlyProgress"),
+    "call is progress": ("owner", "usable(state_)->log->note_progress();", "", "OnlyProgress"),
+    "append is progress": ("log_commit", "note_progress();", "", "OnlyProgress"),
+    "assertion is progress": ("log_state", "note_progress(); work(", "work(", "OnlyProgress"),
+    "commit is progress": ("log_state", "terms); note_progress();", "terms);", "OnlyProgress"),
+    "wait is progress": ("owner", "waits_ > 0", "false", "OnlyProgress"),
+    "end of a wait is progress": ("owner", "log->note_progress(); --waits_;", "--waits_;", "OnlyProgress"),
+    "loss ends a transaction": ("log_state", "breaker_->trip();", "", "HangsBeforeOrAfter*sqlite"),
+    "hang after the begin": ("pool", "push_back(pool); arm();", "push_back(pool);", "HangsBeforeOrAfter*sqlite"),
+    "hang after a statement": ("pool", "{ arm(); }", "{}", "ErrorIsCaught*postgresql"),
+    "loss interrupts sqlite": ("sqlite", "->shortened(connection->deadline_); return", "->deadline_; return",
+                               "ErrorIsCaught*sqlite"),
+    "only with a limit": ("campaign", "session_->max_stall != Duration::max()", "true", "WithoutALimitALoss"),
 }
 
-# The same for `fence run`: a file of client/cli, and a test of test_run.py.
+# The same for `fence run`: a file of client/cli, and a test of test_run.py or test_run_stalls.py.
 RUN_RULES = {
     "watchdog kills": ("process_group", "kill(-group, SIGKILL);", "", "kill_9"),
     "watchdog has a deadline": ("process_group", "group != 0 && now() >= deadline", "false", "stopped_alone"),
@@ -82,6 +98,12 @@ RUN_RULES = {
     "terminal on first use": ("process_group", "number == SIGTTIN || number == SIGTTOU", "false", "terminal and cat"),
     "kill before the expiry": ("run", "owner.remaining() - lease / 10", "owner.remaining() + lease", "stopped_alone"),
     "term comes first": ("run", "group->signal(SIGTERM);", "", "takeover_ends"),
+    "file is progress": ("run", "file && file->has_changed()", "false", "change_of_the_file"),
+    "same file is none": ("progress_file", "version) != version", "version).has_value()", "change_of_the_file"),
+    "missing file is none": ("progress_file", "return false;", "return true;", "change_of_the_file"),
+    "creation is progress": ("progress_file", "seen_.reset();", "", "change_of_the_file"),
+    "replacement is progress": ("progress_file", "file.st_ino", "0", "change_of_the_file"),
+    "any other time is progress": ("progress_file", "!= version", "< version", "change_of_the_file"),
 }
 
 
@@ -104,7 +126,8 @@ def test_broken_rule_of_run_is_noticed(rule, tmp_path):
 
     def status_with(program):
         return run("env", f"FENCE_COMMAND={program}", sys.executable, "-m", "pytest", "-c", "regress/pytest.ini",
-                   f"--basetemp={tmp_path}/inner", "regress/client/test_run.py", "-k", f"{test} and sqlite")[0]
+                   f"--basetemp={tmp_path}/inner", "regress/client/test_run.py", "regress/client/test_run_stalls.py",
+                   "-k", f"{test} and sqlite")[0]
     assert (status_with(TOP / BUILD / "client/fence"), status_with(tmp_path / "mutant")) == (0, 1)
     (tmp_path / "mutant").unlink()
 
