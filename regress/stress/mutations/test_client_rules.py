@@ -70,7 +70,7 @@ RULES = {
     "read-only passes": ("failure", '"25006", "25P03"', '"25P03"', "ReadOnlyServerIsWaited"),
     "errors are escaped": ("failure", "{kind, escaped(message),", "{kind, message,", "NamesAreEscaped"),
     "release is repeated": ("session_state", "pool->unreleased.add(release);", "", "FailedRelease"),
-    "renewal goes first": ("pool", "pool_->renewing_ > 0", "false", "DoesNotStarve*sqlite"),
+    "renewal goes first": ("loan", "pool_->renewing_ > 0", "false", "DoesNotStarve*sqlite"),
     "locked stays": ("locks_keeper", "|| !slot.line.empty()", "", "RecalledKey"),
     "stall covers a lease": ("session_state", "*max_stall < options.lease", "false", "LessThanTheLease"),
     "stall ends renewals": ("session_renewal", "quiet < max_stall", "true", "OnlyProgress"),
