@@ -10,7 +10,7 @@ from places import ON_SQLITE
 from program import wait_until
 
 LIMIT = "--lease", LEASE, "--max-stall", LEASE
-STALL = r'fence: \S+ stops renewing the key "{}" of namespace "n", whose work has stalled for \d+ ms\n'
+STALL = r'\S+ stops renewing the key "k" of namespace "n", whose work has stalled for \d+ ms'
 LOSS = "fence: ownership was lost: the command stalled: {} did not change within --max-stall"
 
 
@@ -20,7 +20,8 @@ def test_a_stall_ends_the_command_and_a_waiter_repeats_the_job(run):
     hung = started(run(f"touch alive; trap 'touch ended; exit 0' TERM; {LOOP}", *flags))
     successor = run("ls ended; echo $FENCE_EPOCH", *flags)
     assert (status_of(hung), status_of(successor)) == (3, 0)
-    assert re.fullmatch(f"started\n{STALL.format('k')}(Terminated\n)?{LOSS.format('alive')}\n", hung.said())
+    assert re.fullmatch(f"started\nfence: {STALL}\n(Terminated\n)?{LOSS.format('alive')}\n",
+                        hung.said())
     assert successor.said().endswith("ended\n2\n")
 
 
@@ -62,7 +63,8 @@ def test_what_counts_as_a_change_of_the_file(start):
         Path(path).touch()
 
     def run(path):
-        return start(FENCE, "run", "n", path, *LIMIT, "--progress-file", path, "--", "sh", "-c", LOOP)
+        return start(FENCE, "run", "n", path, *LIMIT, "--progress-file", path,
+                     "--", "sh", "-c", LOOP)
 
     def after_changes(condition):
         for path, change in changes.items():
@@ -75,7 +77,7 @@ def test_what_counts_as_a_change_of_the_file(start):
     hung = {path: run(path) for path in stalls}
     wait_until(lambda: after_changes(lambda: "started" in hung["deleted"].said()))
     Path("deleted").unlink()
-    wait_until(lambda: after_changes(lambda: all(one.process.poll() is not None for one in hung.values())))
+    wait_until(lambda: after_changes(lambda: all(one.process.poll() for one in hung.values())))
     Path("go").touch()
     assert [(status_of(one), one.said()) for one in working] == [(0, "started\n")] * len(changes)
     for path, cause in stalls.items():
