@@ -57,7 +57,7 @@ TEST_P(Stalls, LossEndsATransactionThatHangsBeforeOrAfterAStatement) {
 TEST_P(Stalls, LossCancelsAStatementAndEndsItsTransactionAlthoughTheErrorIsCaught) {
   protect("epoch");
   Options patient;
-  patient.timeout = 10min;
+  patient.timeout = 35s;  // longer than AWAIT, so that only the loss can end the statement in time
   Barrier sending;
   sending.open = true;
   when(Trace::sending, "endless", [&] { sending.pass(); });
@@ -69,7 +69,7 @@ TEST_P(Stalls, LossCancelsAStatementAndEndsItsTransactionAlthoughTheErrorIsCaugh
       transaction.query("SAVEPOINT s");  // so that the error alone frees no row on PostgreSQL
       EXPECT_EQ(OUTCOME(transaction.query(
                     on_sqlite() ? "WITH RECURSIVE endless(i) AS (SELECT 1 UNION ALL SELECT i + 1"
-                                  " FROM endless WHERE i < 1e9) SELECT count(*) FROM endless"
+                                  " FROM endless) SELECT count(*) FROM endless"
                                 : "SELECT pg_sleep(60) AS endless")),
                 "connection");
       hanging.pass();

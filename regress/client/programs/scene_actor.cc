@@ -266,6 +266,15 @@ class Actor {
     if (verb == "job") {
       return job(order);
     }
+    act(order);
+    return "";
+  }
+
+  // The orders whose answer has no value.
+  void act(const Order& order) {
+    const std::string& verb = order.verb;
+    const Words& words = order.words;
+    const std::string& key = words.at(0);
     if (verb == "hold") {
       for (int number = 0; number < std::stoi(words.at(1)); ++number) {
         const std::string name = key + std::to_string(number);
@@ -292,7 +301,6 @@ class Actor {
     } else {
       throw std::invalid_argument("unknown verb " + verb);
     }
-    return "";
   }
 
   bool once(const Order& order) const {
