@@ -28,12 +28,19 @@ type balancer struct {
 	member   *Owner
 	quota    int  // at the last poll
 	ranked   bool // that poll showed this member; otherwise the quota is 0, and stops no shard
+
+	start     goodStart
+	memberKey string         // the last one that it has held
+	latest    map[int]*Shard // its last ownership of each number
+	outages   int64          // that were over at the last poll
+	server    string         // that answered the last poll
 }
 
 func newBalancer(f *Fleet) *balancer {
 	// Before Go 1.20, the global source gives every process the same numbers.
 	seed := maphash.String(maphash.MakeSeed(), "")
-	return &balancer{Fleet: f, random: rand.New(rand.NewSource(int64(seed))), began: now()}
+	return &balancer{Fleet: f, random: rand.New(rand.NewSource(int64(seed))), began: now(),
+		latest: map[int]*Shard{}}
 }
 
 // untilNext returns the time until the poll after this one is due.
@@ -50,13 +57,15 @@ func (b *balancer) run(poll census, err error) error {
 	for {
 		if err == nil {
 			b.silent.Store(false)
+			b.noticeReconnect(poll)
 			err = b.follow(poll)
 		}
 		if b.ctx.Err() != nil {
 			return nil
-		} else if isPassing(err) {
-			b.session.warn("could not balance the fleet "+quoted(b.namespace), err)
-		} else if err != nil {
+		} else if err == nil {
+			b.start.logged = false
+		} else if !b.session.outlasts("could not balance the fleet "+quoted(b.namespace), err,
+			&b.start) {
 			return err
 		}
 		if !sleep(b.ctx, b.untilNext(poll)) {
@@ -67,6 +76,16 @@ func (b *balancer) run(poll census, err error) error {
 			poll, err = b.read(b.ctx, everyKey)
 		}
 	}
+}
+
+// noticeReconnect renews at once after what may have been a failover, so that idle shards hear of
+// it. The pool can replace a broken connection without an error, and then only the poll tells.
+func (b *balancer) noticeReconnect(poll census) {
+	outages := b.session.outage.ended.Load()
+	if b.start.made && (outages != b.outages || poll.server != b.server) {
+		b.session.hurry()
+	}
+	b.outages, b.server = outages, poll.server
 }
 
 func (b *balancer) follow(poll census) error {
@@ -94,8 +113,8 @@ func (b *balancer) follow(poll census) error {
 	}
 	b.quota, b.ranked = quota, true
 	shards := b.active()
-	if len(shards) < least {
-		return b.take(least-len(shards), poll)
+	if wanted := least - len(shards) - b.returning(); wanted > 0 {
+		return b.take(wanted, poll)
 	} else if len(shards) > most && ranked {
 		sort.Slice(shards, func(i, j int) bool {
 			return shards[i].began.awake.Before(shards[j].began.awake)
@@ -107,22 +126,45 @@ func (b *balancer) follow(poll census) error {
 	return nil
 }
 
+// isFormer tells whether the member has lost this shard or its work has failed.
+func (b *balancer) isFormer(number int) bool {
+	shard := b.latest[number]
+	return shard != nil && (shard.failed.Load() || shard.isLost())
+}
+
+// returning counts the former shards whose release is pending. They keep their places in the quota,
+// or members would swap shards after an outage.
+func (b *balancer) returning() (count int) {
+	for number, shard := range b.latest {
+		if b.isFormer(number) && !isClosed(shard.answered) {
+			count++
+		}
+	}
+	return count
+}
+
 // try returns neither an owner nor an error if the key is taken.
 func (b *balancer) try(key string, shard *Shard) (*Owner, error) {
 	owner, err := b.session.campaign(b.ctx,
-		request{name: name{b.session, b.namespace, key}, shard: shard})
+		request{name: name{b.session, b.namespace, key}, shard: shard, resumes: true, idle: true})
 	if errors.Is(err, ErrContended) && !isLocked(err) {
 		return nil, nil
 	}
 	return owner, err
 }
 
-// enter takes a member key. There are few slots, because expired keys are never purged.
+// enter takes a member key, if it can the former one, which need not wait after a failover. There
+// are few slots, because expired keys are never purged.
 func (b *balancer) enter(poll census) (err error) {
 	if b.member != nil {
 		b.handOn(b.member)
 	}
 	b.quota, b.ranked = 0, false
+	if b.memberKey != "" {
+		if b.member, err = b.try(b.memberKey, nil); b.member != nil || err != nil {
+			return err
+		}
+	}
 	used := map[string]bool{}
 	for _, one := range poll.members {
 		used[one.key] = true
@@ -130,19 +172,30 @@ func (b *balancer) enter(poll census) (err error) {
 	for {
 		key := fmt.Sprintf("member/%d/%d", b.shards, b.random.Intn(2*len(poll.members)+16))
 		if !used[key] {
-			b.member, err = b.try(key, nil)
+			if b.member, err = b.try(key, nil); b.member != nil {
+				b.memberKey, b.start.made = key, true
+			}
 			return err
 		}
 	}
 }
 
-// take campaigns for free shards until it has gained so many, or the next poll is due.
+// take campaigns for free shards, the former ones first, until it has gained so many, or the next
+// poll is due.
 func (b *balancer) take(wanted int, poll census) error {
 	taken, err := b.read(b.ctx, shardKeys)
 	if err != nil {
 		return err
 	}
+	var former, others []int
 	for _, number := range b.random.Perm(b.shards) {
+		if b.isFormer(number) {
+			former = append(former, number)
+		} else {
+			others = append(others, number)
+		}
+	}
+	for _, number := range append(former, others...) {
 		b.mu.Lock()
 		barred := b.held[number] != nil || time.Now().Before(b.failing[number].until)
 		b.mu.Unlock()
@@ -151,6 +204,7 @@ func (b *balancer) take(wanted int, poll census) error {
 		}
 		shard := &Shard{fleet: b.Fleet, number: number, opened: map[name]*opening{}}
 		if shard.Owner, err = b.try(strconv.Itoa(number), shard); shard.Owner != nil {
+			b.latest[number] = shard
 			shard.start()
 			wanted--
 		}

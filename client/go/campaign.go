@@ -20,17 +20,12 @@ type Option func(*request)
 // another owner. Only the context also limits the wait for a slow database or a full pool.
 func WithWait(wait time.Duration) Option { return func(r *request) { r.wait = wait } }
 
-// WithMaxHold stops renewing after this long, so that stuck work loses its key.
+// WithMaxHold stops renewing after this long, even if the work makes progress.
 func WithMaxHold(hold time.Duration) Option { return func(r *request) { r.maxHold = hold } }
 
 // WithWriter gives Claim the writer of a shard's executor. A namespace that is bound to shards
 // accepts no other.
 func WithWriter(writer string) Option { return func(r *request) { r.writer = writer } }
-
-const (
-	resign  = "SELECT fence.fence_resign($1, $2, $3)"
-	release = "SELECT fence.fence_release($1, $2, $3, $4)"
-)
 
 // name identifies a key. In a context, it leads to the key's owner.
 type name struct {
@@ -44,7 +39,10 @@ type request struct {
 	name
 	wait, maxHold time.Duration
 	writer        string
-	patient       bool // it waits for the first connection too
+	patient       bool       // it waits for the first connection too
+	resumes       bool       // see Owner
+	idle          bool       // it has no work yet that could stall
+	start         *goodStart // nil except in Lead
 	interval      time.Duration
 	overtaken     func(stored int64)
 	job           *job // nil except in Once
@@ -161,10 +159,11 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 			return nil, errClosed
 		case over && isLocked(err):
 			return nil, join(r.contended("", "is in a file that is locked"), err, writer)
-		case err != nil && (over || !isPassing(err) || !r.patient && !isClosed(s.connected)):
-			return nil, err
 		case err != nil:
-			s.warn("could not campaign for "+r.name.String(), err)
+			if over || !r.patient && !isClosed(s.connected) ||
+				!s.outlasts("could not campaign for "+r.name.String(), err, r.start) {
+				return nil, err
+			}
 			retry = grown(retry)
 			sleep(ctx, shorter(retry-sent.elapsed(), r.wait-began.elapsed()))
 			continue
@@ -243,8 +242,7 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 	if writer == "" {
 		writer = newWriter()
 	}
-	last, err := ask[sql.NullInt64](ctx, s, nil,
-		"SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)", namespace, key, epoch, writer)
+	last, err := ask[sql.NullInt64](ctx, s, nil, claim, namespace, key, epoch, writer)
 	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks
 		_, err = ask[any](ctx, s, nil, "SELECT fence.fence_evict($1, $2, $3, $4)",
 			namespace, key, epoch, writer)
@@ -258,26 +256,6 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 		return nil, err
 	}
 	return s.own(ctx, r, epoch, writer, last.Int64, sent)
-}
-
-// undo sends a release or a resignation. If the database does not answer, it goes on trying in the
-// background, or this process would have to wait for its own lease.
-func (s *Session) undo(query string, values ...any) error {
-	send := func() error {
-		_, err := ask[any](context.Background(), s, nil, query, values...)
-		return err
-	}
-	err := send()
-	if isPassing(err) {
-		go func() {
-			for end := time.Now().Add(s.lease); time.Now().Before(end); {
-				if !sleep(s.ctx, 250*time.Millisecond) || !isPassing(send()) {
-					return
-				}
-			}
-		}()
-	}
-	return err
 }
 
 func newWriter() string {

@@ -69,6 +69,15 @@ var kinds = map[string]error{
 	"ZF012": ErrSetup, "ZF013": ErrConflict, "ZF016": ErrContended, "ZF017": ErrContended,
 }
 
+// codeOf returns Fence's code in err, or "".
+func codeOf(err error) string {
+	var refusal *Error
+	if errors.As(FromDriver(err), &refusal) {
+		return refusal.Code
+	}
+	return ""
+}
+
 // FromDriver converts a driver's error that has one of Fence's codes into an *Error, and returns
 // any other error as it is. Owner.Explain also recognises an eviction.
 func FromDriver(err error) error {

@@ -28,7 +28,9 @@ type Fleet struct {
 	silent    atomic.Bool // a release has failed since the last answer
 
 	mu      sync.Mutex
-	held    map[int]*Shard // also those that are stopping
+	held    map[int]*Shard      // also those that are stopping
+	works   map[*Shard]struct{} // whose work runs, even long after the drain
+	stuck   error               // see leaveIfStuck
 	failing map[int]setback
 	running sync.WaitGroup // counts held
 }
@@ -69,7 +71,7 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 	options ...JoinOption) (*Fleet, error) {
 	f := &Fleet{space: space{s, namespace, shards}, work: work, drain: 10 * time.Second,
 		warmup: 10 * time.Second, resigned: make(chan struct{}), left: make(chan struct{}),
-		held: map[int]*Shard{}, failing: map[int]setback{}}
+		held: map[int]*Shard{}, works: map[*Shard]struct{}{}, failing: map[int]setback{}}
 	for _, option := range options {
 		option(f)
 	}
@@ -139,11 +141,32 @@ func (f *Fleet) run(first census, err error) {
 		f.handOn(b.member)
 	}
 	close(f.resigned)
-	f.running.Wait()
+	if f.running.Wait(); f.err == nil {
+		f.err = f.stuck
+	}
 	f.session.mu.Lock()
 	delete(f.session.fleets, f)
 	f.session.mu.Unlock()
 	close(f.left)
+}
+
+// leaveIfStuck is for a shard that was lost by a stall. The quotas give it back to this member
+// again and again, so one in which hung work piles up must leave.
+func (f *Fleet) leaveIfStuck(stalled *Shard) {
+	const why = "the work of %v has stalled while its earlier work still runs, so %s leaves the" +
+		" fleet; restart the process"
+	stuck := false
+	f.mu.Lock()
+	for other := range f.works {
+		if other.number == stalled.number && other != stalled && f.ctx.Err() == nil {
+			stuck, f.stuck = true, failure(ErrRefused, why, stalled, f.session.label)
+			f.leave()
+		}
+	}
+	f.mu.Unlock()
+	if stuck {
+		f.session.log("fencedb: "+why, stalled, f.session.label)
+	}
 }
 
 // handOn releases a key apart from any transaction of the application. After five seconds it
@@ -172,7 +195,8 @@ func (f *Fleet) release(shard *Shard) {
 
 // Wait returns when the member has left. It returns nil after Leave, the end of Join's context or
 // Session.Close, and otherwise the error that made it leave, such as ErrSetup. Errors that pass,
-// such as a broken connection, never do that.
+// such as a broken connection, never do that. It is ErrRefused if a shard has stalled while its
+// earlier work still runs. Exit then, so that a supervisor restarts the process.
 func (f *Fleet) Wait() error {
 	<-f.left
 	return f.err
@@ -219,8 +243,8 @@ func (f *Fleet) Admit(key string, serve func(*Shard) error) (bool, error) {
 	shard := f.held[number]
 	admitted := shard != nil && shard.stopping.Err() == nil
 	if admitted {
-		shard.use(1)
-		defer shard.use(-1)
+		shard.enter()
+		defer shard.exit()
 	}
 	f.mu.Unlock()
 	if !admitted || shard.Err() != nil {

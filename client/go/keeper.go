@@ -26,7 +26,13 @@ func (s *Session) keep(conn *sql.Conn) {
 		if len(rest) > 0 || conn == nil {
 			pause = shorter(pause, s.lease/20)
 		}
-		if !sleep(s.ctx, pause) {
+		select {
+		case <-time.After(pause):
+		case <-s.hurried:
+			round = instant{} // long ago
+		case <-s.ctx.Done():
+		}
+		if s.ctx.Err() != nil {
 			break
 		}
 		if round.elapsed() >= s.lease/3 {
@@ -48,11 +54,19 @@ func (s *Session) keep(conn *sql.Conn) {
 			go discard(conn) // it may lead to a former primary
 		}
 		if conn, _ = s.reserve(s.ctx, s.lease/5); conn != nil && isBroken(err) {
-			round = instant{} // long ago
+			s.hurry()
 		}
 	}
 	if conn != nil {
 		conn.Close()
+	}
+}
+
+// hurry makes the keeper renew every key at once.
+func (s *Session) hurry() {
+	select {
+	case s.hurried <- struct{}{}:
+	default:
 	}
 }
 
@@ -68,7 +82,7 @@ func (s *Session) all() (owners []*Owner) {
 // renewable also ends the owners whose lease ran out while the machine slept.
 func renewable(owners []*Owner) (due []*Owner) {
 	for _, o := range owners {
-		if o.Err() == nil && !o.heldTooLong() {
+		if o.Err() == nil && !o.heldTooLong() && !o.hasStalled() {
 			due = append(due, o)
 		}
 	}

@@ -61,6 +61,7 @@ type census struct {
 	members []member       // the oldest first
 	labels  map[int]string // of each taken shard's owner
 	at      instant        // when the answer came
+	server  string         // differs after a restart or a failover
 }
 
 // check returns an error for a bad argument, and then for a database without fence_candidates.
@@ -87,14 +88,18 @@ var memberKey = regexp.MustCompile(`^member/([1-9][0-9]*)/[0-9]+$`)
 // ErrSetup if the oldest member has another number of shards.
 func (p space) read(ctx context.Context, condition string, values ...any) (census, error) {
 	s, size := p.session, strconv.Itoa(p.shards)
-	query := "SELECT key, epoch, coalesce(label, '') FROM fence.fence_candidates" +
+	server := "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text"
+	if s.sqlite {
+		server = "''"
+	}
+	query := "SELECT key, epoch, coalesce(label, ''), " + server + " FROM fence.fence_candidates" +
 		" WHERE namespace = $1 AND position = 0 AND " + condition + " ORDER BY since, key"
 	found, err := repeated(ctx, s, nil, func(ctx context.Context) (census, error) {
 		found := census{labels: map[int]string{}}
 		err := s.rows(ctx, s.db, func(rows *sql.Rows) error {
 			var one member
 			var label string
-			if err := rows.Scan(&one.key, &one.epoch, &label); err != nil {
+			if err := rows.Scan(&one.key, &one.epoch, &label, &found.server); err != nil {
 				return err
 			}
 			number, _ := strconv.Atoi(one.key)

@@ -45,6 +45,7 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	})
 	if err == nil {
 		o.last.Store(next)
+		o.Progress()
 		return next, nil
 	}
 	answered := int32(1) // the attempt whose error this is

@@ -16,7 +16,8 @@ type outage struct {
 	pause     time.Duration
 	notBefore time.Time
 	attempt   *attempt
-	logged    atomic.Bool // since the last call that succeeded
+	logged    atomic.Bool  // since the last call that succeeded
+	ended     atomic.Int64 // counts the outages that are over
 }
 
 type attempt struct {
@@ -41,6 +42,25 @@ func (s *Session) warn(what string, err error) {
 	if s.ctx.Err() == nil && !s.outage.logged.Swap(true) {
 		s.log("fencedb: %s %s, and tries again: %v", s.label, what, err)
 	}
+}
+
+// goodStart is made when a leader has led, or a member has held its member key. ZF012 then is no
+// mistake in its setup, but passes, as when the policy quorum has no standby for a while.
+type goodStart struct{ made, logged bool }
+
+// outlasts returns whether a campaign or a poll is tried again after err. start may be nil.
+func (s *Session) outlasts(what string, err error, start *goodStart) bool {
+	if start != nil && start.made && codeOf(err) == "ZF012" {
+		if !start.logged { // warn would hide it behind an outage, or repeat it after each read
+			s.log("fencedb: %s %s, and tries again: %v", s.label, what, err)
+		}
+		start.logged = true
+		return true
+	} else if isPassing(err) {
+		s.warn(what, err)
+		return true
+	}
+	return false
 }
 
 // reach returns nil at once unless there is an outage. Then it waits for the next attempt's result.
@@ -71,12 +91,13 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 	if err == nil && !isClosed(s.connected) {
 		err = s.inspect(found)
 	}
-	owns := len(s.all()) > 0
+	pressed := s.isPressed()
 	s.outage.mu.Lock()
 	defer s.outage.mu.Unlock()
 	if s.outage.begun = err != nil; err == nil {
 		s.outage.pause = 0
-	} else if s.outage.pause = grown(s.outage.pause); owns { // a short lease cannot wait for long
+		s.outage.ended.Add(1)
+	} else if s.outage.pause = grown(s.outage.pause); pressed { // a short lease cannot wait long
 		s.outage.pause = shorter(s.outage.pause, s.lease/20)
 	}
 	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err

@@ -21,6 +21,7 @@ type Owner struct {
 	job     *job          // nil unless it comes from Once
 	shard   *Shard        // nil unless it is a shard, or a key that a shard has opened
 	parent  *Owner        // of an opened key, which has no lease and ends with it
+	resumes bool          // it is a leader's or a fleet's, so somebody campaigns for it at once
 
 	ctx       context.Context
 	cancel    func(cause error)
@@ -30,6 +31,15 @@ type Owner struct {
 	appending sync.Mutex
 	last      atomic.Int64 // the log's highest idx
 	watched   atomic.Bool  // see watch
+
+	clock   *stallClock // an opened key has its shard's
+	working atomic.Bool // a leader's or a shard's work runs
+	stalled atomic.Bool
+
+	superseded  atomic.Bool // a call was refused with ZF001 or ZF003
+	claimSent   atomic.Bool // see endFailoverWait
+	releaseSent atomic.Bool
+	answered    chan struct{} // closed when the release needs no further attempt
 
 	mu        sync.Mutex
 	stopWork  func(cause error) // cancels the context of Work
@@ -47,7 +57,13 @@ var errReleased = failure(ErrRefused, "the key was released")
 func newOwner(ctx, calls context.Context, r request, epoch int64, writer string,
 	last int64) *Owner {
 	o := &Owner{name: r.name, epoch: epoch, writer: func() string { return writer },
-		maxHold: r.maxHold, job: r.job, shard: r.shard, parent: r.parent, stopWork: func(error) {}}
+		maxHold: r.maxHold, job: r.job, shard: r.shard, parent: r.parent, resumes: r.resumes,
+		answered: make(chan struct{}), stopWork: func(error) {}}
+	if o.parent != nil {
+		o.clock = o.parent.clock
+	} else if o.clock = (&stallClock{last: now()}); r.idle {
+		o.clock.restart(1)
+	}
 	o.last.Store(last)
 	o.calls, o.stopCalls = context.WithCancel(calls)
 	o.ctx, o.cancel = withCancelCause(context.WithValue(ctx, r.name, o))
@@ -94,11 +110,14 @@ func (o *Owner) renewed(sent instant) {
 func (o *Owner) heldTooLong() bool { return o.maxHold > 0 && o.began.elapsed() >= o.maxHold }
 
 func (o *Owner) expire() {
-	reason := "the lease was not renewed in time and may expire"
-	if o.heldTooLong() {
-		reason = "the key was held for longer than WithMaxHold allows"
+	switch {
+	case o.stalled.Load():
+		o.lose(errStalled)
+	case o.heldTooLong():
+		o.lose(failure(ErrRefused, "the key was held for longer than WithMaxHold allows"))
+	default:
+		o.lose(failure(ErrRefused, "the lease was not renewed in time and may expire"))
 	}
-	o.lose(failure(ErrRefused, "%s", reason))
 }
 
 // end records the first reason for which the key is not owned, and returns whether this is it.
@@ -126,17 +145,25 @@ func (o *Owner) end(reason error) bool {
 }
 
 func (o *Owner) lose(reason error) {
+	if code := codeOf(reason); code == "ZF001" || code == "ZF003" {
+		o.superseded.Store(true) // also if the key has ended already
+	}
 	if s := o.name.session; o.end(reason) {
 		s.log("%v: %s lost %v%s", reason, s.label, o, o.inferred(reason))
 	}
 }
 
+// isLost tells whether the ownership has ended other than by a release.
+func (o *Owner) isLost() bool {
+	loss := o.Err()
+	return loss != nil && loss != errReleased
+}
+
 // inferred adds to a refusal that names a successor, and so no longer mentions a depose.
 func (o *Owner) inferred(reason error) string {
-	var refusal *Error
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if errors.As(reason, &refusal) && refusal.Code == "ZF001" && o.parent == nil && o.left() > 0 {
+	if codeOf(reason) == "ZF001" && o.parent == nil && o.left() > 0 {
 		return "; the lease had not expired, so the owner was deposed or superseded"
 	}
 	return ""
@@ -170,7 +197,7 @@ func (o *Owner) String() string { return fmt.Sprintf("%v at epoch %d", o.name, o
 func (o *Owner) Context() context.Context { return o.ctx }
 
 // Err returns why the key is no longer owned, or nil. It sends nothing. Besides a refusal, the
-// reason can be that renewals have failed until only a quarter of the lease is left.
+// reason can be that only a quarter of the lease is left, after a stall or failed renewals.
 func (o *Owner) Err() error {
 	o.mu.Lock()
 	loss, overdue := o.loss, o.left() <= 0
@@ -182,29 +209,4 @@ func (o *Owner) Err() error {
 		return o.Err()
 	}
 	return loss
-}
-
-// releaseIn chooses the transaction of Release, which may be nil.
-func (o *Owner) releaseIn(tx *sql.Tx) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.asserted = tx
-}
-
-// Release stops renewing and hands the key on. Call it after a loss too. If the last transaction
-// that was given to Assert is still open, the release becomes a part of it, so that it can still
-// commit; close its Rows first. After an error, the session keeps trying until the lease expires.
-func (o *Owner) Release() error { return o.release(true) }
-
-func (o *Owner) release(mayJoin bool) error {
-	o.end(errReleased)
-	o.mu.Lock()
-	again, tx := o.released, o.asserted
-	o.released = true
-	o.mu.Unlock()
-	if again || mayJoin && tx != nil &&
-		o.runIn(context.Background(), tx, release, o.with()...) == nil {
-		return nil
-	}
-	return o.name.session.undo(release, o.with()...)
 }

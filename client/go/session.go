@@ -34,6 +34,9 @@ type Session struct {
 	logf  func(format string, values ...any)
 	lazy  bool
 
+	maxStall  time.Duration // 0 without WithMaxStall
+	warnAfter time.Duration // without progress; only the keeper uses it
+
 	server
 	connected chan struct{} // closed when server is known
 	campaigns atomic.Bool   // false for a database of Fence 0.2.0
@@ -44,13 +47,15 @@ type Session struct {
 	stop     context.CancelFunc
 	stopped  chan struct{} // closed when the keeper has returned its connection
 	renewing sync.Mutex    // held by the keeper during a renewal; see letKeeperFirst
+	hurried  chan struct{} // see hurry
 
 	diagnosing sync.Mutex
 	errands    chan errand // for the keeper; see diagnose
 
-	mu     sync.Mutex
-	owners map[*Owner]struct{} // nil after Close
-	fleets map[*Fleet]struct{} // nil after Close
+	mu      sync.Mutex
+	owners  map[*Owner]struct{} // nil after Close
+	fleets  map[*Fleet]struct{} // nil after Close
+	pending []notice            // redeliver is sending the first one
 }
 
 // SessionOption configures a Session.
@@ -63,8 +68,8 @@ func WithLease(lease time.Duration) SessionOption { return func(s *Session) { s.
 // WithLabel names this process in fence_candidates, in up to 255 bytes. The default is host:pid.
 func WithLabel(label string) SessionOption { return func(s *Session) { s.label = label } }
 
-// WithLogger sets where losses, outages, long waits and sessions that cannot be evicted are logged.
-// The default is log.Printf.
+// WithLogger sets where losses, stalls, outages, long waits and sessions that cannot be evicted
+// are logged. The default is log.Printf.
 func WithLogger(logf func(format string, values ...any)) SessionOption {
 	return func(s *Session) { s.logf = logf }
 }
@@ -81,13 +86,17 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 	s := &Session{db: db, lease: 30 * time.Second, label: fmt.Sprintf("%s:%d", host, os.Getpid()),
 		logf: log.Printf, connected: make(chan struct{}), outage: outage{begun: true},
 		stopped: make(chan struct{}), owners: map[*Owner]struct{}{}, fleets: map[*Fleet]struct{}{},
-		errands: make(chan errand)}
+		errands: make(chan errand), hurried: make(chan struct{}, 1)}
 	for _, option := range options {
 		option(s)
 	}
 	if s.lease < 100*time.Millisecond || s.lease > 24*time.Hour {
 		return nil, failure(nil, "the lease must be 100ms to 24h, not %v", s.lease)
+	} else if s.maxStall != 0 && s.maxStall < s.lease {
+		return nil, failure(nil, "WithMaxStall must be at least the lease of %v, not %v", s.lease,
+			s.maxStall)
 	}
+	s.warnAfter = 10 * s.lease
 	if db.Stats().MaxOpenConnections == 1 {
 		return nil, failure(ErrSetup,
 			"a session reserves a connection, so SetMaxOpenConns must allow two")

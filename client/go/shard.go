@@ -17,6 +17,7 @@ import (
 //
 // The stop does not cancel the methods of the shard and of the keys that it has opened, so keep
 // passing ctx to them, and test ctx.Err() in your loop. A deadline that you add still applies.
+// Only Sleep ends at the stop.
 // For any other call that must outlast the stop, pass shard.Context(), which ends at the release.
 //
 // Work that returns nil keeps its shard. An error or a panic is logged and stops only this shard,
@@ -32,6 +33,7 @@ type Shard struct {
 	stop     func(cause error)
 	users    sync.WaitGroup // the work and the admissions
 	busy     atomic.Int32   // the same count, which a WaitGroup does not tell
+	failed   atomic.Bool    // its work has
 
 	openedMu sync.Mutex
 	opened   map[name]*opening // nil after the release
@@ -46,9 +48,18 @@ func (sh *Shard) Transact(ctx context.Context, work func(context.Context, *sql.T
 	return sh.transact(ctx, work)
 }
 
-func (sh *Shard) use(more int32) {
-	sh.busy.Add(more)
-	sh.users.Add(int(more))
+// enter begins the work or an admission. Only a shard with neither cannot stall.
+func (sh *Shard) enter() {
+	if sh.users.Add(1); sh.busy.Add(1) == 1 {
+		sh.clock.restart(-1)
+	}
+}
+
+func (sh *Shard) exit() {
+	if sh.Progress(); sh.busy.Add(-1) == 0 {
+		sh.clock.restart(1)
+	}
+	sh.users.Done()
 }
 
 func (sh *Shard) start() {
@@ -59,7 +70,9 @@ func (sh *Shard) start() {
 	defer f.mu.Unlock()
 	f.held[sh.number] = sh // first, so that its work finds it in Shards and Admit
 	if f.work != nil {
-		sh.use(1)
+		sh.enter()
+		sh.working.Store(true)
+		f.works[sh] = struct{}{}
 		go sh.work()
 	}
 	go sh.drain()
@@ -67,7 +80,7 @@ func (sh *Shard) start() {
 
 func (sh *Shard) work() {
 	s := sh.name.session
-	defer sh.use(-1)
+	defer sh.exit()
 	var failed any
 	defer func() {
 		// Otherwise one bad shard would end each member in turn.
@@ -92,7 +105,9 @@ func (sh *Shard) work() {
 func (sh *Shard) ended(cause any) {
 	f := sh.fleet
 	err, _ := cause.(error)
+	sh.working.Store(false)
 	f.mu.Lock()
+	delete(f.works, sh)
 	if cause == nil || sh.began.elapsed() >= 32*f.interval() {
 		delete(f.failing, sh.number)
 	}
@@ -104,6 +119,7 @@ func (sh *Shard) ended(cause any) {
 	if cause == nil {
 		return
 	}
+	sh.failed.Store(true)
 	sh.stop(nil)
 	sh.name.session.log("fencedb: the work of %v failed: %s", sh,
 		strings.ReplaceAll(fmt.Sprint(cause), sh.writer(), "(writer)"))
@@ -127,7 +143,9 @@ func (sh *Shard) drain() {
 	case <-sh.ctx.Done():
 	}
 	late := drained.Err() != nil && sh.busy.Load() > 0 // before the refusals end them
-	sh.end(errReleased)
+	if sh.end(errReleased); sh.Err() == errStalled {
+		f.leaveIfStuck(sh)
+	}
 	sh.openedMu.Lock()
 	sh.opened = nil
 	sh.openedMu.Unlock()

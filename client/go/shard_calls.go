@@ -43,6 +43,18 @@ func (o *Owner) inTurn(ctx context.Context) (context.Context, context.CancelFunc
 	}
 	f := o.shard.fleet
 	turn, free := until(ctx, o.calls.Done())
+	select {
+	case f.turns <- struct{}{}:
+		f.occupy(turn, o)
+	default:
+		f.awaitTurn(turn, o)
+	}
+	return context.WithValue(ctx, f, true), func() { free(); cancel() }
+}
+
+// awaitTurn counts as progress, because it is another shard that is slow.
+func (f *Fleet) awaitTurn(turn context.Context, o *Owner) {
+	defer o.clock.excuse()()
 	f.waiting.Add(1)
 	slow := time.AfterFunc(5*time.Second, func() {
 		if !f.toldOfWait.Swap(true) {
@@ -52,18 +64,22 @@ func (o *Owner) inTurn(ctx context.Context) (context.Context, context.CancelFunc
 	})
 	select {
 	case f.turns <- struct{}{}:
-		f.writing.Store(turn, o)
-		go func() {
-			<-turn.Done()
-			f.writing.Delete(turn)
-			<-f.turns
-		}()
+		f.occupy(turn, o)
 	case <-turn.Done(): // the write reports why
 	}
 	if slow.Stop(); f.waiting.Add(-1) == 0 {
 		f.toldOfWait.Store(false)
 	}
-	return context.WithValue(ctx, f, true), func() { free(); cancel() }
+}
+
+// occupy frees a turn that was taken when its context ends.
+func (f *Fleet) occupy(turn context.Context, o *Owner) {
+	f.writing.Store(turn, o)
+	go func() {
+		<-turn.Done()
+		f.writing.Delete(turn)
+		<-f.turns
+	}()
 }
 
 // uses describes a few of the writes that have a turn.

@@ -20,11 +20,15 @@ func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...a
 	return o.noted(err)
 }
 
-func (o *Owner) assert(ctx context.Context, tx *sql.Tx) error {
+func (o *Owner) assert(ctx context.Context, tx *sql.Tx) (err error) {
 	if o.job != nil {
-		return o.job.step(ctx, o, tx)
+		err = o.job.step(ctx, o, tx)
+	} else {
+		_, err = value[any](ctx, o.name.session, tx, assert, o.with()...)
 	}
-	_, err := value[any](ctx, o.name.session, tx, assert, o.with()...)
+	if err == nil {
+		o.Progress()
+	}
 	return err
 }
 
@@ -58,12 +62,16 @@ func (o *Owner) Assertion() (query string, values []any, err error) {
 		return "", nil, loss
 	}
 	o.watch(nil)
+	o.Progress()
 	return o.name.session.dialect(assert), o.with(), nil
 }
 
 // Transact calls work in a transaction that has asserted the key. It commits if work returns nil,
 // and returns nil only if that succeeded. Otherwise the error is that of work or of ctx,
 // ErrRefused, ErrConnectionLost or ErrUnknownOutcome. work must not commit or roll back.
+//
+// The loss of the key rolls the transaction back, but only after a statement under way. So give
+// each a context that ends with the key: that of Work, or Context.
 func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 	return o.transact(ctx, func(life context.Context, tx *sql.Tx) error {
 		err := work(tx)
@@ -115,8 +123,9 @@ func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx
 		_ = end(tx.Rollback)
 		return o.explained(ctx, err)
 	}
-	err = end(tx.Commit)
-	if !s.sqlite && is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
+	if err = end(tx.Commit); err == nil {
+		o.Progress()
+	} else if !s.sqlite && is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
 		return failure(ErrUnknownOutcome,
 			"the commit was not confirmed, so it may or may not have happened")
 	}

@@ -47,7 +47,9 @@ func shardWork(kind string) fencedb.ShardWork {
 			return errThrown
 		}
 		for kind == "write" && ctx.Err() == nil {
-			if err := insert(ctx, shard, os.Args[3]); err != nil {
+			if err := hangIfAsked(ctx, fmt.Sprint(n), shard.Owner, shard.Transact); err != nil {
+				return err
+			} else if err := insert(ctx, shard, os.Args[3]); err != nil {
 				return err
 			}
 			select {

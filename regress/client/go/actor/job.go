@@ -109,6 +109,9 @@ func (j *job) take(verb, connection string) {
 		_ = j.owner.Finish(j.ctx, tx)
 	case "insert":
 		j.insert(tx)
+	case "slow":
+		fmt.Println(j.id, "paused")
+		_ = slow(j.ctx, tx)
 	case "pause":
 		fmt.Println(j.id, "paused")
 		<-j.resume

@@ -8,13 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"os"
-	"os/signal"
 	"runtime"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"../drivers"
@@ -157,16 +156,19 @@ func (o *order) obey() (any, error) {
 		return o.runJob()
 	case "release":
 		return "", owner.Release()
+	case "progress":
+		owner.Progress()
+	case "rest":
+		if words[2] == "-" {
+			<-owner.Context().Done()
+		} else if owner.Sleep(ctx, milliseconds(words[2])) == nil {
+			return "-", nil
+		}
+		return "lost", nil
+	case "hang":
+		hangs.Store(key, o)
 	case "lead":
-		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
-		defer stop()
-		return "", session.Lead(ctx, "scene", key, func(ctx context.Context, owner *fencedb.Owner) (err error) {
-			fmt.Println("leading", key, owner.Epoch())
-			for ; err == nil; time.Sleep(50 * time.Millisecond) {
-				err = o.write(ctx, owner, os.Args[3], false)
-			}
-			return err
-		})
+		return "", o.lead(key, words[2] == "quiet")
 	case "join", "wait", "leave", "shards", "shard_of", "locate", "admit", "open":
 		return o.obeyInFleet()
 	case "memory":
@@ -204,6 +206,11 @@ func main() {
 		fencedb.WithLease(milliseconds(os.Args[2])), fencedb.WithLabel(os.Args[3])}
 	if len(os.Args) > 4 { // late
 		options = append(options, fencedb.WithLazyConnect())
+	}
+	if stall := os.Getenv("MAX_STALL_MS"); stall == "inf" {
+		options = append(options, fencedb.WithMaxStall(math.MaxInt64))
+	} else if stall != "" {
+		options = append(options, fencedb.WithMaxStall(milliseconds(stall)))
 	}
 	if db = drivers.Open(os.Args[1]); os.Args[3] == "joined" {
 		db = sql.OpenDB(joining{db.Driver(), os.Args[1]})

@@ -1,0 +1,84 @@
+package fencedb
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+)
+
+// WithMaxStall stops renewing a key whose work has made no progress for this long, so that hung
+// work loses it. Owner.Progress says what counts. It must be at least the lease, or a short outage
+// would be a stall. Lead then runs its work on another goroutine, and gives up work that is stuck.
+//
+// By default, and with 0, the key is kept, and a leader's or a shard's work that shows no progress
+// for ten leases is only logged. math.MaxInt64 turns that off too.
+func WithMaxStall(stall time.Duration) SessionOption {
+	return func(s *Session) { s.maxStall = stall }
+}
+
+func (s *Session) limitsStalls() bool { return s.maxStall != 0 && s.maxStall != math.MaxInt64 }
+
+var errStalled = failure(ErrRefused, "the work has stalled for longer than WithMaxStall allows")
+
+// stallClock measures for how long the work of a leased key has shown no progress.
+type stallClock struct {
+	mu      sync.Mutex
+	last    instant
+	excuses int // while there is one, such as a wait or having no work, time is progress
+}
+
+// restart also changes the number of excuses.
+func (c *stallClock) restart(excuses int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last, c.excuses = now(), c.excuses+excuses
+}
+
+// excuse counts the time until its result is called as progress.
+func (c *stallClock) excuse() (end func()) {
+	c.restart(1)
+	return func() { c.restart(-1) }
+}
+
+func (c *stallClock) gap() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.excuses > 0 {
+		return 0
+	}
+	return c.last.elapsed()
+}
+
+// Progress tells WithMaxStall that the work goes on. It sends nothing, and does not undo a stall.
+//
+// An assertion, the commit of Transact, an Append and the time in Sleep are progress too. Other
+// statements are not, and neither is a wait for a context. An opened key's counts for its shard.
+func (o *Owner) Progress() { o.clock.restart(0) }
+
+// Sleep pauses the work, and that time is progress. It ends early with the error of Err if the key
+// is lost, or with that of ctx, so also when a shard is to stop.
+func (o *Owner) Sleep(ctx context.Context, duration time.Duration) error {
+	defer o.clock.excuse()()
+	owned, cancel := until(ctx, o.ctx.Done())
+	defer cancel()
+	sleep(owned, duration)
+	if loss := o.Err(); loss != nil {
+		return loss
+	}
+	return ctx.Err()
+}
+
+// hasStalled is for the keeper, when a renewal is due.
+func (o *Owner) hasStalled() bool {
+	s, gap := o.name.session, o.clock.gap()
+	if s.maxStall != 0 && gap >= s.maxStall && !o.stalled.Swap(true) {
+		s.log("fencedb: %s stops renewing %v, whose work has stalled for %v", s.label, o,
+			gap.Round(time.Millisecond))
+	} else if s.maxStall == 0 && gap >= s.warnAfter && o.working.Load() {
+		s.warnAfter = 2 * gap
+		s.log("fencedb: %s keeps %v, whose work has shown no progress for %v; WithMaxStall would"+
+			" give it up", s.label, o, gap.Round(time.Millisecond))
+	}
+	return o.stalled.Load()
+}

@@ -1,0 +1,152 @@
+package fencedb
+
+import (
+	"context"
+	"database/sql"
+	"time"
+)
+
+const (
+	resign  = "SELECT fence.fence_resign($1, $2, $3)"
+	release = "SELECT fence.fence_release($1, $2, $3, $4)"
+	claim   = "SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)"
+)
+
+// releaseIn chooses the transaction of Release, which may be nil.
+func (o *Owner) releaseIn(tx *sql.Tx) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.asserted = tx
+}
+
+// Release stops renewing and hands the key on. Call it after a loss too. If the last transaction
+// that was given to Assert is still open, the release becomes a part of it, so that it can still
+// commit; close its Rows first. After an error that passes, the session keeps trying until Close.
+func (o *Owner) Release() error { return o.release(true) }
+
+func (o *Owner) release(mayJoin bool) error {
+	o.end(errReleased)
+	o.mu.Lock()
+	again, tx := o.released, o.asserted
+	o.released = true
+	o.mu.Unlock()
+	if again {
+		return nil
+	} else if mayJoin && tx != nil && !hasEnded(tx) {
+		o.releaseSent.Store(true)
+		if o.runIn(context.Background(), tx, release, o.with()...) == nil {
+			close(o.answered)
+			return nil
+		}
+	}
+	return o.name.session.deliver(notice{o.sendRelease, o})
+}
+
+func (o *Owner) sendRelease() error {
+	if err := o.endFailoverWait(); isBroken(err) || isReadOnly(err) {
+		return err
+	}
+	o.releaseSent.Store(true)
+	_, err := ask[any](context.Background(), o.name.session, nil, release, o.with()...)
+	return err
+}
+
+// mayClaim tells whether the former primary of a failover cannot have leased the key to another.
+func (o *Owner) mayClaim() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.resumes &&
+		o.left() > 0 &&
+		!o.releaseSent.Load() && // a successor may have followed
+		!o.superseded.Load() // the failover may have lost that successor or depose
+}
+
+// endFailoverWait asks whether there was a failover, and then claims the key without a lease, so
+// that the next owner need not wait for failover_wait. The error is that of the question.
+func (o *Owner) endFailoverWait() error {
+	s := o.name.session
+	if s.sqlite || !o.mayClaim() {
+		return nil
+	}
+	_, err := repeated(context.Background(), s, nil, func(ctx context.Context) (any, error) {
+		// The pool itself would send the claim again if its connection broke.
+		conn, err := s.db.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		_, err = commit[any](ctx, s, conn, check, o.with()...)
+		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
+			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())
+		}
+		return nil, err
+	})
+	return err
+}
+
+// notice is a release or a resignation.
+type notice struct {
+	send  func() error
+	owner *Owner // nil if the campaign has returned none
+}
+
+// try returns whether the notice must be sent again.
+func (n notice) try() (again bool, err error) {
+	err = n.send()
+	if again = isPassing(err) || n.owner != nil && codeOf(err) == "ZF012"; !again && n.owner != nil {
+		close(n.owner.answered)
+	}
+	return again, err
+}
+
+// undo ends a campaign that returns no owner.
+func (s *Session) undo(query string, values ...any) error {
+	return s.deliver(notice{send: func() error {
+		_, err := ask[any](context.Background(), s, nil, query, values...)
+		return err
+	}})
+}
+
+// deliver returns the error of the first attempt. It goes on trying in the background, or this
+// process would have to wait for its own lease.
+func (s *Session) deliver(n notice) error {
+	again, err := n.try()
+	if again {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.pending = append(s.pending, n); len(s.pending) == 1 {
+			go s.redeliver(n)
+		}
+	}
+	return err
+}
+
+// redeliver sends one notice at a time, or each would open a connection. One that fails goes
+// behind the others.
+func (s *Session) redeliver(first notice) {
+	for again := true; !again || sleep(s.ctx, shorter(s.lease/10, 250*time.Millisecond)); {
+		again, _ = first.try()
+		s.mu.Lock()
+		if s.pending = s.pending[1:]; again {
+			s.pending = append(s.pending, first)
+		}
+		if len(s.pending) == 0 || s.ctx.Err() != nil {
+			s.pending = nil
+			s.mu.Unlock()
+			return
+		}
+		first = s.pending[0]
+		s.mu.Unlock()
+	}
+}
+
+// isPressed tells whether a lease depends on reaching the database soon.
+func (s *Session) isPressed() bool {
+	s.mu.Lock()
+	pressed, pending := len(s.owners) > 0, append([]notice(nil), s.pending...)
+	s.mu.Unlock()
+	for _, n := range pending {
+		pressed = pressed || n.owner != nil && n.owner.mayClaim()
+	}
+	return pressed
+}
