@@ -79,7 +79,7 @@ func (b *balancer) run(poll census, err error) error {
 }
 
 // noticeReconnect renews at once after what may have been a failover, so that idle shards hear of
-// it. The pool can replace a broken connection without an error, and then only the poll tells.
+// it. A driver or a pooler can reconnect without an error, and then only the poll's answer tells.
 func (b *balancer) noticeReconnect(poll census) {
 	outages := b.session.outage.ended.Load()
 	if b.start.made && (outages != b.outages || poll.server != b.server) {

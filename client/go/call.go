@@ -164,6 +164,20 @@ func repeated[T any](ctx context.Context, s *Session, lost <-chan struct{},
 	}
 }
 
+// onOneConnection is repeated for statements that must see their connection break. On the pool,
+// database/sql would hide that, and send them again.
+func onOneConnection[T any](ctx context.Context, s *Session,
+	statements func(context.Context, *sql.Conn) (T, error)) (T, error) {
+	return repeated(ctx, s, nil, func(ctx context.Context) (none T, _ error) {
+		conn, err := s.db.Conn(ctx)
+		if err != nil {
+			return none, err
+		}
+		defer conn.Close()
+		return statements(ctx, conn)
+	})
+}
+
 // ask runs a statement that may be sent twice on the pool, and returns the value that it selects.
 func ask[T any](ctx context.Context, s *Session, lost <-chan struct{}, query string,
 	values ...any) (T, error) {

@@ -94,9 +94,9 @@ func (p space) read(ctx context.Context, condition string, values ...any) (censu
 	}
 	query := "SELECT key, epoch, coalesce(label, ''), " + server + " FROM fence.fence_candidates" +
 		" WHERE namespace = $1 AND position = 0 AND " + condition + " ORDER BY since, key"
-	found, err := repeated(ctx, s, nil, func(ctx context.Context) (census, error) {
+	found, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (census, error) {
 		found := census{labels: map[int]string{}}
-		err := s.rows(ctx, s.db, func(rows *sql.Rows) error {
+		err := s.rows(ctx, conn, func(rows *sql.Rows) error {
 			var one member
 			var label string
 			if err := rows.Scan(&one.key, &one.epoch, &label, &found.server); err != nil {

@@ -68,14 +68,9 @@ func (o *Owner) endFailoverWait() error {
 	if s.sqlite || !o.mayClaim() {
 		return nil
 	}
-	_, err := repeated(context.Background(), s, nil, func(ctx context.Context) (any, error) {
-		// The pool itself would send the claim again if its connection broke.
-		conn, err := s.db.Conn(ctx)
-		if err != nil {
-			return nil, err
-		}
-		defer conn.Close()
-		_, err = commit[any](ctx, s, conn, check, o.with()...)
+	ctx := context.Background()
+	_, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (any, error) {
+		_, err := commit[any](ctx, s, conn, check, o.with()...)
 		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
 			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())
 		}

@@ -21,7 +21,7 @@ type statements = func(context.Context, *sql.Tx) error
 func (o *order) lead(key string, quiet bool) error {
 	ctx, stop := signal.NotifyContext(o.ctx, syscall.SIGTERM)
 	defer stop()
-	return session.Lead(ctx, "scene", key, func(ctx context.Context, owner *fencedb.Owner) (err error) {
+	work := func(ctx context.Context, owner *fencedb.Owner) (err error) {
 		keep(key, owner, nil)
 		fmt.Println("leading", key, owner.Epoch())
 		for quiet && err == nil {
@@ -36,7 +36,12 @@ func (o *order) lead(key string, quiet bool) error {
 			}
 		}
 		return err
-	})
+	}
+	for { // Lead returns after the order release
+		if err := session.Lead(ctx, "scene", key, work); !isRelease(err) {
+			return err
+		}
+	}
 }
 
 func hangIfAsked(ctx context.Context, key string, owner *fencedb.Owner,

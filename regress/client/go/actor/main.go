@@ -60,6 +60,10 @@ func codeOf(err error) string {
 	return "-"
 }
 
+func isRelease(err error) bool {
+	return err != nil && strings.HasSuffix(err.Error(), "the key was released")
+}
+
 func keep(key string, owner *fencedb.Owner, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -67,7 +71,7 @@ func keep(key string, owner *fencedb.Owner, err error) (any, error) {
 	owners.Store(key, owner)
 	go func() {
 		<-owner.Context().Done()
-		if !strings.HasSuffix(owner.Err().Error(), "the key was released") {
+		if !isRelease(owner.Err()) {
 			fmt.Println("lost", key, codeOf(owner.Err()))
 		}
 	}()
