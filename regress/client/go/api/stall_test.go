@@ -53,6 +53,7 @@ func TestLeadEndsItsCallerAsItsWorkEnded(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
+			result = "no return"
 			defer func() { result = []any{result, recover()} }()
 			result = s.Lead(ctx, "scene", s.key, func(context.Context, *fencedb.Owner) error {
 				end()
@@ -64,9 +65,9 @@ func TestLeadEndsItsCallerAsItsWorkEnded(t *testing.T) {
 		return result
 	}
 	s.equal(ending(func() {}), []any{os.ErrExist, nil})
-	s.equal(ending(runtime.Goexit), []any{nil, nil})
+	s.equal(ending(runtime.Goexit), []any{"no return", nil})
 	s.equal(logged.Load(), nil)
-	s.equal(ending(panics), []any{nil, os.ErrClosed})
+	s.equal(ending(panics), []any{"no return", os.ErrClosed})
 	s.equal(strings.Contains(logged.Load().(string), "api.panics"), true)
 }
 
