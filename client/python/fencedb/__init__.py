@@ -2,9 +2,10 @@
 # A module imports only from its own line, leftwards, and from the lines above it.
 #   basics       _log _runtime _errors _arguments _sql _extension _signals
 #   connections  _connection _sqlite _postgresql _joined _dialer _pool
-#   a session    _lease _resigner _keeper _core _turns
+#   a session    _progress _lease _failover _resigner _keeper _core _turns
 #   an owner     _job _before_once _ownership _campaign _transaction _values _block _wrap
 #   a fleet      _roster _tenure _member _work _drainer _balancer
+#   a leader     _overseer
 #   the API      _owner _fleet _session _lead
 from ._errors import (Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError,
                       UnknownOutcome)

@@ -59,6 +59,15 @@ def lease_seconds(value: Duration) -> float:
     return lease
 
 
+def stall_seconds(value: Duration | None, lease: float) -> float | None:
+    """With less than a lease, an outage that the lease outlasts would pass for a stall."""
+    if value is None:
+        return None
+    if not (limit := parse_duration("max_stall", value)) >= lease - 1e-9:  # "700ms" is above 0.7
+        raise ValueError(f"max_stall must be at least the lease of {lease:g} seconds, not {value}")
+    return limit
+
+
 def text(name: str, value: str) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{name} must be a str, not {type(value).__name__}")

@@ -9,7 +9,8 @@ from . import _sql as sql
 from ._campaign import try_once
 from ._core import all_sessions
 from ._drainer import Drainer
-from ._errors import Locked, is_locked, is_passing
+from ._errors import Locked, is_locked, is_misconfigured, is_passing
+from ._lease import State as LeaseState
 from ._member import Member, State
 from ._ownership import Ownership
 from ._roster import Roster, read
@@ -21,6 +22,7 @@ from ._work import Workers
 class Balancer:
     def __init__(self, member: Member, drainer: Drainer) -> None:
         self.member, self.drainer, self.workers = member, drainer, Workers(member)
+        self.polled_on: object = None  # the driver's connection, on PostgreSQL
 
     async def run(self, first: Roster | None) -> None:
         member = self.member
@@ -53,6 +55,7 @@ class Balancer:
             try:
                 roster = roster or await self.read(sql.OWNERS if warming else sql.MEMBERS)
                 due = now() + pause
+                self.notice_new_connection()
                 if warming and (now() >= warm_at or before.difference(roster.members)
                                 or len(roster.free(member.shards)) == member.shards):
                     warming = False
@@ -67,11 +70,19 @@ class Balancer:
             while now() < due and not member.must_leave():
                 await member.runtime.sleep(due - now(), member.sleepers, member.must_leave)
 
+    def notice_new_connection(self) -> None:
+        """It may lead to a new primary, of which idle shards hear only by a renewal."""
+        member = self.member
+        before, self.polled_on = self.polled_on, member.pool.main.db
+        if member.key and self.polled_on is not before:
+            shards = [one.lease for one in list(member.held.values())]
+            member.core.keeper.hurry([member.key, *shards])
+
     def outlast(self, error: Exception) -> None:
         member = self.member
         if member.must_leave() or isinstance(error, Locked) or is_locked(error):
             return
-        if is_passing(error):
+        if is_passing(error) or member.key and is_misconfigured(error):
             member.pool.outage.report(f"poll {member.name}", error)
         else:
             member.fail(error)
@@ -94,17 +105,27 @@ class Balancer:
         active = member.active()
         for tenure in active[most:]:
             tenure.stop()
-        if len(active) < least:
-            await self.take(least - len(active), due)
+        if (count := least - len(active) - self.awaiting_release()) > 0:
+            await self.take(count, due)
+
+    def awaiting_release(self) -> int:
+        """Former shards keep their places until they are free, or members would swap shards."""
+        pending = self.member.core.keeper.resigner.pending
+        return sum(one.state is not LeaseState.RELEASED or one.me in pending
+                   for one in self.member.former())
 
     async def enter(self, roster: Roster, due: float) -> None:
         """Takes a member key."""
         member = self.member
         member.quota = None
-        if member.key:
-            await member.core.keeper.give_up(member.key, at_once=False)
-        slots = roster.free(2 * len(roster.members) + 16, f"member/{member.shards}/")
-        async for ownership in self.win(slots, 1, due):
+        slots = set(roster.free(2 * len(roster.members) + 16, f"member/{member.shards}/"))
+        former = set()
+        if key := member.key:
+            # On SQLite, a transaction could hold the release up.
+            await member.core.keeper.give_up(key, at_once=not member.pool.sqlite)
+            if key.name[1] not in roster.labels or key.me[1:3] in roster.members:
+                former.add(key.name[1])
+        async for ownership in self.win(slots | former, former, 1, due):
             member.key = ownership.lease
 
     async def take(self, count: int, due: float) -> None:
@@ -112,7 +133,7 @@ class Balancer:
         member = self.member
         free = set((await self.read(sql.OWNERS)).free(member.shards))
         keys = free - self.held_in_process() - self.workers.paused()
-        async for ownership in self.win(list(keys), count, due):
+        async for ownership in self.win(keys, {one.name[1] for one in member.former()}, count, due):
             self.workers.begin(Tenure(ownership, member.shards, member.turns, member.watchers))
 
     def held_in_process(self) -> set[str]:
@@ -122,14 +143,17 @@ class Balancer:
                 for member in list(core.members) if member.namespace == namespace
                 for number in list(member.held)}
 
-    async def win(self, keys: list[str], count: int, due: float) -> AsyncIterator[Ownership]:
-        """Yields up to `count` of these keys. It tries one even if it is late."""
+    async def win(self, keys: set[str], former: set[str], count: int,
+                  due: float) -> AsyncIterator[Ownership]:
+        """Yields up to `count` of these keys, former ones first. It tries one even when late."""
         # Not the module's generator, which the application may seed alike in each process.
-        random.Random().shuffle(keys)
-        for key in keys:
+        generator = random.Random()
+        for key in sorted(keys, key=lambda key: (key not in former, generator.random())):
             if self.member.must_leave():
                 return
             ownership = Ownership(self.member.core, self.member.namespace, key)
+            ownership.lease.standing = True
+            ownership.lease.clock.is_idle = lambda: True  # a member key has no work
             if await try_once(ownership, self.member.must_leave):
                 count -= 1
                 yield ownership

@@ -54,6 +54,7 @@ async def assert_on(ownership: Ownership, connection: object) -> Joined:
         joined.xid = await job.step(run, me)
     elif not joined.sqlite:
         joined.xid = (await run(sql.JOIN, *me))[0]
+    ownership.lease.clock.restart()
     return joined
 
 
@@ -62,6 +63,7 @@ async def renew_in(ownership: Ownership, joined: Joined) -> None:
     keeper, lease = ownership.core.keeper, ownership.lease
     await run_in(ownership, joined, sql.RENEW, *lease.me,
                  keeper.lease_ms if lease.may_renew() else lease.shortest_ms())
+    lease.clock.restart()  # before `due` looks for stalls
     if now() >= keeper.due_at:  # busy transactions may be keeping the renewals out
         with suppress(Exception):
             await joined.run(sql.RENEW_MANY, as_json(keeper.due()), keeper.lease_ms)
@@ -143,6 +145,7 @@ async def conclude(ownership: Ownership, job: Job, inside: Joined | None) -> Non
 async def release_in(ownership: Ownership, joined: Joined) -> None:
     lease, core = ownership.lease, ownership.core
     await run_in(ownership, joined, sql.ASSERT, *lease.me)  # a release does not raise a refusal
+    lease.release_sent = True
     await run_in(ownership, joined, sql.RELEASE, *lease.me)
     core.keeper.drop(lease)
     left_open[(core.pool.place, *lease.name)] = lease.holder, joined.xid, lease.me

@@ -13,7 +13,7 @@ from ._before_once import PlainCalls
 from ._connection import Connection, GiveUp, first, never
 from ._core import all_sessions, left_open
 from ._errors import (ConnectionLost, Contended, Locked, Refused, SetupError, Unconfirmed,
-                      UnknownOutcome, is_contention, is_locked, is_passing)
+                      UnknownOutcome, is_contention, is_locked, is_misconfigured, is_passing)
 from ._job import Answer, Calls, Job
 from ._log import LONG_WAIT, describe, escape, warn
 from ._ownership import Ownership
@@ -43,9 +43,9 @@ async def claim(ownership: Ownership, epoch: int, writer: str | UUID | None) -> 
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
 
 
-async def acquire(ownership: Ownership, wait: float, leading: bool = False) -> Answer:
+async def acquire(ownership: Ownership, wait: float, has_led: bool = False) -> Answer:
     """Returns the last poll's answer. The key is then owned, unless the owner's job is not due."""
-    campaign = Campaign(ownership, wait, leading)
+    campaign = Campaign(ownership, wait, has_led)
     try:
         return await campaign.run()
     except BaseException as error:
@@ -73,15 +73,15 @@ async def try_once(ownership: Ownership, give_up: GiveUp) -> bool:
 
 
 class Campaign:
-    def __init__(self, ownership: Ownership, wait: float, leading: bool,
+    def __init__(self, ownership: Ownership, wait: float, has_led: bool,
                  give_up: GiveUp = never) -> None:
         self.ownership, self.core, self.pool = ownership, ownership.core, ownership.core.pool
-        self.name, self.give_up = ownership.lease.name, give_up
+        self.name, self.give_up, self.has_led = ownership.lease.name, give_up, has_led
         self.who = (*self.name, str(uuid4()))
         self.began = now()
         self.end, self.endless = self.began + wait, wait == math.inf
         # Otherwise a mistyped address would look like a key that is never free.
-        self.awaits_database = leading or not self.endless
+        self.awaits_database = ownership.lease.standing or not self.endless
         self.entry: Resignation | None = None  # what the database may know of this campaign
         self.locked = False  # whether the last poll found the SQLite file locked
         self.answer: Answer = {}
@@ -108,7 +108,7 @@ class Campaign:
                 if failure and not is_contention(failure):
                     raise self.core.final(failure)
                 raise await self.contended(self.obstacle(failure))
-            if isinstance(failure, ConnectionLost):
+            if failure and (isinstance(failure, ConnectionLost) or is_misconfigured(failure)):
                 self.pool.outage.report(f"ask for {describe(*self.name)}", failure)
             elif not told and now() - self.began >= LONG_WAIT:
                 told = True
@@ -125,6 +125,8 @@ class Campaign:
             return not self.endless
         if isinstance(error, Refused):  # the key was won, and lost before the first renewal
             return bool(self.answer.get("owned"))
+        if is_misconfigured(error):
+            return self.has_led
         return is_contention(error) or is_passing(error) and bool(
             self.core.terms or self.awaits_database)
 

@@ -60,5 +60,8 @@ class Connection:
     def cut(self) -> None:
         """Ends any statement that waits for the server. Any thread may call it."""
 
+    def interrupt(self) -> None:
+        """Ends any statement that runs in this process. Any thread may call it."""
+
     async def close(self) -> None:
         raise NotImplementedError

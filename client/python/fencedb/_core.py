@@ -1,17 +1,19 @@
 """What the owners of a session share. _session.py offers it with and without asyncio."""
 from __future__ import annotations
 
+import math
 import os
 import weakref
 from functools import partial
 from typing import Any, Callable
 
-from ._arguments import Duration, label_text, lease_seconds
+from ._arguments import Duration, label_text, lease_seconds, stall_seconds
 from ._connection import GiveUp, never
 from ._errors import ReadOnly, SetupError
 from ._keeper import Keeper
 from ._lease import Terms
 from ._pool import Pool
+from ._progress import Watch
 from ._runtime import Runtime, now, wake
 
 sessions: dict[int, weakref.ref[Core]] = {}
@@ -47,8 +49,10 @@ if hasattr(os, "register_at_fork"):
 
 class Core:
     def __init__(self, connect: Callable[[], Any], runtime: Runtime, lease: Duration,
-                 label: str | None, single: bool = False) -> None:
+                 label: str | None, max_stall: Duration | None, single: bool = False) -> None:
         self.runtime, self.seconds, self.given_label = runtime, lease_seconds(lease), label
+        self.given_max_stall = stall_seconds(max_stall, self.seconds)
+        self.max_stall = self.given_max_stall or math.inf
         # With the defaults, this is just above the server's own limit, commit_wait.
         patience = min(max(self.seconds * 0.4, 5), 30)
         self.create_pool = partial(Pool, connect, runtime, single, patience)
@@ -57,7 +61,8 @@ class Core:
     def start_afresh(self) -> None:
         self.label = label_text(self.given_label)
         self.pool = self.create_pool()
-        self.keeper = Keeper(self.pool, self.seconds)
+        self.keeper = Keeper(self.pool, self.seconds,
+                             Watch(self.label, self.seconds, self.given_max_stall))
         self.opening = self.runtime.Gate()
         self.terms: Terms | None = None  # known once it has connected
         self.closed = False

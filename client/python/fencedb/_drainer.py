@@ -4,10 +4,10 @@ It only queues its releases, so that neither a silent database nor a transaction
 from __future__ import annotations
 
 import math
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from ._errors import Refused
 from ._log import warn
 from ._member import Member, State
 from ._runtime import now
@@ -63,12 +63,22 @@ class Drainer:
             drained = tenure.stopped_at < math.inf and now() >= self.due_at(tenure)
             if drained or tenure.lease.error:
                 await release(tenure.lease)
+            if tenure.lease.lost and tenure.lease.clock.stalled and not tenure.stall_handled:
+                self.handle_stall(tenure)
             if drained and member.held.pop(tenure.number, None) is tenure:
                 self.end_work(tenure)
         self.overdue = [one for one in self.overdue + member.turns.take_back() if one.connection]
-        with suppress(IndexError):
-            while True:
-                await keeper.resigner.resign(member.turns.cancels.popleft(), at_once=False)
+        keeper.resigner.start()  # their cuts have queued a Cancel each
+
+    def handle_stall(self, tenure: Tenure) -> None:
+        """The quotas give the shard back to this member, so one that cannot serve it must leave."""
+        tenure.stall_handled = True
+        if tenure.task:
+            tenure.task.cancel()
+        if any(one.number == tenure.number and one is not tenure
+               for one in list(self.member.working)):
+            self.member.fail(Refused(f"the work of shard {tenure.number} stalled while its earlier"
+                                     " work still runs; restart the process"))
 
     def end_work(self, tenure: Tenure) -> None:
         drain = self.member.drain

@@ -108,6 +108,10 @@ def is_locked(error: BaseException) -> bool:
     return type(error).__module__ == "sqlite3" and "is locked" in str(error)
 
 
+def is_interrupted(error: BaseException) -> bool:
+    return type(error).__module__ == "sqlite3" and str(error) == "interrupted"
+
+
 def is_contention(error: BaseException) -> bool:
     """Whether a statement failed only because of other transactions, or of a timeout."""
     error = driver_error(error)
@@ -119,6 +123,11 @@ def is_passing(error: BaseException) -> bool:
     if is_disconnect(error):
         return not REFUSED_LOGIN.search(str(error))
     return is_contention(error) or sqlstate(driver_error(error)) in ("25006", "53300")
+
+
+def is_misconfigured(error: BaseException | None) -> bool:
+    """ZF012, which passes after a good start: policy quorum may lack a standby for a while."""
+    return isinstance(error, SetupError) and error.code == "ZF012"
 
 
 def passes(error: BaseException | None) -> bool:

@@ -42,7 +42,8 @@ class Shard(BaseShard, Owner[Connection]):
     and appends of a fleet's shards and opened keys share two connections."""
 
     def wait_for_stop(self, timeout: Duration | None = None) -> bool:
-        """Waits up to `timeout` seconds for the shard to stop, and returns `stopping`."""
+        """Waits up to `timeout` seconds for the shard to stop, and returns `stopping`. With a
+        timeout, the wait counts as progress."""
         return finish(self._tenure.wait_for_stop(timeout))
 
     def open(self, namespace: str, key: Key) -> Owner[Connection]:

@@ -13,6 +13,7 @@ from ._connection import Connection
 from ._errors import TYPES, Refused, is_locked, sqlstate
 from ._lease import Lease
 from ._pool import Pool
+from ._progress import Watch
 from ._resigner import Resigner
 from ._runtime import now, wake
 
@@ -25,8 +26,8 @@ def as_json(leases: list[Lease]) -> str:
 
 
 class Keeper:
-    def __init__(self, pool: Pool, seconds: float) -> None:
-        self.pool, self.runtime = pool, pool.runtime
+    def __init__(self, pool: Pool, seconds: float, watch: Watch) -> None:
+        self.pool, self.runtime, self.watch = pool, pool.runtime, watch
         self.seconds, self.lease_ms = seconds, round(seconds * 1000)
         self.pause = min(seconds / 20, 0.5)  # between failed renewals
         self.leases: set[Lease] = set()
@@ -65,12 +66,19 @@ class Keeper:
 
     async def give_up(self, lease: Lease, at_once: bool = True) -> bool:
         """False if the release was left to the background."""
-        return not self.drop(lease) or await self.resigner.resign(lease.me, at_once)
+        return not self.drop(lease) or await self.resigner.release(lease, at_once)
+
+    def hurry(self, leases: list[Lease]) -> None:
+        for lease in leases:
+            lease.renew_at = min(lease.renew_at, now())
+        self.due_at = now()
+        wake(self.sleepers)
 
     async def keep(self, connection: Connection) -> None:
         try:
             while not self.stopped and connection in self.running:
                 await self.renew_due(connection)
+                self.resigner.start()  # a loss may have queued a Cancel
                 # Timers stand still while the machine is suspended, and new owners wake nobody.
                 await self.runtime.sleep(min(self.due_at - now(), self.seconds / 10, 1),
                                          self.sleepers, lambda: self.stopped)
@@ -84,8 +92,10 @@ class Keeper:
         leases, began = [one for one in list(self.leases) if not one.loss()], now()
         if all(one.renew_at > began for one in leases):
             return []
-        return [one for one in leases
-                if one.renew_at <= began + self.seconds / 6 and one.may_renew()][:MOST_AT_ONCE]
+        due = [one for one in leases if one.renew_at <= began + self.seconds / 6]
+        for one in due:
+            self.watch.examine(one.clock, one.name, one.holder, one.standing)
+        return [one for one in due if one.may_renew()][:MOST_AT_ONCE]
 
     async def make_way(self) -> None:
         """Call before a write. SQLite's lock has no queue, so a busy writer renews by itself."""
@@ -142,6 +152,7 @@ class Keeper:
             codes = dict.fromkeys(range(len(due)), "ZF012")
         for index, lease in enumerate(due):
             if index in codes:
+                lease.note_refusal(codes[index])  # the renewal below may get no answer
                 lease.renew_at = now() + self.pause
             else:
                 lease.count_from(sent)
@@ -180,6 +191,7 @@ class Keeper:
 
     async def stop(self) -> None:
         """Waits up to a second for the background, which may hang in a statement."""
+        self.resigner.start()
         self.dismiss()
         wake(self.sleepers)
 

@@ -5,19 +5,21 @@ import asyncio
 import inspect
 import math
 from contextlib import suppress
+from functools import partial
 from typing import Any, Awaitable, Callable
 
 from ._arguments import Duration, Key
 from ._block import leave
 from ._campaign import acquire
 from ._core import Core
-from ._errors import Conflict, Refused, UnknownOutcome, passes
+from ._errors import Conflict, Refused, UnknownOutcome, is_misconfigured, passes
 from ._lease import State
 from ._log import describe, summary, warn
+from ._overseer import Overseer, Stuck
 from ._owner import AsyncOwner, Base, Connection, Owner, owner_of
 from ._ownership import Ownership
 from ._runtime import Result, Tasks, Threads, finish, now
-from ._signals import on_sigterm
+from ._signals import Interrupter, on_sigterm
 
 AGAIN = object()  # the result of a term after which the leader campaigns again
 
@@ -34,22 +36,18 @@ async def is_survivable(ownership: Ownership, error: Exception) -> bool:
     """Whether the leader campaigns again after this error of its work."""
     if isinstance(error, (Refused, Conflict, UnknownOutcome)) or passes(error):
         return True
-    # A refusal can hide in any error, so the database is asked.
-    return ownership.lease.state is not State.RELEASED and (
-        passes(await ownership.probe()) or ownership.lease.state is State.LOST)
+    if ownership.lease.state is State.RELEASED:
+        return False
+    answer = await ownership.probe()  # a refusal can hide in any error
+    return passes(answer) or is_misconfigured(answer) or ownership.lease.state is State.LOST
 
 
-async def serve(ownership: Ownership, owner: Base, work: Callable[[Any], Any]) -> Any:
+async def serve(ownership: Ownership, work: Callable[[], Any], interrupter: Interrupter) -> Any:
     """One term. Returns the work's result if it ended while the key was owned, and else AGAIN."""
-    lease, runtime, survivable = ownership.lease, ownership.core.runtime, False
+    lease, survivable = ownership.lease, False
     try:
         try:
-            result = work(owner)
-            if inspect.isawaitable(result) != runtime.awaits:
-                if inspect.iscoroutine(result):
-                    result.close()
-                raise TypeError("use lead_async if work is an async function, and lead otherwise")
-            result = await runtime.result(result)
+            result = await Overseer(ownership, interrupter).run(work)
         except BaseException as error:
             try:  # only possible before the release
                 survivable = isinstance(error, Exception) and await is_survivable(ownership, error)
@@ -59,6 +57,9 @@ async def serve(ownership: Ownership, owner: Base, work: Callable[[Any], Any]) -
         ended = lease.state is State.RELEASED or not lease.loss()
         await leave(ownership, None)
         return result if ended else AGAIN
+    except Stuck as stuck:
+        assert lease.error
+        raise lease.error from stuck
     except Exception as error:
         if lease.state is State.INHERITED or not (
                 survivable or await is_survivable(ownership, error)):
@@ -69,15 +70,19 @@ async def serve(ownership: Ownership, owner: Base, work: Callable[[Any], Any]) -
         return AGAIN
 
 
-async def reign(core: Core, kind: type[Base], namespace: str, key: Key,
-                work: Callable[[Any], Any]) -> Any:
+async def reign(core: Core, kind: type[Base], namespace: str, key: Key, work: Callable[[Any], Any],
+                max_hold: Duration | None, interrupter: Interrupter) -> Any:
     if not callable(work) or inspect.iscoroutinefunction(work) and not core.runtime.awaits:
         raise TypeError("work must be a function; for an async one, use lead_async")
+    has_led = False
     try:
         while True:
-            ownership, began = Ownership(core, namespace, key), now()
-            await acquire(ownership, math.inf, leading=True)
-            if (result := await serve(ownership, owner_of(kind, ownership), work)) is not AGAIN:
+            ownership, began = Ownership(core, namespace, key, max_hold), now()
+            ownership.lease.standing = True
+            await acquire(ownership, math.inf, has_led)
+            has_led = True
+            result = await serve(ownership, partial(work, owner_of(kind, ownership)), interrupter)
+            if result is not AGAIN:
                 return result
             if ownership.lease.state is State.INHERITED:
                 raise RuntimeError("the campaign belongs to the parent process; call lead again")
@@ -89,31 +94,42 @@ async def reign(core: Core, kind: type[Base], namespace: str, key: Key,
 
 def lead(connect: Callable[[], Connection], namespace: str, key: Key,
          work: Callable[[Owner[Connection]], Result], *, lease: Duration = 30,
-         label: str | None = None, handle_signals: bool = True) -> Result | None:
+         label: str | None = None, max_hold: Duration | None = None,
+         max_stall: Duration | None = None, handle_signals: bool = True) -> Result | None:
     """Waits for the database and the key, and calls `work(owner)`. It campaigns again if the key is
     lost when `work` ends, or if `work` raises an error that passes, such as a broken connection.
-    Otherwise it releases the key, and returns or raises what `work` did. The other arguments are
-    those of Session.
+    Otherwise it releases the key, and returns or raises what `work` did. `max_hold` ends the
+    renewals of each term, even of a healthy one. The other arguments are those of Session.
+
+    With `max_stall`, it raises the loss if `work` stays stuck after it, so that a supervisor can
+    restart the process. For that it must interrupt `work`, which needs the main thread and its own
+    handler of SIGTERM. Otherwise it logs an error, and goes on waiting for `work`.
 
     In the main thread, SIGTERM interrupts `work`, releases the key and returns None, unless
     `handle_signals` is false. SIGINT does the same, but raises KeyboardInterrupt."""
     def stop() -> None:
         raise Terminated
-    core = Core(connect, Threads, lease, label, single=True)
-    with on_sigterm(stop, handle_signals, campaign(namespace, key), "lead"), suppress(Terminated):
-        result: Result = finish(reign(core, Owner, namespace, key, work))
-        return result
+    core, interrupter = Core(connect, Threads, lease, label, max_stall, single=True), Interrupter()
+    with on_sigterm(stop, handle_signals, campaign(namespace, key), "lead", interrupter):
+        with suppress(Terminated):
+            result: Result = finish(reign(core, Owner, namespace, key, work, max_hold, interrupter))
+            return result
     return None
 
 
 async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
                      work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *,
                      lease: Duration = 30, label: str | None = None,
+                     max_hold: Duration | None = None, max_stall: Duration | None = None,
                      handle_signals: bool = True) -> Result | None:
     """lead for asyncio. SIGTERM cancels `work`. Cancelling this call releases the key too, so as a
-    task beside a server, pass `handle_signals=False` and cancel it when the server stops."""
-    core = Core(connect, Tasks, lease, label, single=True)
-    task: asyncio.Task[Result] = asyncio.create_task(reign(core, AsyncOwner, namespace, key, work))
+    task beside a server, pass `handle_signals=False` and cancel it when the server stops.
+
+    With `max_stall`, `work` is a task of its own, which is cancelled if it is stuck after a loss.
+    If it has not ended a lease later, this call raises the loss and leaves the task behind."""
+    core = Core(connect, Tasks, lease, label, max_stall, single=True)
+    task: asyncio.Task[Result] = asyncio.create_task(
+        reign(core, AsyncOwner, namespace, key, work, max_hold, Interrupter()))
     with on_sigterm(lambda: task.get_loop().call_soon_threadsafe(task.cancel), handle_signals,
                     campaign(namespace, key), "lead") as caught:
         try:

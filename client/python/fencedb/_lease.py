@@ -2,13 +2,17 @@
 from __future__ import annotations
 
 import math
+import threading
+from contextlib import nullcontext
 from enum import Enum, auto
 from typing import Any, Callable, NamedTuple
 
 from ._errors import FenceError, Refused
 from ._log import describe, warn
+from ._progress import Clock
 from ._runtime import Runtime, now, wake
 
+SUPERSEDED = "ZF001", "ZF003"  # the database has ended the ownership, so no release is needed
 EARLY = "; the lease had not expired, so the owner was deposed or superseded"
 
 
@@ -33,6 +37,10 @@ class Lease:
     # A key that was opened under a shard has no lease of its own, and ends with that of the shard.
     shard: Lease | None = None
     owner: Any = None  # what every `open` of such a key returns
+    standing = False  # a leader's key, a shard or a member key, which is wanted again at once
+    lost = False  # it has ended other than by a release
+    superseded = False  # some call was refused with one of those codes, even after a loss
+    release_sent = False  # even without an answer, or in the application's transaction
 
     def __init__(self, namespace: str, key: str) -> None:
         self.name = namespace, key
@@ -40,6 +48,8 @@ class Lease:
         self.me: tuple[Any, ...] = ()  # namespace, key, epoch and writer, once it is acquired
         self.holder: object = None  # the thread or task that acquired it
         self.renew_at = self.lost_at = self.held_until = math.inf
+        self.clock = Clock()
+        self.claim_ticket = threading.Lock()  # taken for good by the claim after a failover
         self.error: FenceError | None = None  # the first reason why it is no longer held
         self.on_cut: Callable[[], object] = bool
         self.sleepers: list[Callable[[], object]] = []
@@ -49,9 +59,11 @@ class Lease:
               sent: float) -> None:
         self.me, self.terms, self.holder, self.state = me, terms, holder, State.HELD
         self.held_until = now() + max_hold
+        self.clock.restart()
         self.count_from(sent)
 
     def begin_under(self, shard: Lease, epoch: int, writer: str, owner: object) -> None:
+        self.clock = shard.clock
         self.begin((*self.name, epoch, writer), shard.terms, None, math.inf, sent=math.inf)
         self.shard, self.owner, shard.opened[self.name] = shard, owner, self
         self.loss()  # the shard may have ended just now
@@ -67,7 +79,7 @@ class Lease:
             self.renew_at, self.lost_at = sent + seconds / 3, sent + seconds * 3 / 4
 
     def may_renew(self) -> bool:
-        if now() >= self.held_until:
+        if self.clock.stalled or now() >= self.held_until:
             self.renew_at = math.inf
         return self.renew_at < math.inf
 
@@ -77,7 +89,9 @@ class Lease:
             self.announce_end()
         elif self.error is None and now() >= self.lost_at:
             reason = "the lease was not renewed in time and may expire"
-            if self.renew_at == math.inf:
+            if self.clock.stalled:
+                reason = "the work stalled for longer than max_stall"
+            elif self.renew_at == math.inf:
                 reason = "the key was held for longer than max_hold"
             elif self.terms.sqlite:
                 reason += "; a long write transaction may have locked the SQLite file"
@@ -90,10 +104,15 @@ class Lease:
         if self.state is State.NEW:
             raise RuntimeError("the key is not acquired yet; use the owner in a with statement")
 
+    def note_refusal(self, code: str | None) -> None:
+        if code in SUPERSEDED:
+            self.superseded = True
+
     def lose(self, error: FenceError, cut: bool = False) -> FenceError:
         """`cut` also ends the owner's transaction, in which a statement may hang."""
+        self.note_refusal(error.code)
         if self.error is None:
-            self.error, self.state = error, State.LOST
+            self.lost, self.error, self.state = True, error, State.LOST
             # Once there is a successor, the refusal no longer mentions a depose.
             early = error.code == "ZF001" and now() < self.lost_at < math.inf
             warn("%s lost %s: %s%s", self.terms.label, describe(*self.name), error,
@@ -117,7 +136,7 @@ class Lease:
         error = self.error = self.error or Refused("the key was released")
         self.state, self.on_cut = State.RELEASED, bool
         self.announce_end()
-        return before in (State.HELD, State.LOST) and error.code not in ("ZF001", "ZF003")
+        return before in (State.HELD, State.LOST) and error.code not in SUPERSEDED
 
     def leave_to_parent(self) -> None:
         self.error, self.state = Refused("the key belongs to the parent process"), State.INHERITED
@@ -125,8 +144,10 @@ class Lease:
             lease.leave_to_parent()
 
     async def wait(self, runtime: Runtime, seconds: float, done: Callable[[], object]) -> None:
-        """Until `done()`, which a loss must make true."""
+        """Until `done()`, which a loss must make true. An endless wait may only be watching work
+        that hangs elsewhere, so it is no progress."""
         end = now() + seconds
-        while not done() and now() < end:
-            # At most a second, because timers stand still while the machine is suspended.
-            await runtime.sleep(min(min(end, self.lost_at) - now(), 1), self.sleepers, done)
+        with self.clock.waiting() if seconds < math.inf else nullcontext():
+            while not done() and now() < end:
+                # At most a second, because timers stand still while the machine is suspended.
+                await runtime.sleep(min(min(end, self.lost_at) - now(), 1), self.sleepers, done)

@@ -49,6 +49,8 @@ class Member:
         self.key: Lease | None = None  # the member key
         self.quota: int | None = None  # by the previous poll, if that listed this member
         self.held: dict[int, Tenure] = {}  # the oldest first, with those that still drain
+        self.latest: dict[int, Tenure] = {}  # of every shard that it has ever held
+        self.working: set[Tenure] = set()  # whose work still runs, even after the drain
         self.reached = [State.NEW]
         self.error: Exception | None = None  # why it leaves
         self.watchers: list[Callable[[], object]] = []  # woken when a drain may begin or end
@@ -114,7 +116,8 @@ class Member:
     async def leave(self) -> None:
         self.start_leaving()
         me = self.runtime.me()  # work would wait for itself
-        if not self.is_inherited() and all(one.worker != me for one in list(self.held.values())):
+        if not self.is_inherited() and all(one.lease.clock.worker != me
+                                           for one in list(self.held.values())):
             await self.until_left()
 
     async def wait(self) -> None:
@@ -127,6 +130,10 @@ class Member:
     async def until_left(self) -> None:
         while not self.has_left():
             await self.runtime.sleep(1, self.sleepers, self.has_left)
+
+    def former(self) -> list[Lease]:
+        """The shards that it has lost, or whose work has failed, and that it has not won again."""
+        return [one.lease for one in list(self.latest.values()) if one.lease.lost or one.failed]
 
     def active(self) -> list[Tenure]:
         return [one for one in list(self.held.values()) if not one.is_stopping()]

@@ -1,6 +1,7 @@
 """Ownership of one key for the length of a with statement."""
 from __future__ import annotations
 
+import math
 import threading
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, AsyncIterator, Awaitable, Callable, Generic, Iterator, NamedTuple, TypeVar
@@ -23,6 +24,7 @@ Connection = TypeVar("Connection")
 Pool = TypeVar("Pool")
 Self = TypeVar("Self", bound="Base")
 LAST_IDX = 2**63 - 1
+LAST_CALL = 1  # seconds for which a release under max_stall waits for another call
 
 
 class Entry(NamedTuple):
@@ -71,6 +73,10 @@ class Base:
         can be that the lease was not renewed, so that only a quarter of it is left."""
         return self._lease.loss()
 
+    def progress(self) -> None:
+        """Tells `max_stall` that the work goes on. It sends nothing, and any thread may call it."""
+        self._lease.clock.restart()
+
     def wrap(self, pool: Pool) -> Pool:
         """Returns a stand-in for a pool of psycopg_pool, whose every transaction asserts the key. A
         statement outside a transaction gets one. Raises TypeError for anything else."""
@@ -90,6 +96,12 @@ class Base:
         except BaseException:
             await core.close()
             raise
+
+    def _patience(self, releasing: bool) -> float:
+        """How long the end waits for a call of another thread or task. That of a with statement
+        lets the call finish, unless the key is gone."""
+        bounded = self._ownership.core.max_stall < math.inf and (releasing or self._lease.error)
+        return LAST_CALL if bounded else math.inf
 
     async def _end(self, ending: Awaitable[object]) -> None:
         try:
@@ -123,8 +135,9 @@ class Owner(Base, Generic[Connection]):
 
     def __init__(self, connect: Callable[[], Connection], namespace: str, key: Key, *,
                  lease: Duration = 30, wait: Duration | None = None,
-                 max_hold: Duration | None = None, label: str | None = None) -> None:
-        core = Core(connect, Threads, lease, label, single=True)
+                 max_hold: Duration | None = None, label: str | None = None,
+                 max_stall: Duration | None = None) -> None:
+        core = Core(connect, Threads, lease, label, max_stall, single=True)
         self._adopt(Ownership(core, namespace, key, max_hold))
         self._wait = seconds("wait", wait)
 
@@ -135,20 +148,32 @@ class Owner(Base, Generic[Connection]):
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         """Releases the key, inside the transaction given to assert_on if that is still open. If a
         takeover has ended that transaction, it raises Refused instead of the driver's error."""
-        # In a forked child, the lock may be held by a thread that is gone.
-        if self._lease.state is not State.INHERITED:
-            with self._turn:
-                finish(self._end(leave(self._ownership, error)))
+        self._end_in_turn(lambda: leave(self._ownership, error), releasing=False)
 
     def release(self) -> None:
         """Gives the key up now, so an open transaction cannot commit. It is safe in a signal
-        handler. If the database cannot be reached, it goes on trying in the background."""
-        if self._lease.state is not State.INHERITED:
-            with self._turn:
-                finish(self._end(self._ownership.give_up()))
+        handler. If the database cannot be reached, it goes on trying in the background.
+
+        It first waits for any call or transaction() of this owner in another thread, however long
+        that takes. With `max_stall` it waits at most a second, and then ends that call."""
+        self._end_in_turn(self._ownership.give_up, releasing=True)
+
+    def _end_in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
+        if self._lease.state is State.INHERITED:  # the lock may be held by a thread that is gone
+            return
+        patience = self._patience(releasing)
+        in_turn = self._turn.acquire(timeout=-1 if patience == math.inf else patience)
+        try:
+            if not in_turn:
+                finish(self._ownership.give_up_in_use())
+            finish(self._end(ending()))
+        finally:
+            if in_turn:
+                self._turn.release()
 
     def wait_for_loss(self, timeout: Duration | None = None) -> FenceError | None:
-        """Waits up to `timeout` seconds for the key to be lost, and returns `loss`."""
+        """Waits up to `timeout` seconds for the key to be lost, and returns `loss`. With a
+        timeout, the wait counts as progress."""
         return finish(self._ownership.wait_for_loss(timeout))
 
     def check(self) -> None:
@@ -184,6 +209,7 @@ class Owner(Base, Generic[Connection]):
                 own.busy = True
                 own.cursor.execute(sql.APPEND.sqlite, lease.me + (idx, payload)).fetchall()
                 ownership.last = ownership.stored = idx
+                lease.clock.restart()
             except Exception as error:
                 raise ownership.noted(refusal_in(error) or core.pool.advised(error)) from None
             except BaseException as error:
@@ -245,8 +271,9 @@ class AsyncOwner(Base, Generic[Connection]):
 
     def __init__(self, connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key, *,
                  lease: Duration = 30, wait: Duration | None = None,
-                 max_hold: Duration | None = None, label: str | None = None) -> None:
-        core = Core(connect, Tasks, lease, label, single=True)
+                 max_hold: Duration | None = None, label: str | None = None,
+                 max_stall: Duration | None = None) -> None:
+        core = Core(connect, Tasks, lease, label, max_stall, single=True)
         self._adopt(Ownership(core, namespace, key, max_hold))
         self._wait = seconds("wait", wait)
 
@@ -255,14 +282,18 @@ class AsyncOwner(Base, Generic[Connection]):
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._end(self._in_turn(lambda: leave(self._ownership, error)))
+        await self._end(self._in_turn(lambda: leave(self._ownership, error), releasing=False))
 
     async def release(self) -> None:
-        await self._end(self._in_turn(self._ownership.give_up))
+        """It first waits for any call or transaction() of this owner in another task, however long
+        that takes. With `max_stall` it waits at most a second, and then ends that call."""
+        await self._end(self._in_turn(self._ownership.give_up, releasing=True))
 
-    async def _in_turn(self, ending: Callable[[], Awaitable[object]]) -> None:
+    async def _in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
         try:
-            async with self._turn.lock():
+            async with self._turn.within(self._patience(releasing)) as in_turn:
+                if not in_turn:
+                    await self._ownership.give_up_in_use()
                 await ending()
         finally:  # cancelled while it waited for its turn
             await self._ownership.give_up(at_once=False)

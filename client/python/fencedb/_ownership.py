@@ -1,6 +1,7 @@
 """Calls as the owner of one key. _owner.py offers them with and without asyncio."""
 from __future__ import annotations
 
+import math
 from typing import Any
 
 from . import _sql as sql
@@ -46,7 +47,7 @@ class Ownership:
         self.joined: list[Joined] = []  # the application's last transaction, and any still open
         self.wrapped = False
         self.turns: Turns | None = None  # in a fleet
-        self.cancel: Cancel | None = None  # for its last transaction, in a fleet on PostgreSQL
+        self.cancel: Cancel | None = None  # for its last transaction, if that `may_cancel`
 
     async def begin(self, epoch: int, writer: str, last: object, sent: float) -> None:
         """Call when a statement that was sent at the time `sent` has won the key."""
@@ -62,11 +63,25 @@ class Ownership:
         self.lease.begin(me, core.terms, core.runtime.me(), self.max_hold, sent)
         core.keeper.add(self.lease)
 
+    def may_cancel(self) -> bool:
+        """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
+        return not self.core.pool.sqlite and bool(self.turns or self.core.max_stall < math.inf)
+
     def cut(self) -> None:
         if connection := self.connection:
             connection.cut()
-            if self.turns and self.cancel:  # the server notices a cut only between statements
-                self.turns.cancels.append(self.cancel)
+            if self.core.max_stall < math.inf:
+                connection.interrupt()
+            if self.cancel:
+                self.core.keeper.resigner.queue(self.cancel)
+
+    async def give_up_in_use(self) -> None:
+        """Gives the key up, and ends the call that another thread or task is in."""
+        keeper = self.core.keeper
+        must_tell = keeper.drop(self.lease)
+        self.cut()
+        if must_tell:  # on SQLite, that call may keep the write lock
+            await keeper.resigner.release(self.lease, at_once=not self.core.pool.sqlite)
 
     async def give_up(self, at_once: bool = True) -> None:
         await self.core.keeper.give_up(self.lease, at_once)
@@ -105,6 +120,7 @@ class Ownership:
 
     async def assert_with(self, run: Run) -> None:
         await (self.job.step(run, self.lease.me) if self.job else run(sql.ASSERT, *self.lease.me))
+        self.lease.clock.restart()
 
     async def append(self, payload: bytes) -> int:
         if self.connection or not self.turns:
@@ -125,6 +141,7 @@ class Ownership:
         if self.connection:
             await self.call(sql.APPEND, *values)
             self.last = idx
+            lease.clock.restart()
             return idx
         if pool.sqlite:
             await self.core.keeper.make_way()
@@ -149,6 +166,7 @@ class Ownership:
         except BaseException as error:
             raise self.in_doubt(error, appended=True)
         self.last = self.stored = idx
+        lease.clock.restart()
         return idx
 
     async def require_end(self, from_idx: int) -> None:

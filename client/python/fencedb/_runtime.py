@@ -5,6 +5,7 @@ The package's logic is written once, as coroutines. With Threads they block and 
 from __future__ import annotations
 
 import asyncio
+import math
 import select
 import socket
 import sys
@@ -199,6 +200,22 @@ class Turn:
         if len(self.locks) == 1:
             return self.locks[0]
         return next((one for one in self.locks[::-1] if one in inner_locks.get()), self.locks[0])
+
+    @asynccontextmanager
+    async def within(self, seconds: float) -> AsyncIterator[bool]:
+        """Yields whether it got the lock in time."""
+        lock = self.lock()
+        if seconds == math.inf:
+            async with lock:
+                yield True
+            return
+        entering = asyncio.create_task(lock.acquire())  # not wait_for: see `outcome`
+        try:
+            await asyncio.wait([entering], timeout=seconds)
+            yield entering.done()
+        finally:
+            if not entering.cancel() and not entering.cancelled():
+                lock.release()
 
     @asynccontextmanager
     async def hold(self) -> AsyncIterator[None]:

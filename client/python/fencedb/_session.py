@@ -47,11 +47,17 @@ class Session(Generic[Connection]):
     to 86,400 seconds; every duration may also be a timedelta or text such as "30s". `label` tells
     others who owns a key, and is host:pid by default. The with statement or the first call
     connects, and raises ConnectionLost for a wrong address, or SetupError if Fence is missing or
-    too old. In a forked child, the session starts afresh and owns nothing."""
+    too old. In a forked child, the session starts afresh and owns nothing.
+
+    With `max_stall`, which is at least the lease, a key is no longer renewed once its work has
+    shown no progress for that long. It is then lost, and its open transaction() is ended. Progress
+    is an assertion, an append, the commit of transaction(), a call of progress(), and time in
+    wait_for_loss or wait_for_stop with a timeout. By default the key is kept, and the work of a
+    leader or a shard is logged after ten leases without progress; math.inf ends that too."""
 
     def __init__(self, connect: Callable[[], Connection], lease: Duration = 30,
-                 label: str | None = None) -> None:
-        self._core = Core(connect, Threads, lease, label)
+                 label: str | None = None, *, max_stall: Duration | None = None) -> None:
+        self._core = Core(connect, Threads, lease, label, max_stall)
 
     def __enter__(self) -> Session[Connection]:
         finish(self._core.open())
@@ -117,6 +123,9 @@ class Session(Generic[Connection]):
         seconds; its open transaction is then cancelled. Unless members are missing, a new process
         takes nothing for `warmup` seconds.
 
+        With `max_stall`, a shard whose work or admissions stall is lost, and taken anew after its
+        drain. If it stalls while its earlier work still runs, the member leaves with Refused.
+
         In an outage it logs that, and returns a fleet without shards that keeps trying. It raises
         only final errors, which `wait` raises if they come later: ConnectionLost for a refused
         login, or SetupError if the fleet has another number of shards, Fence is older than 0.3, or
@@ -157,8 +166,8 @@ class AsyncSession(Generic[Connection]):
     are renewed by a task, so blocking the event loop for too long loses them."""
 
     def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = 30,
-                 label: str | None = None) -> None:
-        self._core = Core(connect, Tasks, lease, label)
+                 label: str | None = None, *, max_stall: Duration | None = None) -> None:
+        self._core = Core(connect, Tasks, lease, label, max_stall)
 
     async def __aenter__(self) -> AsyncSession[Connection]:
         await self._core.open()
@@ -197,7 +206,7 @@ class AsyncSession(Generic[Connection]):
     def join(self, namespace: str, shards: int,
              work: Callable[[AsyncShard[Connection]], Awaitable[object]] | None = None,
              drain: Duration = 10, warmup: Duration = 10) -> Joining[Connection]:
-        """Each shard's `work` is a task."""
+        """Each shard's `work` is a task, which is cancelled when the shard is lost by a stall."""
         return Joining(Member(self._core, namespace, shards, work, drain, warmup,
                               partial(shard_for, AsyncShard)))
 

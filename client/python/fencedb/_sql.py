@@ -94,8 +94,9 @@ GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed'
 DISTRIBUTED = Read("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
                    " AND relnamespace = to_regnamespace('fence_internal'))")
 JOIN = Sql("", "SELECT txid_current(), fence.fence_assert(?, ?, ?, ?)::text")
-ASSERT_IN_FLEET = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
-                          " fence.fence_assert(?, ?, ?, ?)::text")
+BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")
+ASSERT_WITH_BACKEND = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
+                              " fence.fence_assert(?, ?, ?, ?)::text")
 ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current()")
 # These fail in any later transaction, on PostgreSQL with 22P02. Plain SQL has no RAISE.
 SAME_TRANSACTION = Read("", "SELECT CASE WHEN txid_current() = ? THEN '0'"

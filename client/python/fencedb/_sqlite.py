@@ -1,6 +1,7 @@
 """A session's connection to SQLite."""
 from __future__ import annotations
 
+import threading
 from contextlib import closing, contextmanager, suppress
 from typing import Any, Iterator, Sequence
 
@@ -26,6 +27,9 @@ def has_once(db: Any) -> bool:
 
 class SqliteConnection(Connection):
     """SQLite's busy timeout is its deadline."""
+
+    def __init__(self) -> None:
+        self.closing = threading.RLock()  # SQLite must not be interrupted while it closes
 
     async def attach(self, db: Any, limit: float) -> None:
         self.db = db
@@ -86,8 +90,15 @@ class SqliteConnection(Connection):
     def in_transaction(self) -> bool:
         return bool(self.db.in_transaction)
 
+    def interrupt(self) -> None:
+        with self.closing:
+            if db := self.db:
+                with suppress(db.ProgrammingError):  # the application has closed it
+                    db.interrupt()
+
     async def close(self) -> None:
-        db, self.db = self.db, None
+        with self.closing:
+            db, self.db = self.db, None
         if db:
             db.close()
 

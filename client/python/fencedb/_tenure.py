@@ -27,7 +27,9 @@ class Tenure:
         self.turns = ownership.turns = turns
         self.stopped_at = math.inf
         self.users: set[object] = set()  # its work and its admissions
-        self.worker: object = None  # the thread or task of its work
+        self.lease.clock.is_idle = lambda: not self.users
+        self.failed = False  # its work has raised an error
+        self.stall_handled = False
         self.task: Any = None
         self.opening = self.core.runtime.Gate()
         self.lease.sleepers.append(lambda: wake(watchers) if self.lease.error else None)
@@ -48,12 +50,18 @@ class Tenure:
         return error is self.lease.error or bool(self.lease.error and isinstance(error, Refused))
 
     def admit(self, user: object) -> bool:
+        if not self.users:  # or new admissions would hide work that hangs
+            self.lease.clock.restart()
         self.users.add(user)  # before the test, so that a drain on another thread cannot miss it
         if self.is_stopping():
-            self.dismiss(user)
+            self.forget(user)
         return user in self.users
 
     def dismiss(self, user: object) -> None:
+        self.lease.clock.restart()
+        self.forget(user)
+
+    def forget(self, user: object) -> None:
         self.users.discard(user)
         if self.stopped_at < math.inf and self.lease.state is not State.INHERITED:
             wake(self.watchers)

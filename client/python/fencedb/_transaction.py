@@ -6,7 +6,7 @@ from typing import Any
 
 from . import _sql as sql
 from ._connection import ENDED, Connection, first
-from ._errors import ConnectionLost, FenceError, is_disconnect, sqlstate
+from ._errors import ConnectionLost, FenceError, is_disconnect, is_interrupted, sqlstate
 from ._lease import State
 from ._ownership import Ownership, require_transaction
 from ._pool import twice
@@ -50,8 +50,8 @@ class Transaction:
         ownership.require_key()
         self.connection = ownership.connection = await self.pool.take(0, self.lease.loss, lend=True)
         try:
-            if ownership.turns and not self.pool.sqlite:
-                pid, txid, _ = await self.begin_with(sql.ASSERT_IN_FLEET, *self.lease.me)
+            if ownership.may_cancel():
+                pid, txid = await self.begin_with_backend()
                 ownership.cancel = Cancel(*self.lease.name, pid, txid)
                 self.txid = txid if self.checked else None
             elif self.checked and not self.pool.sqlite:
@@ -64,6 +64,15 @@ class Transaction:
             ownership.connection = None
             await self.pool.give(self.connection)
             raise
+        self.lease.clock.restart()
+
+    async def begin_with_backend(self) -> Any:
+        """Begins and asserts, and returns the IDs of the server's process and the transaction."""
+        if not self.ownership.job:
+            return (await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me))[:2]
+        await self.ownership.assert_with(self.begin_with)
+        return first(await self.connection.run(sql.BACKEND, (), self.pool.patience,
+                                               self.lease.loss))
 
     async def begin_with(self, query: sql.Sql, *values: object) -> Any:
         """Returns the first row of the transaction's first statement."""
@@ -104,6 +113,7 @@ class Transaction:
         except BaseException as error:
             raise await self.abort(error, sent)
         self.ownership.connection = None
+        self.lease.clock.restart()
         await self.give_back()
 
     async def release_savepoint(self) -> None:
@@ -133,6 +143,8 @@ class Transaction:
                                  or sqlstate(error) == "25006")
         if not isinstance(error, Exception):
             return ownership.in_doubt(error, appended) if committing else error
+        if self.lease.error and is_interrupted(error):
+            return self.lease.error
         if broke and not isinstance(error, FenceError):
             error = ConnectionLost(f"no connection to the database: {error}")
         error = await ownership.explain(error)

@@ -2,7 +2,6 @@
 from __future__ import annotations
 
 import threading
-from collections import deque
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Protocol
@@ -12,7 +11,6 @@ from ._connection import first
 from ._lease import Lease
 from ._log import LONG_WAIT, describe, warn
 from ._pool import Pool
-from ._resigner import Cancel
 from ._runtime import now, wake
 
 last_turn: ContextVar[object] = ContextVar("fencedb_turn", default=object())
@@ -34,7 +32,6 @@ class Turns:
         self.holders: dict[Taker, object] = {}
         self.line: dict[Taker, object] = {}
         self.told = False  # of a long wait, since the line was last empty
-        self.cancels: deque[Cancel] = deque()  # any thread may cut, but the member sends them
         self.lock = threading.RLock()
 
     @property
@@ -56,10 +53,11 @@ class Turns:
             self.pass_on()
         while taker not in self.holders:
             lease.require()
-            if now() >= tell_at:
-                await self.tell(taker)
-            await self.runtime.sleep(1, lease.sleepers,
-                                     lambda: taker in self.holders or lease.error)
+            with lease.clock.waiting():  # if anything hangs, it is another transaction
+                if now() >= tell_at:
+                    await self.tell(taker)
+                await self.runtime.sleep(1, lease.sleepers,
+                                         lambda: taker in self.holders or lease.error)
 
     async def tell(self, taker: Taker) -> None:
         with self.lock:

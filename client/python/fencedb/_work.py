@@ -26,13 +26,14 @@ class Workers:
         tenure.shard = member.shard_for(tenure)
         # Before the shard is held, or its drain could end without the work.
         works = member.work is not None and not member.must_leave() and tenure.admit(self)
-        member.held[tenure.number] = tenure
+        member.held[tenure.number] = member.latest[tenure.number] = tenure
         if works:
             tenure.task = self.runtime.spawn(partial(self.serve, tenure))
 
     async def serve(self, tenure: Tenure) -> None:
         assert self.member.work is not None
-        tenure.worker, began = self.runtime.me(), now()
+        tenure.lease.clock.worker, began = self.runtime.me(), now()
+        self.member.working.add(tenure)
         try:
             result = self.member.work(tenure.shard)
             if inspect.isawaitable(result) == self.runtime.awaits and not (
@@ -48,11 +49,13 @@ class Workers:
                 self.pauses.pop(tenure.number, None)
             if not tenure.has_caused(error):
                 self.report(tenure.number, error)
+            tenure.failed = True
             tenure.stop()
             if not isinstance(error, Exception):
                 raise
         finally:
-            tenure.worker = None
+            tenure.lease.clock.worker = None
+            self.member.working.discard(tenure)
             tenure.dismiss(self)
 
     def report(self, number: int, error: BaseException) -> None:
