@@ -4,79 +4,22 @@ See ../scenes/README.md. The orders are written once. Without --async each runs 
 await suspends."""
 import asyncio
 import contextlib
-import functools
 import gc
-import inspect
 import itertools
-import os
 import queue
 import signal
-import sqlite3
-import sys
 import threading
 import time
 import tracemalloc
 
 import fencedb
 import psycopg
+from actor_base import (AWAITS, LABEL, LATE, MARK, OPTIONS, Event, block_on, connect, deaf_waits,
+                        do, inside, keep, kind_of, limit, owners, pauses, say, session, wait_deafly,
+                        watched)
+from actor_work import Hang, Job, Work, hang_if_told, hangs
 
-AWAITS = sys.argv[1] == "--async"
-URL, LEASE_MS, LABEL, *LATE = sys.argv[1 + AWAITS:]
-OPTIONS = {"lease": f"{LEASE_MS}ms", "label": LABEL}
-KINDS = {fencedb.Refused: "refused", fencedb.Contended: "contended", fencedb.Conflict: "conflict",
-         fencedb.SetupError: "setup", fencedb.ConnectionLost: "connection_lost",
-         fencedb.UnknownOutcome: "unknown_outcome", asyncio.CancelledError: "cancelled"}
-if SQLITE := URL.startswith("sqlite:"):
-    MARK = "?"
-
-    def connect(**options):
-        db = sqlite3.connect(URL.removeprefix("sqlite:"),
-                             int(os.environ.get("BUSY_MS", 20000)) / 1000, **options)
-        if library := os.environ.get("ACTOR_SQLITE_LIBRARY"):  # instead of the package's
-            db.enable_load_extension(True)
-            db.load_extension(library)
-        return db
-else:
-    driver = psycopg.AsyncConnection if AWAITS else psycopg.Connection
-    connect, MARK = functools.partial(driver.connect, URL), "%s"
-session = (fencedb.AsyncSession if AWAITS else fencedb.Session)(connect, **OPTIONS)
-owners, watched, pauses, tasks, fleets = {}, set(), {}, {}, []
-
-
-def say(*words):
-    os.write(1, (" ".join(" ".join(map(str, words)).split()) + "\n").encode())
-
-
-async def do(result):
-    return await result if inspect.isawaitable(result) else result
-
-
-def block_on(coroutine):
-    try:
-        coroutine.send(None)
-    except StopIteration as done:
-        return done.value
-    raise AssertionError("an order was suspended")
-
-
-@contextlib.asynccontextmanager
-async def inside(manager):
-    async with contextlib.AsyncExitStack() as stack:
-        yield await stack.enter_async_context(manager) if AWAITS else stack.enter_context(manager)
-
-
-def limit(ms):
-    return None if ms == "-" else int(ms) / 1000
-
-
-def keep(owner):
-    owners[owner.key] = owner
-    watched.add(owner)
-    return owner.epoch
-
-
-def kind_of(error):
-    return next((KINDS[one] for one in KINDS if isinstance(error, one)), "other")
+tasks, fleets = {}, []
 
 
 def report_losses():
@@ -85,88 +28,6 @@ def report_losses():
             watched.discard(owner)
             if not str(owner.loss).endswith("the key was released"):  # by its fleet
                 say("lost", owner.key, owner.loss.code or "-")
-
-
-class Job:
-    """The steps of the verb `job`."""
-
-    def __init__(self, order, tick, steps):
-        self.order, self.tick, self.steps = order, tick, iter(steps)
-        self.owner, self.connections, self.afterwards = None, {}, contextlib.AsyncExitStack()
-
-    async def connection(self, name):
-        if name not in self.connections:
-            db = self.connections[name] = await do(
-                connect(isolation_level=None) if SQLITE else connect(autocommit=True))
-            self.afterwards.push_async_callback(lambda: do(db.close()))
-            if SQLITE:
-                fencedb.load(db)
-        return self.connections[name]
-
-    async def take_all(self, steps):
-        for step in steps:
-            if step in ("fail", "throw"):
-                raise RuntimeError("thrown")
-            with contextlib.suppress(Exception):
-                await self.take(*step.split(":"))
-
-    async def take(self, step, name=None):
-        db = name and await self.connection(name)
-        statements = {"begin": "BEGIN IMMEDIATE" if SQLITE else "BEGIN", "commit": "COMMIT",
-                      "rollback": "ROLLBACK", "savepoint": "SAVEPOINT s", "undo": "ROLLBACK TO s",
-                      "spoil": "SELECT * FROM no_such_table"}
-        if step in statements:
-            await do(db.execute(statements[step]))
-        elif step == "insert":
-            await self.order.insert(db, self.owner, self.tick)
-        elif step == "pause":
-            await self.order.pause()
-        elif step == "own[":
-            steps = list(iter(self.steps.__next__, "]"))
-            async with inside(self.owner.transaction()) as self.connections["o"]:
-                await self.take_all(steps)
-        elif step == "own-open":
-            transaction = inside(self.owner.transaction())
-            db = await transaction.__aenter__()
-            self.afterwards.push_async_callback(transaction.__aexit__, KeyError, KeyError(), None)
-            await self.order.insert(db, self.owner, self.tick)
-        else:
-            await do({"assert": self.owner.assert_on, "finish": self.owner.finish}[step](db))
-
-
-class Work:
-    """The kinds of work of the verb `join`."""
-
-    def __init__(self, order, kind):
-        self.order, self.kind, self.failed = order, kind, False
-        pauses["stuck"] = self.unstuck = asyncio.Event() if AWAITS else threading.Event()
-
-    async def write(self, shard, note):
-        async with inside(shard.transaction()) as db:
-            await self.order.insert(db, shard, note)
-
-    async def run(self, shard):
-        say("gained", shard.number, keep(shard))
-        if self.kind == "return":
-            return
-        if self.kind == "broken" or self.kind == "fail" and shard.number == 0 and not self.failed:
-            self.failed = True
-            raise RuntimeError("thrown")
-        while not await do(shard.wait_for_stop(0.2 if self.kind == "write" else None)):
-            await self.write(shard, LABEL)
-        say("stopping", shard.number)
-        if self.kind == "write":
-            await self.write(shard, "drained")
-            say("drained", shard.number)
-        elif self.kind == "stuck" and shard.number == 0:
-            while not self.unstuck.is_set():
-                with contextlib.suppress(asyncio.CancelledError):  # at the end of the drain
-                    await do(self.unstuck.wait())
-            try:
-                await self.write(shard, "late")
-                say("late ok")
-            except Exception as error:
-                say("late", kind_of(error))
 
 
 class Order:
@@ -192,10 +53,10 @@ class Order:
         if pause:
             await self.pause()
 
-    async def pause(self):
-        go = pauses[self.id] = asyncio.Event() if AWAITS else threading.Event()
+    async def pause(self, deaf=False):
+        go = pauses[self.id] = Event()
         say(self.id, "paused")
-        await do(go.wait())
+        await (wait_deafly(go) if deaf else do(go.wait()))
 
     async def acquire(self, key, wait, max_hold="-"):
         return keep(await do(session.acquire("scene", key, limit(wait), limit(max_hold))))
@@ -275,12 +136,23 @@ class Order:
         watched.discard(owners[key])
         await do(owners[key].release())
 
-    async def lead(self, key):
+    async def progress(self, key):
+        owners[key].progress()
+
+    async def rest(self, key, timeout):
+        return "lost" if await do(owners[key].wait_for_loss(limit(timeout))) else "-"
+
+    async def hang(self, key, how):
+        hangs[key] = Hang(self, how)
+
+    async def lead(self, key, quiet=None):
         async def work(owner):
-            say("leading", key, owner.epoch)
+            say("leading", key, keep(owner))
             while not await do(owner.wait_for_loss(0.05)):
-                async with inside(owner.transaction()) as db:
-                    await self.insert(db, owner, LABEL)
+                if not quiet:
+                    async with inside(owner.transaction()) as db:
+                        await self.insert(db, owner, LABEL)
+                    await hang_if_told(owner, owner.wait_for_loss)
         if AWAITS:
             await fencedb.lead_async(connect, "scene", key, work, **OPTIONS)
         else:
@@ -389,8 +261,8 @@ async def with_tasks():
         while not ended.is_set():
             report_losses()
             await asyncio.sleep(0.1)
-    if "stuck" in pauses:  # or asyncio.run would wait for work that ignores its cancellation
-        pauses["stuck"].set()
+    for go in deaf_waits:  # or asyncio.run would wait for work that ignores its cancellation
+        go.set()
 
 
 if __name__ == "__main__":
