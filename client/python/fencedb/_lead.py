@@ -39,7 +39,8 @@ async def is_survivable(ownership: Ownership, error: Exception) -> bool:
     if ownership.lease.state is State.RELEASED:
         return False
     answer = await ownership.probe()  # a refusal can hide in any error
-    return passes(answer) or is_misconfigured(answer) or ownership.lease.state is State.LOST
+    return passes(answer) or ownership.lease.state is State.LOST or (
+        is_misconfigured(error) and is_misconfigured(answer))  # not a mistake of the work's own
 
 
 async def serve(ownership: Ownership, work: Callable[[], Any], interrupter: Interrupter) -> Any:
