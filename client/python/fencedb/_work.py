@@ -48,8 +48,8 @@ class Workers:
             if now() - began >= LONGEST_PAUSE * self.member.interval:
                 self.pauses.pop(tenure.number, None)
             if not tenure.has_caused(error):
+                tenure.failed = True
                 self.report(tenure.number, error)
-            tenure.failed = True
             tenure.stop()
             if not isinstance(error, Exception):
                 raise

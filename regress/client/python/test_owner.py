@@ -3,32 +3,14 @@ import asyncio
 import contextlib
 import inspect
 import sqlite3
-import sys
 import traceback
 import uuid
-from pathlib import Path
 
 import psycopg
 import pytest
-import variant
 from client.python.either import (EXTENSIONS, do, everywhere, fencedb, in_loop, inside,
                                   on_postgresql, stored, terminate_others)
 from databases import one
-from program import wait_until
-
-
-@pytest.fixture(name="proxy")
-def start_proxy(start, place_server, place):
-    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
-                  Path(place_server.folder, f".s.PGSQL.{place_server.port}"), takes_orders=True)
-    proxy.dsn = f"{place[1]} port={wait_until(proxy.said).strip()}"
-
-    def obey(order):
-        lines = proxy.said().count("\n")
-        proxy.order(order)
-        wait_until(lambda: proxy.said().count("\n") > lines)
-    proxy.obey = obey
-    return proxy
 
 
 def take_over(database, epoch=9):
