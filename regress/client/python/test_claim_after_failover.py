@@ -5,6 +5,8 @@ import threading
 import psycopg
 import pytest
 from client.python.either import fencedb
+from client.scenes.failover_stage import FailoverStage
+from pgserver import Server
 from program import wait_until
 
 pytestmark = pytest.mark.parametrize("engine", ["postgresql"])
@@ -14,38 +16,38 @@ class Done(BaseException):
     """Ends `lead` after one term."""
 
 
-def epoch_after(place, database, work, dsn=None):
-    """`work` also gets a connection of the application's."""
-    with psycopg.connect(dsn or place[1]) as db, pytest.raises(Done):
-        fencedb.lead(lambda: psycopg.connect(place[1]), "bank", 7, lambda owner: work(owner, db),
-                     lease=600)
+def lead_once(dsn, work):
+    with pytest.raises(Done):
+        fencedb.lead(lambda: psycopg.connect(dsn), "bank", 7, work, lease=600)
+
+
+def epoch(database):
     return database.rows("SELECT epoch FROM oplog_status")[0][0]
 
 
-def lose_by_a_conflict(owner, database):
-    database.rows("SELECT fenced_append('bank', '7', ?, ?, 1, 'first')", owner.epoch, owner.writer)
-    with pytest.raises(fencedb.Conflict):
-        owner.append("second")
-
-
 @pytest.mark.parametrize("refused", [False, True])
-def test_a_refusal_counts_even_if_the_key_was_lost_before(place, database, refused):
-    def work(owner, db):
+def test_a_refusal_counts_even_if_the_key_was_lost_before(start, engine, refused):
+    def work(owner):
+        me = owner.epoch, owner.writer
         with contextlib.suppress(fencedb.Refused), owner:
-            owner.assert_on(db)
-            db.commit()
-            lose_by_a_conflict(owner, database)
+            with psycopg.connect(stage.place[1]) as db:
+                owner.assert_on(db)
+            stage.one("SELECT fenced_append('bank', '7', ?, ?, 1, 'first')", *me)
+            with pytest.raises(fencedb.Conflict):
+                owner.append("second")
+            stage.stop_standby()
+            stage.one("SELECT fence_depose('bank', '7')")
             try:
                 if refused:
-                    database.rows("SELECT fence_depose('bank', '7')")
-                    db.execute("SELECT fence.fence_assert('bank', '7', %s, %s)",
-                               (owner.epoch, owner.writer))
+                    with psycopg.connect(stage.place[1]) as db:
+                        db.execute("SELECT fence.fence_assert('bank', '7', %s, %s)", me)
             finally:
-                db.rollback()
-                database.rows("SELECT fence_declare_restore()")
+                stage.fail_over()  # which loses the depose
         raise Done
 
-    assert epoch_after(place, database, work) == (1 if refused else 2)
+    with Server() as server, contextlib.closing(FailoverStage(server, "python", start)) as stage:
+        lead_once(stage.place[1], work)
+        assert epoch(stage.database) == (1 if refused else 2)
 
 
 def test_a_release_counts_even_unanswered_in_the_applications_transaction(place, database, proxy):
@@ -58,11 +60,13 @@ def test_a_release_counts_even_unanswered_in_the_applications_transaction(place,
         database.rows("SELECT fence_declare_restore()")
         proxy.obey("cut")
 
-    def work(owner, db):
+    def work(owner):
         proxy.obey("hold fence_release")
         threading.Thread(target=fail_over).start()
         with pytest.raises(fencedb.Refused, match="ZF007"), owner:
             owner.assert_on(db)
         raise Done
 
-    assert epoch_after(place, database, work, proxy.dsn) == 1
+    with contextlib.closing(psycopg.connect(proxy.dsn)) as db:
+        lead_once(place[1], work)
+    assert epoch(database) == 1
