@@ -84,6 +84,11 @@ TARGETS = [
                                  ("moves beyond the fewest", "moves", "= 0"))),
     ("50 idle members, percent of a core: extension", "fleets.extension.idle_percent", "<= 6"),
     ("… SQL edition", "fleets.sql.idle_percent", "<= 15"),
+    ("recovery: stale writes that were stored", "recovery.stale", "= 0"),
+    ("… cases that never recovered", "recovery.never", "= 0"),
+    ("… cases that missed their time", "recovery.missed", "= 0"),
+    ("… healthy processes that exited", "recovery.exits", "= 0"),
+    ("… shards of 12 that a restart moved", "recovery.moved", "<= 2"),
     *((f"{what}: instructions vs no history", f"history.{name}.instructions_ratio", "<= 1.04")
       for what, name in (("acquire", "acquire"), ("campaign", "campaign"),
                          ("claim of a new key", "claim_new"), ("claim at a higher epoch", "raise"),

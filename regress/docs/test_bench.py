@@ -14,8 +14,10 @@ BENCH = Path(__file__).resolve().parents[2] / "bench"
 sys.path.append(str(BENCH))
 import plot  # noqa: E402 (the line before is for these)
 from figure import Figure  # noqa: E402
-from parts import scaling  # noqa: E402
+from parts import recovery, scaling  # noqa: E402
 from parts.sql_edition import SqlStage  # noqa: E402
+from recovery_faults import FAULTS  # noqa: E402
+from recovery_teams import STALE, Contestant, Result  # noqa: E402
 from report import Report  # noqa: E402
 from rounds import interleave  # noqa: E402
 from scaling_calls import CALLS, UNMEASURED  # noqa: E402
@@ -99,6 +101,38 @@ def test_a_run_of_bulk_measures_all_its_targets(tmp_path):
     figures = json.loads((tmp_path / "latest.json").read_text())
     assert {key for _, key, _ in TARGETS if key.startswith("bulk.")} <= set(figures)
     assert len(plot.costs(figures)) == 1
+
+
+@pytest.mark.long
+@pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
+def test_a_run_of_recovery_sees_a_stale_write_and_a_leader_that_never_yields(tmp_path):
+    done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "recovery"],
+                          capture_output=True, text=True, check=False, timeout=880)
+    assert done.returncode == 0, done.stderr
+    figures = json.loads((tmp_path / "latest.json").read_text())
+    assert {key for _, key, _ in TARGETS if key.startswith("recovery.")} <= set(figures)
+    assert all(f"recovery.{fault}.fleet_python_extension.stale" in figures for fault in FAULTS)
+    assert figures["recovery.stale"] == figures["recovery.freeze.checked.stale"] == 0
+    assert figures["recovery.freeze.unchecked.stale"] == 1
+    assert "recovery.hang.leader_python_sql.seconds" in figures
+    assert "recovery.hang.checked.seconds" not in figures
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("commits, stale", [
+    ("(0, 1, 10), (0, 1, 11), (0, 2, 12)", 0), ("(0, 1, 10), (0, 2, 11), (0, 1, 12), (0, 2, 13)", 1),
+    ("(0, 2, 10), (0, 1, 11), (0, 1, 12)", 2), ("(0, 2, 10), (1, 1, 11)", 0)])
+def test_a_write_is_stale_after_one_of_a_later_term_to_its_shard(server, commits, stale):
+    assert server.sql(STALE.format(f"(VALUES {commits}) AS c(shard, term, committed)")) == str(stale)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seconds, stale, text", [
+    (5.0, 0, "5.0"), (5.1, 0, "**5.1, missed**"), (None, 0, "**never, missed**"), (1.0, 3, "2.0, **3 stale**")])
+def test_recovery_shows_the_slowest_client(seconds, stale, text):
+    found = {Contestant("leader", "go", "sql"): Result(2.0, 0, 0, 0),
+             Contestant("leader", "node", "sql"): Result(seconds, stale, 0, 0)}
+    assert recovery.cell(FAULTS["failover"], found, found) == text
 
 
 @pytest.mark.parametrize("ratio, more_kb, allowed, verdict", [
