@@ -103,6 +103,7 @@ const OPTIONS = {
   lease: milliseconds(100, DAY),
   wait: milliseconds(0),
   maxHold: milliseconds(1),
+  maxStall: milliseconds(1),
   minInterval: milliseconds(1, Number.MAX_SAFE_INTEGER),
   drain: milliseconds(0, DAY),
   warmup: milliseconds(0, DAY),
@@ -121,6 +122,9 @@ const OPTIONS = {
     if (value && !value.throwIfAborted) throw new TypeError('signal must be an AbortSignal');
   },
 };
+
+/** The options of a session, which every call that makes one accepts. */
+const SESSION = ['lease', 'label', 'logger', 'maxStall'];
 
 /** @type {(given: any, ...allowed: string[]) => OnceOptions & LeadOptions & JoinOptions} */
 function options(given = {}, ...allowed) {
@@ -157,6 +161,6 @@ function optionsAndWork([first, second], needsWork = false) {
 }
 
 module.exports = {
-  driver, integer, key, names, namespace, notGenerator, options, optionsAndWork, shards, text,
-  timeout,
+  SESSION, driver, integer, key, names, namespace, notGenerator, options, optionsAndWork, shards,
+  text, timeout,
 };

@@ -2,7 +2,8 @@
 // Taking a key: by polling for it, or by a claim at a given epoch.
 const { randomUUID } = require('node:crypto');
 const {
-  ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor, isBusy, isPassing,
+  ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor, isBusy,
+  isMisconfigured, isPassing,
 } = require('./errors');
 const { handed } = require('./job');
 const { Link } = require('./link');
@@ -61,7 +62,7 @@ class Campaign {
   }
 
   /** @param {Goal} goal */
-  async #persist({ wait = Infinity, patient = wait < Infinity, epoch, writer, run }) {
+  async #persist({ wait = Infinity, patient = wait < Infinity, epoch, writer, run, hasLed }) {
     const link = this.#link, lease = this.#lease, began = now();
     // A guess at a deadlock can be wrong, so it ends only a wait that nothing else would.
     const endless = wait === Infinity;
@@ -83,7 +84,8 @@ class Campaign {
         // Otherwise a wrong address, or one that leads to a standby, would never be reported.
         const misled = !patient && !link.proven
           && (error instanceof ConnectionLost && !this.#sent || error?.code === '25006');
-        const passes = isPassing(error) || error instanceof Contended && error !== this.#hopeless;
+        const passes = isPassing(error) || error instanceof Contended && error !== this.#hopeless
+          || hasLed && isMisconfigured(error);
         if (misled || !passes) throw error;
         obstacle = error;
       }
@@ -204,6 +206,8 @@ class Campaign {
  * @property {bigint} [epoch] claims the key at this epoch
  * @property {string} [writer] of that claim
  * @property {boolean} [patient] the wait covers the first connection; by default, if it is limited
+ * @property {boolean} [resumes] the key is for a leader or a fleet
+ * @property {boolean} [hasLed] this call of `lead` has had the key before
  * @property {Run} [run] the key is needed only while this is due
  */
 
@@ -223,6 +227,8 @@ const take = async (lease, goal, adopt) => {
     if (!won) return null;
     if (stop.signal.aborted) return link.giveUp(lease).then(() => null);
     lease.stopAt = now() + (goal.maxHold ?? Infinity);
+    lease.resumes = Boolean(goal.resumes);
+    lease.progress.note();
     link.keeper.add(lease);
     return adopt();
   });

@@ -129,6 +129,15 @@ const isPassing = (error) => error instanceof ConnectionLost ? !final.has(error)
   : PASSING.test(error?.code) && !(error.code === '08P01'
     && (POOLER_REFUSES.test(error.message) || WRONG_PARAMETERS.test(error.message)));
 
+/** Even a refused login may be repaired within a lease. @type {(error: unknown) => boolean} */
+const mayPass = (error) => error instanceof ConnectionLost || isPassing(error);
+
+/**
+ * After a good start this is transient, as when policy quorum lacks a standby for a while.
+ * @type {(error: any) => boolean}
+ */
+const isMisconfigured = (error) => error?.code === 'ZF012';
+
 /** The severity is translated, so the codes are needed too. @type {(error: any) => boolean} */
 const isFatal = (error) => error?.severity === 'FATAL'
   || /^(08...|57P0.|25P0[34])$/.test(error?.code) && !WRONG_PARAMETERS.test(error.message);
@@ -159,6 +168,6 @@ function lost(error, login = error.code === '08P01') {
 
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
-  driverError, errorFor, escape, hide, inDoubt, isBreak, isBusy, isFatal, isOutage, isPassing, lost,
-  refusalIn,
+  driverError, errorFor, escape, hide, inDoubt, isBreak, isBusy, isFatal, isMisconfigured, isOutage,
+  isPassing, lost, mayPass, refusalIn,
 };

@@ -4,7 +4,8 @@
 const { randomInt } = require('node:crypto');
 const check = require('./arguments');
 const { take } = require('./campaign');
-const { Contended, SetupError, isOutage, isPassing } = require('./errors');
+const { Contended, Refused, SetupError, isMisconfigured, isOutage, isPassing } =
+  require('./errors');
 const { Group } = require('./group');
 const { shardOf } = require('./hash');
 const { Lease } = require('./lease');
@@ -28,8 +29,18 @@ class Fleet {
   #tenures = new Map();
   /** By shard, its work's failures in a row. @type {Map<number, {count: number, until: number}>} */
   #failures = new Map();
+  /** Shards that it lost or whose work failed, until it wins them. @type {Map<string, Lease>} */
+  #former = new Map();
+  /** The shards whose work runs, even if they are long gone. @type {Set<Lease>} */
+  #working = new Set();
+  /** Why it leaves, if that is stuck work. @type {Refused | undefined} */
+  #stuck;
   /** @type {Lease | undefined} */
   #member;
+  /** The member key that it has held last, if any. @type {string | undefined} */
+  #slot;
+  /** The connection of the previous poll. @type {unknown} */
+  #db;
   /** The release of the last member key. @type {Promise<void> | undefined} */
   #resigned;
   /** That of the previous poll, if this process was a member then. @type {number | undefined} */
@@ -125,11 +136,12 @@ class Fleet {
   async #run(first) {
     try {
       await this.#poll(first);
+      if (this.#stuck) throw this.#stuck;
     } finally {
       this.#stop();
       clearTimeout(this.#abandon);
       await Promise.all([this.#resigned, ...[...this.#tenures.values()].map(({ ended }) => ended)]);
-      await Promise.all(this.#group.cancels);  // the process may exit next
+      await Promise.all(this.#link.cancels);  // the process may exit next
     }
   }
 
@@ -148,11 +160,13 @@ class Fleet {
           : this.#roster.members(signal));
         this.#warmAt ??= now() + this.#warmup;
         this.#dueAt = now() + interval;
+        if (this.#slot && this.#db !== link.calls.db) link.keeper.hurry();
+        this.#db = link.calls.db;
         await this.#balance(members);
         if (failed) failed = link.failing = false;
       } catch (error) {
         if (signal.aborted) return;
-        if (!isOutage(error)) throw error;
+        if (!isOutage(error) && !(this.#slot && isMisconfigured(error))) throw error;
         link.complain(`could not poll ${this.#roster}: ${error}`);
         [failed, this.#dueAt] = [true, now() + interval];
       }
@@ -171,15 +185,34 @@ class Fleet {
     const least = Math.min(quota, previous ?? 0), most = Math.max(quota, previous ?? Infinity);
     this.#quota = quota;
     for (const tenure of this.#active.slice(most)) tenure.stop();
-    const wanted = least - this.#active.length;
+    // A former shard keeps its place until it is free, or the members would swap shards.
+    const pending = [...this.#former.values()].filter(({ released }) => !released);
+    const wanted = least - this.#active.length - pending.length;
     if (wanted <= 0) return;
     const free = await roster.freeShards(this.#leaving.signal);
-    await this.#campaign(free.filter((key) => this.#mayTake(Number(key))), wanted, (lease) => {
-      const tenure = new Tenure(lease, roster.shards, this.#drain);
-      this.#tenures.set(tenure.number, tenure);
-      tenure.ended.then(() => this.#tenures.delete(tenure.number));
-      if (this.#work) this.#start(tenure, this.#work);
-    });
+    await this.#campaign(free.filter((key) => this.#mayTake(Number(key))), this.#former, wanted,
+      (lease) => this.#gain(lease));
+  }
+
+  /** @param {Lease} lease */
+  #gain(lease) {
+    const tenure = new Tenure(lease, this.#roster.shards, this.#drain);
+    this.#former.delete(lease.key);
+    this.#tenures.set(tenure.number, tenure);
+    tenure.ended.then(() => this.#tenures.delete(tenure.number));
+    lease.signal.addEventListener('abort', () => lease.reported && this.#lost(lease));
+    if (this.#work) this.#start(lease, tenure, this.#work);
+  }
+
+  /** @param {Lease} lease */
+  #lost(lease) {
+    this.#former.set(lease.key, lease);
+    if (!lease.stalled || this.#leaving.signal.aborted) return;
+    // The quotas give the shard back to this member, so one that cannot serve it must leave.
+    if (![...this.#working].some((other) => other !== lease && other.key === lease.key)) return;
+    this.#stuck = new Refused(`the work of the shard with ${lease} stalled while its earlier work`
+      + ' still runs; restart the process');
+    this.#stop();
   }
 
   /** @param {number} number */
@@ -187,11 +220,17 @@ class Fleet {
     return !this.#tenures.has(number) && now() >= (this.#failures.get(number)?.until ?? 0);
   }
 
-  /** Work that keeps failing is tried less often. @param {Tenure} tenure @param {Work} work */
-  #start(tenure, work) {
+  /**
+   * Work that keeps failing is tried less often.
+   * @param {Lease} lease @param {Tenure} tenure @param {Work} work
+   */
+  #start(lease, tenure, work) {
     const { number } = tenure, failures = this.#failures;
     const provenAt = now() + LONGEST_PAUSE * this.#interval;
+    this.#working.add(lease);
     tenure.start(work, (outcome) => {
+      this.#working.delete(lease);
+      if (outcome !== 'returned' && tenure.active) this.#former.set(lease.key, lease);
       if (outcome === 'returned' || now() >= provenAt) failures.delete(number);
       if (outcome !== 'failed') return;
       const count = (failures.get(number)?.count ?? 0) + 1;
@@ -210,21 +249,30 @@ class Fleet {
     }
     this.#warming = null;
     this.#resign();
-    await this.#campaign(roster.freeSlots(members), 1, (lease) => {
-      this.#member = lease;
+    // Its former key may be free by now, although the poll has listed it.
+    const former = new Set(this.#slot ? [this.#slot] : []);
+    const slots = new Set([...former, ...roster.freeSlots(members)]);
+    await this.#campaign([...slots], former, 1, (lease) => {
+      [this.#member, this.#slot] = [lease, lease.key];
       this.#link.members.set(lease, () => this.#resigned ?? Promise.resolve());
     });
   }
 
   /**
-   * Takes up to `wanted` of the keys, in random order, until the next poll is due.
-   * @param {string[]} keys @param {number} wanted @param {(lease: Lease) => void} adopt
+   * Takes up to `wanted` of the keys until the next poll is due: first the former ones, and
+   * otherwise in random order.
+   * @param {string[]} keys @param {{has(key: string): boolean}} former @param {number} wanted
+   * @param {(lease: Lease) => void} adopt
    */
-  async #campaign(keys, wanted, adopt) {
-    const link = this.#link, goal = { wait: 0, signal: this.#leaving.signal };
-    while (wanted > 0 && keys.length > 0) {
-      const [key] = keys.splice(randomInt(keys.length), 1);
+  async #campaign(keys, former, wanted, adopt) {
+    const link = this.#link, goal = { wait: 0, signal: this.#leaving.signal, resumes: true };
+    const first = keys.filter((key) => former.has(key));
+    const others = keys.filter((key) => !former.has(key));
+    while (wanted > 0 && first.length + others.length > 0) {
+      const next = first.length > 0 ? first : others;
+      const [key] = next.splice(randomInt(next.length), 1);
       const lease = new Lease(link, this.#roster.namespace, key, this.#group);
+      lease.progress.idle = true;
       const taken = take(lease, goal, () => { adopt(lease); return true; });
       const campaign = link.members.get(lease);
       try {

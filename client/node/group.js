@@ -3,7 +3,6 @@
 const { Queue } = require('./queue');
 const { SQL } = require('./sql');
 
-/** @import { Connection } from './connection' */
 /** @import { Lease } from './lease' */
 /** @import { Roster } from './roster' */
 
@@ -14,8 +13,6 @@ class Group {
   turns = new Queue(CONNECTIONS);
   /** The keys that have a turn. @type {Set<Lease>} */
   holders = new Set();
-  /** The cancellations of statements that are under way. @type {Set<unknown>} */
-  cancels = new Set();
   #roster;
   #waiting = 0;
   /** A long wait has been logged, and the line has not emptied since. */
@@ -54,14 +51,6 @@ class Group {
     const row = !link.sqlite
       && await link.call(SQL.waitsFor, [namespace, key]).then(({ rows }) => rows[0], () => null);
     return `one is used for ${lease}${row ? `, where ${row[0]}` : ''}`;
-  }
-
-  /** Ends the transaction of a key that was released or lost. @param {Connection} connection */
-  interrupt(connection) {
-    const cancel = connection.interrupt();
-    if (!cancel) return;
-    this.cancels.add(cancel);
-    cancel.then(() => this.cancels.delete(cancel));
   }
 }
 

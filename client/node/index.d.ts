@@ -35,7 +35,7 @@ export interface Warning {
   /** Later releases may add events. */
   event: 'lost' | 'outage' | 'waiting' | 'not-released' | 'cannot-evict' | 'overtaken'
     | 'implausible-interval' | 'work-failed' | 'drain-expired' | 'waiting-for-connection'
-    | 'left-fleet' | 'still-running' | string & {};
+    | 'left-fleet' | 'still-running' | 'stalled' | 'no-progress' | 'stuck' | string & {};
   /** One line, with control characters escaped. Its wording may change. */
   message: string;
   /** The session's. */
@@ -58,6 +58,13 @@ export interface SessionOptions<D = number> {
   label?: string;
   /** Gets the session's warnings. By default they are process warnings named `FenceWarning`. */
   logger?: Logger;
+  /**
+   * The renewals of a key end for good once its work has made no progress for this long, and the
+   * key is lost with a quarter of its lease left. `Owner.progress` says what counts. It must be at
+   * least `lease`. By default the key is kept, with a warning if the work of a leader or a shard
+   * shows no progress for ten leases. `Infinity` turns that warning off too.
+   */
+  maxStall?: D;
 }
 
 export interface HoldOptions<D = number> {
@@ -250,8 +257,11 @@ export class Session<Db extends Connection = Connection> {
  * error that passes, as docs/guide/drivers.md lists them. It also waits for a database that has not
  * started. SIGTERM and SIGINT release the key and abort `owner.signal`. `work` must then return or
  * throw, as it must after a loss. They do not end the process: if that still runs five seconds
- * later, a warning says so.
+ * later, a warning says so. Once it has led, it also outlasts ZF012 in its campaign.
  * @returns the result of `work` if that returns while it owns the key, or undefined after a signal
+ * @throws {FenceError} the loss, if `maxStall` is set and `work` still runs a lease after a stall,
+ *   or `maxStall` and a lease after any other loss. On PostgreSQL, that time does not begin in an
+ *   outage. Nothing can end such work, so exit the process.
  * @throws any other error of `work`, and what `Session.acquire` throws.
  */
 export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
@@ -296,7 +306,8 @@ export class Owner<Db = any> {
   readonly writer: string;
   /**
    * Why the key is no longer owned, or null. It sends nothing. Besides a refusal or a release, the
-   * reason can be that renewals have failed until only a quarter of the lease is left.
+   * reason can be that renewals have failed, or were ended by `maxStall` or `maxHold`, until only a
+   * quarter of the lease is left.
    */
   readonly loss: FenceError | null;
   /** Aborted when the key is lost or released, with `loss` as its reason. */
@@ -304,9 +315,17 @@ export class Owner<Db = any> {
 
   /**
    * Waits for the key to be lost, and returns `loss`.
-   * @param timeout the default is no limit
+   * @param timeout the default is no limit. Only a wait with a limit counts as progress.
    */
   waitForLoss(timeout?: Duration): Promise<FenceError | null>;
+
+  /**
+   * Tells `maxStall` that the work goes on. It sends nothing, and does not undo a stall. An
+   * assertion (also by `wrap`, `finish` or reading `assertion`), an append, and the start and the
+   * commit of `transaction` count too, but no other statement. An opened key's progress is that of
+   * its shard.
+   */
+  progress(): void;
 
   /**
    * Asks the database whether the key is still owned.
@@ -424,7 +443,10 @@ export interface Fleet<Db = any> {
    * Waits until the member has left. Meanwhile SIGTERM and SIGINT make it leave. As with `lead`,
    * only a second signal ends the process, and a warning tells of one that goes on running.
    * @throws the error that made it leave: one that does not pass, as docs/guide/drivers.md lists
-   *   them, or a SetupError if the oldest member has another number of shards.
+   *   them, or a SetupError if the oldest member has another number of shards. ZF012 is
+   *   transient once it has been a member.
+   * @throws {Refused} if a shard stalls while its earlier work still runs. Nothing can end such
+   *   work, so exit the process.
    */
   wait(options?: SignalOptions): Promise<void>;
 
@@ -452,7 +474,7 @@ export interface Shard<Db = any> extends Owner<Db> {
 
   /**
    * Waits for `stopping`, and returns whether it is aborted.
-   * @param timeout the default is no limit
+   * @param timeout the default is no limit. Only a wait with a limit counts as progress.
    */
   waitForStop(timeout?: Duration): Promise<boolean>;
 

@@ -42,6 +42,7 @@ class Job {
   get assertion() {
     const { lease } = this, [sql, values] = portable(lease, 'fence_assert');
     lease.limits.guard();
+    lease.progress.note();  // the client does not see it run
     this.#exposed = true;
     if (this.run) this.run.explicit = true;  // no step tells whether that transaction commits
     const text = lease.link.sqlite ? sql : numbered(sql), strings = sql.split('?');
@@ -63,6 +64,7 @@ class Job {
     const query = foreign(lease, db);
     /** @param {string | undefined} xid */
     const remember = (xid) => {
+      lease.progress.note();
       if ([...this.own].some((own) => own.xid === xid)) return;
       const others = this.#asserted.filter((other) => other.xid !== xid);
       this.#asserted = [...others.slice(1 - REMEMBERED), { query, xid }];
@@ -141,6 +143,7 @@ class Job {
     if (run) await this.#end(run, last?.query);
     if (!last) return false;
     lease.limits.guard();
+    lease.releaseSent = true;
     await last.query(...portable(lease, 'fence_release'));
     for (const [name, earlier] of handed) {
       if (earlier.at > now() - earlier.lease.link.lease) break;

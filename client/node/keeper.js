@@ -9,11 +9,12 @@ const { now } = require('./time');
 /** @import { Link } from './link' */
 
 const BATCH = 2000;  // keys in one statement, so that its deadline need not grow with their number
+const QUIET = 10;  // leases without progress that are logged if there is no maxStall
 
 class Keeper {
   /** When there is next something to do. */
   wakeAt = Infinity;
-  #link; #limits;
+  #link; #limits; #quiet;
   /** @type {Set<Lease>} */
   #leases = new Set();
   /** @type {NodeJS.Timeout | undefined} */
@@ -26,6 +27,7 @@ class Keeper {
     this.#link = link;
     // Five twelfths of a lease pass between a renewal and the loss, which allows a second try.
     this.#limits = { deadline: Math.max(link.lease / 5, 200) };
+    this.#quiet = QUIET * link.lease;
   }
 
   /** @param {Lease} lease */
@@ -47,6 +49,14 @@ class Keeper {
   catchUp() {
     if (now() >= this.wakeAt) this.#wake();
     return this.#renewal;
+  }
+
+  /** Renews every lease now, so that idle owners hear of a failover too. */
+  hurry() {
+    for (const lease of this.#leases) {
+      if (lease.renewAt < Infinity) lease.renewAt = Math.min(lease.renewAt, now());
+    }
+    this.#wake();
   }
 
   /** @param {number} time */
@@ -82,8 +92,28 @@ class Keeper {
     this.#sleepUntil(this.#renewal ? lostAt : Math.min(renewAt, lostAt));
   }
 
-  /** @param {Lease[]} due @param {Connection} connection */
-  async #renew(due, connection) {
+  /** Ends the renewals of stalled work, or without `maxStall` warns. @param {Lease} lease */
+  #checkProgress(lease) {
+    const { label, log, maxStall } = this.#link, { gap, working } = lease.progress;
+    if (gap < (maxStall ?? this.#quiet) || lease.loss) return;
+    const duration = `${(gap / 1000).toFixed(1)} s`;
+    if (maxStall) {
+      [lease.stalled, lease.renewAt] = [true, Infinity];
+      log.warn('stalled', `${label} stops renewing ${lease}, whose work has stalled for`
+        + ` ${duration}`, { subject: lease });
+    } else if (working) {
+      this.#quiet = 2 * gap;
+      log.warn('no-progress', `${label} keeps ${lease}, whose work has shown no progress for`
+        + ` ${duration}; set maxStall to give up the key of work that hangs, or to Infinity to end`
+        + ' this warning', { subject: lease });
+    }
+  }
+
+  /** @param {Lease[]} leases @param {Connection} connection */
+  async #renew(leases, connection) {
+    for (const lease of leases) this.#checkProgress(lease);
+    const due = leases.filter((lease) => !lease.stalled);
+    if (due.length === 0) return;
     const { alone, lease: length } = this.#link, began = now();
     try {
       await connection.prepare(this.#limits);

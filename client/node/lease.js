@@ -2,6 +2,7 @@
 // One ownership of one key: who holds it, until when, and why it ended.
 const { setMaxListeners } = require('node:events');
 const { Conflict, Refused, escape } = require('./errors');
+const { Progress } = require('./progress');
 const { SQL } = require('./sql');
 const { now, pause } = require('./time');
 
@@ -27,6 +28,18 @@ class Lease {
   lostAt = Infinity;
   /** When `maxHold` ends the renewals. */
   stopAt = Infinity;
+  progress = new Progress();
+  /** `maxStall` has ended the renewals. */
+  stalled = false;
+  /** It was granted to a leader or a fleet, whose work somebody resumes after the release. */
+  resumes = false;
+  /** A call was refused with ZF001 or ZF003, even if that was not the first reason for the loss. */
+  superseded = false;
+  /** These may have reached the database, whether or not they were answered. */
+  claimSent = false;
+  releaseSent = false;
+  /** The release has had its last answer. */
+  released = false;
   /** Why the last renewal failed, until one succeeds. @type {unknown} */
   failure;
   /** Its loss has been logged. */
@@ -54,8 +67,10 @@ class Lease {
 
   get loss() {
     if (!this.#loss && now() >= this.lostAt) {
-      this.lose(new Refused(this.renewAt === Infinity ? 'the key was held for longer than maxHold'
-        : 'the lease was not renewed in time and may expire', { cause: this.failure }));
+      const reason = this.stalled ? 'the work stalled for longer than maxStall'
+        : this.renewAt === Infinity ? 'the key was held for longer than maxHold'
+          : 'the lease was not renewed in time and may expire';
+      this.lose(new Refused(reason, { cause: this.failure }));
     }
     return this.#loss;
   }
@@ -71,7 +86,13 @@ class Lease {
 
   /** Waits for the loss, or for a signal that the loss aborts too. @param {number} timeout */
   async wait(timeout, signal = this.signal) {
-    const end = now() + timeout;
+    const wait = this.#waitUntil(now() + timeout, signal);
+    // An endless wait only watches other work, which may hang.
+    await (timeout < Infinity ? this.progress.during(wait) : wait);
+  }
+
+  /** @param {number} end @param {AbortSignal} signal */
+  async #waitUntil(end, signal) {
     do await pause(Math.min(end, this.lostAt) - now(), signal);
     while (!this.loss && !signal.aborted && now() < end);
   }
@@ -85,6 +106,7 @@ class Lease {
 
   /** Ends the ownership in this process. The first reason is kept. @param {FenceError} error */
   lose(error, quietly = false) {
+    this.superseded ||= error.code === 'ZF001' || error.code === 'ZF003';
     if (this.#loss) return error;
     this.#loss = error;
     this.reported = !quietly;

@@ -5,7 +5,8 @@ const { hostname } = require('node:os');
 const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
 const { Connection } = require('./connection');
 const { Dialer } = require('./dialer');
-const { ConnectionLost, FenceError, Unconfirmed, isPassing } = require('./errors');
+const { ConnectionLost, FenceError, Unconfirmed, isMisconfigured, mayPass } = require('./errors');
+const { endFailoverWait } = require('./failover');
 const { Keeper } = require('./keeper');
 const { Log } = require('./log');
 const { Queue } = require('./queue');
@@ -21,8 +22,8 @@ const GRACE = 5000;  // how long `close` lets transactions go on
 const MOST_IDLE = 2;  // further connections that stay open after a burst of transactions
 const RELEASE = { deadline: 2000 };
 
-/** Even a refused login may be repaired within a lease. @type {(error: unknown) => boolean} */
-const mayPass = (error) => error instanceof ConnectionLost || isPassing(error);
+/** Whether to try again to give a lease up. @type {(lease: Lease, error: unknown) => boolean} */
+const mayRetry = (lease, error) => mayPass(error) || lease.epoch > 0n && isMisconfigured(error);
 
 class Link {
   /** A campaign or claim has been answered, so the address is right and failures may pass. */
@@ -33,6 +34,8 @@ class Link {
   fleets = new Set();
   /** An outage has been logged, and no poll or renewal has succeeded since. */
   failing = false;
+  /** The cancellations of statements that are under way. @type {Set<unknown>} */
+  cancels = new Set();
   #connect; #renewals;
   #dialer = new Dialer();
   #closing = new AbortController();
@@ -54,9 +57,14 @@ class Link {
    * @param {() => unknown} connect @param {import('./index').SessionOptions} options
    * @param {boolean} [alone] it serves one owner, whose transactions need no further connection
    */
-  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}`, logger },
+  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}`, logger, maxStall },
     alone = false) {
+    if (maxStall !== undefined && maxStall < lease) {
+      throw new RangeError(`maxStall must be at least the lease of ${lease} ms, not ${maxStall} ms,`
+        + ' because a short outage would otherwise count as a stall');
+    }
     this.lease = Math.round(lease);
+    this.maxStall = maxStall;
     this.label = label;
     this.log = new Log(label, logger);
     this.alone = alone;
@@ -100,16 +108,23 @@ class Link {
   }
 
   /**
-   * Makes a short call that may be repeated. An idle connection may have been closed unnoticed, so
-   * a new one gets a chance.
+   * Makes a short call that may be repeated.
    * @param {Sql} sql @param {unknown[]} values @param {Limits} [limits]
    */
   call(sql, values, limits) {
+    return this.#inTurn(() => this.calls.call(sql, values, limits), limits);
+  }
+
+  /**
+   * An idle connection may have been closed unnoticed, so a new one gets a chance.
+   * @type {<T>(send: () => Promise<T>, limits?: Limits) => Promise<T>}
+   */
+  #inTurn(send, limits) {
     if (this.sqlite) this.keeper.catchUp();
     return this.calls.queue.run(async () => {
       const attempt = () => {
         limits?.guard?.();
-        return this.calls.call(sql, values, limits);
+        return send();
       };
       try {
         return await attempt();
@@ -133,7 +148,7 @@ class Link {
       throw error;
     });
     if (wait) group?.watch(wait);
-    await wait;
+    await (wait && group ? lease.progress.during(wait) : wait);
     if (this.alone) return { connection: this.calls, giveBack: () => turns?.leave() };
     // Busy shards would never leave the event loop to a poll, nor the file's lock to a release.
     if (this.sqlite && group) await nextTurn().then(() => this.calls.queue.run(() => {}));
@@ -151,10 +166,25 @@ class Link {
     return { connection, giveBack };
   }
 
+  /** Ends a transaction, and cancels its statement. @param {Connection} connection */
+  interrupt(connection) {
+    const cancel = connection.interrupt();
+    if (!cancel) return;
+    this.cancels.add(cancel);
+    cancel.then(() => this.cancels.delete(cancel));
+  }
+
   /** Releases the key or leaves the line. @param {Lease} lease @returns {[Sql, unknown[]]} */
   static farewell(lease) {
     return lease.epoch ? [SQL.release, lease.me]
       : [SQL.resign, [lease.namespace, lease.key, lease.writer]];
+  }
+
+  /** One attempt. @param {Lease} lease @param {Connection} connection @param {Limits} limits */
+  async #sendFarewell(lease, connection, limits) {
+    await endFailoverWait(lease, connection, limits);
+    lease.releaseSent = true;
+    await connection.call(...Link.farewell(lease), limits);
   }
 
   /** Gives a lease up, now or else in the background. Never throws. @param {Lease} lease */
@@ -162,16 +192,18 @@ class Link {
     // With many keys, `close` and `leave` must not wait for a dead server once for each.
     const ending = lease.group?.leaving ?? this.closing, failed = this.#unreachable;
     const guard = () => { if (failed.has(ending)) throw new ConnectionLost('no connection'); };
+    const limits = { ...RELEASE, guard };
     try {
-      await this.call(...Link.farewell(lease), { ...RELEASE, guard });
+      await this.#inTurn(() => this.#sendFarewell(lease, this.calls, limits), limits);
     } catch (error) {
       if (lease.epoch && !failed.has(ending) && !lease.reported) {
         this.log.warn('not-released', `${this.label} could not release ${lease}: ${error}`,
           { subject: lease, error });
       }
       if (ending.aborted && mayPass(error)) failed.add(ending);
-      if (mayPass(error)) this.giveUpLater(lease);
+      if (mayRetry(lease, error)) return this.giveUpLater(lease);
     }
+    lease.released = true;
   }
 
   /** Ends an ownership at once, whatever its transactions are doing. @param {Lease} lease */
@@ -194,9 +226,15 @@ class Link {
       if (!this.closing.aborted) end = now() + this.lease + this.deadline;
       const connection = this.closing.aborted ? spare : this.calls;
       while (this.#abandoned.length > 0) {
-        const farewell = Link.farewell(this.#abandoned[0]);
-        if (await connection.queue.run(() => connection.call(...farewell, RELEASE))
-          .then(() => false, mayPass)) break;
+        const [lease] = this.#abandoned;
+        const error = await connection.queue
+          .run(() => this.#sendFarewell(lease, connection, RELEASE)).catch((thrown) => thrown);
+        if (mayRetry(lease, error)) {
+          // The refusal may concern only this key, which must not hold up the others.
+          if (isMisconfigured(error)) this.#abandoned.push(...this.#abandoned.splice(0, 1));
+          break;
+        }
+        lease.released = true;
         if (this.#abandoned.shift() && this.#abandoned.length === 0) return spare.close();
       }
       spare.close();
@@ -213,6 +251,7 @@ class Link {
     }, GRACE);
     await Promise.allSettled([...[...this.members.values()].map((end) => end()), ...this.fleets]);
     clearTimeout(timer);
+    await Promise.all(this.cancels);  // the process may exit next
     for (const connection of [this.calls, this.#renewals, ...this.#further]) connection.end();
   }
 }

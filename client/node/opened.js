@@ -15,6 +15,7 @@ class OpenedKey extends Lease {
   /** @param {Lease} shard @param {string} namespace @param {string} key @param {Function} forget */
   constructor(shard, namespace, key, forget) {
     super(shard.link, namespace, key, shard.group);
+    this.progress = shard.progress;
     this.#shard = shard;
     this.#forget = forget;
   }
@@ -66,6 +67,7 @@ class OpenedKeys {
       try {
         await this.#acquire(lease);
         lease.limits.guard();
+        lease.progress.note();
         const owner = new Owner(lease);
         link.members.delete(lease);  // `close` need not release it
         return owner;

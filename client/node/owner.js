@@ -62,7 +62,7 @@ class Owner {
 
   /** @type {(connect: () => any, namespace: string, key: Key, options?: any) => Promise<any>} */
   static async acquire(connect, namespace, key, options) {
-    const given = check.options(options, 'lease', 'label', 'logger', 'wait', 'maxHold', 'signal');
+    const given = check.options(options, ...check.SESSION, 'wait', 'maxHold', 'signal');
     const names = check.names(namespace, key), link = new Link(connect, given, true);
     const lease = new Lease(link, ...names);
     try {
@@ -95,6 +95,8 @@ class Owner {
     await this.#lease.wait(check.timeout(timeout));
     return this.loss;
   }
+
+  progress() { this.#lease.progress.note(); }
 
   // ---- the application's transactions ----------------------------------------------------
 
@@ -234,12 +236,17 @@ class Owner {
       try {
         calls.runOnSqlite(SQL.append,
           [lease.namespace, lease.key, lease.epoch, lease.writer, lease.last + 1n, bytes]);
+        lease.progress.note();
         return Promise.resolve(lease.endsAt(lease.last + 1n));
       } catch {
         // The general path repeats the call, and waits or reports the error.
       }
     }
-    return this.#turn((via) => this.#append(via, bytes));
+    return this.#turn(async (via) => {
+      const idx = await this.#append(via, bytes);
+      lease.progress.note();
+      return idx;
+    });
   }
 
   /** @param {Lease | Transaction} via @param {Uint8Array} bytes */
@@ -285,6 +292,7 @@ class Owner {
       const scope = { transaction, lease, queue: new Queue() };
       try {
         await transaction.beginAsserted();
+        lease.progress.note();
         // The server's last message can arrive together with the reply.
         if (!connection.db) throw new ConnectionLost('the connection broke');
         this.#scope = scope;
@@ -293,6 +301,7 @@ class Owner {
           return scope.queue.enter();  // waits for calls that the callback did not await
         });
         await transaction.commitVerified();
+        lease.progress.note();
         return result;
       } catch (thrown) {
         const error = await transaction.abort(thrown);

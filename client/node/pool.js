@@ -97,6 +97,7 @@ class Client {
     // The isolation level must be set before the first query.
     if (transaction.xid === null && !/^set\s+transaction\b[^;]*;?\s*$/i.test(text)) {
       await transaction.assert();
+      this.#job.lease.progress.note();
     }
     if (this.#doubtful) await transaction.verify();
     if (!this.#connection.db) throw new ConnectionLost('the connection broke');

@@ -17,7 +17,7 @@ class Session {
 
   /** @param {() => unknown} connect @param {SessionOptions<Duration>} [options] */
   constructor(connect, options) {
-    this.#link = new Link(connect, check.options(options, 'lease', 'label', 'logger'));
+    this.#link = new Link(connect, check.options(options, ...check.SESSION));
   }
 
   /** @type {(namespace: string, key: Key, ...rest: any[]) => Promise<any>} */

@@ -96,11 +96,16 @@ class Tenure {
 
   /** A drain waits for this. @type {<T>(work: (shard: Shard) => T) => Promise<Awaited<T>>} */
   async use(work) {
-    this.#users += 1;
+    const { progress } = this.#lease;
+    // If every start counted, a stream of admissions that all hang would keep the shard.
+    if (this.#users++ === 0) progress.note();
+    progress.idle = false;
     try {
       return await work(this.#shard);
     } finally {
-      if (--this.#users === 0 && this.stopping.aborted) this.#drained.abort();
+      progress.note();
+      progress.idle = --this.#users === 0;
+      if (progress.idle && this.stopping.aborted) this.#drained.abort();
     }
   }
 
@@ -110,7 +115,7 @@ class Tenure {
    */
   start(work, ended) {
     const lease = this.#lease;
-    this.use(work).then(() => ended('returned'), (error) => {
+    this.use((shard) => lease.progress.watch(() => work(shard))).then(() => ended('returned'), (error) => {
       hide(error, lease.writer);
       // A library of the application's may have wrapped the refusal.
       const refusal = lease.noteIfMine(refusalIn(driverError(error)));

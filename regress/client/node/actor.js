@@ -15,9 +15,11 @@ const loaded = (db) => library ? db.loadExtension(library) : db;
 const connect = () => file ? loaded(new (require('better-sqlite3'))(file, { timeout }))
   : new (require('pg').Client)(database ? url.replace('://?', `:///${database}?`) : url);
 
-const options = { lease: Number(lease), label };
+const stall = process.env.MAX_STALL_MS;
+const maxStall = stall ? Number(stall.replace('inf', 'Infinity')) : undefined;
+const options = { lease: Number(lease), label, maxStall };
 const session = new Session(connect, options);
-const owners = new Map(), cancels = new Map(), paused = new Map();
+const owners = new Map(), cancels = new Map(), paused = new Map(), hangs = new Map();
 const KINDS = { Refused: 'refused', Contended: 'contended', Conflict: 'conflict',
   SetupError: 'setup', ConnectionLost: 'connection_lost', UnknownOutcome: 'unknown_outcome',
   AbortError: 'cancelled' };
@@ -59,6 +61,37 @@ const write = (id, owner, note, pause, finish) => owner.transaction(async (db) =
   if (pause) await pauseOf(id);
 });
 
+const SLOW = !file ? 'SELECT pg_sleep(600)'
+  : 'WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i FROM n) SELECT max(i) FROM n';
+
+function slow(id, db) {
+  console.log(id, 'paused');
+  return execute(db, SLOW);
+}
+
+const hangInside = (owner, how) => owner.transaction(async (db) => {
+  await insert(db, owner, 'hung');
+  await how(db);
+});
+
+const HANGS = {
+  'until-loss'(id, owner) {
+    console.log(id, 'paused');
+    return owner.waitForStop?.() ?? owner.waitForLoss();
+  },
+  stuck: pauseOf,
+  deaf: pauseOf,
+  inside: (id, owner) => hangInside(owner, () => pauseOf(id)),
+  statement: (id, owner) => hangInside(owner, (db) => slow(id, db)),
+};
+
+/** One turn of a leader's or a shard's work. */
+async function turn(owner) {
+  const { id, how } = hangs.get(owner.key) ?? {};
+  if (hangs.delete(owner.key)) await HANGS[how](id, owner).finally(() => console.log(id, 'woke'));
+  await write(null, owner, label);
+}
+
 const STATEMENTS = { begin: file ? 'BEGIN IMMEDIATE' : 'BEGIN', commit: 'COMMIT',
   rollback: 'ROLLBACK', savepoint: 'SAVEPOINT s', undo: 'ROLLBACK TO s', spoil: 'SELECT no_such' };
 
@@ -94,6 +127,7 @@ async function job(id, key, tick, interval, wait, ...steps) {
       });
     }
     if (verb === 'pause') return pauseOf(id);
+    if (verb === 'slow') return slow(id, db);
     if (verb === 'assert') return owner.assertOn(db);
     if (verb === 'finish') return owner.finish(db);
     return verb === 'insert' ? insert(db, owner, tick) : execute(db, STATEMENTS[verb]);
@@ -126,7 +160,7 @@ const WORKS = {
     console.log('stopping', shard.number);
   },
   async write(shard) {
-    do await write(null, shard, label); while (!await shard.waitForStop(200));
+    do await turn(shard); while (!await shard.waitForStop(200));
     console.log('stopping', shard.number);
     await write(null, shard, 'drained');
     console.log('drained', shard.number);
@@ -185,11 +219,15 @@ const verbs = {
   job,
   go: (id, other) => paused.get(other)(),
   release: (id, key) => owners.get(key).release(),
-  async lead(id, key) {
+  progress: (id, key) => owners.get(key).progress(),
+  rest: async (id, key, ms) => await owners.get(key).waitForLoss(limit(ms)) ? 'lost' : '-',
+  hang: (id, key, how) => void hangs.set(key, { id, how }),
+  async lead(id, key, quiet) {
     await lead(connect, 'scene', key, options, async (owner) => {
-      console.log('leading', key, String(owner.epoch));
+      console.log('leading', key, String(keep(owner)));
+      if (quiet) return void await owner.waitForLoss();
       for (;;) {
-        await write(id, owner, label);
+        await turn(owner);
         await sleep(50, undefined, { signal: owner.signal });
       }
     });

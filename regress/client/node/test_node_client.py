@@ -27,7 +27,7 @@ def node(*words, **variables):
 def passes(database, variables, names=()):
     database.rows("CREATE TABLE note(key text NOT NULL, text text, UNIQUE (key, text))")
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
-    shared = "both", "sessions", "jobs", "outages", "options", "values"
+    shared = "both", "sessions", "jobs", "outages", "options", "values", "stalls"
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
     frozen = "written_for_0_2_0", "written_for_0_3_0", "written_for_0_4_0"
     for name in names or [*frozen, *shared, *own]:

@@ -68,7 +68,8 @@ export async function useFleet(session: Session<Client>): Promise<bigint | strin
 }
 
 export async function useOptions(session: Session<Client>, numbers: SessionOptions) {
-  const texts: SessionOptions<Duration> = { lease: '30s', logger: console };
+  const texts: SessionOptions<Duration> = { lease: '30s', maxStall: '5m', logger: console };
+  await lead(() => new Client(), 'jobs', 7, { maxStall: Infinity }, (owner) => owner.progress());
   await Owner.run(() => new Client(), 'jobs', 7, texts, (owner) => owner.waitForLoss('1s'));
   await session.once('jobs', 7, { minInterval: '22h', wait: 0, maxHold: '1h' }, () => {});
   await session.join('workers', 8, { drain: '1s', warmup: '0' }, (shard) => shard.waitForStop('1s'));
