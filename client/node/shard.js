@@ -115,7 +115,8 @@ class Tenure {
    */
   start(work, ended) {
     const lease = this.#lease;
-    this.use((shard) => lease.progress.watch(() => work(shard))).then(() => ended('returned'), (error) => {
+    const running = this.use((shard) => lease.progress.watch(() => work(shard)));
+    running.then(() => ended('returned'), (error) => {
       hide(error, lease.writer);
       // A library of the application's may have wrapped the refusal.
       const refusal = lease.noteIfMine(refusalIn(driverError(error)));
