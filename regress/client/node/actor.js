@@ -225,7 +225,7 @@ const verbs = {
   async lead(id, key, quiet) {
     await lead(connect, 'scene', key, options, async (owner) => {
       console.log('leading', key, String(keep(owner)));
-      if (quiet) return void await owner.waitForLoss();
+      while (quiet) if (await owner.waitForLoss(50)) return;
       for (;;) {
         await turn(owner);
         await sleep(50, undefined, { signal: owner.signal });
