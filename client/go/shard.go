@@ -131,8 +131,13 @@ func (sh *Shard) drain() {
 	f := sh.fleet
 	defer f.running.Done()
 	<-sh.stopping.Done()
+	limit := f.drain
+	if sh.Err() == errStalled {
+		// A quarter of its lease is left, within which it is to be taken again, after a poll.
+		limit = shorter(limit, f.session.lease/8)
+	}
 	f.mu.Lock() // no admission is added after this
-	drained, finish := context.WithTimeout(context.Background(), f.drain)
+	drained, finish := context.WithTimeout(context.Background(), limit)
 	f.mu.Unlock()
 	go func() {
 		sh.users.Wait()

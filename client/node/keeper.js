@@ -124,6 +124,9 @@ class Keeper {
       }
       this.#link.failing = false;
     } catch (error) {
+      if (error instanceof ConnectionLost && !this.#link.sqlite && !this.#link.failing) {
+        this.#link.closeIdle();
+      }
       const left = due.filter((lease) => !lease.loss && lease.renewAt < began + length / 3);
       for (const lease of left) this.#failed(lease, error);
       if (left.length > 0) this.#link.complain(`could not renew its leases: ${error}`);

@@ -93,6 +93,12 @@ class Link {
     this.failing = true;
   }
 
+  /** After one connection has failed, each idle one might cost another deadline. */
+  closeIdle() {
+    for (const connection of this.#idle) connection.close();
+    if (this.calls.queue.idle) this.calls.close();
+  }
+
   /** Opens both connections, so that an owner never lacks one to renew on. */
   async open() {
     const { calls } = this, renewals = this.#renewals;

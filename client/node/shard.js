@@ -75,6 +75,9 @@ class Tenure {
     this.#lease = lease;
     this.#shard = new Shard(lease, this, shards);
     const drained = aborted(this.stopping).then(async () => {
+      // A stalled shard is lost with a quarter of its lease left, and is to be taken again within
+      // that time, which includes a poll.
+      if (lease.stalled && lease.reported) drain = Math.min(drain, link.lease / 8);
       await pause(drain, this.#drained.signal);
       if (this.#users === 0) return;
       link.log.warn('drain-expired', `${link.label} gave up the shard with ${lease}, whose work or`

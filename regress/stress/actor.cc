@@ -205,11 +205,10 @@ void hold_locks(const fence::Database& database) {
 void own_key(const fence::Database& database) {
   fence::OwnerOptions options;
   options.lease = 1s;
-  options.max_stall = 2s;
   options.on_error = note_error;
   work_on("rows/leased");
   repeat([&](int round) {
-    const auto owner = fence::Owner::acquire(database, "leases", "leased", options, 1s);
+    const auto owner = fence::Owner::acquire(database, "leases", "leased", options, 1s, 2s);
     const auto end = std::chrono::steady_clock::now() + (round % 4 == 3 ? 500ms : 0ms);
     do {
       const int64_t last =

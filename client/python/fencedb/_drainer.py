@@ -43,7 +43,13 @@ class Drainer:
         """When `settle` must next act on this shard."""
         if tenure.stopped_at == math.inf:
             return 0 if self.member.is_leaving() or tenure.lease.error else math.inf
-        return tenure.stopped_at + self.member.drain if self.waits_for(tenure) else 0
+        return tenure.stopped_at + self.drain_of(tenure) if self.waits_for(tenure) else 0
+
+    def drain_of(self, tenure: Tenure) -> float:
+        """A stalled shard is lost with a quarter of its lease left, and is to be taken again within
+        that time, which includes a poll."""
+        stalled = tenure.lease.lost and tenure.lease.clock.stalled
+        return min(self.member.drain, self.core.seconds / 8 if stalled else math.inf)
 
     def waits_for(self, tenure: Tenure) -> bool:
         return bool(tenure.users) and self.member.state < State.DRAINS_ENDED
@@ -81,7 +87,7 @@ class Drainer:
                                      " work still runs; restart the process"))
 
     def end_work(self, tenure: Tenure) -> None:
-        drain = self.member.drain
+        drain = self.drain_of(tenure)
         if self.waits_for(tenure) and now() >= tenure.stopped_at + drain:
             warn("released shard %s of %s, whose work or admissions did not end within its drain"
                  " of %s s", tenure.number, self.member.name, f"{drain:g}")

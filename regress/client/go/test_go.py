@@ -24,7 +24,8 @@ WARNS = pytest.mark.expects_in_log("there is no transaction in progress|fence te
 
 
 def test_gofmt_and_vet():
-    go("vet", "fencedb", "./regress/client/go/...", "./bench/go_append", "./bench/trips/go")
+    go("vet", "fencedb", "./regress/client/go/...", "./bench/go_append", "./bench/trips/go",
+       "./bench/recovery/go")
     assert succeed("gofmt", "-l", *sources.files(".go")) == ""
 
 
@@ -50,6 +51,12 @@ def run_go_tests(place, database, request):
     ("sqlite", "sqlite"), ("postgresql", "pgx"), ("postgresql", "pq"), ("sql", "pgx")])
 def test_api(run_tests, driver):
     assert run_tests(under_race_detector("api", "test", "-c"), driver).count("--- PASS") >= 10
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_no_claim_after_a_release_in_a_transaction(run_tests):
+    program = under_race_detector("api", "test", "-c")
+    assert "--- PASS: TestNoClaim" in run_tests(program, "pgx", "-test.run=TestNoClaim")
 
 
 @pytest.mark.parametrize("engine", ["postgresql", "sql"])

@@ -34,6 +34,12 @@ def has_no_owner(stage, key="k"):
     return stage.one("SELECT writer IS NULL FROM oplog_status WHERE key = ?", key)
 
 
+def is_released(stage, key="k"):
+    """Waits until the first owner has released the key, or has claimed it instead."""
+    wait_until(lambda: has_no_owner(stage, key) or stage.epoch(key) > 1)
+    return stage.epoch(key) == 1
+
+
 def waits(stage, actor):
     """The leader of the key k, at epoch 1, campaigns again and has not ended the key's wait."""
     wait_until(lambda: stage.epoch("k") > 1 or stage.one(
@@ -95,13 +101,12 @@ def test_they_resume_if_the_old_connections_fall_silent(stage_with_standby):
 def test_after_an_outage_that_outlasts_trust_the_key_waits_for_failover_wait(stage_with_standby):
     stage = stage_with_standby
     a = stage.actor(lease=SHORT)
-    leading = a.lead("k")
+    leading = a.lead("k quiet")
     stage.stop_primary()
     wait_until(a.losses)
     stage.promote()
 
-    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
-    assert waits(stage, a) and not leading.reply()
+    assert is_released(stage) and waits(stage, a) and not leading.reply()
 
 
 @LONG
@@ -112,7 +117,8 @@ def test_with_a_failover_wait_of_0_they_resume_after_any_outage(stage_with_stand
     leader.lead("k")
     write_again(stage, dict.fromkeys("k01", 0))
     stage.stop_primary()
-    wait_until(lambda: leader.losses() and not held_by(member))
+    wait_until(lambda: not held_by(member))
+    holds_for(SHORT / 1000, lambda: leader.terms() == [1])  # until no lease is trusted
     stage.promote()
 
     write_again(stage, dict.fromkeys("k01", 10**15))
@@ -132,7 +138,8 @@ def test_under_quorum_they_outlast_a_primary_without_a_named_standby(stage_with_
     leader, member = stage.actor("b", SHORT), Fleet(stage, 2).alone("write", lease=SHORT)
     orders = leader.lead("k"), member.send("wait")
     stage.stop_primary()
-    wait_until(lambda: leader.losses() and not held_by(member))
+    wait_until(lambda: not held_by(member))
+    holds_for(SHORT / 1000, lambda: leader.terms() == [1])  # until no lease is trusted
     stage.promote()
 
     assert stage.actor("late").ask("lead j") == "setup", "before a good start it is final"
@@ -159,7 +166,7 @@ def test_a_restart_moves_few_shards(client, own, start):
     with contextlib.closing(open_database(stage.place, administrator=True)) as stage.database:
         rows = stage.database.rows
         counts = dict(rows("SELECT key, count(*) FROM work GROUP BY key"))
-        wait_until(lambda: all(count > counts[key] + 5 for key, count in rows(
+        wait_until(lambda: all(count > counts.get(key, 0) + 5 for key, count in rows(
             "SELECT key, count(*) FROM work GROUP BY key")))
         assert len(labels().items() - before.items()) <= 2
 
@@ -168,11 +175,10 @@ def test_a_restart_moves_few_shards(client, own, start):
 @ON_POSTGRESQL
 def test_no_claim_without_a_failover(stage):
     a = stage.actor()
-    a.lead("k")
+    a.lead("k quiet")
     assert a.ask("release k") == "ok"
 
-    wait_until(lambda: len(a.terms()) == 2)
-    assert a.terms() == [1, 2]
+    assert is_released(stage)
 
 
 @ON_POSTGRESQL
@@ -184,8 +190,7 @@ def test_no_claim_by_an_owner_that_was_frozen_beyond_its_trust(stage):
     restore(stage)
     a.program.thaw()
 
-    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
-    assert waits(stage, a)
+    assert is_released(stage) and waits(stage, a)
 
 
 @LONG
@@ -201,8 +206,7 @@ def test_no_claim_by_an_owner_that_had_stalled(stage):
     wait_until(lambda: proxy("barred"))
     proxy("admit")
 
-    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
-    assert waits(stage, a)
+    assert is_released(stage) and waits(stage, a)
 
 
 @ON_POSTGRESQL
@@ -231,23 +235,23 @@ def test_no_claim_after_a_release_that_went_unanswered(stage):
     proxy("bar fence_release")
     a.send("release k")
     wait_until(lambda: proxy("barred"))
+    holds_for(1, lambda: not has_no_owner(stage))  # until the attempts are in the background
     restore(stage)
     proxy("admit")
 
-    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)  # so it was retried
-    assert waits(stage, a)
+    assert is_released(stage) and failover_wait_runs(stage, "k")
 
 
 @ON_POSTGRESQL
-def test_no_second_claim_after_one_that_went_unanswered(stage):
+@pytest.mark.parametrize("fault", ["cut-before", "hold"])
+def test_no_second_claim_after_one_that_went_unanswered(stage, fault):
     port, proxy = stage.proxy()
     a = stage.actor(lease=NEVER, port=port)
     a.lead("k")
-    proxy("cut-before oplog_metadata_upsert")
+    proxy(f"{fault} oplog_metadata_upsert")
     restore(stage)
 
-    wait_until(lambda: has_no_owner(stage) or stage.epoch("k") > 1)
-    assert waits(stage, a) and not proxy("unspent")
+    assert is_released(stage) and waits(stage, a) and not proxy("unspent")
 
 
 @ON_POSTGRESQL
@@ -259,8 +263,7 @@ def test_no_claim_for_other_keys(stage):
 
     assert [a.ask("append k late"), a.ask("append x late"), job.go()] == ["refused"] * 3
     assert [a.ask("release k"), a.ask("release x")] == ["ok"] * 2
-    wait_until(lambda: all(has_no_owner(stage, key) or stage.epoch(key) > 1 for key in "jk"))
-    assert [stage.epoch("j"), stage.epoch("k"), stage.epoch("x", "actors")] == [1] * 3
+    assert is_released(stage, "j") and is_released(stage, "k") and stage.epoch("x", "actors") == 1
     assert failover_wait_runs(stage, "k") and failover_wait_runs(stage, "j")
 
 

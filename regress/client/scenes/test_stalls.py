@@ -150,13 +150,13 @@ def test_on_sqlite_work_that_hangs_with_the_write_lock_ends_lead(stage):
     leading = a.lead("k")
     a.hang("k inside")
 
-    assert ends_with_a_stall(leading)
+    assert leading.answer() == "refused" and "restart" in a.said()  # the lock stops renewals first
     a.program.kill()
     stage.actor("b").lead("k")
     assert "hung" not in stage.notes()
 
 
-@plays("postgresql", "sql", without={"cpp"})
+@plays("postgresql", "sql", without={"cpp", "go_pq"})  # lib/pq stays blocked, so its lead ends
 def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stage):
     port, proxy = stage.proxy()
     slow, silent = stalling(stage, "slow"), stalling(stage, "silent", port=port)
@@ -171,7 +171,8 @@ def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stag
     assert "has stalled" in slow.said() and "has stalled" in silent.said()
 
 
-@LONG_ON_POSTGRESQL
+# database/sql ends such a transaction with the work's context.
+@plays("postgresql", "sql", without={"cpp", "go", "go_pq"}, group=pytest.mark.long)
 def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transaction(stage):
     a, b = stalling(stage), stage.actor("b")
     for key, step in ("idle", "pause"), ("busy", "slow:a"):
@@ -186,9 +187,9 @@ def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transa
 
 
 @LEADERS
-def test_a_stalled_shard_is_taken_again_and_the_others_stay(stage, client):
+def test_a_stalled_shard_is_taken_again_before_its_drain_ends_and_the_others_stay(stage, client):
     fleet = Fleet(stage, 2)
-    a = fleet.alone("write", drain=500, max_stall=STEADY)
+    a = fleet.alone("write", max_stall=STEADY)
     hang = a.hang("0 stuck")
 
     wait_until(lambda: stage.one("SELECT max(epoch) FROM work WHERE key = '0'") == 2)
@@ -213,7 +214,7 @@ def test_a_member_leaves_if_a_shard_stalls_beside_its_earlier_work(stage):
 @plays(*ENGINES, without={"cpp"}, group=pytest.mark.long)
 def test_a_shard_without_work_stalls_only_during_an_admission(stage):
     fleet = Fleet(stage, 4)
-    a = fleet.alone("return", drain=500, max_stall=STEADY)
+    a = fleet.alone("return", max_stall=STEADY)
     hung, logging, late = (next(fleet.keys_of(shard)) for shard in range(3))
     assert a.ask(f"open 1 {logging}") == "1"
     for key in hung, logging:
@@ -231,7 +232,7 @@ def test_a_shard_without_work_stalls_only_during_an_admission(stage):
 @LONG_ON_POSTGRESQL
 def test_waiting_for_a_shared_connection_is_no_stall(stage):
     fleet = Fleet(stage, 3)
-    a = fleet.alone("write", drain=500, max_stall=STEADY)
+    a = fleet.alone("write", max_stall=STEADY)
     a.hang("0 statement")
     a.hang("1 statement")
 

@@ -1,0 +1,81 @@
+"""Removes one condition at a time under which a client must not claim its key after a failover.
+A test must then fail. docs/operations/failover.md has the conditions."""
+import shutil
+import sys
+
+import pytest
+import variant
+from commands import run
+
+pytestmark = pytest.mark.mutations
+
+
+def scene(name):
+    return "scenes/test_resume.py", f"{name} and {{client}}-postgresql"
+
+
+NO_FAILOVER, FROZEN = scene("without_a_failover"), scene("frozen_beyond_its_trust")
+SECOND, RELEASED = scene("no_second_claim"), scene("release_that_went_unanswered")
+REFUSED, OTHER_KEYS = scene("after_a_refusal"), scene("for_other_keys")
+# What happens on the application's own connection, which the scenes cannot order.
+IN_PYTHON = "python/test_claim_after_failover.py", "postgresql"
+IN_GO = "go/test_go.py", "claim_after"
+IN_NODE = "node/test_node_client.py", "no_claim_after"
+
+# client: {condition: (file, what stands there, what is put in its place, the test)}
+RULES = {
+    "python": {
+        "ZF007": ("_failover.py", 'code == "ZF007"', "True", NO_FAILOVER),
+        "trusted": ("_failover.py", "now() < lease.lost_at", "True", FROZEN),
+        "once": ("_failover.py", "lease.claim_ticket.acquire(blocking=False)", "True", SECOND),
+        "unreleased": ("_failover.py", "not lease.release_sent", "True", RELEASED),
+        "release in a transaction": ("_block.py", "lease.release_sent = True", "pass", IN_PYTHON),
+        "unrefused": ("_failover.py", "not lease.superseded", "True", IN_PYTHON),
+        "leader or fleet": ("_failover.py", "= lease.standing", "= True", OTHER_KEYS)},
+    "node": {
+        "ZF007": ("failover.js", "code !== 'ZF007'", "false", NO_FAILOVER),
+        "trusted": ("failover.js", "now() < lease.lostAt", "true", FROZEN),
+        "late answer": ("failover.js", "return;  // the answer may have come late", ";", IN_NODE),
+        "once": ("failover.js", "!lease.claimSent", "true", SECOND),
+        "unreleased": ("failover.js", "!lease.releaseSent", "true", RELEASED),
+        "release in a transaction": ("job.js", "lease.releaseSent = true;", "", IN_NODE),
+        "unrefused": ("failover.js", "!lease.superseded", "true", IN_NODE),
+        "refusal after the loss": ("lease.js", "this.superseded ||=",
+                                   "if (!this.#loss) this.superseded ||=", IN_NODE),
+        "leader or fleet": ("failover.js", "lease.resumes", "true", OTHER_KEYS)},
+    "go_pq": {
+        "ZF007": ("release.go", 'codeOf(err) == "ZF007"', "true", NO_FAILOVER),
+        "trusted": ("release.go", "o.left() > 0", "true", FROZEN),
+        "once": ("release.go", "!o.claimSent.Swap(true)", "true", SECOND),
+        "unreleased": ("release.go", "!o.releaseSent.Load()", "true", RELEASED),
+        "release in a transaction": ("release.go", "\t\to.releaseSent.Store(true)", "", IN_GO),
+        "unrefused": ("release.go", "!o.superseded.Load()", "true", REFUSED),
+        "leader or fleet": ("release.go", "o.resumes &&", "", OTHER_KEYS)},
+}
+# client: its source, and where a build has it
+SOURCES = {"python": (variant.built("python-package"), "python-package", "fencedb"),
+           "node": (variant.built("node-package"), "node-package", "fencedb"),
+           "go_pq": (variant.TOP / "client/go", "go/src/fencedb", "")}
+
+
+@pytest.mark.parametrize("client, rule", [(one, rule) for one in RULES for rule in RULES[one]])
+def test_a_removed_condition_is_noticed(client, rule, tmp_path):
+    file, intact, broken, (tests, selection) = RULES[client][rule]
+    source, copy, package = SOURCES[client]
+    build = tmp_path / "build"
+    shutil.copytree(source, build / copy)
+    for part in variant.built("").iterdir():
+        if not (build / part.name).exists():
+            (build / part.name).symlink_to(part)
+
+    def status():
+        return run("env", f"BUILD={build}", sys.executable, "-B", "-m", "pytest", "-c",
+                   "regress/pytest.ini", f"--basetemp={tmp_path}/inner", f"regress/client/{tests}",
+                   "-x", "-k", selection.format(client=client))[0]
+
+    assert status() == 0
+    path = build / copy / package / file
+    text = path.read_text()
+    assert text.count(intact) == 1
+    path.write_text(text.replace(intact, broken))
+    assert status() == 1
