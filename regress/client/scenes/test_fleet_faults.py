@@ -83,7 +83,8 @@ def disturb(stage):
     def cut(_):
         with stage.server.connect(port=stage.primary.port) as db:
             db.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
-                       " WHERE pid = ANY(%s) AND random() < 0.3", [[0, *stage.backends()]])
+                       " WHERE pid = ANY(%s) AND pid <> pg_backend_pid() AND random() < 0.3",
+                       [[0, *stage.backends()]])
 
     def crash(_):
         stage.primary.stop("immediate")

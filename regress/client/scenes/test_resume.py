@@ -174,11 +174,12 @@ def test_a_restart_moves_few_shards(client, own, start):
 # The claim that ends a key's wait is never sent in the scenes below. Each has mutants.
 @ON_POSTGRESQL
 def test_no_claim_without_a_failover(stage):
-    a = stage.actor()
+    port, proxy = stage.proxy()
+    a = stage.actor(port=port)
     a.lead("k quiet")
-    assert a.ask("release k") == "ok"
+    proxy("bar oplog_metadata_upsert")
 
-    assert is_released(stage)
+    assert [a.ask("release k"), proxy("barred")] == ["ok", 0]
 
 
 @ON_POSTGRESQL
