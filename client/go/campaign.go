@@ -95,8 +95,21 @@ type standing struct {
 	Epoch, Last   int64 `json:",string"`
 	Writer, Label string
 	Position      int
+	Failover      bool
+	RemainingMs   int64  `json:"remaining_ms"`
 	State, Run    string // of a job
 	Tick          int64  `json:",string"`
+}
+
+// obstacle completes a sentence about a key that the poll has not won.
+func (st standing) obstacle() string {
+	if st.Failover {
+		return fmt.Sprintf("may have a lease that a failover or restore has lost, for another %d ms;"+
+			" an administrator can lower failover_wait", st.RemainingMs)
+	} else if st.Label == "" {
+		return "has another owner, or an earlier candidate"
+	}
+	return "is owned by " + quoted(st.Label)
 }
 
 func (st standing) skipped() bool { return st.State == "done" || st.State == "overtaken" }
@@ -151,6 +164,10 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 			polled = true
 			last, err = s.poll(ctx, r, writer, began.elapsed())
 		}
+		if err == nil && last.Failover && r.resumes && s.outage.isNewWait(last.RemainingMs) {
+			told = true
+			s.log("fencedb: waiting for %v, which %s", r.name, last.obstacle())
+		}
 		over := began.elapsed() >= r.wait
 		switch {
 		case outer.Err() != nil:
@@ -174,12 +191,12 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 		case last.Owned:
 			return s.own(outer, r, last.Epoch, last.Writer, last.Last, sent)
 		case over:
-			return nil, r.contended(last.Label, "is owned by "+quoted(last.Label))
+			return nil, r.contended(last.Label, last.obstacle())
 		case last.Position != position:
 			moved = time.Now()
 		case !told && began.elapsed() > 5*time.Second:
 			told = true
-			s.log("fencedb: waiting for %v, which %s owns", r.name, quoted(last.Label))
+			s.log("fencedb: waiting for %v, which %s", r.name, last.obstacle())
 		}
 		pause := longer(time.Since(moved)/10, time.Duration(last.Position+1)*2*time.Millisecond)
 		sleep(ctx, shorter(shorter(pause, 500*time.Millisecond), r.wait-began.elapsed()))

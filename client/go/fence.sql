@@ -3464,6 +3464,7 @@ DECLARE
   r fence_internal.record;
   asserted fence_internal.assertion;
   left_ms bigint;
+  missed_ms bigint;
   free_ms bigint;
   owns boolean;
   place pg_catalog.record;
@@ -3490,7 +3491,8 @@ BEGIN
   left_ms := fence_internal.lease_left_ms(r);
   IF r.site IS DISTINCT FROM fence_internal.site() THEN
     PERFORM fence_internal.check_home(me.ns);
-    left_ms := greatest(left_ms, fence_internal.missed_ms(r));
+    missed_ms := nullif(fence_internal.missed_ms(r), 0);
+    left_ms := greatest(left_ms, missed_ms);
   END IF;
   owns := (r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()) IS TRUE
     AND asserted.released IS NOT TRUE;
@@ -3555,8 +3557,8 @@ BEGIN
         FOR UPDATE SKIP LOCKED);
   END IF;
   RETURN ROW(jsonb_build_object('owned', false, 'position', coalesce(ahead, 0) + 1,
-    'remaining_ms', left_ms,
-    'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END), rest);
+    'remaining_ms', left_ms, 'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END)
+    || CASE left_ms WHEN missed_ms THEN jsonb '{"failover": true}' ELSE '{}' END, rest);
 END $$;
 
 -- [no search_path] It qualifies every name.

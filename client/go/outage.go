@@ -16,6 +16,7 @@ type outage struct {
 	pause     time.Duration
 	notBefore time.Time
 	attempt   *attempt
+	waitEnd   time.Time    // of the wait after a failover, if that was logged
 	logged    atomic.Bool  // since the last call that succeeded
 	ended     atomic.Int64 // counts the outages that are over
 }
@@ -42,6 +43,17 @@ func (s *Session) warn(what string, err error) {
 	if s.ctx.Err() == nil && !s.outage.logged.Swap(true) {
 		s.log("fencedb: %s %s, and tries again: %v", s.label, what, err)
 	}
+}
+
+// isNewWait is true once for each wait after a failover.
+func (o *outage) isNewWait(remainingMs int64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	isNew := time.Now().After(o.waitEnd)
+	if isNew {
+		o.waitEnd = time.Now().Add(time.Duration(remainingMs)*time.Millisecond + time.Second)
+	}
+	return isNew
 }
 
 // goodStart is made when a leader has led, or a member has held its member key. ZF012 then is no

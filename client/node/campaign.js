@@ -62,7 +62,8 @@ class Campaign {
   }
 
   /** @param {Goal} goal */
-  async #persist({ wait = Infinity, patient = wait < Infinity, epoch, writer, run, hasLed }) {
+  async #persist({ wait = Infinity, patient = wait < Infinity, epoch, writer, run, hasLed,
+    resumes }) {
     const link = this.#link, lease = this.#lease, began = now();
     // A guess at a deadlock can be wrong, so it ends only a wait that nothing else would.
     const endless = wait === Infinity;
@@ -89,19 +90,29 @@ class Campaign {
         if (misled || !passes) throw error;
         obstacle = error;
       }
+      if (resumes && obstacle.detail?.failover && now() >= link.failoverToldUntil) {
+        link.failoverToldUntil = now() + obstacle.detail.remaining_ms + 1000;
+        this.#tell(obstacle);
+      }
       if (now() >= began + wait) throw obstacle;
       if (!(obstacle instanceof Contended)) {
         link.complain(`is waiting for ${lease}: ${obstacle.message}`);
-      } else if (!warned && now() >= began + LONG_WAIT) {
+      } else if (!warned && now() >= Math.max(began + LONG_WAIT, link.failoverToldUntil)) {
         warned = true;
-        link.log.warn('waiting', `${link.label} is waiting for ${lease}: ${obstacle.message}`,
-          { subject: lease, error: obstacle });
+        this.#tell(obstacle);
       }
       const floor = obstacle.code === 'ZF016' ? 2 * this.#position : 50;
       const ms = Math.min(Math.max((now() - this.#movedAt) / 10, floor), 500);
       await pause(Math.min(ms, began + wait - now()), this.#signal);
       this.#signal.throwIfAborted();
     }
+  }
+
+  /** @param {Error} obstacle */
+  #tell(obstacle) {
+    const link = this.#link, lease = this.#lease;
+    link.log.warn('waiting', `${link.label} is waiting for ${lease}: ${obstacle.message}`,
+      { subject: lease, error: obstacle });
   }
 
   /** Returns the answer, or null if the run is not due. @param {number} began @param {Run} [run] */
@@ -142,7 +153,9 @@ class Campaign {
     const nested = scopes().some(({ lease: outer }) => `${outer}` === `${lease}` && !outer.loss
       && (outer.link === link || outer.link.label === answer.label));
     const error = contended(lease, nested ? 'is already held by the caller'
-      : `is held by ${answer.label ?? 'another owner'}`, answer);
+      : answer.failover ? 'may have a lease that a failover or restore has lost, so it is held for'
+        + ` another ${answer.remaining_ms} ms; an administrator can lower failover_wait`
+        : `is held by ${answer.label ?? 'another owner'}`, answer);
     if (nested && endless) throw this.#hopeless = error;
     return error;
   }

@@ -34,6 +34,8 @@ class Link {
   fleets = new Set();
   /** An outage has been logged, and no poll or renewal has succeeded since. */
   failing = false;
+  /** The end of the wait after a failover, if that was logged. */
+  failoverToldUntil = -Infinity;
   /** The cancellations of statements that are under way. @type {Set<unknown>} */
   cancels = new Set();
   #connect; #renewals;

@@ -70,6 +70,7 @@ void put_campaign_members(const CampaignResult& result, JsonText* json) noexcept
   if (!result.owned) {
     json->put(",\"label\":");
     result.label.view().empty() ? json->put("null") : json->put_name(result.label.view());
+    json->put(result.failover ? ",\"failover\":true" : "");
   }
 }
 

@@ -61,8 +61,9 @@ struct CampaignResult {
   int64_t epoch = 0;
   LastIdx last;
   // Otherwise:
-  int64_t position = 0;  // from 1
-  Label label;           // of the owner
+  int64_t position = 0;   // from 1
+  Label label;            // of the owner
+  bool failover = false;  // remaining_ms is the wait for a lease that may have been lost
 
   static CampaignResult won(int64_t epoch, const LastIdx& last, int64_t remaining_ms) noexcept {
     return {true, remaining_ms, epoch, last, 0, {}};

@@ -84,8 +84,10 @@ class Campaign {
       }
       keep_place(name_, writer_, label_, standing);
     }
-    return CampaignResult::waiting(standing.ahead + 1, takeover_.remaining_ms(),
-                                   takeover_.owners_label());
+    CampaignResult result = CampaignResult::waiting(standing.ahead + 1, takeover_.remaining_ms(),
+                                                    takeover_.owners_label());
+    result.failover = takeover_.waits_after_failover();
+    return result;
   }
 
   FunctionCallInfo call_;

@@ -98,7 +98,7 @@ Label Takeover::owners_label() const {
 
 Refusal Takeover::refusal(const Label& label) const {
   Refusal refusal = lease_refusal(record_.ownership(), remaining_ms_, label.view());
-  if (remaining_ms_ > 0 && remaining_ms_ == missed_ms_) {
+  if (waits_after_failover()) {
     refusal.reason = &lease_missed;
   }
   refusal.ns = name_.ns;

@@ -28,6 +28,7 @@ class Takeover {
   // What is_free() has found.
   const StoredRecord& record() const { return record_; }
   int64_t remaining_ms() const { return remaining_ms_; }
+  bool waits_after_failover() const { return remaining_ms_ > 0 && remaining_ms_ == missed_ms_; }
   int64_t free_ms() const;  // see core/lease/campaign.h
   Label owners_label() const;
   // The label must outlive it.

@@ -110,7 +110,8 @@ class Campaign:
                 raise await self.contended(self.obstacle(failure))
             if failure and (isinstance(failure, ConnectionLost) or is_misconfigured(failure)):
                 self.pool.outage.report(f"ask for {describe(*self.name)}", failure)
-            elif not told and now() - self.began >= LONG_WAIT:
+            elif not told and now() >= max(self.began + LONG_WAIT,
+                                           self.pool.outage.failover_told_until):
                 told = True
                 warn("waiting for %s: %s", describe(*self.name), self.obstacle(failure))
             if position != (position := self.answer.get("position", 1)):
@@ -135,6 +136,9 @@ class Campaign:
             return "an open transaction, maybe the caller's, locks the SQLite file"
         if failure:
             return str(failure)
+        if self.answer.get("failover"):
+            return ("a failover or restore may have lost a lease, so new ones wait for another"
+                    f" {self.answer['remaining_ms']} ms; an administrator can lower failover_wait")
         if left_ms := self.answer.get("remaining_ms"):
             label = self.answer.get("label") or "another owner"
             return f"it is leased to {label} for another {left_ms} ms"
@@ -151,6 +155,10 @@ class Campaign:
             await self.pool.give(connection)
         self.locked, self.answer = False, answer
         self.pool.outage.end()
+        if (answer.get("failover") and self.ownership.lease.standing
+                and now() >= self.pool.outage.failover_told_until):
+            self.pool.outage.failover_told_until = now() + answer["remaining_ms"] / 1000 + 1
+            warn("waiting for %s: %s", describe(*self.name), self.obstacle(None))
         if answer["owned"]:
             await self.ownership.begin(int(answer["epoch"]), answer.get("writer", self.who[2]),
                                        answer["last"], sent)

@@ -43,6 +43,7 @@ class Outage:
 
     def __init__(self) -> None:
         self.logged = False
+        self.failover_told_until = 0.0  # the end of the wait after a failover, if that was logged
 
     def report(self, action: str, error: Exception) -> None:
         if not self.logged:

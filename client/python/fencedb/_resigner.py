@@ -88,7 +88,10 @@ class Resigner:
         self.pending.pop(who, None)
 
     async def keep_sending(self) -> None:
-        while self.pending and now() < self.until:
+        while True:
+            self.running = False  # before the test, so that no new entry is missed
+            if not self.pending or now() >= self.until:
+                return wake(self.sleepers)
             self.running = True
             try:
                 for who in list(self.pending):
@@ -96,5 +99,3 @@ class Resigner:
             except Exception as error:
                 self.failure = error
                 await self.pool.runtime.sleep(0.1, [], bool)
-            self.running = False  # before the loop's test, so that no new entry is missed
-        wake(self.sleepers)

@@ -132,6 +132,9 @@ class Transaction:
         appended = ownership.last != self.last_at_begin
         ownership.connection, ownership.last = None, self.last_at_begin
         broke = connection.is_broken() and is_disconnect(error)
+        if ownership.cancel and not committing and not isinstance(error, Exception):
+            # After SIGTERM or a cancellation, its statement would run on with its locks.
+            ownership.core.keeper.resigner.queue(ownership.cancel)
         try:
             # After a refused COMMIT there is none, and the server would log a warning.
             if (isinstance(error, Exception) and not connection.is_broken()

@@ -171,6 +171,7 @@ std::optional<Owner> Campaign::poll() {
     moved_ = position == waiting_.position ? moved_ : now();
     waiting_ = {answer["label"].text(), position,
                 Duration(answer["remaining_ms"].number().value_or(0))};
+    failover_ = answer["failover"].is_true();
     return std::nullopt;
   }
   const auto owner =
@@ -238,12 +239,22 @@ Json Campaign::enter_line(const char* function, Values values) {
 }
 
 void Campaign::tell_place() {
+  if (failover_ && now() < end_ && !std::exchange(logged_failover_, true)) {
+    logged_ = true;
+    session_->log("waiting for the key " + name_of(ns_, key_) + ", which " + failover_obstacle());
+  }
   if (options_.on_wait) {
     options_.on_wait(waiting_);
   } else if (now() >= began_ + long_wait && !std::exchange(logged_, true)) {
     session_->log("waiting for the key " + name_of(ns_, key_) + ", which " + owner_name() +
                   " owns");
   }
+}
+
+std::string Campaign::failover_obstacle() const {
+  return "may have a lease that a failover or restore has lost, for another " +
+         std::to_string(waiting_.remaining.count()) +
+         " ms; an administrator can lower failover_wait";
 }
 
 std::string Campaign::owner_name() const {
@@ -313,7 +324,8 @@ Owner Campaign::hand_out(const std::shared_ptr<OwnerState>& owner) {
 
 // With the detail that fence_acquire gives, as far as it can be read.
 void Campaign::run_out() {
-  const std::string obstacle = waiting_.remaining > Duration(0)
+  const std::string obstacle = failover_ ? " " + failover_obstacle()
+                               : waiting_.remaining > Duration(0)
                                    ? " is leased to " + owner_name() + " for another " +
                                          std::to_string(waiting_.remaining.count()) + " ms"
                                    : " is being taken by another caller";

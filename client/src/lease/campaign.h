@@ -33,6 +33,7 @@ class Campaign {
   Json enter_line(const char* function, Values values);
   void tell_place();
   std::string owner_name() const;
+  std::string failover_obstacle() const;
   std::shared_ptr<OwnerState> make_owner(int64_t epoch, int64_t last_idx, bool evicted);
   void renew(OwnerState* owner);
   bool confirm(OwnerState* owner);
@@ -59,6 +60,8 @@ class Campaign {
   Waiting waiting_;
   Instant moved_ = began_;  // when the position last changed
   bool logged_ = false;
+  bool failover_ = false;  // is why the last poll lost
+  bool logged_failover_ = false;
 
   bool lacks_job_calls_ = false;
   bool skipped_ = false;

@@ -268,8 +268,8 @@ def test_no_claim_for_other_keys(stage):
     assert failover_wait_runs(stage, "k") and failover_wait_runs(stage, "j")
 
 
-@ON_POSTGRESQL
-def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage):
+@plays("postgresql", "sql")
+def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage, client):
     me = "'scene', 'k', 1, '00000000-0000-4000-8000-000000000001'"
     stage.one(f"SELECT oplog_metadata_upsert({me}), fence_renew({me})")
     a, b = stage.actor("a"), stage.actor("b")
@@ -279,5 +279,7 @@ def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage):
 
     assert [a.ask(f"acquire {key} 0") for key in ("k", "free", "new")] == ["contended"] * 3
     b.send("lead k")
-    wait_until(lambda: stage.line() == ["b"])
-    holds_for(1, lambda: not b.terms())
+    waiting = [b, *([] if client == "cpp" else [Fleet(stage, 2).join("c")])]
+    wait_until(lambda: all("failover_wait" in actor.said() for actor in waiting))
+    holds_for(1, lambda: {actor.said().count("failover_wait") for actor in waiting} == {1})
+    assert a.said().count("failover_wait") == 3 and not b.terms()

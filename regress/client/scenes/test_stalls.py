@@ -19,6 +19,11 @@ def open_transactions(stage):
                      " AND xact_start < now() - interval '1 s' AND backend_type = 'client backend'")
 
 
+def long_statements(stage):
+    return stage.one("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+                     " AND datname = current_database()")
+
+
 def ends_with_a_stall(order):
     reply = wait_until(order.reply)
     return reply[:3] == ["error", "refused", "-"] and "stalled" in " ".join(reply)
@@ -144,6 +149,19 @@ def test_a_stall_ends_a_hung_transaction_and_a_long_statement_without_a_successo
     assert [write.go(), job.answer(), stage.notes()] == ["refused", "refused", []]
 
 
+@plays("postgresql", "sql", without={"cpp"})
+def test_sigterm_cancels_a_leaders_statement(stage):
+    a = stalling(stage)
+    leading = a.lead("k")
+    a.hang("k statement")
+    wait_until(lambda: long_statements(stage))
+    a.program.process.terminate()
+
+    assert leading.answer() == "ok"
+    a.program.kill()
+    wait_until(lambda: not stage.backends())
+
+
 @plays("sqlite", without={"cpp", "python_async", "go_pq"}, group=pytest.mark.long)
 def test_on_sqlite_work_that_hangs_with_the_write_lock_ends_lead(stage):
     a = stalling(stage)
@@ -182,8 +200,7 @@ def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transa
     assert open_transactions(stage) == 2
     assert [b.ask("acquire idle 20000"), b.ask("acquire busy 20000")] == ["2", "2"]
     wait_until(lambda: open_transactions(stage) == 1)
-    assert stage.one("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
-                     " AND datname = current_database()") == 1
+    assert long_statements(stage) == 1
 
 
 @LEADERS
