@@ -4489,6 +4489,28 @@ BEGIN
   END IF;
 END $$;
 
+-- write_attempt of core/lease/job.h. r is the key's record before me has won it.
+CREATE OR REPLACE FUNCTION fence_internal.note_attempt(me fence_internal.claimant,
+  r fence_internal.record,
+  due boolean, date_ms bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  epoch_before bigint := coalesce(CASE WHEN r.deleted_at IS NULL THEN r.epoch END, 0);
+BEGIN
+  IF NOT due THEN
+    PERFORM fence_internal.put_mark(me, 'fence.skipped', me.epoch);
+    RETURN;
+  ELSIF me.epoch - 1 > epoch_before AND epoch_before <= greatest(0,
+    (fence_internal.mark(me, 'fence.finished')).epoch,
+    (fence_internal.mark(me, 'fence.skipped')).number)
+  THEN
+    PERFORM fence_internal.put_mark(me, 'fence.skipped', me.epoch - 1);
+  END IF;
+  IF date_ms IS NOT NULL OR (fence_internal.mark(me, 'fence.attempted')).epoch IS NULL THEN
+    PERFORM fence_internal.put_mark(me, 'fence.attempted', coalesce(date_ms, 0));
+  END IF;
+END $$;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.once(invoker fence_internal.invoker, namespace text,
   key text,
@@ -4499,6 +4521,7 @@ DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   interval_ms bigint := least(coalesce(min_interval_ms, 0), 1000000000000000);
   job pg_catalog.record;
+  r fence_internal.record;
   polled fence_internal.outcome;
 BEGIN
   PERFORM fence_internal.require_call(invoker,
@@ -4521,6 +4544,7 @@ BEGIN
     fence_internal.admit(me, 'own');
   job := fence_internal.check_job(me, tick, interval_ms, waited_ms);
   IF job.skipped IS NULL THEN
+    r := fence_internal.read_record(me);
     polled := fence_internal.run_campaign(current_user, namespace, key, writer, lease_ms, label,
       first_try);
     IF polled.result->'owned' IS DISTINCT FROM 'true' THEN
@@ -4528,13 +4552,13 @@ BEGIN
     END IF;
     -- The previous owner may have finished meanwhile. Now it can commit nothing more.
     job := fence_internal.check_job(me, tick, interval_ms, waited_ms);  -- with a new snapshot
+    me.epoch := polled.result->>'epoch';
+    PERFORM fence_internal.note_attempt(me, r, job.skipped IS NULL, job.date_ms);
   END IF;
   IF job.skipped IS NOT NULL THEN
     PERFORM fence.fence_resign(namespace, key, writer);
     RETURN ROW(job.skipped, polled.evictions);
   END IF;
-  me.epoch := polled.result->>'epoch';
-  PERFORM fence_internal.put_mark(me, 'fence.attempted', job.date_ms);
   RETURN ROW(
     polled.result || jsonb_build_object('state', 'yours', 'run', concat(tick, '/', job.date_ms)),
     polled.evictions);
@@ -5786,7 +5810,9 @@ SELECT * FROM (
 ) AS shown
 WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);
+END IF;
 
+IF old_version < '{0,5,0}' THEN
 CREATE OR REPLACE VIEW fence.fence_history WITH (security_barrier) AS
 SELECT * FROM (
   SELECT * FROM fence_internal.history
@@ -5802,6 +5828,12 @@ SELECT * FROM (
     fence_internal.end_of('takeover', false, h.at, l, t.lease_began, t.now) AS e
   WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND e.cause = 'expired'
     AND NOT pg_is_in_recovery()
+  UNION ALL
+  SELECT namespace, key, k.seq, k.at, k.cause, epoch, k.label, k.since, k.held_ms, k.lease_ms,
+    k.silent_ms, NULL, NULL, NULL, NULL
+  FROM fence_internal.kept_history AS k
+  JOIN fence_internal.record AS r USING (namespace, key, epoch)
+  WHERE r.writer IS NULL AND r.deleted_at IS NULL
 ) AS shown
 WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);
@@ -8184,7 +8216,7 @@ COMMENT ON VIEW fence.fence_candidates IS
   ' position 1, each with its label and since when it has owned or waited.';
 COMMENT ON VIEW fence.fence_history IS
 'The latest ended ownerships of each key, with the cause, the old owner and its successor.'
-' An expired lease that nobody has taken has a row without seq.';
+' An expired lease or a release that nobody has followed has a row without seq.';
 COMMENT ON FUNCTION fence.fence_once(text, text, text, bigint, bigint, bigint, text, bigint) IS
 'Polls like fence_campaign, unless the tick is done or a success began less than min_interval_ms'
   ' before the first poll, which was waited_ms ago. Returns "state": "yours" with the "run" for'

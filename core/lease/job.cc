@@ -127,6 +127,11 @@ JobVerdict judge_job(const JobRequest& request, const JobMarks& marks, int64_t n
   return verdict;
 }
 
+bool has_failed(const FoundValue& finished, const FoundValue& skipped, int64_t epoch) noexcept {
+  return epoch > std::max(finished.exists ? finished.epoch : 0,
+                          skipped.integer.known ? skipped.integer.value : 0);
+}
+
 void put_job(const JobVerdict& verdict, const CampaignResult& campaign, JsonText* json) noexcept {
   if (verdict.state != JobState::due) {
     json->put(verdict.state == JobState::done ? R"({"state":"done")" : R"({"state":"overtaken")");

@@ -17,7 +17,7 @@ constexpr int64_t least_time_tick = 1'000'000'000;
 struct JobMarks {
   FoundValue tick;       // the last one that is done
   FoundValue started;    // the date of the last success with an interval
-  FoundValue attempted;  // the date of the last attempt with one
+  FoundValue attempted;  // the date of the last attempt with one, or 0
   FoundValue finished;   // when the last success was marked
 };
 
@@ -25,6 +25,8 @@ constexpr std::string_view tick_mark = "fence.tick";
 constexpr std::string_view started_mark = "fence.started";
 constexpr std::string_view attempted_mark = "fence.attempted";
 constexpr std::string_view finished_mark = "fence.finished";
+// An epoch. Those after the last success, up to this one, were no attempts.
+constexpr std::string_view skipped_mark = "fence.skipped";
 
 // read(name, FoundValue*) returns false if it has failed.
 template <typename Read>
@@ -81,6 +83,30 @@ struct JobVerdict {
 
 // now_ms: Unix time.
 JobVerdict judge_job(const JobRequest& request, const JobMarks& marks, int64_t now_ms) noexcept;
+
+// Whether an ownership up to that epoch has ended since the last success.
+bool has_failed(const FoundValue& finished, const FoundValue& skipped, int64_t epoch) noexcept;
+
+// Call when fence_once has won the key at `epoch`. epoch_before is the key's previous one, or 0.
+// These values let `fence status` list a job that never succeeded, and tell a failed attempt from
+// a jump of the epochs, as after a failover. read and put return false if they have failed.
+template <typename Read, typename Put>
+bool write_attempt(const JobMarks& marks, const JobVerdict& verdict, int64_t epoch_before,
+                   int64_t epoch, Read read, Put put) {
+  if (verdict.state != JobState::due) {  // the previous owner has finished just now
+    return put(skipped_mark, JobText(epoch).view());
+  }
+  if (epoch - 1 > epoch_before) {
+    FoundValue skipped;
+    if (!read(skipped_mark, &skipped) || (!has_failed(marks.finished, skipped, epoch_before) &&
+                                          !put(skipped_mark, JobText(epoch - 1).view()))) {
+      return false;
+    }
+  }
+  const Maybe<int64_t> date_ms = verdict.run.date_ms;
+  return (!date_ms.known && marks.attempted.exists) ||
+         put(attempted_mark, JobText(date_ms.known ? date_ms.value : 0).view());
+}
 
 // The result of fence_once. The campaign counts only if the job is due.
 void put_job(const JobVerdict& verdict, const CampaignResult& campaign, JsonText* json) noexcept;

@@ -26,19 +26,22 @@ int64_t unix_ms() {
 }
 
 // What is committed now, or this transaction's own, whatever the snapshot.
-JobMarks find_marks(const RecordName& name, const StoredRecord& record) {
-  JobMarks marks;
-  read_marks(&marks, [&](std::string_view mark, FoundValue* found) {
+auto mark_reader(const RecordName& name, const StoredRecord& record) {
+  return [&](std::string_view mark, FoundValue* found) {
     const StoredValue stored = record.lives ? find_value(name, record, mark) : StoredValue();
     *found = {stored.exists, stored.epoch, false, integer_in(stored.value)};
     return true;
-  });
+  };
+}
+
+JobMarks find_marks(const RecordName& name, const StoredRecord& record) {
+  JobMarks marks;
+  read_marks(&marks, mark_reader(name, record));
   return marks;
 }
 
-JobVerdict check_job(const RecordName& name, const JobRequest& request) {
-  const JobVerdict verdict =
-      judge_job(request, find_marks(name, read_record(name, Reading::glance)), unix_ms());
+JobVerdict check_job(const RecordName& name, const JobRequest& request, const JobMarks& marks) {
+  const JobVerdict verdict = judge_job(request, marks, unix_ms());
   if (verdict.reason != nullptr) {
     Refusal refusal = verdict.refusal();
     refusal.ns = name.ns;
@@ -109,24 +112,31 @@ FENCE_FUNCTION(fence_pg_once) {
   request.waited_ms = arguments.number(7, reasons::bad_waited_ms);
   admit_takeover(call.name);
 
-  JobVerdict verdict = check_job(call.name, request);
+  const StoredRecord before = read_record(call.name, Reading::glance);
+  JobVerdict verdict = check_job(call.name, request, find_marks(call.name, before));
   CampaignResult campaign;
   if (verdict.state == JobState::due) {
     campaign = poll_campaign(fcinfo, call.name, call.claimant.writer, lease_ms, label);
+  }
+  if (campaign.owned) {
+    const StoredRecord record = read_record(call.name, Reading::glance);
+    const JobMarks marks = find_marks(call.name, record);
     // The previous owner may have finished meanwhile. Now it can commit nothing more.
-    if (campaign.owned && layer(Layer::job_rechecks)) {
-      verdict = check_job(call.name, request);
+    if (layer(Layer::job_rechecks)) {
+      verdict = check_job(call.name, request, marks);
     }
+    call.claimant.epoch = campaign.epoch;
+    write_attempt(marks, verdict, before.lives ? before.epoch : 0, campaign.epoch,
+                  mark_reader(call.name, record),
+                  [&](std::string_view mark, std::string_view text) {
+                    OwnedWrite write(nullptr, call);
+                    write.change_value(mark, &text);
+                    write.end({});
+                    return true;
+                  });
   }
   if (verdict.state != JobState::due) {
     resign(fcinfo, call.name, call.claimant.writer);
-  } else if (campaign.owned && verdict.run.date_ms.known) {
-    call.claimant.epoch = campaign.epoch;
-    const JobText date(verdict.run.date_ms.value);
-    const std::string_view text = date.view();
-    OwnedWrite write(nullptr, call);
-    write.change_value(attempted_mark, &text);
-    write.end({});
   }
   JsonResult json;
   put_job(verdict, campaign, &json);

@@ -143,18 +143,28 @@ bool keep_for_successor(const RecordName& name, const OldOwner& owner) {
 void add_kept_history(const RecordName& name, int64_t epoch, const Recorder& by) {
   const History history(name);
   Row row;
-  bool found = false;
-  history.for_each(kept_seq, [&](TupleTableSlot* kept, int64_t seq) {
-    if (seq == kept_seq && number_at(kept, column::epoch) == epoch) {
-      heap_deform_tuple(ExecCopySlotHeapTuple(kept), kept->tts_tupleDescriptor, row.values,
-                        row.nulls);
-      found = true;
-    }
-  });
-  if (found) {
+  if (read_kept_history(name, epoch, row.values, row.nulls)) {
     history.append(by, &row);
   }
   history.end();
+}
+
+bool read_kept_history(const RecordName& name, int64_t epoch, Datum* values, bool* nulls) {
+  IndexScan scan(table_of(relations().history, name));
+  scan.equal(name.ns);
+  scan.equal(name.key);
+  scan.equal(kept_seq);
+  scan.begin(SnapshotSelf);
+  const bool found = scan.next() && number_at(scan.row(), column::epoch) == epoch;
+  if (found) {
+    Row row;
+    heap_deform_tuple(ExecCopySlotHeapTuple(scan.row()), scan.row()->tts_tupleDescriptor,
+                      row.values, row.nulls);
+    std::copy(row.values + column::at, row.values + column::next_epoch, values + column::at);
+    std::copy(row.nulls + column::at, row.nulls + column::next_epoch, nulls + column::at);
+  }
+  scan.end();
+  return found;
 }
 
 void remove_history(const RecordName& name) {

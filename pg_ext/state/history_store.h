@@ -31,7 +31,7 @@ enum : int {
 static_assert(count == history_columns, "as many as the table has");
 }  // namespace history_column
 
-// The row in which a release waits for the key's next owner. The view does not show it.
+// The row in which a release waits for the key's next owner.
 constexpr int64_t kept_seq = 0;
 
 struct OldOwner {
@@ -57,6 +57,9 @@ void add_history(const RecordName& name, const OldOwner& owner, const Recorder& 
 bool keep_for_successor(const RecordName& name, const OldOwner& owner);
 // As add_history(), from the row kept_seq if that is of this epoch.
 void add_kept_history(const RecordName& name, int64_t epoch, const Recorder& by);
+// Sets the columns from `at` to `silent_ms` from that row, or returns false. It needs no lock on
+// the key, and also works on a standby.
+bool read_kept_history(const RecordName& name, int64_t epoch, Datum* values, bool* nulls);
 
 void remove_history(const RecordName& name);
 

@@ -1,5 +1,5 @@
-// The foreign tables behind fence_history: the stored rows, and the expired leases that nobody has
-// taken. Both have the columns of fence_internal.history.
+// The foreign tables behind fence_history: the stored rows, and the expired leases and releases
+// that nobody has followed. Both have the columns of fence_internal.history.
 #include <algorithm>
 
 #include "pg_ext/state/lease_clock.h"
@@ -26,14 +26,18 @@ bool fill_stored(const ViewRow& row) {
   return number_at(row.stored, column::seq) > kept_seq;
 }
 
+bool fill_released(const ViewRow& row, const RecordName& name, const Record& record) {
+  const StoredHandover last = read_handover(name);
+  return last.keeps_history && last.handover.describes(record) &&
+         read_kept_history(name, record.epoch, row.values, row.nulls);
+}
+
 // No lease expires by a standby's clock.
-bool fill_expired(const ViewRow& row) {
-  const RecordName name = leading_name_of(row.stored);
+bool fill_expired(const ViewRow& row, const RecordName& name, const Record& record) {
   const KeyLease seen = lease_of(row.stored).lease;
   const Record owner = {RecordState::live, seen.owner.epoch, seen.owner.writer};
   const LeaseClock clock = count_from_arrival(find_lease_clock());
-  if (lease_remaining_ms(owner, seen, clock) > 0 ||
-      !may_release_key(read_record(name, Reading::glance).ownership(), seen.owner)) {
+  if (lease_remaining_ms(owner, seen, clock) > 0 || !may_release_key(record, seen.owner)) {
     return false;
   }
   // A slow query must not take a lease that was renewed since its snapshot for an expired one.
@@ -49,6 +53,14 @@ bool fill_expired(const ViewRow& row) {
   return true;
 }
 
+// From the key's lease, which a release leaves in place.
+bool fill_unstored(const ViewRow& row) {
+  const RecordName name = leading_name_of(row.stored);
+  const Record record = read_record(name, Reading::glance).ownership();
+  return record.state == RecordState::live ? fill_expired(row, name, record)
+                                           : fill_released(row, name, record);
+}
+
 }  // namespace
 
 ViewTable views::history() {
@@ -60,7 +72,7 @@ ViewTable views::history() {
 
 ViewTable views::expired_leases() {
   ViewTable view = {"expired_leases", &Relations::lease, types, column::count, 2,
-                    may_read,         fill_expired};
+                    may_read,         fill_unstored};
   view.shows_latest = true;
   view.on_other_nodes = "fence_history";  // which brings their stored rows along
   return view;

@@ -67,6 +67,27 @@ BEGIN
   END IF;
 END $$;
 
+-- write_attempt of core/lease/job.h. r is the key's record before me has won it.
+CREATE FUNCTION fence_internal.note_attempt(me fence_internal.claimant, r fence_internal.record,
+  due boolean, date_ms bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  epoch_before bigint := coalesce(CASE WHEN r.deleted_at IS NULL THEN r.epoch END, 0);
+BEGIN
+  IF NOT due THEN
+    PERFORM fence_internal.put_mark(me, 'fence.skipped', me.epoch);
+    RETURN;
+  ELSIF me.epoch - 1 > epoch_before AND epoch_before <= greatest(0,
+    (fence_internal.mark(me, 'fence.finished')).epoch,
+    (fence_internal.mark(me, 'fence.skipped')).number)
+  THEN
+    PERFORM fence_internal.put_mark(me, 'fence.skipped', me.epoch - 1);
+  END IF;
+  IF date_ms IS NOT NULL OR (fence_internal.mark(me, 'fence.attempted')).epoch IS NULL THEN
+    PERFORM fence_internal.put_mark(me, 'fence.attempted', coalesce(date_ms, 0));
+  END IF;
+END $$;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.once(invoker fence_internal.invoker, namespace text, key text,
   writer text, tick bigint, min_interval_ms bigint, lease_ms bigint, label text, waited_ms bigint,
@@ -76,6 +97,7 @@ DECLARE
   me fence_internal.claimant := fence_internal.arguments(namespace, key, 0, writer);
   interval_ms bigint := least(coalesce(min_interval_ms, 0), @longest_interval_ms);
   job record;
+  r fence_internal.record;
   polled fence_internal.outcome;
 BEGIN
   PERFORM fence_internal.require_call(invoker,
@@ -90,6 +112,7 @@ BEGIN
     fence_internal.admit(me, 'own');
   job := fence_internal.check_job(me, tick, interval_ms, waited_ms);
   IF job.skipped IS NULL THEN
+    r := fence_internal.read_record(me);
     polled := fence_internal.run_campaign(current_user, namespace, key, writer, lease_ms, label,
       first_try);
     IF polled.result->'owned' IS DISTINCT FROM 'true' THEN
@@ -97,13 +120,13 @@ BEGIN
     END IF;
     -- The previous owner may have finished meanwhile. Now it can commit nothing more.
     job := fence_internal.check_job(me, tick, interval_ms, waited_ms);  -- with a new snapshot
+    me.epoch := polled.result->>'epoch';
+    PERFORM fence_internal.note_attempt(me, r, job.skipped IS NULL, job.date_ms);
   END IF;
   IF job.skipped IS NOT NULL THEN
     PERFORM fence.fence_resign(namespace, key, writer);
     RETURN ROW(job.skipped, polled.evictions);
   END IF;
-  me.epoch := polled.result->>'epoch';
-  PERFORM fence_internal.put_mark(me, 'fence.attempted', job.date_ms);
   RETURN ROW(
     polled.result || jsonb_build_object('state', 'yours', 'run', concat(tick, '/', job.date_ms)),
     polled.evictions);

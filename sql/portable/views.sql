@@ -101,6 +101,12 @@ SELECT * FROM (
     fence_internal.end_of('takeover', false, h.at, l, t.lease_began, t.now) AS e
   WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND e.cause = 'expired'
     AND NOT pg_is_in_recovery()
+  UNION ALL
+  SELECT namespace, key, k.seq, k.at, k.cause, epoch, k.label, k.since, k.held_ms, k.lease_ms,
+    k.silent_ms, NULL, NULL, NULL, NULL
+  FROM fence_internal.kept_history AS k
+  JOIN fence_internal.record AS r USING (namespace, key, epoch)
+  WHERE r.writer IS NULL AND r.deleted_at IS NULL
 ) AS shown
 WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);

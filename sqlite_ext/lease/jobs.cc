@@ -95,9 +95,12 @@ bool put_mark(Connection* connection, const OwnerCall& call, const LogState& log
 // Campaigns for the key while the job is due. A failure points into the verdict.
 bool poll_job(Connection* connection, const JobRequest& request, Campaign* campaign,
               JobVerdict* verdict, Failure* failure) noexcept {
+  JobMarks marks;
+  int64_t epoch_before = 0;
   const auto admit = [&](Candidacy* candidacy, Failure* refused) {
     int64_t format = 0;
-    JobMarks marks;
+    marks = {};
+    epoch_before = campaign->log().lives() ? campaign->log().record.epoch : 0;
     if (!check_leases_format(connection, refused) || !read_format(connection, &format, refused) ||
         !find_marks(connection, campaign->name(), campaign->log(), &marks, refused)) {
       return false;
@@ -114,9 +117,16 @@ bool poll_job(Connection* connection, const JobRequest& request, Campaign* campa
     return true;
   };
   const auto note_attempt = [&](Failure* refused) {
-    const Maybe<int64_t> date_ms = verdict->run.date_ms;
-    return !date_ms.known || put_mark(connection, campaign->owner(), campaign->log(),
-                                      attempted_mark, JobText(date_ms.value).view(), refused);
+    const OwnerCall& owner = campaign->owner();
+    const LogState& log = campaign->log();
+    return write_attempt(
+        marks, *verdict, epoch_before, owner.claimant.epoch,
+        [&](std::string_view mark, FoundValue* found) {
+          return read_value(connection, owner.name, log.seal_key, mark, {}, found, refused);
+        },
+        [&](std::string_view mark, std::string_view text) {
+          return put_mark(connection, owner, log, mark, text, refused);
+        });
   };
   return campaign->poll(admit, note_attempt, failure) &&
          (verdict->state == JobState::due || campaign->withdraw(failure));

@@ -71,6 +71,16 @@ class Leases:
         if self.obstacle(where)["remaining_ms"] and writer != self.key(where).writer:
             self.record(where, "superseded", epoch)
 
+    def note_attempt(self, where, before, epoch, writer):
+        values = self.key(where).values
+        previous = 0 if before.standing() == "deleted" else max(before.epoch, 0)
+        settled = max(values.get("fence.finished", (0, None))[0],
+                      int(values.get("fence.skipped", (None, 0))[1]))
+        if epoch - 1 > previous and previous <= settled:
+            self.fenced_put(where, epoch, writer, "fence.skipped", str(epoch - 1).encode())
+        if "fence.attempted" not in values:
+            self.fenced_put(where, epoch, writer, "fence.attempted", b"0")
+
     # ---- calls ---------------------------------------------------------------------
 
     def fence_acquire(self, where, lease_ms, _wait_ms=0):
@@ -110,7 +120,10 @@ class Leases:
             self.fence_resign(where, writer)
             return {"state": "done" if int(stored) == tick else "overtaken", "owned": False,
                     "tick": int(stored)}
+        before = self.key(where)
         polled = self.fence_campaign(where, writer, lease_ms, label)
+        if polled["owned"]:
+            self.note_attempt(where, before, polled["epoch"], writer)
         return {"state": "yours" if polled["owned"] else "busy", **polled}
 
     def fence_finish(self, where, epoch, writer, run, steps=None):

@@ -20,4 +20,4 @@ UNION ALL
 SELECT * FROM fence_internal.expired_leases;
 COMMENT ON VIEW fence.fence_history IS
 'The latest ended ownerships of each key, with the cause, the old owner and its successor.'
-' An expired lease that nobody has taken has a row without seq.';
+' An expired lease or a release that nobody has followed has a row without seq.';
