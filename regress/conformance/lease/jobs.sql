@@ -105,3 +105,16 @@ SELECT fence_step('n', 'k', 2, :w3, 'failed,failed');
 ROLLBACK;
 SELECT key, epoch FROM fence_leases ORDER BY 1;
 SELECT key, value FROM fenced_values WHERE name = 'fence.tick';
+
+-- A tick's first attempt lists the job. Epochs that jump are noted, unless an attempt has failed.
+SELECT oplog_metadata_upsert('jumps', 'purged', 10, :w1);
+SELECT fence_release('jumps', 'purged', 10, :w1);
+SELECT fence_purge('jumps', 0);
+SELECT fence_once('jumps', 'k', :w1, 1);
+SELECT name, epoch, value FROM fenced_values WHERE namespace = 'jumps' ORDER BY 1;
+SELECT oplog_metadata_upsert('jumps', 'purged', 20, :w1);
+SELECT fence_release('jumps', 'purged', 20, :w1);
+SELECT fence_purge('jumps', 0);
+SELECT fence_resign('jumps', 'k', :w1);
+SELECT fence_once('jumps', 'k', :w2, 1);
+SELECT name, epoch, value FROM fenced_values WHERE namespace = 'jumps' ORDER BY 1;

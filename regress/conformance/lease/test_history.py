@@ -97,15 +97,18 @@ def test_a_renewal_removes_the_unstored_row(connect):
 
 
 @AND_SQL_EDITION
-def test_a_release_is_recorded_by_the_successor(connect):
+def test_a_release_is_recorded_by_the_successor(connect, engine):
     keys = connect()
     for key in "k", "claimed", "same transaction", "deposed", "once":
         keys.take("a", key=key)
     hold_for_a_second()
     for key in "k", "claimed", "deposed", "once":
         keys.release(key)
-    assert one(keys.database, "SELECT count(*) FROM fence_history") == 0
     assert not keys.database.call("fence_depose", "n", "deposed")
+    # SQLite's view lacks the last release, which the command reads from the table.
+    last = [] if engine == "sqlite" else [(None, "released", 1, "a", True, None, None, None)]
+    columns = "seq, cause, epoch, label, held_ms >= 1000 AND since < at, next_epoch, role, evicted"
+    assert [keys.history(columns, key) for key in ("k", "deposed", "once")] == [last] * 3
 
     keys.take("b")
     keys.take("b", key="deposed")
@@ -120,18 +123,19 @@ def test_a_release_is_recorded_by_the_successor(connect):
         ("claimed", 1, "released", "a", 7, None), ("deposed", 1, "released", "a", 2, "b"),
         ("k", 1, "released", "a", 2, "b"), ("same transaction", 1, "released", "a", 2, "b")]
 
+    assert [keys.history(columns, "once"), len(keys.history(key="claimed"))] == [last, 1]
     keys.depose()
     keys.take("c")
     assert [cause for cause, in keys.history("cause")] == ["released", "deposed"]
 
 
 @AND_SQL_EDITION
-def test_a_late_release_is_an_expiry(connect):
+def test_a_late_release_is_an_expiry(connect, engine):
     keys = connect()
     keys.take("a", 100)
     keys.expire()
     keys.release()
-    assert keys.history() == []
+    assert keys.history() == [(None, "expired", "a", None)] * (engine != "sqlite")
 
     keys.take("b")
     assert keys.history() == [(1, "expired", "a", "b")]
@@ -149,7 +153,7 @@ def test_one_shot_keys_and_short_locks_leave_no_row(connect, count):
         keys.release()
         stalled += time.monotonic() - began > 0.99
 
-    assert one(keys.database, "SELECT count(*) FROM fence_history") <= stalled
+    assert one(keys.database, "SELECT count(seq) FROM fence_history") <= stalled
 
 
 @AND_SQL_EDITION

@@ -158,6 +158,7 @@ def test_a_winner_reads_the_marks_again(connect, database):
 
         assert polled.result() == "done"
     assert first.rows("SELECT epoch, writer FROM oplog_status") == [(2, None)]
+    assert first.mark("skipped") == 2, "that ownership would look like a failed attempt"
 
 
 @NOT_ON_SQLITE
