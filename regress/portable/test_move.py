@@ -297,7 +297,7 @@ def test_dump_at_the_provider_restore_adopt_move(sql_server, server, options, tm
         move(own)
         assert own.ask(APP, append("o-1", 7, A, 13)) == "ZF007"
         assert own.ask(APP, append("again", 6, A, 2)) == 2
-        assert own.ask(APP, acquire("trimmed"))["code"] == "ZF016"
+        assert own.ask(APP, acquire("trimmed", 100))["code"] == "ZF016"
         assert own.ask(SUPERUSER, "SELECT fence_lineage_accept()") == 2
         assert int(own.ask(APP, acquire("trimmed"))["epoch"]) > int(lost)
         assert own.ask(APP, claim("o-1", 7, A)) == "ZF007"
@@ -318,7 +318,7 @@ def test_after_a_promotion(old, server, accepted):
         move(new)
         assert new.ask(APP, append("o-1", 7, A, 13)) == (13 if accepted else "ZF007")
         if not accepted:
-            assert 30_000 < new.ask(APP, acquire("trimmed"))["remaining_ms"] <= 60_000
+            assert 30_000 < new.ask(APP, acquire("trimmed", 100))["remaining_ms"] <= 60_000
             new.execute(INSTALLER, "SELECT fence_lineage_accept()")
         assert int(new.ask(APP, acquire("trimmed"))["epoch"]) > lost
     finally:

@@ -119,7 +119,7 @@ def test_a_release_is_recorded_by_the_successor(connect, engine):
     keys.rows("COMMIT")
     assert keys.rows("SELECT key, seq, cause, label, next_epoch, next_label FROM fence_history"
                      f" WHERE held_ms >= 1000 AND silent_ms >= 1000 AND lease_ms = {HOUR}"
-                     " ORDER BY key") == [
+                     " AND seq > 0 ORDER BY key") == [
         ("claimed", 1, "released", "a", 7, None), ("deposed", 1, "released", "a", 2, "b"),
         ("k", 1, "released", "a", 2, "b"), ("same transaction", 1, "released", "a", 2, "b")]
 
