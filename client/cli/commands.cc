@@ -21,13 +21,15 @@ const std::vector<Command> commands = {
      "engine, the versions and whether fencing is available. Times are measured by the database's "
      "clock. Writers are shown as fingerprints. NAMESPACE/KEY in one word works too. "
      "In a shard space, it adds each key's shard and the address of that shard's owner. "
+     "For a scheduled job, it shows the last success, the tick, the current run and whether an "
+     "attempt has failed since; failed and running jobs come first. "
      "For a fleet, it counts the members and shards of each label, and lists the shards without an "
      "owner. A label with 0 members has left, but still holds shards."},
     {"history", "[NAMESPACE] [KEY]", "nag", history,
      "show who had each key, and why it changed hands",
-     "Prints the latest ended ownerships, oldest first: the owner's label, how long it held the "
-     "key, "
-     "the cause and the successor. The history of one key ends with its current owner. "
+     "Prints the latest ended ownerships, oldest first: when each ended, the owner's label, how "
+     "long it held the key, the cause and the successor. The history of one key ends with its "
+     "current owner, or with the last one if it has none. "
      "NAMESPACE/KEY in one word works too. With --timeline, draws how many keys of the namespace "
      "each label held, and where it lost them; --limit then counts lanes (default: 20)."},
     {"holders", "[NAMESPACE] [KEY]", "n", holders, "list open transactions that have used a key",
@@ -109,7 +111,8 @@ const std::vector<Flag> flags = {
     {"no-wait", 'N', "", "exit with status 5 if the key is busy"},
     {"tick", 'T', "N", "skip if the command succeeded for this tick or a later one"},
     {"min-interval", 'm', "TIME", "skip if a successful run began less than TIME ago"},
-    {"skip-status", 'S', "N", "exit silently with N after a skip or a wait that ran out"},
+    {"skip-status", 'S', "N",
+     "exit with N after a skip or a wait that ran out; only an overtaken tick is logged"},
     {"max-hold", 'H', "TIME", "end the command, with status 3, after TIME"},
     {"max-stall", 'M', "TIME", "stop renewing after TIME without progress; at least --lease"},
     {"progress-file", 'P', "PATH", "the file that the command touches to show progress"},

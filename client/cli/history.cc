@@ -11,30 +11,28 @@ namespace {
 
 const std::vector<std::string> by_key = {"namespace", "key"};
 
-// A row whose values are found by their column.
-struct Named {
-  const Section& section;
-  const Values& row;
-
-  const Value& operator[](const char* column) const {
-    const std::vector<std::string>& columns = section.result.columns;
-    return row.at(std::find(columns.begin(), columns.end(), column) - columns.begin());
+// fence_history with each key's last release, which the view lacks on SQLite. There it waits for a
+// successor in the row with seq 0, which counts while the key has that epoch and no writer.
+std::string history_rows(const Database& database) {
+  const std::string view = "SELECT * FROM " + database.qualified("fence_history");
+  if (database.engine() != Engine::sqlite) {
+    return "(" + view + ")";
   }
-  std::optional<int64_t> number(const char* column) const {
-    return (*this)[column].is_null() ? std::nullopt : std::optional((*this)[column].integer());
-  }
-};
-
-// Since 1970.
-std::string in_ms(const Database& database, const std::string& time) {
-  return database.engine() == Engine::sqlite
-             ? "CAST(round((julianday(" + time + ") - 2440587.5) * 86400000) AS INTEGER)"
-             : "CAST(1000 * pg_catalog.date_part('epoch', " + time + ") AS bigint)";
+  const auto time = [](const std::string& ms) {
+    return "strftime('%Y-%m-%dT%H:%M:%fZ', " + ms + " / 1000.0, 'unixepoch')";
+  };
+  // The casts give both parts the same affinities, or no condition would reach their indexes.
+  return "(" + view + " UNION ALL SELECT h.namespace, h.key, CAST(NULL AS INTEGER), " +
+         time("h.at_ms") + ", h.cause, h.epoch, h.label, " + time("h.since_ms") +
+         ", h.held_ms, h.lease_ms, h.silent_ms, h.next_epoch, h.next_label, CAST(NULL AS TEXT),"
+         " CAST(0 AS INTEGER) FROM fence_meta_v1 m CROSS JOIN fence_history_v1 h"
+         " ON (h.namespace, h.key, h.seq, h.epoch) = (m.namespace, m.key, 0, m.epoch)"
+         " WHERE m.deleted_at IS NULL AND m.writer = zeroblob(16))";
 }
 
-std::string now_in_ms(const Database& database) {
-  return in_ms(database,
-               database.engine() == Engine::sqlite ? "'now'" : "pg_catalog.statement_timestamp()");
+// When the ownership ended, which can be long before its row was written.
+std::string end_in_ms(const Database& database) {
+  return "coalesce(" + in_ms(database, "since") + " + held_ms, " + in_ms(database, "at") + ")";
 }
 
 std::optional<int64_t> period_ms(const Arguments& arguments) {
@@ -53,7 +51,7 @@ bool names_one_key(const Views& views, const std::vector<std::string>& operands)
          keys.result.value().text() != operands[0];
 }
 
-// Oldest first. for_text: with the further column free_ms.
+// Oldest first. for_text: by their ends, and with the further columns end_ms and free_ms.
 Section latest_rows(const Views& views, std::optional<int64_t> period, bool one_key,
                     bool for_text) {
   const Database& database = views.database();
@@ -64,17 +62,19 @@ Section latest_rows(const Views& views, std::optional<int64_t> period, bool one_
                         time("since") +
                         ", held_ms, lease_ms, silent_ms, next_epoch, next_label, role, evicted";
   if (for_text) {
-    columns +=
-        ", " + in_ms(database, "at") + " - " + in_ms(database, "since") + " - held_ms AS free_ms";
+    columns += ", " + end_in_ms(database) + " AS end_ms, " + in_ms(database, "at") + " - " +
+               end_in_ms(database) + " AS free_ms";
   }
   const std::string recent = period
                                  ? "AND " + in_ms(database, "at") + " >= " + now_in_ms(database) +
                                        " - " + std::to_string(*period)
                                  : "";
-  Section section = views.select("history", columns, "fence_history", by_key,
-                                 recent + " ORDER BY " +
-                                     (one_key ? "" : "fence_history.at DESC, 1 DESC, 2 DESC, ") +
-                                     "seq DESC NULLS FIRST");
+  // One key's ownerships have ended in the order of seq, even if the clock was set back.
+  const std::string by_time =
+      std::string(for_text ? "end_ms DESC, " : "") + "parts.at DESC, 1 DESC, 2 DESC, ";
+  Section section =
+      views.select("history", columns, history_rows(database), by_key,
+                   recent + " ORDER BY " + (one_key ? "" : by_time) + "seq DESC NULLS FIRST");
   std::vector<Values> rows;
   section.each_row([&](const Values& row) { rows.push_back(row); });
   section.result.rows.assign(rows.rbegin(), rows.rend());
@@ -85,14 +85,17 @@ Section latest_rows(const Views& views, std::optional<int64_t> period, bool one_
 Value duration_cell(const Value& ms) { return ms.is_null() ? ms : brief_age(ms.integer()); }
 
 std::string ended_cell(const Named& row) {
-  std::string text = row["cause"].text();
-  if (text == "deposed" && !row["role"].is_null()) {
+  const std::string& cause = row["cause"].text();
+  std::string text = cause;
+  if (cause == "deposed" && !row["role"].is_null()) {
     text += " by " + row["role"].text();
   }
   const std::optional<int64_t> silent = row.number("silent_ms");
   const std::optional<int64_t> lease = row.number("lease_ms");
   // An owner renews after a third of its lease, so half is a sign of trouble.
-  if (silent && lease && (text == "expired" || (text == "released" && *silent > *lease / 2))) {
+  if (silent && lease &&
+      (cause == "expired" ||
+       ((cause == "released" || cause == "deposed") && *silent > *lease / 2))) {
     text += ", silent " + brief_age(*silent) + " of " + brief_age(*lease);
   }
   if (row.number("evicted") > 0) {
@@ -115,7 +118,7 @@ Value next_cell(const Named& row) {
 
 // The last line for one key, unless a row of the history already tells how it stands. Without it,
 // the owner before a clean stop or a fast crash loop would seem to be the last one.
-std::optional<Values> present_of(const Views& views) {
+std::optional<Values> present_of(const Views& views, bool shows_rows) {
   const Section owner = views.select("owner", "epoch, label, " + ms_since(views.database()),
                                      "fence_candidates", by_key, "AND position = 0", 1);
   if (!owner.result.rows.empty()) {
@@ -127,11 +130,16 @@ std::optional<Values> present_of(const Views& views) {
       "epoch, CASE WHEN deleted THEN 'deleted' WHEN writer IS NULL THEN 'given up, not recorded'"
       " ELSE 'held without a lease' END",
       "oplog_status", by_key, "AND epoch IS NOT NULL", 1);
-  const Section last =
-      views.select("last", "epoch", "fence_history", by_key, "ORDER BY seq DESC NULLS FIRST", 1);
-  if (record.result.rows.empty() ||
-      (!last.result.rows.empty() && last.result.value().text() == record.result.value().text())) {
+  if (record.result.rows.empty()) {
     return std::nullopt;
+  }
+  const Section last = views.select("last", "epoch, label, held_ms", history_rows(views.database()),
+                                    by_key, "ORDER BY seq DESC NULLS FIRST", 1);
+  if (last.result.value().text() == record.result.value().text()) {
+    const Values& row = last.result.rows.at(0);
+    return shows_rows ? std::nullopt
+                      : std::optional(Values{"now", row[0], row[1], duration_cell(row[2]),
+                                             "earlier", "nobody yet"});
   }
   return Values{"now", record.result.value(), Value(), Value(), record.result.rows[0][1]};
 }
@@ -145,13 +153,13 @@ Section as_table(const Section& history, const Views& views,
     const Named row{history, values};
     const std::string& ns = row["namespace"].text();
     table.result.rows.push_back(
-        {row["at"].text().substr(0, sizeof "YYYY-MM-DDTHH:MM:SS" - 1) + "Z",
+        {iso_time(row.number("end_ms").value_or(0)),
          (!operands.empty() && operands[0] == ns ? "" : ns + "/") + row["key"].text(), row["epoch"],
          row["label"], duration_cell(row["held_ms"]), ended_cell(row), next_cell(row)});
   }
   if (one_key) {
     table.keep_columns({"at", "epoch", "owner", "held", "ended", "next"});
-    if (const std::optional<Values> present = present_of(views)) {
+    if (const std::optional<Values> present = present_of(views, !table.result.rows.empty())) {
       table.result.rows.push_back(*present);
     }
   }
@@ -165,7 +173,7 @@ int64_t count_unrecorded(const Views& views) {
       "(SELECT namespace, key, epoch, 1 AS unrecorded FROM " + database.qualified("oplog_status") +
       " WHERE writer IS NULL AND epoch IS NOT NULL AND NOT deleted AND key NOT LIKE 'member/%/%'"
       " UNION ALL SELECT namespace, key, epoch, 0 FROM " +
-      database.qualified("fence_history") + ")";
+      history_rows(database) + " AS ended WHERE next_epoch IS NULL)";
   const Value count = views
                           .select("count", "count(*) OVER ()", both, by_key,
                                   "GROUP BY namespace, key, epoch HAVING min(unrecorded) = 1", 1)
@@ -175,28 +183,49 @@ int64_t count_unrecorded(const Views& views) {
 
 std::string timeline_of(const Views& views, Timeline timeline) {
   const Database& database = views.database();
+  std::string in_period;
+  std::string has_predecessor = "0";
+  if (timeline.period_ms) {
+    const std::string from =
+        " >= " + now_in_ms(database) + " - " + std::to_string(*timeline.period_ms);
+    // A depose or a failover is marked when it happened, which can be after the lease's end.
+    in_period = " WHERE " + end_in_ms(database) + from +
+                " OR cause IN ('deposed', 'failover') AND " + in_ms(database, "at") + from;
+    // Or a row from before the period would seem to have been trimmed. It is looked up only for
+    // the first row of a series, since the extension reads all of a key's rows for that.
+    const bool sqlite = database.engine() == Engine::sqlite;
+    has_predecessor =
+        "CASE WHEN seq - 1 = coalesce(lag(seq) OVER (PARTITION BY namespace, key ORDER BY seq), 0)"
+        " OR seq IS NULL THEN 1 ELSE (SELECT count(*) FROM " +
+        database.qualified(sqlite ? "fence_history_v1" : "fence_history") +
+        " AS b WHERE b.namespace = ended.namespace AND b.key = ended.key"
+        " AND b.seq = ended.seq - 1) END";
+  }
   // In one statement, so that a handover in between is neither missed nor drawn twice.
   const std::string both =
       "(SELECT namespace, key, label, since, cause, held_ms, " + in_ms(database, "at") +
-      " AS at_ms, seq FROM " + database.qualified("fence_history") +
-      " UNION ALL SELECT namespace, key, label, since, NULL, NULL, NULL, NULL FROM " +
+      " AS at_ms, seq, " + has_predecessor + " AS has_predecessor FROM " + history_rows(database) +
+      " AS ended" + in_period +
+      " UNION ALL SELECT namespace, key, label, since, NULL, NULL, NULL, NULL, 0 FROM " +
       database.qualified("fence_candidates") + " WHERE position = 0)";
-  const Section rows = views.select("history",
-                                    "namespace, key, label, cause, held_ms, at_ms, seq, " +
-                                        in_ms(database, "since") + " AS since_ms",
-                                    both, by_key, "", INT64_MAX);
+  const Section rows =
+      views.select("history",
+                   "namespace, key, label, cause, held_ms, at_ms, seq, has_predecessor, " +
+                       in_ms(database, "since") + " AS since_ms",
+                   both, by_key, "", INT64_MAX);
   rows.each_row([&](const Values& values) {
     const Named row{rows, values};
     timeline.tenures.push_back({row["namespace"].text() + "/" + row["key"].text(),
                                 row["label"].text(), row["cause"].text(), row.number("since_ms"),
                                 row.number("held_ms").value_or(0), row.number("at_ms").value_or(0),
-                                row.number("seq"), is_member_key(row["key"].text())});
+                                row.number("seq"), is_member_key(row["key"].text()),
+                                row.number("has_predecessor") > 0});
   });
   timeline.unrecorded_releases = count_unrecorded(views);
   if (timeline.tenures.empty() && timeline.unrecorded_releases == 0) {
     return "history: " + rows.if_empty + "\n";
   }
-  timeline.now_ms = read_primary(database, "SELECT " + now_in_ms(database)).value().integer();
+  timeline.now_ms = read_now_ms(database);
   return draw(timeline);
 }
 

@@ -1,5 +1,6 @@
 // The commands that look once.
 #include "client/cli/fleets.h"
+#include "client/cli/jobs.h"
 #include "client/cli/progress.h"
 #include "client/cli/views.h"
 
@@ -28,9 +29,11 @@ Exit status(const Arguments& arguments) {
   const Views views(arguments);
   Report report = {views.description(), views.keys_with_shards(), views.leases(),
                    views.campaigns("namespace, key, position")};
-  // Last, or the keys of their shards would push them off the screen.
-  const Report fleets = fleet_sections(views.database(), arguments);
-  report.insert(report.end(), fleets.begin(), fleets.end());
+  // Last, or their keys would push them off the screen.
+  for (const Report& more :
+       {job_sections(views, arguments), fleet_sections(views.database(), arguments)}) {
+    report.insert(report.end(), more.begin(), more.end());
+  }
   return show(report, arguments);
 }
 

@@ -14,7 +14,7 @@ namespace {
 // SQLite has no such type, and the output is to be the same on both engines.
 bool is_boolean(const std::string& column) {
   static const std::set<std::string> names = {"deleted", "recalled", "recovery", "fencing",
-                                              "drained", "deposed",  "was_copy"};
+                                              "drained", "deposed",  "was_copy", "failed"};
   return names.count(column) > 0;
 }
 
@@ -170,6 +170,15 @@ void Section::keep_columns(const std::set<std::string>& names) {
       }
     }
   }
+}
+
+const Value& Named::operator[](const char* column) const {
+  const std::vector<std::string>& columns = section.result.columns;
+  return row.at(std::find(columns.begin(), columns.end(), column) - columns.begin());
+}
+
+std::optional<int64_t> Named::number(const char* column) const {
+  return (*this)[column].is_null() ? std::nullopt : std::optional((*this)[column].integer());
 }
 
 std::string json_line(const std::vector<std::string>& columns, const Values& row) {

@@ -38,6 +38,15 @@ struct Section {
   void keep_columns(const std::set<std::string>& names);
 };
 
+// A row whose values are found by their column.
+struct Named {
+  const Section& section;
+  const Values& row;
+
+  const Value& operator[](const char* column) const;
+  std::optional<int64_t> number(const char* column) const;
+};
+
 using Report = std::vector<Section>;
 
 // One object. What a terminal would obey becomes \uNNNN.

@@ -140,7 +140,9 @@ std::optional<Owner> await_turn(const Session& session, const Arguments& argumen
   const std::string& key = arguments.operands()[1];
   ProcessGroup::cancel_on_signal(plan.cancellation);
   std::string reason = reason_to_skip(arguments, plan);
+  bool overtaken = false;
   const auto on_overtaken = [&](int64_t stored) {
+    overtaken = true;
     reason = "for tick " + std::to_string(stored) + ", which is later than tick " +
              arguments.text("tick");
   };
@@ -158,7 +160,8 @@ std::optional<Owner> await_turn(const Session& session, const Arguments& argumen
   if (plan.cancellation.cancelled()) {
     throw Cancelled("the wait was cancelled");
   }
-  if (!owner && !plan.skip_status) {
+  // Ticks that have wrapped around would otherwise stop the job without a word.
+  if (!owner && (overtaken || !plan.skip_status)) {
     warn(arguments, "skipped: the command has already succeeded " + reason);
   }
   return owner;

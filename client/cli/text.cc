@@ -1,8 +1,10 @@
 #include "client/cli/text.h"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdlib>
+#include <ctime>
 #include <cwchar>
 #include <cwctype>
 
@@ -89,6 +91,18 @@ std::string printable_json(const std::string& json) {
                ? character
                : "\\u" + hex({static_cast<char>(letter >> 8), static_cast<char>(letter)});
   });
+}
+
+std::string iso_time(int64_t ms) {
+  const time_t seconds = ms / 1000;
+  tm parts{};
+  gmtime_r(&seconds, &parts);
+  std::array<char, 40> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%Y-%m-%dT%H:%M:%SZ", &parts)};
+}
+
+std::string whole_seconds(const std::string& time) {
+  return time.substr(0, sizeof "YYYY-MM-DDTHH:MM:SS" - 1) + "Z";
 }
 
 std::string age(int64_t ms) {

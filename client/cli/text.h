@@ -17,6 +17,11 @@ std::string printable_json(const std::string& json);
 // The columns of a terminal that a printable line takes.
 size_t width(const std::string& text);
 
+// Milliseconds since 1970, as in 2026-12-30T12:00:00Z.
+std::string iso_time(int64_t ms);
+// The same form for a time in ISO 8601 and UTC that has a fraction.
+std::string whole_seconds(const std::string& time);
+
 // Such as 5s or 2h00m.
 std::string age(int64_t ms);
 // Such as 300ms, 2.4s or 2h.

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <array>
-#include <ctime>
 #include <map>
+#include <set>
 #include <tuple>
 
 #include "client/cli/text.h"
@@ -61,14 +61,6 @@ int64_t loss_of(const Tenure& tenure) {
   return tenure.cause == "deposed" || tenure.cause == "failover"
              ? std::max(tenure.at_ms, end_of(tenure))
              : end_of(tenure);
-}
-
-std::string iso_time(int64_t ms) {
-  const time_t seconds = ms / second_ms;
-  tm parts{};
-  gmtime_r(&seconds, &parts);
-  std::array<char, 40> text{};
-  return {text.data(), std::strftime(text.data(), text.size(), "%Y-%m-%dT%H:%M:%SZ", &parts)};
 }
 
 std::string counted(size_t count, const std::string& noun) {
@@ -250,16 +242,46 @@ std::vector<Lane> lanes_of(const Lane& all, const Timeline& timeline, size_t* me
   return lanes;
 }
 
+// From that byte on, or from the start of its character.
+std::string from_character(const std::string& name, size_t first) {
+  while (first > 0 && (name[first] & 0xc0) == 0x80) {
+    --first;
+  }
+  return name.substr(first);
+}
+
 // A host's name begins a label and a process id ends it, so the middle goes.
 std::string shortened(const std::string& name) {
   if (width(name) <= most_label_columns) {
     return name;
   }
-  size_t tail = name.size() - 8;
-  while (tail < name.size() && (name[tail] & 0xc0) == 0x80) {
-    ++tail;
+  const std::string tail = clipped(from_character(name, name.size() - 8), 8);
+  return clipped(name, most_label_columns - 8) + tail;
+}
+
+// Labels that would look alike show where they differ, and a number if that is not enough.
+void shorten_names(std::vector<Lane>* lanes) {
+  std::map<std::string, std::set<std::string>> alike;
+  for (const Lane& lane : *lanes) {
+    alike[shortened(lane.name)].insert(lane.name);
   }
-  return clipped(name, most_label_columns - 8) + name.substr(tail);
+  std::set<std::string> taken;
+  int number = 1;
+  for (Lane& lane : *lanes) {
+    std::string name = shortened(lane.name);
+    if (const std::set<std::string>& group = alike[name]; group.size() > 1 && name != lane.name) {
+      const std::string &first = *group.begin(), &last = *group.rbegin();
+      const size_t common =
+          std::mismatch(first.begin(), first.end(), last.begin(), last.end()).first - first.begin();
+      name = clipped(lane.name, 8) +
+             clipped(from_character(lane.name, common - std::min<size_t>(common, 4)),
+                     most_label_columns - 8);
+    }
+    for (lane.name = name; !taken.insert(lane.name).second;) {
+      const std::string suffix = " #" + std::to_string(++number);
+      lane.name = clipped(name, most_label_columns - suffix.size()) + suffix;
+    }
+  }
 }
 
 // For each key with a gap in seq: until when ownerships may be missing.
@@ -273,7 +295,7 @@ std::map<std::string, int64_t> trimmed_until(const Timeline& timeline) {
   std::map<std::string, int64_t> until;
   for (const auto& [key, rows] : rows_of) {
     for (const auto& [seq, tenure] : rows) {
-      if (seq > 1 && rows.count(seq - 1) == 0) {
+      if (seq > 1 && !tenure->has_predecessor && rows.count(seq - 1) == 0) {
         until[key] = start_of(*tenure, timeline.now_ms);
       }
     }
@@ -324,11 +346,12 @@ std::string draw(const Timeline& timeline) {
     trimmed_until_ms = std::max(trimmed_until_ms, until_ms);
   }
   size_t merged = 0;
-  const std::vector<Lane> lanes = lanes_of(all, timeline, &merged);
+  std::vector<Lane> lanes = lanes_of(all, timeline, &merged);
+  shorten_names(&lanes);
 
   size_t name_columns = all.name.size();
   for (const Lane& lane : lanes) {
-    name_columns = std::max(name_columns, width(shortened(lane.name)));
+    name_columns = std::max(name_columns, width(lane.name));
   }
   const size_t now_columns = std::max<size_t>(std::to_string(held_now(all)).size(), 3) + 1;
   const Scale scale{from_ms, timeline.now_ms, page_columns - name_columns - 2 - now_columns};
@@ -345,7 +368,7 @@ std::string draw(const Timeline& timeline) {
   text += std::string(name_columns + 2, ' ') + times + "\n";
   put("", line, "now");
   for (const Lane& lane : lanes) {
-    put(shortened(lane.name), bar_of(lane, scale), std::to_string(held_now(lane)));
+    put(lane.name, bar_of(lane, scale), std::to_string(held_now(lane)));
   }
   put(all.name, total_bar(all, scale, trimmed_until_ms, timeline.unrecorded_releases > 0),
       std::to_string(held_now(all)));

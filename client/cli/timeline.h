@@ -19,10 +19,12 @@ struct Tenure {
   int64_t at_ms = 0;    // of an ended one
   std::optional<int64_t> seq = {};
   bool is_member = false;  // the key is a fleet's member, and no shard
+  bool has_predecessor =
+      false;  // the row before it is stored, although it may not be a tenure here
 };
 
 struct Timeline {
-  std::vector<Tenure> tenures;  // also those before the period, whose seq shows what was trimmed
+  std::vector<Tenure> tenures;
   int64_t now_ms = 0;
   std::optional<int64_t> period_ms;  // otherwise all that the tenures cover
   int64_t unrecorded_releases = 0;

@@ -40,6 +40,21 @@ std::string in_utc(const std::string& column) {
          R"( AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"') AS )" + column;
 }
 
+std::string in_ms(const Database& database, const std::string& time) {
+  return database.engine() == Engine::sqlite
+             ? "CAST(round((julianday(" + time + ") - 2440587.5) * 86400000) AS INTEGER)"
+             : "CAST(1000 * pg_catalog.date_part('epoch', " + time + ") AS bigint)";
+}
+
+std::string now_in_ms(const Database& database) {
+  return in_ms(database,
+               database.engine() == Engine::sqlite ? "'now'" : "pg_catalog.statement_timestamp()");
+}
+
+int64_t read_now_ms(const Database& database) {
+  return read_primary(database, "SELECT " + now_in_ms(database)).value().integer();
+}
+
 std::string ms_since(const Database& database) {
   return database.engine() == Engine::sqlite
              ? "max(0, CAST(round((julianday('now') - julianday(since)) * 86400000) AS INTEGER))"

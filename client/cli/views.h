@@ -21,6 +21,10 @@ bool has_campaigns(const Database& database);
 
 // A time of PostgreSQL in ISO 8601 and UTC. A SET would not last behind a pooler.
 std::string in_utc(const std::string& column);
+// A time, and the database's present one, in milliseconds since 1970.
+std::string in_ms(const Database& database, const std::string& time);
+std::string now_in_ms(const Database& database);
+int64_t read_now_ms(const Database& database);
 // The milliseconds from the column `since` until now. Never negative, although a clock can be set
 // back, and a standby's can be behind its primary's.
 std::string ms_since(const Database& database);

@@ -3,6 +3,7 @@ import contextlib
 import re
 import shutil
 import sqlite3
+from datetime import datetime, timezone
 
 import pytest
 import variant
@@ -10,6 +11,7 @@ from client.command import LEASE, LOOP, answer, fence, started, status_of
 from client.fleet_keys import FleetKeys
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
+from program import wait_until
 
 pytestmark = pytest.mark.with_asan
 
@@ -41,7 +43,7 @@ def test_a_leader_is_frozen_replaced_and_deposed(run, keys, database, engine):
     by = "" if engine == "sqlite" else r" by \w+"
     assert re.fullmatch(rf"""at +epoch +owner +held +ended +next
 {TIME}  1 +web-1 +{SPAN} +expired, silent {SPAN} of 2s(, evicted \d)? +web-2
-{TIME}  2 +web-2 +{SPAN} +deposed{by} +-
+{TIME}  2 +web-2 +{SPAN} +deposed{by}(, silent {SPAN} of 6s)? +-
 now +3 +web-3 +{SPAN}
 """, fence("history n k"))
     first, second = answer("history n/k")["history"]
@@ -90,6 +92,52 @@ def test_a_key_without_a_lease_ends_with_how_it_stands(keys, database):
     assert last_line()[1:3] == ["10", "b"]
 
 
+def let_age(database, seconds):
+    """Until every running lease and every row of the history is that old."""
+    times = database.rows("SELECT since FROM fence_candidates UNION SELECT at FROM fence_history")
+    last = max(datetime.fromisoformat(str(time)) for time, in times)
+    wait_until(lambda: (datetime.now(timezone.utc) - last).total_seconds() > seconds)
+
+
+@AND_SQL_EDITION
+def test_the_last_owner_is_named_once(keys, database):
+    keys.take("a", "first")
+    keys.take("b", "second", "deleted")
+    let_age(database, 1.1)  # a shorter ownership is not recorded
+    keys.release("first")
+    keys.release("second", "deleted")
+    database.call("oplog_metadata_upsert", "n", "deleted", 9, writer := new_writer())
+    database.call("fenced_delete", "n", "deleted", 9, writer)
+
+    _, row = cells("history n first")
+    assert row[1:3] + row[4:] == ["1", "a", "released", "nobody yet"]
+    assert [(row["seq"], row["cause"]) for row in answer("history n first")["history"]] == [
+        (None, "released")]
+    assert [row[-1] for row in cells("history n deleted")[1:]] == ["epoch 9", "deleted"]
+    drawn = fence("history n --timeline")
+    assert "incomplete" not in drawn and re.search(r"\na +[ ~]*1=+ +0\n", drawn), drawn
+    wait_until(lambda: cells("history n first --since 1s")[-1][:3] == ["now", "1", "a"])
+
+    keys.take("c", "first")
+    assert [(row[1], row[-1]) for row in cells("history n")[1:] if row[1] != "deleted"] == [
+        ("first", "c"), ("second", "nobody yet")], "in the order of their ends"
+
+
+@AND_SQL_EDITION
+def test_rows_before_the_period_are_neither_drawn_nor_missed(keys, database):
+    def handover(label, key):
+        keys.take(label, key)
+        database.call("fence_depose", "n", key)
+
+    handover("gone", "k")
+    let_age(database, 2)
+    for _ in range(20):  # until the machine is fast enough to draw it within the period
+        handover("new", "k")
+        if "\nnew " in (drawn := fence("history n --timeline --since 2s")):
+            break
+    assert "\nnew " in drawn and "gone" not in drawn and "incomplete" not in drawn
+
+
 @AND_SQL_EDITION
 def test_the_timeline_of_a_fleet(keys, database):
     keys.take("a", "member/4/0", 0, 1, 2)
@@ -123,12 +171,13 @@ def test_what_the_table_says_of_each_row(place):
 
     assert fence("history n k") == """\
 at                    epoch  owner  held   ended                                  next
-2020-01-02T00:00:00Z  1      a      2.4s   released                               b
-2020-01-02T00:00:00Z  2      a      1h     released, silent 15s of 30s, free 23h  epoch 3
-2020-01-02T00:00:00Z  3      a      4.6s   expired, silent 2.1s of 2s, evicted 2  b
-2020-01-02T00:00:00Z  4      a      300ms  deposed by admin                       -
+2020-01-01T23:59:59Z  1      a      2.4s   released                               b
+2020-01-01T01:00:00Z  2      a      1h     released, silent 15s of 30s, free 23h  epoch 3
+2020-01-01T23:59:59Z  3      a      4.6s   expired, silent 2.1s of 2s, evicted 2  b
+2020-01-01T23:59:55Z  4      a      300ms  deposed by admin, silent 1.9s of 2s    -
 2020-01-02T00:00:00Z  5      a      -      superseded                             epoch 9
 """
+    assert [row[2] for row in cells("history n --limit 4")[2:]] == ["4", "1", "3", "5"]
     assert fence("history n k --since 1d") == "history: none\n"
 
 

@@ -72,6 +72,8 @@ def test_the_status_and_message_of_a_skip(run):
                           ("-T 8 -m 1h", "for tick 8 or a later one, or within 1h")]:
         assert fence_run(f"run n k {flags} -- false") == (
             f"fence: skipped: the command has already succeeded {reason}\n")
+    assert fence_run("run n k --tick 001 --skip-status 75 -- false", status=75).endswith(
+        "for tick 7, which is later than tick 001\n")
     started(run(LOOP))
     for flags in "--tick 7", "--no-wait", "--wait 20ms", "--tick 8 --no-wait":
         assert fence_run(f"run n k {flags} --skip-status 75 -- true", status=75) == ""

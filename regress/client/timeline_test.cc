@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <random>
+#include <set>
 #include <sstream>
 
 namespace fence::cli {
@@ -78,6 +79,30 @@ incomplete: 2 releases that no successor has recorded yet, not drawn
   timeline.most_lanes = 3;
   EXPECT_NE(draw(timeline).find("\n(2 others)  1=========2="), std::string::npos) << draw(timeline);
   EXPECT_NE(draw(timeline).find("incomplete: 2 labels in one lane"), std::string::npos);
+}
+
+TEST_F(Drawing, NamesEachLaneDifferently) {
+  const std::string pad(30, 'x');
+  const std::vector<std::string> labels = {"billing-worker-7d9f8-abcde.cluster.local:1",
+                                           "billing-worker-7d9f8-vwxyz.cluster.local:1",
+                                           pad + "a" + pad + "a" + pad,
+                                           pad + "a" + pad + "b" + pad,
+                                           pad + "b" + pad + "b" + pad,
+                                           "",
+                                           "(no label)"};
+  for (const std::string& label : labels) {
+    add(label, 0, 0, 10, "released");
+  }
+  const std::string text = draw(timeline);
+  std::set<std::string> names;
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) {
+    if (line.find("  1==") != std::string::npos) {
+      names.insert(line.substr(0, line.find("  ")));
+    }
+  }
+  EXPECT_EQ(names.size(), labels.size()) << text;
+  EXPECT_NE(text.find("vwxyz"), std::string::npos) << text;
 }
 
 TEST_F(Drawing, FitsEightyColumnsWhateverTheRowsSay) {
