@@ -14,7 +14,7 @@ from scale import Scale
 from stage import Stage
 from work import NAMESPACE
 
-CHUNK = 250  # of the claims in one transaction
+CHUNK = 50  # of the claims in one transaction
 
 
 @contextlib.contextmanager
@@ -25,7 +25,8 @@ def database(server: Server, title: str, jobs: int) -> Iterator[tuple[Any, str]]
         with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as session:
             session.enable_load_extension(True)
             session.load_extension(f"{server.build}/sqlite/fence.so")
-            session.executescript("PRAGMA journal_mode = WAL; SELECT fence_install()")
+            session.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;"
+                                  " SELECT fence_install()")
             yield session, f"sqlite:{path}"
     else:
         base = SqlStage if title == "sql" else Stage
@@ -44,9 +45,11 @@ def fill(session: Any, jobs: int) -> None:
                         (f"fence_once({job}, {writer}, 2, NULL, 3600000)", "i % 10 < 2"),
                         (f"fence_resign({job}, {writer})", "i % 10 = 0")):
         for first in range(0, jobs, CHUNK):
+            session.execute("BEGIN")
             session.execute(
                 f"WITH RECURSIVE s(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM s WHERE i + 1"
                 f" < {min(jobs, first + CHUNK)}) SELECT {call} FROM s WHERE {which}").fetchall()
+            session.execute("COMMIT")
 
 
 def status_ms(server: Server, url: str, jobs: int) -> dict[str, float]:

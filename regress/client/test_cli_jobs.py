@@ -121,6 +121,7 @@ def test_a_failover_is_no_failure_and_hides_none(jobs, database):
         jobs.begin(key, 1)(True)
     jobs.begin("worse", 2)(False)
     database.call("fence_declare_restore")
+    database.call("fence_lineage_accept")  # which ends failover_wait
     assert jobs.shown("key", "failed") == [("worse", True), ("bad", False), ("good", False)]
     end = jobs.begin("worse", 2)
     assert jobs.shown("key", "failed")[0] == ("worse", True)
