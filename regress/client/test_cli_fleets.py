@@ -50,7 +50,7 @@ members:
   workers    2        3       twice
 """
     status = answer("status")
-    assert list(status) == ["database", "keys", "leases", "campaigns", "fleets", "members"]
+    assert list(status) == ["database", "keys", "leases", "campaigns", "jobs", "fleets", "members"]
     assert status["fleets"] == [{"namespace": "workers", "shards": 16, "members": 5, "owned": 8,
                                  "ownerless": "2-4, 7, 9, 13-15"}]
     assert status["members"][1] == {"namespace": "workers", "members": 1, "shards": 3,

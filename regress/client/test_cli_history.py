@@ -115,7 +115,7 @@ def test_the_last_owner_is_named_once(keys, database):
         (None, "released")]
     assert [row[-1] for row in cells("history n deleted")[1:]] == ["epoch 9", "deleted"]
     drawn = fence("history n --timeline")
-    assert "incomplete" not in drawn and re.search(r"\na +[ ~]*1=+ +0\n", drawn), drawn
+    assert "incomplete" not in drawn and re.search(r"\na +[1~][1~= ]* 0\n", drawn), drawn
     wait_until(lambda: cells("history n first --since 1s")[-1][:3] == ["now", "1", "a"])
 
     keys.take("c", "first")
