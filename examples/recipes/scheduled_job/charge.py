@@ -9,10 +9,12 @@ import psycopg
 
 def charge(session: fencedb.Session[object], day: date) -> str:
     # A key for each day. With the day as the tick, a later day would make a missed one look paid.
-    with session.once("billing", f"fee {day}", tick=1) as owner:
+    with session.once("billing", f"fee {day}", tick=1, max_hold="1h") as owner:
         if owner is None:
             return "already charged"
         with psycopg.connect(autocommit=True) as db:
+            # Fence cannot end a statement on this connection, which would keep its accounts locked.
+            db.execute("SET statement_timeout = '1h'")
             fees = db.execute("SELECT daily_cents, customer FROM plan").fetchall()
             with db.transaction():
                 if os.environ.get("FENCE") != "off":
