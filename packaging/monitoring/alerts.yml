@@ -19,11 +19,14 @@ groups:
         annotations:
           summary: "The fleet {{ $labels.namespace }} has shards without an owner; run fence history"
 
+      # A success that a wrong clock dated in the future would hide every failure until then.
       - alert: FenceJobOverdue
-        expr: fence_job_age_seconds > fence_job_max_age_seconds
+        expr: fence_job_age_seconds > fence_job_max_age_seconds or fence_job_age_seconds < -300
         labels: {severity: critical}
         annotations:
-          summary: "The job {{ $labels.namespace }}/{{ $labels.key }} has not succeeded in time"
+          summary: >-
+            The job {{ $labels.namespace }}/{{ $labels.key }} has not succeeded in time, or its last
+            success is dated in the future; run fence status
 
       # Not increase(): a failover or a claim can raise the epoch by any amount.
       - alert: FenceFrequentHandovers
