@@ -1,4 +1,4 @@
-"""An incident fires its alert, and the runbook's first step names the host, the time and the cause."""
+"""An incident fires its alert, and the runbook's first step names its host, time and cause."""
 import re
 import socket
 import sys
@@ -17,7 +17,6 @@ MEMBER = """import fencedb, psycopg
 with fencedb.Session(psycopg.connect, lease=2).join("workers", 4, warmup=0) as fleet:
     fleet.wait()"""
 FOR_EVER = "echo started; exec sleep 600"
-JOB = "report", "--tick", "2"
 LONG = pytest.mark.long
 
 
@@ -46,12 +45,11 @@ def follow(site, alert, scrapes):
 
 def assert_named(printed, program, period, cause):
     """One line has the host, a time within the period, and the cause."""
-    print(printed)
     host = re.escape(f"{socket.gethostname()}:{program.process.pid}")
     times = [datetime.fromisoformat(found).timestamp() for line in printed.splitlines()
              if re.search(rf" {host} .* {cause}", line)
              for found in re.findall(r"\d{4}-\S+Z", line)]
-    assert any(period[0] - 1 <= one <= period[1] for one in times)
+    assert any(period[0] - 1 <= one <= period[1] for one in times), printed
 
 
 def await_no_lease(site, namespace, key="%"):
@@ -61,6 +59,9 @@ def await_no_lease(site, namespace, key="%"):
 
 def end(site, owner, cause, key):
     """Returns the period in which its ownership ended."""
+    # The history omits a release within a second.
+    wait_until(lambda: site.database.rows(
+        "SELECT 1 FROM fence_candidates WHERE key = ? AND since < now() - interval '1.1 s'", key))
     before = time.time()
     if cause == "expired":
         owner.kill()
@@ -106,9 +107,6 @@ def test_frequent_handovers(site, run):
         for cause in "expired", "released", "expired", "expired":
             owner = run(FOR_EVER, "leader", "--lease", LEASE)
             scrapes.append(scrape())
-            # The history drops a release within a second.
-            wait_until(lambda: site.database.rows(
-                "SELECT 1 FROM fence_candidates WHERE key = 'leader' AND since < now() - '1 s'::interval"))
             ended.append((owner, end(site, owner, cause, "leader"), cause))
         run(FOR_EVER, "leader")
         scrapes.append(scrape())
@@ -120,13 +118,13 @@ def test_frequent_handovers(site, run):
 
 
 def date_the_success(site, hours_ago):
-    """Runs the job with a clock that is so far behind. Only the stored date can be changed."""
+    """Stores what a success at that time would have, on an otherwise healthy site."""
     site.lead()
     site.database.rows(f"""SELECT
         fenced_put_text('cron', 'report', epoch, writer, 'fence.finished',
                         '{int((time.time() - hours_ago * 3600) * 1000)}'),
         fence_release('cron', 'report', epoch, writer)
-        FROM jsonb_to_record(fence_acquire('cron', 'report')) AS taken(epoch bigint, writer uuid)""")
+        FROM jsonb_to_record(fence_acquire('cron', 'report')) AS one(epoch bigint, writer uuid)""")
 
 
 @pytest.mark.parametrize("fault", ["fails", pytest.param("hangs", marks=LONG),
@@ -134,8 +132,8 @@ def date_the_success(site, hours_ago):
 def test_an_overdue_job(site, run, fault):
     date_the_success(site, hours_ago=27)
     before = time.time()
-    host = run("echo started; exit 1" if fault == "fails" else FOR_EVER, *JOB,
-               "--lease", LEASE if fault == "is killed" else "30s")
+    host = run("echo started; sleep 1.1; exit 1" if fault == "fails" else FOR_EVER,
+               "report", "--tick", "2", "--lease", LEASE if fault == "is killed" else "30s")
     if fault == "is killed":
         host.kill()
     if fault != "hangs":
