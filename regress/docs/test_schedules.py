@@ -15,7 +15,7 @@ import variant
 from docs.examples_database import connect, run
 from manual import ENGINES, WRITERS, statements
 from pgserver import Server
-from program import LONGEST, wait_until
+from program import wait_until
 from sql_edition import INSTALLER, SqlServer
 
 GUIDE = transcript.TOP / "docs/guide/scheduled.md"
@@ -147,7 +147,8 @@ def test_one_of_two_other_hosts_repeats_the_run(page_server, deploy, make, fault
         wait_until(lambda: page_server.sql(TRAPPED))
         others = start_host(), start_host()
         if fault != "hangs":
-            wait_until(lambda: page_server.sql("SELECT 1 FROM fence.fence_leases WHERE waiters > 1"))
+            wait_until(lambda: page_server.sql(
+                "SELECT 1 FROM fence.fence_leases WHERE waiters > 1"))
             if fault == "is killed":
                 first.kill()
             fail()
