@@ -135,7 +135,7 @@ def has_succeeded(host):
 
 @pytest.mark.parametrize("make, fault", [
     pytest.param(make, fault, id=f"{make.__name__}-{fault}",
-                 marks=[] if fault == "fails" or (make, fault) == (crontab, "hangs")
+                 marks=[] if (make, fault) in {(crontab, "hangs"), (apscheduler, "fails")}
                  else pytest.mark.long)
     for make in (crontab, program, apscheduler, readme, billing)
     for fault in ("hangs", "fails", "is killed")])
