@@ -38,7 +38,8 @@ def test_what_a_release_keeps_goes_with_its_successor_a_purge_or_a_reset(databas
     database.execute(INSTALLER, "SELECT fence_config('history_rows', 0)")
     database.execute(APP, resign("unkept") + take("unstored", B, "b"))
     assert database.rows(INSTALLER, KEPT) == [("purged",)]
-    assert database.rows(APP, ROWS) == [("taken", 1, "released", "a", "b")]
+    assert database.rows(APP, ROWS) == [("purged", None, "released", "a", None),
+                                        ("taken", 1, "released", "a", "b")]
 
     database.execute(INSTALLER, "SELECT fence_config('history_rows', 1), fence_purge('orders', 0)")
     database.execute(APP, resign("reset"))

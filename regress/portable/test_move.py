@@ -299,7 +299,7 @@ def test_dump_at_the_provider_restore_adopt_move(sql_server, server, options, tm
         assert own.ask(APP, append("again", 6, A, 2)) == 2
         assert own.ask(APP, acquire("trimmed", 100))["code"] == "ZF016"
         assert own.ask(SUPERUSER, "SELECT fence_lineage_accept()") == 2
-        assert int(own.ask(APP, acquire("trimmed"))["epoch"]) > int(lost)
+        assert int(own.ask(APP, acquire("trimmed", 100))["epoch"]) > int(lost)
         assert own.ask(APP, claim("o-1", 7, A)) == "ZF007"
         assert own.ask(APP, "SELECT fence_purge('orders', 0)") == "42501"
         assert own.ask(APP, claim("o-1", 8, B)) == 12
@@ -320,7 +320,7 @@ def test_after_a_promotion(old, server, accepted):
         if not accepted:
             assert 30_000 < new.ask(APP, acquire("trimmed", 100))["remaining_ms"] <= 60_000
             new.execute(INSTALLER, "SELECT fence_lineage_accept()")
-        assert int(new.ask(APP, acquire("trimmed"))["epoch"]) > lost
+        assert int(new.ask(APP, acquire("trimmed", 100))["epoch"]) > lost
     finally:
         standby.stop()
 
