@@ -163,7 +163,7 @@ func (o *Owner) explained(ctx context.Context, err error) error {
 	if interrupted && ctx.Err() != nil && o.Err() == nil {
 		return ctx.Err() // database/sql has rolled back, and may have closed the connection
 	}
-	if loss := o.Err(); loss != nil && o.shard != nil && stateIn(err) == "57014" {
+	if loss := o.Err(); loss != nil && stateIn(err) == "57014" {
 		return loss // lib/pq's error for the statement that the loss has cancelled
 	}
 	if isBroken(err) && !errors.Is(err, ErrConnectionLost) {

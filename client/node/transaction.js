@@ -33,8 +33,8 @@ class Transaction {
   /** At a loss, this frees the transaction's locks and ends a statement that hangs. */
   #cut = () => {
     if (this.committing) return;
-    const { group, link } = this.#lease;
-    if (group || (link.maxStall ?? Infinity) < Infinity) link.interrupt(this.#connection);
+    const { group, link, stopAt } = this.#lease;
+    if (group || Math.min(link.maxStall ?? Infinity, stopAt) < Infinity) link.interrupt(this.#connection);
     else this.#connection.close();
     this.#end();
   };

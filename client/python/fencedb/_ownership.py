@@ -65,12 +65,16 @@ class Ownership:
 
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
-        return not self.core.pool.sqlite and bool(self.turns or self.core.max_stall < math.inf)
+        return not self.core.pool.sqlite and bool(self.turns or self.is_limited())
+
+    def is_limited(self) -> bool:
+        """Whether the application has asked that work which hangs be ended."""
+        return min(self.core.max_stall, self.max_hold) < math.inf
 
     def cut(self) -> None:
         if connection := self.connection:
             connection.cut()
-            if self.core.max_stall < math.inf:
+            if self.is_limited():
                 connection.interrupt()
             if self.cancel:
                 self.core.keeper.resigner.queue(self.cancel)

@@ -149,6 +149,23 @@ def test_a_stall_ends_a_hung_transaction_and_a_long_statement_without_a_successo
     assert [write.go(), job.answer(), stage.notes()] == ["refused", "refused", []]
 
 
+@plays("postgresql", "sql", without={"go"})  # pgx needs the key's context on the statement
+def test_the_end_of_max_hold_cancels_a_statement_too(stage):
+    def waiting():
+        return stage.one("SELECT count(*) FROM pg_locks WHERE relation = 'work'::regclass AND NOT"
+                         " granted AND database = (SELECT oid FROM pg_database"
+                         " WHERE datname = current_database())")
+
+    a = stage.actor(lease=SHORT)
+    stage.database.rows("BEGIN; LOCK work")
+    assert a.ask("acquire k 0 500") == "1"
+    write = a.send("write k late")
+    wait_until(waiting)
+
+    assert write.answer() == "refused"
+    wait_until(lambda: not waiting(), 10)
+
+
 @plays("postgresql", "sql", without={"cpp"})
 def test_sigterm_cancels_a_leaders_statement(stage):
     a = stalling(stage)
