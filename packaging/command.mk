@@ -1,4 +1,5 @@
-# The command `fence` as one static file for Linux, on the architecture of this machine.
+# The command `fence` as one static file for Linux, on the architecture of this machine,
+# and its packages for pip and npm.
 
 STATIC := $(BUILD)/static
 STATIC_COMMAND = $(PACKAGES)/fence-$(VERSION)-linux-$(shell uname -m)
@@ -35,5 +36,6 @@ LICENSES = LICENSE $(STATIC)/postgresql/COPYRIGHT \
 package-command: $(STATIC)/fence
 	install -D $< $(STATIC_COMMAND)
 	tail -n +1 $(LICENSES) > $(STATIC_COMMAND).licenses
+	PYTHON=$(PYTHON) packaging/command-packages $(STATIC_COMMAND) $(VERSION)
 
 .PHONY: package-command

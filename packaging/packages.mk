@@ -44,7 +44,7 @@ package-debs:
 PURE_WHEEL := $(PACKAGES)/fencedb-$(VERSION)-py3-none-any.whl
 package-clients: export FENCE_SQLITE = no
 package-clients: $(PLATFORMS:%=library-%)
-	rm -f $(PACKAGES)/fencedb-*
+	rm -f $(PACKAGES)/fencedb-[0-9]*
 	@$(call stage,$(STAGE)/clients)
 	cd $(STAGE)/clients && $(ALONE) $(PYTHON) -m pip wheel --quiet --no-build-isolation --no-index \
 	  --no-deps --wheel-dir $(PACKAGES) .

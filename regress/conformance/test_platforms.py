@@ -212,7 +212,7 @@ def test_a_linux_library_needs_only_libc_and_exports_only_its_entry_points(linux
 @pytest.fixture(scope="module")
 def npm_package(tmp_path_factory):
     folder = tmp_path_factory.mktemp("npm")
-    [tarball] = BUILD.glob("packages/fencedb-*.tgz")
+    [tarball] = BUILD.glob("packages/fencedb-[0-9]*.tgz")
     with tarfile.open(tarball) as archive:
         archive.extractall(folder)
     return folder / "package"

@@ -1,5 +1,6 @@
 """How pip and npm install a package, and run a program with it."""
 import os
+import platform
 import shutil
 import subprocess
 from pathlib import Path
@@ -29,6 +30,7 @@ def run(*command, cwd, fails=False, **variables):
 
 class Pip:
     package = WHEEL
+    command_package = f"fencedb_cli-{VERSION}-*_{platform.machine()}.whl"
     on_sqlite = {"psycopg.connect": "lambda: __import__('sqlite3').connect('app.db')", "%s": "?"}
 
     def __init__(self, folder, inside=()):
@@ -39,12 +41,14 @@ class Pip:
         self.install = [*inside, python, "-m", "pip", "install", "--no-index", "--no-cache-dir",
                         "--find-links=/usr/share/python-wheels"]
         self.run = [*inside, python]
+        self.programs = python.parent
         self.job = [*self.run, shutil.copy(HERE / "job.py", folder)]
         self.leader = [*self.run, readme_leader.save("leader.py", folder)]
 
 
 class Npm:
     package = TARBALL
+    command_package = f"fencedb-cli-{VERSION}.tgz"
     on_sqlite = {"new Client()": "new (require('better-sqlite3'))('app.db')",
                  "db.query(": "db.prepare(", "($1)', [": "(?)').run(["}
 
@@ -54,5 +58,6 @@ class Npm:
         self.install = [*inside, "npm", "install", "--offline", "--no-audit",
                         "--no-update-notifier"]
         self.run = [*inside, "env", f"NODE_PATH={MODULES}", "node"]
+        self.programs = folder / "node_modules/.bin"
         self.job = [*self.run, shutil.copy(HERE / "job.js", folder)]
         self.leader = [*self.run, readme_leader.save("leader.js", folder)]

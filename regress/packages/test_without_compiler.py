@@ -1,4 +1,5 @@
 """The README's programs and the static command, in a root that has no compiler."""
+import filecmp
 import platform
 import re
 import shutil
@@ -31,13 +32,18 @@ def managed():
         yield running
 
 
-@pytest.fixture(params=[Pip, Npm])
-def bare_tool(request, bare_root, folder, packages, managed, monkeypatch):
+@pytest.fixture
+def inside(bare_root, folder, packages, managed, monkeypatch):
     monkeypatch.chdir(folder)
     shared = ":".join(map(str, [folder, packages, managed.folder, MODULES]))
-    inside = [HERE / "bare-root", "run", bare_root, shared]
-    assert run(*inside, "sh", "-c", "ls /usr/bin | grep -Ecx 'g?cc|[cg][+][+]|clang|make'",
+    prefix = [HERE / "bare-root", "run", bare_root, shared]
+    assert run(*prefix, "sh", "-c", "ls /usr/bin | grep -Ecx 'g?cc|[cg][+][+]|clang|make'",
                cwd=folder, fails=True) == "0\n"
+    return prefix
+
+
+@pytest.fixture(params=[Pip, Npm])
+def bare_tool(request, inside, folder, packages):
     tool = request.param(folder, inside)
     run(*tool.install, packages / tool.package, cwd=folder)
     return tool
@@ -84,6 +90,30 @@ def test_the_static_command_comes_with_the_licenses_of_its_libraries(packages):
     text = (packages / f"{COMMAND}.licenses").read_text()
     for name in "Regents", "Jansson", "OpenSSL", "GNU LESSER GENERAL", "GCC RUNTIME LIBRARY":
         assert name in text
+
+
+@pytest.mark.parametrize("installer", [Pip, Npm])
+def test_in_a_bare_root_the_command_installs(installer, inside, folder, packages, managed, start):
+    tool = installer(folder, inside)
+    [package] = packages.glob(tool.command_package)
+    run(*tool.install, package, cwd=folder)
+    [licenses] = folder.glob("**/fencedb?cli*/LICENSE")
+    assert licenses.read_bytes() == (packages / f"{COMMAND}.licenses").read_bytes()
+    fence = [*inside, "env", f"PATH={tool.programs}:/usr/bin", "fence"]
+    with managed.database() as name:
+        variables = {**managed.variables(), "PGUSER": INSTALLER, "PGDATABASE": name}
+        managed.sql_as(INSTALLER, "CREATE TABLE ledger(account bigint);"
+                       "SELECT fence.fence_protect('ledger', 'accounts', key => 'all');"
+                       "ALTER TABLE ledger DISABLE TRIGGER USER", name)
+        typed = [*inside, "npx", "--offline", "--no", "fence"] if installer is Npm else fence
+        assert "ledger" in run(*typed, "doctor", cwd=folder, fails=True, **variables)
+        job = start(*fence, "run", "cron", "backup", "--", "sh", "-c",
+                    "trap 'exit 42' USR1; echo started; while :; do sleep 1; done",
+                    environment=variables)
+        job.wait_until_it_says("started")
+        assert filecmp.cmp(f"/proc/{job.process.pid}/exe", packages / COMMAND, shallow=False)
+        job.process.send_signal(signal.SIGUSR1)
+        assert job.process.wait(LONGEST) == 42
 
 
 def test_the_static_command_needs_no_other_file_and_speaks_tls(folder, packages):
