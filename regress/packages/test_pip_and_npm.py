@@ -14,9 +14,11 @@ import pytest
 import readme_leader
 from packages.installers import TARBALL, VERSION, WHEEL, Npm, Pip, run
 from pgserver import TOP
-from program import LONGEST
+from program import LONGEST, wait_until
 
 pytestmark = pytest.mark.packages
+
+NOTICE = "compiling the SQLite extension"
 
 
 @pytest.fixture(params=[Pip, Npm])
@@ -69,6 +71,11 @@ def git_url(repository, folder):
     return f"git+file://{folder}/source.git"
 
 
+def on_a_terminal(*command):
+    """Neither pip nor npm passes the output of a build on."""
+    return "script", "-qefc", shlex.join(map(str, command)), "/dev/null"
+
+
 def path_without(folder, *programs):
     (folder / "bin").mkdir()
     for path in (Path(shutil.which("node")).parent, Path("/usr/bin")):
@@ -103,7 +110,8 @@ def test_the_package_needs_no_compiler(tool, folder, packages, supersede, lead):
 
 
 def test_a_git_url_installs_despite_new_warnings(tool, folder, git_url, supersede, lead):
-    run(*tool.install, git_url, cwd=folder, CXXFLAGS="-O0 -Wpadded")
+    said = run(*on_a_terminal(*tool.install, git_url), cwd=folder, CXXFLAGS="-O0 -Wpadded")
+    assert said.count(NOTICE) == 1
     shutil.rmtree(folder / "source.git")
     lead()
     supersede("sqlite")
@@ -111,13 +119,30 @@ def test_a_git_url_installs_despite_new_warnings(tool, folder, git_url, supersed
     supersede("sql")
 
 
+def test_it_says_how_to_skip_the_compilation_before_it_begins(tool, folder, git_url, start,
+                                                              monkeypatch):
+    monkeypatch.chdir(folder)
+    # g++ runs its passes through this, so that the first file is never compiled.
+    (folder / "hold").write_text(f'case "$*" in *" -E "*) exec "$@";; esac\n'
+                                 f"touch {folder}/compiling; exec sleep {20 * LONGEST}\n")
+    install = on_a_terminal(*tool.install, git_url)
+    first = start(*install, takes_orders=True,
+                  environment={"CXXFLAGS": f"-wrapper sh,{folder}/hold", "CCACHE_DISABLE": "1"})
+    wait_until((folder / "compiling").exists, 10 * LONGEST)
+    first.wait_until_it_says("FENCE_SQLITE=no")
+    assert NOTICE in first.said() and "Ctrl-C" in first.said()
+    first.order("\x03")
+    assert first.process.wait(LONGEST) != 0
+    assert NOTICE not in run(*install, cwd=folder, FENCE_SQLITE="no")
+    assert [path.name for path in folder.glob("**/fencedb/**/fence.*")] == ["fence.sql"]
+
+
 @pytest.mark.parametrize("missing", ["make", "g++", "sqlite3ext.h"])
 def test_without_a_tool_it_warns_and_serves_postgresql(tool, folder, git_url, supersede, missing):
     variables = {"CXXFLAGS": "-nostdinc"} if missing.endswith(".h") else {
         "PATH": path_without(folder, missing, "gmake" if missing == "make" else "c++")}
-    # On a terminal, because neither pip nor npm passes the output of a build on.
-    said = run("script", "-qec", shlex.join(map(str, [*tool.install, git_url])), "/dev/null",
-               cwd=folder, **variables)
+    said = run(*on_a_terminal(*tool.install, git_url), cwd=folder, **variables)
+    assert NOTICE not in said
     assert re.search(f"warning: installing for PostgreSQL only.*{re.escape(missing)} was not", said)
     supersede("postgresql")
     supersede("sql")
@@ -126,8 +151,7 @@ def test_without_a_tool_it_warns_and_serves_postgresql(tool, folder, git_url, su
 
 
 def test_a_failed_compilation_warns_and_serves_postgresql(tool, folder, git_url, supersede):
-    said = run("script", "-qec", shlex.join(map(str, [*tool.install, git_url])), "/dev/null",
-               cwd=folder, CXXFLAGS="-Dstruct=@")
+    said = run(*on_a_terminal(*tool.install, git_url), cwd=folder, CXXFLAGS="-Dstruct=@")
     assert "PostgreSQL only, because the SQLite extension did not compile" in said
     supersede("postgresql")
     supersede("sql")
