@@ -6,6 +6,7 @@
 #include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/schema_rows.h"
+#include "sqlite_ext/state/sql_words.h"
 
 namespace fence {
 
@@ -94,7 +95,8 @@ void TableState::compare(const SchemaRows& schema) noexcept {
     const SchemaObject* found = schema.find(sql_.name(part), false);
     const char* wanted = sql_.stored(part);
     if (found != nullptr) {
-      part_[i] = wanted != nullptr && found->sql == wanted ? PartState::fits : PartState::changed;
+      const bool fits = wanted != nullptr && SqlWords::same(found->sql, wanted);
+      part_[i] = fits ? PartState::fits : PartState::changed;
     } else {
       part_[i] = wanted == nullptr ? PartState::fits : PartState::missing;
     }

@@ -2,7 +2,7 @@
 
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/own_rows.h"
-#include "sqlite_ext/protect/sql_words.h"
+#include "sqlite_ext/state/sql_words.h"
 
 namespace fence {
 

@@ -6,6 +6,7 @@
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/schema_rows.h"
+#include "sqlite_ext/state/sql_words.h"
 
 namespace fence {
 
@@ -264,7 +265,7 @@ bool SchemaCheck::judge_main(Difference* difference) noexcept {
     marker_at_ = row.name == "fence" ? at : marker_at_;
     last_trigger_at_ = row.type == "trigger" && at > last_trigger_at_ ? at : last_trigger_at_;
     expected->same = expected->name() == row.name && expected->table() == row.table &&
-                     expected->sql() == row.sql;
+                     SqlWords::same(expected->sql(), row.sql);
     *difference = row.differs(Differs::changed, false);
     return !expected->same;
   }

@@ -1,5 +1,6 @@
 """Each way to copy a file gives a whole copy that is fenced, or one that says what to do."""
 import contextlib
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -60,6 +61,12 @@ def by_dump(source, target):
                    check=True)
 
 
+def by_dump_with_crlf(source, target):
+    """Unlike the shell, Python passes the carriage returns on, and SQLite stores them."""
+    with opened(target) as copy:
+        copy.executescript("\n".join(source.iterdump()).replace("\n", "\r\n"))
+
+
 def by_backup(source, target):
     with contextlib.closing(sqlite3.connect(target)) as copy:
         source.backup(copy)
@@ -92,7 +99,7 @@ def filled(path):
 
 @pytest.mark.parametrize("way", [
     by_iterdump, pytest.param(by_newer_iterdump, marks=pytest.mark.slow),
-    by_dump, by_backup, by_vacuum_into])
+    by_dump, by_dump_with_crlf, by_backup, by_vacuum_into])
 def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
     way(source, tmp_path / "copy.db")
     with opened(tmp_path / "copy.db") as copy:
@@ -155,3 +162,24 @@ def test_a_file_that_lost_only_its_control_row_is_not_taken_for_a_copy(source, p
     succeed("sqlite3", damaged, "DROP TRIGGER fence_control_delete; DELETE FROM fence_control_v1")
     with opened(damaged) as db:
         assert_refused(db, "ZF020", "SELECT fence_install()")
+
+
+@pytest.mark.parametrize("trigger", ["fence_oplog_delete", "fence_p_job_delete"])
+@pytest.mark.parametrize("pattern, replacement, is_damage", [
+    (r"\sBEGIN\s", "\r\n\t BEGIN -- it's the same\r\n", False),
+    (r"\sBEGIN\s", " BEGIN SELECT RAISE(IGNORE); ", True),
+    (r"\sBEGIN\s", " BEGIN SELECT 1; END --\r", True),  # only a line feed ends a comment
+    (r"('ZF\d+) ", r"\1  ", True)])
+def test_only_the_layout_of_a_trigger_may_differ(source, tmp_path, trigger, pattern, replacement,
+                                                 is_damage):
+    by_dump_with_crlf(source, tmp_path / "copy.db")
+    with contextlib.closing(sqlite3.connect(tmp_path / "copy.db")) as plain:
+        (sql,), = plain.execute("SELECT sql FROM sqlite_schema WHERE name = ?", [trigger])
+        changed = re.sub(pattern, replacement, sql.replace("\r\n", " "))
+        assert changed != sql.replace("\r\n", " ")
+        plain.execute("PRAGMA writable_schema = on")
+        plain.execute("UPDATE sqlite_schema SET sql = ? WHERE name = ?", [changed, trigger])
+        plain.commit()
+    with opened(tmp_path / "copy.db") as copy:
+        errors = copy.execute("SELECT object FROM fence_doctor WHERE severity = 'error'").fetchall()
+        assert [name.split()[1] for name, in errors] == [trigger] * is_damage

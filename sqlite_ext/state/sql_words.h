@@ -15,8 +15,10 @@ class SqlWords {
 
   // False at the end.
   bool next() noexcept {
+    const char* end_of_last = rest_;
     skip_blanks();
     const char* begin = rest_;
+    spaced_ = begin != end_of_last;
     if (const char quote = closing_quote(*begin)) {
       do {
         rest_ = behind(std::strchr(rest_ + 1, quote), 1);
@@ -52,6 +54,23 @@ class SqlWords {
       i += word_[i] == quote ? 1 : 0;
     }
     return {name, size};
+  }
+
+  // Whether two statements differ only in comments and in the kind and amount of white space, as
+  // after a dump was saved with CRLF. Where there is none matters: x'00' is not x '00'. Both texts
+  // must be followed by a NUL.
+  static bool same(std::string_view left, std::string_view right) noexcept {
+    if (left == right || left.empty() || right.empty()) {
+      return left == right;
+    }
+    SqlWords one(left.data());
+    SqlWords other(right.data());
+    while (one.next()) {
+      if (!other.next() || one.word_ != other.word_ || one.spaced_ != other.spaced_) {
+        return false;
+      }
+    }
+    return !other.next();
   }
 
  private:
@@ -98,6 +117,7 @@ class SqlWords {
 
   const char* rest_;
   std::string_view word_;
+  bool spaced_ = false;
 };
 
 }  // namespace fence
