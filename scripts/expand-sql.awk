@@ -194,6 +194,7 @@ function wrap_all(text,    lines, count, i, sql) {
 }
 
 function expand_line(line,    name, sql) {
+  if (line ~ /^-- @plpgsql_check_options:/) return line "\n"
   while (match(line, /@(VERSION|RELEASES|[a-z_]+)/)) {
     name = substr(line, RSTART + 1, RLENGTH - 1)
     sql = sql substr(line, 1, RSTART - 1)

@@ -224,6 +224,22 @@ void check_not_in_use(const List* tree, const char* call) {
   }
 }
 
+// Without a lock, the second of two sessions that remove its row would fail with an internal error.
+void lock_dropped(Oid table) { LockRelationOid(table, ExclusiveLock); }
+
+// A tool that resets a database drops the tables and replays the migrations.
+void replace_dropped(Oid table) {
+  const List* dropped = list_dropped_namesakes(table);
+  for (int i = 0; i < list_length(dropped); ++i) {
+    lock_dropped(list_nth_oid(dropped, i));
+    Protection protection;
+    read_protection(list_nth_oid(dropped, i), &protection);
+    if (protection.exists) {
+      remove_protection(protection);
+    }
+  }
+}
+
 }  // namespace
 
 // (relation, namespace, key_columns, key, by, subscriber)
@@ -247,6 +263,7 @@ FENCE_FUNCTION(fence_pg_protect) {
   check_not_in_use(tree, "fence_protect");
   make_protection_triggers(tree, wanted);
   write_protection(table, wanted);
+  replace_dropped(table);
   flush_with_this_transaction();
   PG_RETURN_VOID();
 }
@@ -261,6 +278,8 @@ FENCE_FUNCTION(fence_pg_unprotect) {
   if (there) {
     tree = lock_own_tree(table, AccessExclusiveLock);
     check_not_in_use(tree, "fence_unprotect");
+  } else {
+    lock_dropped(table);
   }
   Protection protection;
   read_protection(table, &protection);

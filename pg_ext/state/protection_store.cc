@@ -199,6 +199,24 @@ void remove_protection(const Protection& protection) {
   CacheInvalidateRelcacheByRelid(relations().protected_table.table);
 }
 
+List* list_dropped_namesakes(Oid table) {
+  List* found = NIL;
+  Relation registry = open_table(relations().protected_table, AccessShareLock);
+  TupleTableSlot* row = table_slot_create(registry, nullptr);
+  TableScanDesc scan = table_beginscan(registry, SnapshotSelf, 0, nullptr);
+  while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
+    slot_getallattrs(row);
+    const Oid other = DatumGetObjectId(row->tts_values[column_relation]);
+    if (get_rel_name(other) == nullptr && is_name_of(bytes_at(row, column_protected_as), table)) {
+      found = lappend_oid(found, other);
+    }
+  }
+  table_endscan(scan);
+  ExecDropSingleTupleTableSlot(row);
+  table_close(registry, AccessShareLock);
+  return found;
+}
+
 void adopt_protections() {
   Relation registry = open_table(relations().protected_table, RowExclusiveLock);
   TupleTableSlot* row = table_slot_create(registry, nullptr);

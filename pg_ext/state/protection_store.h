@@ -33,6 +33,9 @@ void read_protection(Oid table, Protection* found);
 void write_protection(Oid table, const Protection& protection);
 void remove_protection(const Protection& protection);
 
+// The dropped tables that were protected under this table's name.
+List* list_dropped_namesakes(Oid table);
+
 // For a row that arrives by replication. A table is named in it, but a dropped one appears as the
 // publisher's OID, which may belong to any table here. own: the registry or the table of settings.
 bool is_of_dropped_table(const OwnTable& own, TupleTableSlot* row);

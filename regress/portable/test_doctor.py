@@ -61,6 +61,8 @@ OWN = [
     error("trigger_missing", "DROP TRIGGER fence_insert ON shop.orders;", INSERT, "is missing"),
     error("trigger_weak", "ALTER TABLE shop.events_eu DISABLE TRIGGER fence_update;",
           "trigger fence_update on shop.events_eu", "is not set to ENABLE ALWAYS"),
+    Case("partition_new", "CREATE TABLE shop.events_x PARTITION OF shop.events DEFAULT;",
+         [("warning", "table shop.events", "does not refuse TRUNCATE on 1 of its partitions")]),
     hollow("never", "INSERT ON shop.orders FOR EACH ROW WHEN (false)"),
     hollow("other event", f"UPDATE ON shop.orders {CHECKED}"),
     hollow("replaceable", f"INSERT ON shop.orders {CHECKED}", "TRIGGER"),

@@ -64,8 +64,8 @@ def test_later_partitions(database):
         assert write(database, keys, "INSERT INTO other VALUES (0, 2, 'us')") == result
     for keys, result in ((["eu/1"], "ZF005"), (["us/1"], "ZF005"), (["eu/1", "us/1"], 1)):
         assert write(database, keys, "UPDATE t SET region = 'us' WHERE n = 1") == result
-    assert [one[1] for one in database.findings() if one[0] == "error"] == [
-        f"trigger fence_truncate on public.{name}" for name in ("other", "t_us")]
+    assert [one[:2] for one in database.findings() if not one[1].startswith("role ")] == [
+        ("warning", "table public.t")]
     database.repair()
     assert database.findings() == []
     assert database.ask(INSTALLER, "TRUNCATE other") == "ZF005"
@@ -131,7 +131,7 @@ HARM = {"DROP TRIGGER {name} ON {table}": "missing",
         "ALTER TABLE {table} DISABLE TRIGGER {name}": "not set to ENABLE ALWAYS",
         "ALTER TABLE {table} ENABLE TRIGGER {name}": "not set to ENABLE ALWAYS"}
 TRIGGERS = [*(("public.t", f"fence_{on}") for on in ("insert", "update", "delete", "truncate")),
-            ("public.t_eu", "fence_truncate"), ("fence_internal.assertion", "check_at_commit"),
+            ("fence_internal.assertion", "check_at_commit"),
             ("fence_internal.entry", "check_entry"), ("fence_internal.access", "forget_grantee")]
 
 
@@ -141,7 +141,8 @@ def test_the_doctor_finds_and_repairs_every_trigger(database):
     cases = [(table, name, harm) for table, name in TRIGGERS for harm in HARM]
     with database.connect(INSTALLER) as db:
         healthy = db.execute(triggers).fetchall()
-        for table, name, harm in [*cases, ("public.t_eu", "fence_update", list(HARM)[1])]:
+        for table, name, harm in [*cases, ("public.t_eu", "fence_update", list(HARM)[1]),
+                                  *(("public.t_eu", "fence_truncate", h) for h in list(HARM)[1:])]:
             db.execute(harm.format(table=table, name=name))
             (severity, problem, repair), = db.execute(
                 "SELECT severity, problem, repair FROM fence_doctor() WHERE object = %s",

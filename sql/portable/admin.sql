@@ -32,6 +32,7 @@ BEGIN
   FROM fence_internal.declared AS d
   WHERE d.relation NOT IN (SELECT p.relation FROM fence_internal.protected AS p)
   ON CONFLICT DO NOTHING;
+  PERFORM fence_internal.forget_replaced();
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN

@@ -195,6 +195,7 @@ END $$;
 CREATE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
+-- @plpgsql_check_options: anyelementtype = pg_class
 DECLARE
   blank jsonb := fence_internal.to_blank(exemptions);
 BEGIN

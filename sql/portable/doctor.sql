@@ -11,6 +11,9 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
   ('trigger_slow', 'info',
     'has the triggers of an earlier release, which check bulk statements more slowly (the repair'
     ' is for the table''s owner, and briefly blocks readers)'),
+  ('partition_new', 'warning',
+    'does not refuse TRUNCATE on %s of its partitions, as happens with new ones (the repair is for'
+    ' the table''s owner, and blocks no reader)'),
   ('role_dropped', 'warning',
     'role was dropped, and after a restore its grants could go to another role'),
   ('no_writer', 'warning',
@@ -146,6 +149,14 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
         AND (g.tgparentid <> 0 OR fence_internal.declaration(g.oid) IS NOT NULL),
       false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
+    AND NOT (g.oid IS NULL AND w.type = 34 AND t.part <> t.protected)
+  UNION ALL
+  SELECT 'partition_new', 'table ' || t.protected_name, count(*)::text,
+    format('SELECT fence_internal.protect_partitions(%L)', t.protected_name)
+  FROM fence_internal.protected_part AS t
+  WHERE t.part <> t.protected AND t.relkind <> 'f' AND NOT EXISTS (
+    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (t.part, 'fence_truncate'))
+  GROUP BY t.protected_name
   UNION ALL
   SELECT 'trigger_slow', 'table ' || p.relation, NULL, fence_internal.protect_call(p.relation)
   FROM protected AS p JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (p.relation, 'fence_insert')

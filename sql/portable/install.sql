@@ -59,10 +59,12 @@ BEGIN
         USING ERRCODE = '42501', HINT = format('connect as role %I, which installed it', installer);
     END IF;
   ELSIF EXISTS (SELECT FROM pg_namespace WHERE nspname IN ('fence', 'fence_internal')) THEN
+    -- Their owner could replace Fence's functions.
     RAISE 'configuration: cannot install Fence because schema fence or fence_internal already'
           ' exists'
         USING ERRCODE = 'ZF012',
-      HINT = 'rename or drop that schema, because its owner could replace Fence''s functions';
+      HINT = 'if a tool created them empty, as Rails'' schema.rb does, run'
+        ' DROP SCHEMA IF EXISTS fence, fence_internal and try again; otherwise rename them';
   ELSIF getdatabaseencoding() <> 'UTF8' THEN
     RAISE 'configuration: Fence requires encoding UTF8, but this database has encoding %',
       getdatabaseencoding() USING ERRCODE = 'ZF012',

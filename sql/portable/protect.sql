@@ -152,6 +152,19 @@ BEGIN
   END IF;
 END $$;
 
+-- Takes each dropped table off the list if a listed one now has its name.
+CREATE FUNCTION fence_internal.forget_replaced() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  WITH gone AS (
+    DELETE FROM fence_internal.protected AS p
+    WHERE CASE WHEN NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
+      THEN fence_internal.name_parts(p.name) IN (
+        SELECT fence_internal.name_parts(fence_internal.name_to_store(relation))
+        FROM fence_internal.protected) END
+    RETURNING relation)
+  DELETE FROM fence_internal.warned WHERE relation IN (TABLE gone);
+END $$;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.update_list(invoker fence_internal.invoker, target regclass)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -168,7 +181,9 @@ BEGIN
   SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
     fence_internal.name_to_store(d.relation), d.columns, d.inserts, kept
   FROM fence_internal.declared AS d WHERE d.relation = target;
-  IF NOT FOUND THEN
+  IF FOUND THEN
+    PERFORM fence_internal.forget_replaced();
+  ELSE
     DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
   END IF;
   RETURN listed;
@@ -244,6 +259,45 @@ BEGIN
   RETURN FOUND;
 END $$;
 
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.add_trigger(target regclass, event text, definition text, ns text,
+  key text, subscriber text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s);'
+      ' ALTER TABLE %s ENABLE ALWAYS TRIGGER fence_%s',
+    definition, ns, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END, target,
+    event);
+END $$;
+
+-- The server clones row triggers to partitions, but not those on TRUNCATE.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.guard_truncate(target regclass, ns text, key text, subscriber text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  role text;
+BEGIN
+  PERFORM fence_internal.add_trigger(target, 'truncate',
+    format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', target), ns, key, subscriber);
+  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
+  FOR role IN SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
+    FROM pg_class AS c, aclexplode(c.relacl) AS a
+    WHERE c.oid = target AND a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
+  LOOP
+    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', target, role);
+  END LOOP;
+END $$;
+
+-- The doctor's repair for new partitions, which users put into their maintenance jobs.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
+  FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
+  WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
+    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+END $$;
+
 -- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list
 -- the columns of pg_class, and not restore into another major version.
 -- [PUBLIC may execute]
@@ -280,7 +334,6 @@ DECLARE
   fault text;
   names text[];
   earlier record;
-  one record;
 BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation),
     fence_internal.checked(namespace, @longest_name, @bad_namespace);
@@ -330,35 +383,16 @@ BEGIN
   END IF;
 
   PERFORM fence_internal.drop_triggers(relation);
-  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind. The
-  -- server clones row triggers to partitions, but not those on TRUNCATE.
-  FOR one IN
-    SELECT relation AS target, 'fence_' || t.event AS name,
-      format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event,
-        relation, t.condition) AS definition
-    FROM fence_internal.conditions(relation, namespace, names, key) AS t
-    UNION ALL
-    SELECT c.oid, 'fence_truncate',
-      format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
-    FROM fence_internal.tree(relation) AS c
-  LOOP
-    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s);'
-        ' ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
-      one.definition, namespace, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END,
-      one.target, one.name);
-  END LOOP;
+  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind.
+  PERFORM fence_internal.add_trigger(relation, t.event,
+    format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
+      t.condition), namespace, key, subscriber)
+  FROM fence_internal.conditions(relation, namespace, names, key) AS t;
+  PERFORM fence_internal.guard_truncate(c.oid, namespace, key, subscriber)
+  FROM fence_internal.tree(relation) AS c;
   IF earlier.columns IS NOT NULL OR earlier.inserts = 'anyone' THEN
     PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
   END IF;
-  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
-  FOR one IN
-    SELECT c.oid::regclass AS target,
-      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
-    FROM fence_internal.tree(relation) AS c, aclexplode(c.relacl) AS a
-    WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
-  LOOP
-    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', one.target, one.role);
-  END LOOP;
   PERFORM fence_internal.register(relation);
 END $$;
 

@@ -94,6 +94,7 @@ END $$;
 CREATE FUNCTION fence_internal.replace_set_up()
 RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM 'PRAGMA:disable:check';  -- plpgsql_check would look for both fields in each table
   IF TG_TABLE_NAME = 'protected' THEN
     DELETE FROM fence_internal.protected AS p WHERE p.relation = NEW.relation;
   ELSIF TG_TABLE_NAME = 'setting' THEN

@@ -1,5 +1,5 @@
 -- Keys spread over the nodes of Citus (docs/operations/citus.md). In PL/pgSQL, which looks for the catalogs of
--- Citus only when it runs.
+-- Citus only when it runs. The pragmas keep plpgsql_check from looking for them.
 
 CREATE FUNCTION fence_internal.key_tables() RETURNS regclass[] STABLE LANGUAGE sql
 RETURN ARRAY['fence_internal.record', 'fence_internal.entry', 'fence_internal.value', 'fence_internal.trim_mark',
@@ -14,6 +14,7 @@ BEGIN
   IF to_regclass('pg_catalog.pg_dist_partition') IS NULL THEN
     RETURN;
   END IF;
+  PERFORM 'PRAGMA:disable:check';
   -- 'h': by hash. 's': replicated by the server alone, so each shard has one placement.
   PERFORM FROM pg_dist_partition AS d JOIN pg_class AS c ON c.oid = d.logicalrelid
   WHERE d.logicalrelid = ANY (fence_internal.key_tables()) AND c.relkind = 'r' AND NOT c.relrowsecurity
@@ -41,6 +42,7 @@ COMMENT ON FUNCTION fence_internal.refuse_distribution(text) IS 'Raises ZF012 wi
 CREATE FUNCTION fence_internal.check_unused() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  PERFORM 'PRAGMA:disable:check';
   PERFORM fence_internal.refuse_distribution(CASE WHEN success THEN
     'a node already has keys, a purged or shard-bound namespace, or a table protected by epoch, shard or any' ELSE result END)
   FROM run_command_on_all_nodes($query$SELECT EXISTS (SELECT FROM fence_internal.record
@@ -74,6 +76,7 @@ BEGIN
     RETURN;
   END IF;
   PERFORM fence_internal.check_unused();
+  PERFORM 'PRAGMA:disable:check';
   SET LOCAL citus.enable_unsafe_triggers = on;  -- the guards
   SET LOCAL citus.multi_shard_modify_mode = sequential;  -- as functions need it
   PERFORM create_distributed_table('fence_internal.record', 'key', colocate_with => 'none');

@@ -18,6 +18,10 @@ BEGIN ATOMIC
     jsonb_to_record(fence_internal.declaration(g.oid)) AS d(columns text[], inserts text)
   WHERE d.inserts IS NOT NULL
   ON CONFLICT DO NOTHING;
+  -- As in fence_protect, a table replaces a dropped one of its name.
+  SELECT fence.fence_unprotect(p.relation) FROM fence_internal.protected AS p
+  WHERE p.relation NOT IN (SELECT c.oid FROM pg_catalog.pg_class AS c) AND fence_internal.name_parts(p.protected_as) IN (
+    SELECT fence_internal.name_parts(fence_internal.name_to_store(other.relation)) FROM fence_internal.protected AS other);
   SELECT (fence.fence_capabilities()->>'format')::integer;
 END;
 COMMENT ON FUNCTION fence.fence_install() IS

@@ -220,10 +220,12 @@ COMMENT ON FUNCTION fence_internal.guard_drop() IS 'Event trigger function of fe
 -- 1: the table becomes unlogged, or logged; 4: a column is computed anew.
 CREATE FUNCTION fence_internal.guard_rewrite() RETURNS event_trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  rewritten oid := pg_event_trigger_table_rewrite_oid();  -- plpgsql_check would call it to plan the query
 BEGIN
   IF pg_event_trigger_table_rewrite_reason() & 5 <> 0 THEN
     PERFORM fence_internal.refuse_ddl(format('it rewrites the rows of %s', p.protected::regclass))
-    FROM fence_internal.protected_by(pg_event_trigger_table_rewrite_oid()) AS p(protected);
+    FROM fence_internal.protected_by(rewritten) AS p(protected);
   END IF;
 END
 $$;
