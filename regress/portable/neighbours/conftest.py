@@ -4,7 +4,7 @@ from portable.sample import SUPERUSER, Database
 from sql_edition import APP, INSTALLER, SqlServer
 
 
-@pytest.fixture(name="provider", scope="package")
+@pytest.fixture(name="provider", scope="module")
 def server_with_both_editions():
     with SqlServer(extension=True) as server:
         yield server

@@ -6,7 +6,6 @@ from portable.sample import SUPERUSER
 
 def require(server, name):
     if not list(server.real["pkglibdir"].glob(f"{name}*.so")):
-        # With CI set a skip fails, so these tests have no mark that runs them on other servers.
         pytest.skip(f"this server lacks {name}; `scripts/deps extensions` installs it")
 
 

@@ -1,7 +1,7 @@
 """A protected table under pg_partman, with the statements of the manual."""
 import psycopg
 import pytest
-from pg.neighbours import about_tables, printed, require
+from portable.neighbours.checks import about_tables, printed, require
 from portable.sample import SUPERUSER, claim
 from release import A
 from sql_edition import APP, INSTALLER
@@ -51,7 +51,7 @@ def test_a_week_of_nights(database):
         before = partitions(database)
         database.execute(INSTALLER, MAINTAIN)
         new, = partitions(database) - before
-        assert [database.ask(APP, insert(name, day + 1)) for name in (new, "event")] == ["ZF005"] * 2
+        assert {database.ask(APP, insert(name, day + 1)) for name in (new, "event")} == {"ZF005"}
         write(database, day + 1)
         for change in f"UPDATE {new} SET at = at", f"DELETE FROM {new}":
             assert database.ask(APP, change) == "ZF005"

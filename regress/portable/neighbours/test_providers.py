@@ -3,7 +3,7 @@ import re
 
 import psycopg
 import pytest
-from pg.neighbours import about_tables, printed, require
+from portable.neighbours.checks import about_tables, printed, require
 from portable.sample import SUPERUSER, Database, claim
 from release import A
 from sql_edition import APP, INSTALLER
