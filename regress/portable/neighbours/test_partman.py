@@ -6,6 +6,8 @@ from portable.sample import SUPERUSER, claim
 from release import A
 from sql_edition import APP, INSTALLER
 
+pytestmark = pytest.mark.long
+
 # pg_partman stays `premake` days ahead of the newest row, so each day's row stands in for a clock.
 SET_UP = f"""
     CREATE TABLE event(id text NOT NULL, at timestamptz NOT NULL) PARTITION BY RANGE (at);
@@ -43,7 +45,6 @@ def partitions(database):
     return {name for name, in database.rows(INSTALLER, PARTITIONS)}
 
 
-@pytest.mark.long
 def test_a_week_of_nights(database):
     old = partitions(database)
     for day in range(1, 8):
@@ -88,7 +89,6 @@ def test_rows_leave_the_default_partition(database):
     assert database.ask(APP, "DELETE FROM event") == "ZF005"
 
 
-@pytest.mark.long
 @pytest.mark.expects_in_log("statement weakens a protected table")
 @pytest.mark.parametrize("keeps_table", [False, True])
 def test_only_the_guard_stops_retention(database, keeps_table):
