@@ -163,7 +163,7 @@ def test_a_function_without_a_search_path_qualifies_every_name(scene):
             """):
         # No operator, cast or unqualified call is left.
         rest = re.sub(r"(fence_internal|pg_catalog)\.\w+\(?|(?<!\w)\(|:=|[\w\s,.;)\[\]]", "",
-                      source)
+                      re.sub(r"(?m)^--.*", "", source))
         assert rest == "", name
 
 
