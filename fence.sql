@@ -59,10 +59,12 @@ BEGIN
         USING ERRCODE = '42501', HINT = format('connect as role %I, which installed it', installer);
     END IF;
   ELSIF EXISTS (SELECT FROM pg_namespace WHERE nspname IN ('fence', 'fence_internal')) THEN
+    -- Their owner could replace Fence's functions.
     RAISE 'configuration: cannot install Fence because schema fence or fence_internal already'
           ' exists'
         USING ERRCODE = 'ZF012',
-      HINT = 'rename or drop that schema, because its owner could replace Fence''s functions';
+      HINT = 'if a tool created them empty, as Rails'' schema.rb does, run'
+        ' DROP SCHEMA IF EXISTS fence, fence_internal and try again; otherwise rename them';
   ELSIF getdatabaseencoding() <> 'UTF8' THEN
     RAISE 'configuration: Fence requires encoding UTF8, but this database has encoding %',
       getdatabaseencoding() USING ERRCODE = 'ZF012',
@@ -325,9 +327,6 @@ RETURN (SELECT coalesce(string_agg(
       ORDER BY c.place),
     '')
   FROM string_to_table(message COLLATE "C", NULL) WITH ORDINALITY AS c(letter, place));
-COMMENT ON FUNCTION fence_internal.escaped(text) IS
-'Returns a text for a message, with control characters and marks of direction written as JSON'
-' escapes';
 -- Errors and arguments. The build replaces an at sign and a name with the limit or Reason of that
 -- name in the C++ sources. A Reason becomes {SQLSTATE, message, hint}, and its placeholders the
 -- arguments of format below.
@@ -553,8 +552,6 @@ EXCEPTION
   WHEN insufficient_privilege THEN
     RETURN true;
 END $$;
-COMMENT ON FUNCTION fence_internal.is_restricted() IS
-'Returns whether this is a security-restricted operation, such as ANALYZE or REFRESH';
 
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.check_unrestricted() RETURNS void LANGUAGE plpgsql AS $$
@@ -952,6 +949,7 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.replace_set_up()
 RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM 'PRAGMA:disable:check';  -- plpgsql_check would look for both fields in each table
   IF TG_TABLE_NAME = 'protected' THEN
     DELETE FROM fence_internal.protected AS p WHERE p.relation = NEW.relation;
   ELSIF TG_TABLE_NAME = 'setting' THEN
@@ -4948,6 +4946,19 @@ BEGIN
   END IF;
 END $$;
 
+-- Takes each dropped table off the list if a listed one now has its name.
+CREATE OR REPLACE FUNCTION fence_internal.forget_replaced() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  WITH gone AS (
+    DELETE FROM fence_internal.protected AS p
+    WHERE CASE WHEN NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = p.relation)
+      THEN fence_internal.name_parts(p.name) IN (
+        SELECT fence_internal.name_parts(fence_internal.name_to_store(relation))
+        FROM fence_internal.protected) END
+    RETURNING relation)
+  DELETE FROM fence_internal.warned WHERE relation IN (TABLE gone);
+END $$;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.update_list(invoker fence_internal.invoker,
   target regclass)
@@ -4965,7 +4976,9 @@ BEGIN
   SELECT d.relation, d.namespace, d.key_columns, d.key, d.subscriber,
     fence_internal.name_to_store(d.relation), d.columns, d.inserts, kept
   FROM fence_internal.declared AS d WHERE d.relation = target;
-  IF NOT FOUND THEN
+  IF FOUND THEN
+    PERFORM fence_internal.forget_replaced();
+  ELSE
     DELETE FROM fence_internal.warned AS w WHERE w.relation = target;
   END IF;
   RETURN listed;
@@ -5043,6 +5056,48 @@ BEGIN
   RETURN FOUND;
 END $$;
 
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.add_trigger(target regclass, event text, definition text,
+  ns text,
+  key text, subscriber text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s);'
+      ' ALTER TABLE %s ENABLE ALWAYS TRIGGER fence_%s',
+    definition, ns, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END, target,
+    event);
+END $$;
+
+-- The server clones row triggers to partitions, but not those on TRUNCATE.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.guard_truncate(target regclass, ns text, key text,
+  subscriber text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  role pg_catalog.text;
+BEGIN
+  PERFORM fence_internal.add_trigger(target, 'truncate',
+    format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', target), ns, key, subscriber);
+  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
+  FOR role IN SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
+    FROM pg_class AS c, aclexplode(c.relacl) AS a
+    WHERE c.oid = target AND a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
+  LOOP
+    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', target, role);
+  END LOOP;
+END $$;
+
+-- The doctor's repair for new partitions, which users put into their maintenance jobs.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE
+  plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
+  FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
+  WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
+    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+END $$;
+
 -- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list
 -- the columns of pg_class, and not restore into another major version.
 -- [PUBLIC may execute]
@@ -5080,7 +5135,6 @@ DECLARE
   fault pg_catalog.text;
   names pg_catalog.text[];
   earlier pg_catalog.record;
-  one pg_catalog.record;
 BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, ARRAY['ZF010',
     'out_of_range: table name is NULL', 'pass the name of a table']),
@@ -5146,35 +5200,16 @@ BEGIN
   END IF;
 
   PERFORM fence_internal.drop_triggers(relation);
-  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind. The
-  -- server clones row triggers to partitions, but not those on TRUNCATE.
-  FOR one IN
-    SELECT relation AS target, 'fence_' || t.event AS name,
-      format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event,
-        relation, t.condition) AS definition
-    FROM fence_internal.conditions(relation, namespace, names, key) AS t
-    UNION ALL
-    SELECT c.oid, 'fence_truncate',
-      format('TRIGGER fence_truncate BEFORE TRUNCATE ON %s', c.oid::regclass)
-    FROM fence_internal.tree(relation) AS c
-  LOOP
-    EXECUTE format('CREATE %s EXECUTE FUNCTION fence_internal.refuse_write(%L, %L%s);'
-        ' ALTER TABLE %s ENABLE ALWAYS TRIGGER %I',
-      one.definition, namespace, coalesce(key, ''), CASE subscriber WHEN 'apply' THEN ', apply' END,
-      one.target, one.name);
-  END LOOP;
+  -- Constraint triggers, because a role with the TRIGGER privilege can replace any other kind.
+  PERFORM fence_internal.add_trigger(relation, t.event,
+    format('CONSTRAINT TRIGGER fence_%s AFTER %1$s ON %s FOR EACH ROW WHEN (%s)', t.event, relation,
+      t.condition), namespace, key, subscriber)
+  FROM fence_internal.conditions(relation, namespace, names, key) AS t;
+  PERFORM fence_internal.guard_truncate(c.oid, namespace, key, subscriber)
+  FROM fence_internal.tree(relation) AS c;
   IF earlier.columns IS NOT NULL OR earlier.inserts = 'anyone' THEN
     PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
   END IF;
-  -- GRANT ALL includes TRIGGER, which is enough to replace fence_truncate.
-  FOR one IN
-    SELECT c.oid::regclass AS target,
-      CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
-    FROM fence_internal.tree(relation) AS c, aclexplode(c.relacl) AS a
-    WHERE a.privilege_type = 'TRIGGER' AND a.grantee <> c.relowner
-  LOOP
-    EXECUTE format('REVOKE TRIGGER ON %s FROM %s CASCADE', one.target, one.role);
-  END LOOP;
   PERFORM fence_internal.register(relation);
 END $$;
 
@@ -5668,6 +5703,7 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.is_exempt_update(exemptions jsonb, old_row anyelement,
   new_row anyelement)
 RETURNS boolean STABLE STRICT LANGUAGE plpgsql AS $$
+-- @plpgsql_check_options: anyelementtype = pg_class
 DECLARE
   blank pg_catalog.jsonb := fence_internal.to_blank(exemptions);
 BEGIN
@@ -5919,6 +5955,7 @@ BEGIN
   FROM fence_internal.declared AS d
   WHERE d.relation NOT IN (SELECT p.relation FROM fence_internal.protected AS p)
   ON CONFLICT DO NOTHING;
+  PERFORM fence_internal.forget_replaced();
   INSERT INTO fence_internal.lineage SELECT 1, fence_internal.current_home()
     WHERE NOT EXISTS (TABLE fence_internal.lineage) ON CONFLICT DO NOTHING;
   IF pg_sequence_last_value('fence_internal.timeline') IS NULL THEN
@@ -6286,8 +6323,6 @@ BEGIN ATOMIC
     ('refusals',                   'read',  false, false),
     ('stat',                       'read',  false, false);
 END;
-COMMENT ON FUNCTION fence_internal.traits() IS
-'Returns who may use each function and view, which have overloads, and which Citus routes';
 -- The grants of readers and writers. Under Citus the rights are those of each node, and so are
 -- the GRANTs that go with them. The SQL edition includes this file.
 
@@ -6309,8 +6344,6 @@ SET search_path = pg_catalog, pg_temp AS $$
   JOIN pg_class AS c ON c.relname = g.name, unnest('{SELECT, INSERT}'::text[]) AS w(privilege)
   WHERE c.relnamespace = 'fence'::regnamespace AND (w.privilege = 'SELECT' OR g.access = 'write')
 $$;
-COMMENT ON FUNCTION fence_internal.privileges(boolean) IS
-'Returns the privileges that a reader or a writer is granted';
 
 CREATE OR REPLACE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -6332,8 +6365,6 @@ BEGIN
     '');
 END
 $$;
-COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS
-'Implements fence_grant_writer and fence_grant_reader';
 
 -- With its last right a role loses what the server gave it for Fence, so that it can be
 -- dropped.
@@ -6367,8 +6398,6 @@ BEGIN
   END IF;
 END
 $$;
-COMMENT ON FUNCTION fence_internal.revoke_access(name, text, boolean) IS
-'Implements fence_revoke_writer and fence_revoke_reader, and removes the grants of dropped roles';
 
 CREATE OR REPLACE FUNCTION fence.fence_revoke_writer(role name, namespace text DEFAULT NULL)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -6474,6 +6503,9 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.column_names(regclass, jsonb, text, integer, integer, text[], text)',
     'fence_internal.tree(regclass)',
     'fence_internal.drop_triggers(regclass)',
+    'fence_internal.add_trigger(regclass, text, text, text, text, text)',
+    'fence_internal.guard_truncate(regclass, text, text, text)',
+    'fence_internal.protect_partitions(regclass)',
     'fence_internal.table_fault(regclass)',
     'fence_internal.read_log(fence_internal.invoker, text, text, bigint, bigint, bigint)',
     'fence_internal.read_keys(fence_internal.invoker, text, text, text, bigint)',
@@ -6782,19 +6814,14 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
   ('subscriber', 'error', 'database is a subscriber and has not been adopted');
 END IF;
-COMMENT ON VIEW fence_internal.shared_weakness IS
-'The kinds of fence_doctor finding that both editions have';
 
 CREATE OR REPLACE FUNCTION fence_internal.is_extension() RETURNS boolean STABLE LANGUAGE sql
 RETURN EXISTS (SELECT FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence');
-COMMENT ON FUNCTION fence_internal.is_extension() IS 'Returns false in the SQL edition';
 
 CREATE OR REPLACE FUNCTION fence_internal.fence_owner() RETURNS oid STABLE LANGUAGE sql
 RETURN coalesce((SELECT e.extowner FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence'),
   (SELECT p.proowner FROM pg_catalog.pg_proc AS p
     WHERE p.oid = 'fence.fence_version()'::regprocedure));
-COMMENT ON FUNCTION fence_internal.fence_owner() IS
-'Returns the extension''s owner, or the SQL edition''s installer';
 
 IF old_version < '{0,5,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.weakness(kind, severity, problem) AS
@@ -6805,6 +6832,9 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
   ('trigger_slow', 'info',
     'has the triggers of an earlier release, which check bulk statements more slowly (the repair'
     ' is for the table''s owner, and briefly blocks readers)'),
+  ('partition_new', 'warning',
+    'does not refuse TRUNCATE on %s of its partitions, as happens with new ones (the repair is for'
+    ' the table''s owner, and blocks no reader)'),
   ('role_dropped', 'warning',
     'role was dropped, and after a restore its grants could go to another role'),
   ('no_writer', 'warning',
@@ -6905,9 +6935,6 @@ BEGIN ATOMIC
       || fence_internal.declaration(g.oid)) AS s
   WHERE g.tgrelid = $2 AND g.tgparentid = 0;
 END;
-COMMENT ON FUNCTION fence_internal.declared_settings(oid, oid) IS
-'Returns the settings in the triggers of a protected table or of its partition. decides is false'
-' where a trigger only repeats a setting';
 
 -- Triggers can come from a database with other columns or shard spaces. Counting the columns that
 -- fit also finds a repeated name.
@@ -6937,9 +6964,6 @@ BEGIN ATOMIC
       FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_type AS t ON t.oid = a.atttypid
       WHERE a.attrelid = $1 AND a.attnum > 0) AS fit(key_columns, columns);
 END;
-COMMENT ON FUNCTION fence_internal.refused_settings(oid, jsonb) IS
-'Returns the argument names of fence_protect or fence_protect_columns if the table does not fit'
-' the settings for that call';
 
 -- The triggers count, because a migration has asked for them. The registration counts where they
 -- contradict each other or do not fit the table, and where it comes from a publisher.
@@ -6956,8 +6980,6 @@ BEGIN ATOMIC
         SELECT FROM pg_catalog.pg_subscription_rel AS p
         WHERE p.srrelid = 'fence_internal.protected'::regclass)) AS d(settings);
 END;
-COMMENT ON FUNCTION fence_internal.repaired_settings(oid) IS
-'Returns the settings that the repairs of fence_doctor give a protected table';
 
 -- With the table's settings, or these instead.
 CREATE OR REPLACE FUNCTION fence_internal.protect_call(protected oid,
@@ -6975,16 +6997,12 @@ $$;
 CREATE OR REPLACE FUNCTION fence_internal.name_to_store(relation oid) RETURNS text
 STABLE LANGUAGE sql SET quote_all_identifiers = off
 RETURN (pg_identify_object('pg_catalog.pg_class'::regclass, relation, 0)).identity;
-COMMENT ON FUNCTION fence_internal.name_to_store(oid) IS
-'Returns the qualified name of a table, whatever the session''s settings';
 
 -- Quotes do not count: releases before 0.5.0 followed quote_all_identifiers, and each major version
 -- has its own keywords. They also stored a number for a table that had been dropped.
 CREATE OR REPLACE FUNCTION fence_internal.name_parts(stored text) RETURNS text[] IMMUTABLE LANGUAGE
   sql
 RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
-COMMENT ON FUNCTION fence_internal.name_parts(text) IS
-'Returns the schema and the name in the stored name of a table';
 
 IF old_version < '{0,4,0}' THEN
 -- The tables that are protected, and their partitions at any depth.
@@ -7004,8 +7022,6 @@ JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 JOIN pg_catalog.pg_class AS root ON root.oid = t.protected
 JOIN pg_catalog.pg_namespace AS root_n ON root_n.oid = root.relnamespace;
 END IF;
-COMMENT ON VIEW fence_internal.protected_part IS
-'Protected tables and their partitions. Each protected table also appears as a part of itself';
 
 CREATE OR REPLACE FUNCTION fence_internal.shape_faults(own_triggers name[])
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
@@ -7063,8 +7079,6 @@ BEGIN ATOMIC
     format('DROP RULE %I ON %s', r.rulename, t.name)
   FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = t.part;
 END;
-COMMENT ON FUNCTION fence_internal.shape_faults(name[]) IS
-'Returns findings about the persistence, inheritance, rules and user triggers of protected tables';
 
 CREATE OR REPLACE FUNCTION fence_internal.column_faults()
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
@@ -7083,8 +7097,6 @@ BEGIN ATOMIC
   -- Otherwise the triggers have a new list, and this repair would undo that of trigger_differs.
   HAVING fence_internal.repaired_settings(t.protected) -> 'columns' @> jsonb_agg(c.name);
 END;
-COMMENT ON FUNCTION fence_internal.column_faults() IS
-'Returns findings about the columns that fence_protect_columns has listed';
 
 -- The planner expects so many settings that it would compile the query, which takes seconds.
 CREATE OR REPLACE FUNCTION fence_internal.declaration_faults(of oid)
@@ -7120,9 +7132,6 @@ BEGIN ATOMIC
     LATERAL (SELECT (s -> 'columns', s -> 'inserts')
       <> (d.registered -> 'columns', d.registered -> 'inserts')) AS changed(lists);
 END;
-COMMENT ON FUNCTION fence_internal.declaration_faults(oid) IS
-'Returns a finding if the triggers and the registration of a protected table disagree, for all'
-' tables if NULL';
 
 -- Not among the protection_faults, because the DDL guard refuses every statement on a table that
 -- has one of those.
@@ -7141,15 +7150,11 @@ BEGIN ATOMIC
   JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.part = p.relation
   JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = p.key AND a.attnum > 0;
 END;
-COMMENT ON FUNCTION fence_internal.protection_choices() IS
-'Returns fence_doctor findings about how tables were chosen to be protected';
 
 CREATE OR REPLACE FUNCTION fence_internal.is_rebuilt_index(index oid) RETURNS boolean STABLE
   LANGUAGE sql
 RETURN (SELECT c.relname ~ '_cc(new|old)[0-9]*$|^index_[0-9]+$' FROM pg_catalog.pg_class AS c
   WHERE c.oid = index);
-COMMENT ON FUNCTION fence_internal.is_rebuilt_index(oid) IS
-'Returns whether an index has a temporary name from REINDEX CONCURRENTLY or pg_repack';
 
 CREATE OR REPLACE FUNCTION fence_internal.own_part_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7166,8 +7171,6 @@ BEGIN ATOMIC
   FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
   WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p');
 END;
-COMMENT ON FUNCTION fence_internal.own_part_faults() IS
-'Returns findings about indexes and rules on Fence''s tables';
 
 CREATE OR REPLACE FUNCTION fence_internal.tool_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7186,8 +7189,6 @@ BEGIN ATOMIC
       SELECT FROM pg_catalog.pg_stat_progress_create_index AS p
       WHERE p.datname = current_database() AND p.relid IN (own.oid, own.reltoastrelid));
 END;
-COMMENT ON FUNCTION fence_internal.tool_faults() IS
-'Returns fence_doctor findings about an unfinished upgrade or index rebuild';
 -- What fence_doctor finds of the server's settings and of replication.
 
 -- A setting as the server has it, without what the caller's session, role or database makes of
@@ -7213,9 +7214,6 @@ BEGIN
   RETURN coalesce(written, found.boot_val);
 END
 $$;
-COMMENT ON FUNCTION fence_internal.server_setting(text) IS
-'Returns the server-wide value of a setting, ignoring session, role and database overrides,'
-' or NULL if it does not exist';
 
 -- Providers refuse ALTER SYSTEM, and give the installer no superuser.
 CREATE OR REPLACE FUNCTION fence_internal.set_call(name text,
@@ -7223,8 +7221,6 @@ CREATE OR REPLACE FUNCTION fence_internal.set_call(name text,
 RETURN format(CASE WHEN fence_internal.is_extension() OR has_parameter_privilege($1, 'ALTER SYSTEM')
   THEN 'ALTER SYSTEM SET %s = %s; SELECT pg_reload_conf()'
   ELSE '-- set %s = %s in the server''s or the provider''s configuration' END, $1, $2);
-COMMENT ON FUNCTION fence_internal.set_call(text, text) IS
-'Returns the repair that changes a setting of the server';
 
 CREATE OR REPLACE FUNCTION fence_internal.setting_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7244,8 +7240,6 @@ BEGIN ATOMIC
     fence_internal.set_call('event_triggers', 'on')
   WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
 END;
-COMMENT ON FUNCTION fence_internal.setting_faults() IS
-'Returns fence_doctor findings about server settings';
 
 -- Logical subscribers and WAL archivers cannot be promoted. The body is a string, because a stored
 -- dependency on a statistics view can stop an upgrade to another major version.
@@ -7262,9 +7256,6 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         SELECT FROM pg_replication_slots AS l
         WHERE l.active_pid = r.pid AND l.slot_type = 'logical')) AS s(names)
 $$;
-COMMENT ON FUNCTION fence_internal.standbys() IS
-'Returns the connected standbys, the configured synchronous ones,'
-' and the repair that makes a commit wait for one';
 
 CREATE OR REPLACE FUNCTION fence_internal.replication_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7285,8 +7276,6 @@ BEGIN ATOMIC
         WHERE own.srrelid = 'fence_internal.record'::regclass)
       AND fence.fence_capabilities()->'fencing' = 'false');
 END;
-COMMENT ON FUNCTION fence_internal.replication_faults() IS
-'Returns fence_doctor findings about standbys and subscriptions';
 
 CREATE OR REPLACE FUNCTION fence_internal.lineage_faults(capabilities jsonb)
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7300,8 +7289,6 @@ BEGIN ATOMIC
       ' fence.fence_adopt()'])[3])) AS f(kind, words, repair)
   WHERE strpos($1->>'reason', f.words) > 0;
 END;
-COMMENT ON FUNCTION fence_internal.lineage_faults(jsonb) IS
-'Returns the fence_doctor finding for the reason in fence_capabilities why writes are refused';
 -- What fence_doctor finds of roles: who could get round the fence, and who could hold it up.
 -- A writer is a role that can log in and was given fence_grant_writer, itself or by what it is
 -- a member of, whether it inherits the right or has to SET ROLE for it.
@@ -7323,8 +7310,6 @@ WITH RECURSIVE direct(member, role) AS (
 )
 SELECT m.member, m.role FROM m;
 END IF;
-COMMENT ON VIEW fence_internal.membership IS
-'Direct and indirect role memberships. Each role also appears as a member of itself';
 
 IF old_version < '{0,4,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.writer AS
@@ -7346,9 +7331,6 @@ JOIN (SELECT m.member, bool_or(s.rolsuper) AS is_superuser,
   ON reach.member = r.oid
 WHERE r.rolcanlogin AND reach.may_write;
 END IF;
-COMMENT ON VIEW fence_internal.writer IS
-'Login roles that may write. is_bound means that the role cannot act as a superuser,'
-' and creates_roles includes CREATEROLE obtained through membership';
 
 -- From 16 on a role is a member by the grant of a certain role, which has to be named.
 CREATE OR REPLACE FUNCTION fence_internal.leave_call(member oid, role oid)
@@ -7366,8 +7348,6 @@ BEGIN ATOMIC
     AND EXISTS (
       SELECT FROM fence_internal.membership AS m WHERE m.member = a.roleid AND m.role = $2);
 END;
-COMMENT ON FUNCTION fence_internal.leave_call(oid, oid) IS
-'Returns the REVOKE statements that end a role''s direct and indirect membership in another role';
 
 CREATE OR REPLACE FUNCTION fence_internal.stop_writing_call(writer oid)
 RETURNS text STABLE LANGUAGE sql
@@ -7379,9 +7359,6 @@ BEGIN ATOMIC
   FROM fence_internal.access AS a
   JOIN fence_internal.membership AS m ON m.member = $1 AND m.role = a.role WHERE a.may_write;
 END;
-COMMENT ON FUNCTION fence_internal.stop_writing_call(oid) IS
-'Returns the statements that remove a role''s write access,'
-' whether granted directly or through membership';
 
 CREATE OR REPLACE FUNCTION fence_internal.writer_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7440,8 +7417,6 @@ BEGIN ATOMIC
       AND (k.kind <> 'administrator'
         OR r.oid NOT IN (SELECT w.oid FROM fence_internal.writer AS w))) AS f;
 END;
-COMMENT ON FUNCTION fence_internal.writer_faults() IS
-'Returns fence_doctor findings about role attributes and memberships';
 
 -- A role from which a writer has its right to write must not own what it writes to; the members
 -- of another one need not be members.
@@ -7451,9 +7426,6 @@ BEGIN ATOMIC
   SELECT $1 <> $2 AND $2 <> to_regrole('pg_database_owner')::oid
     AND NOT EXISTS (SELECT FROM fence_internal.access AS a WHERE a.may_write AND a.role = $2);
 END;
-COMMENT ON FUNCTION fence_internal.should_leave(oid, oid) IS
-'Returns true if the repair should remove a writer from the owning role rather than change the'
-' owner of the table or schema';
 
 IF old_version < '{0,4,0}' THEN
 -- Grantee 0 is PUBLIC: everybody.
@@ -7461,8 +7433,6 @@ CREATE OR REPLACE VIEW fence_internal.grantee(role, grantee) AS
 SELECT m.member, m.role FROM fence_internal.membership AS m
 UNION ALL SELECT r.oid, 0 FROM pg_catalog.pg_roles AS r;
 END IF;
-COMMENT ON VIEW fence_internal.grantee IS
-'Grantees through which each role receives privileges, including PUBLIC';
 
 CREATE OR REPLACE FUNCTION fence_internal.privilege_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7532,8 +7502,6 @@ BEGIN ATOMIC
       OR p.parname = 'event_triggers' AND fence_internal.is_extension())
   GROUP BY r.rolname, p.parname;
 END;
-COMMENT ON FUNCTION fence_internal.privilege_faults() IS
-'Returns fence_doctor findings about object ownership and privileges';
 
 -- As a session of the role begins in this database, unless its client says otherwise.
 CREATE OR REPLACE FUNCTION fence_internal.role_setting(role oid, name text)
@@ -7547,9 +7515,6 @@ BEGIN ATOMIC
     AND starts_with(c.setting, $2 || '=')
   ORDER BY s.setrole <> 0 DESC, s.setdatabase <> 0 DESC LIMIT 1;
 END;
-COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
-'Returns the value of a setting that applies to a role in this database,'
-' or NULL if the server''s value applies';
 
 CREATE OR REPLACE FUNCTION fence_internal.milliseconds(written text)
 RETURNS numeric IMMUTABLE LANGUAGE sql
@@ -7566,8 +7531,6 @@ BEGIN ATOMIC
     '\\s*(us|ms|s|min|h|d|)\\s*$'))
     AS f(found);
 END;
-COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
-'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
 
 -- The narrowest form of ALTER ROLE: it goes before all others.
 CREATE OR REPLACE FUNCTION fence_internal.role_setting_faults()
@@ -7604,8 +7567,6 @@ BEGIN ATOMIC
       AND (SELECT lower(s.value) FROM server AS s WHERE s.name = 'synchronous_commit') NOT IN (
         'off', 'false', 'no', '0')) AS f;
 END;
-COMMENT ON FUNCTION fence_internal.role_setting_faults() IS
-'Returns fence_doctor findings about the settings of writer roles in this database';
 -- What fence_doctor finds of the owners of Fence's own objects and the privileges on them. Each
 -- edition has defined public_privileges.
 
@@ -7643,8 +7604,6 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
       OR EXISTS (
         SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
 $$;
-COMMENT ON FUNCTION fence_internal.own_objects() IS
-'Returns Fence''s schemas, functions, domains and relations';
 
 CREATE OR REPLACE FUNCTION fence_internal.owner_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7656,14 +7615,10 @@ BEGIN ATOMIC
   JOIN fence_internal.own_objects() AS o ON o.owner <> e.owner,
     pg_identify_object(o.class, o.id, 0) AS i;
 END;
-COMMENT ON FUNCTION fence_internal.owner_faults() IS
-'Returns fence_doctor findings about the owners of Fence''s objects';
 
 CREATE OR REPLACE FUNCTION fence_internal.first_names(names text[]) RETURNS text STABLE LANGUAGE sql
 RETURN concat_ws(' and ', array_to_string(names[1:3], ', '),
   nullif(greatest(cardinality(names) - 3, 0), 0) || ' more');
-COMMENT ON FUNCTION fence_internal.first_names(text[]) IS
-'Lists the first three names, and counts the others';
 
 -- One finding for each grantee that has more than Fence gives to PUBLIC or to a writer. The calls
 -- of readers and writers check fence_grants themselves, so a privilege on them opens nothing. A
@@ -7754,9 +7709,6 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   WHERE fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE')
   HAVING count(*) > 0
 $$;
-COMMENT ON FUNCTION fence_internal.grant_faults() IS
-'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal'
-' objects';
 
 -- tgtype: 1 is FOR EACH ROW, 2 BEFORE, 4 INSERT, 8 DELETE, 16 UPDATE and 32 TRUNCATE.
 CREATE OR REPLACE FUNCTION fence_internal.own_table_faults()
@@ -7864,6 +7816,14 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
         AND (g.tgparentid <> 0 OR fence_internal.declaration(g.oid) IS NOT NULL),
       false) AS as_made
   WHERE p.lost_key IS NULL AND NOT (as_made AND g.tgenabled = 'A')
+    AND NOT (g.oid IS NULL AND w.type = 34 AND t.part <> t.protected)
+  UNION ALL
+  SELECT 'partition_new', 'table ' || t.protected_name, count(*)::text,
+    format('SELECT fence_internal.protect_partitions(%L)', t.protected_name)
+  FROM fence_internal.protected_part AS t
+  WHERE t.part <> t.protected AND t.relkind <> 'f' AND NOT EXISTS (
+    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (t.part, 'fence_truncate'))
+  GROUP BY t.protected_name
   UNION ALL
   SELECT 'trigger_slow', 'table ' || p.relation, NULL, fence_internal.protect_call(p.relation)
   FROM protected AS p JOIN pg_trigger AS g ON (g.tgrelid, g.tgname) = (p.relation, 'fence_insert')
@@ -8553,6 +8513,14 @@ ELSIF old_version = '{0,3,0}' THEN
         ';')
       FROM unnest('{history, released}'::text[]) AS name, pg_trigger AS g
       WHERE (g.tgrelid, g.tgname) = ('fence_internal.record'::regclass, 'refuse_replicated')),
+    '');
+END IF;
+IF old_version < '{0,5,0}' THEN
+  -- Earlier releases had comments on some internal functions and views.
+  EXECUTE coalesce((
+      SELECT string_agg(format('COMMENT ON %s %s IS NULL', o.type, o.identity), ';')
+      FROM pg_description AS d, pg_identify_object(d.classoid, d.objoid, 0) AS o
+      WHERE o.schema = 'fence_internal' AND o.type IN ('function', 'view')),
     '');
 END IF;
 END;

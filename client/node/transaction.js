@@ -34,7 +34,8 @@ class Transaction {
   #cut = () => {
     if (this.committing) return;
     const { group, link, stopAt } = this.#lease;
-    if (group || Math.min(link.maxStall ?? Infinity, stopAt) < Infinity) link.interrupt(this.#connection);
+    const limited = Math.min(link.maxStall ?? Infinity, stopAt) < Infinity;
+    if (group || limited) link.interrupt(this.#connection);
     else this.#connection.close();
     this.#end();
   };
