@@ -5092,6 +5092,9 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE
   plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.require_protection(root);
+  -- It excludes a second call, but no reader or writer.
+  EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
   PERFORM fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
   FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
   WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
@@ -5374,7 +5377,7 @@ BEGIN
   RETURN CASE WHEN unchanged THEN false ELSE fence_internal.check_row(relation, ns, old_key) END;
 END $$;
 
--- The table's protection, after the checks that the three calls below share.
+-- The table's protection, after the checks that the calls on a protected table share.
 -- [PUBLIC may execute] It requires the table's owner.
 CREATE OR REPLACE FUNCTION fence_internal.require_protection(target regclass)
 RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$

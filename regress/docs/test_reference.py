@@ -226,6 +226,6 @@ def test_these_codes_mark_the_transaction_rollback_only():
 def test_the_command_has_these_subcommands():
     usage = subprocess.check_output([transcript.extension().parents[1] / "client/fence", "--help"],
                                     text=True)
-    cells = re.findall(r"^\| (`[a-z]+`[^|]*) \|", PAGES["cli"], re.M)
+    cells = re.findall(r"^\| (`[a-z]+`[^|]*) \|", PAGES["cli"].split("\n## ")[0], re.M)
     assert sorted(re.findall(r"\w+", " ".join(cells))) == sorted(
         re.findall(r"^  ([a-z]+) ", usage, re.M))

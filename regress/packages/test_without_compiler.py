@@ -105,7 +105,7 @@ def test_in_a_bare_root_the_command_installs(installer, inside, folder, packages
         managed.sql_as(INSTALLER, "CREATE TABLE ledger(account bigint);"
                        "SELECT fence.fence_protect('ledger', 'accounts', key => 'all');"
                        "ALTER TABLE ledger DISABLE TRIGGER USER", name)
-        typed = [*inside, "npx", "--offline", "--no", "fence"] if installer is Npm else fence
+        typed = [*inside, "npx", "--offline", "--no", "--", "fence"] if installer is Npm else fence
         assert "ledger" in run(*typed, "doctor", cwd=folder, fails=True, **variables)
         job = start(*fence, "run", "cron", "backup", "--", "sh", "-c",
                     "trap 'exit 42' USR1; echo started; while :; do sleep 1; done",

@@ -44,8 +44,8 @@ LAYERS = {
     "renewal_snapshot": {"check_unrestricted(), fence_internal.check_snapshot(me);":
                          "check_unrestricted();"},
     "renewal_locks": {"RETURN NOT fence_internal.is_claimed(key_lock)": "RETURN true"},
-    "restricted": {"WHEN insufficient_privilege THEN RETURN true; END $$; COMMENT":
-                   "WHEN insufficient_privilege THEN RETURN false; END $$; COMMENT"},
+    "restricted": {"WHEN insufficient_privilege THEN RETURN true; END $$;":
+                   "WHEN insufficient_privilege THEN RETURN false; END $$;"},
     "settings_lock": {"EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);"
                       " PERFORM fence_internal.store_mode(": "PERFORM fence_internal.store_mode("},
     "settings_snapshot": {"AND one.xmax <> 0 FOR SHARE": ""},

@@ -292,6 +292,9 @@ END $$;
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+  PERFORM fence_internal.require_protection(root);
+  -- It excludes a second call, but no reader or writer.
+  EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
   PERFORM fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
   FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
   WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (

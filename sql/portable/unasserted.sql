@@ -134,7 +134,7 @@ BEGIN
   RETURN CASE WHEN unchanged THEN false ELSE fence_internal.check_row(relation, ns, old_key) END;
 END $$;
 
--- The table's protection, after the checks that the three calls below share.
+-- The table's protection, after the checks that the calls on a protected table share.
 -- [PUBLIC may execute] It requires the table's owner.
 CREATE FUNCTION fence_internal.require_protection(target regclass)
 RETURNS fence_internal.protected SECURITY DEFINER LANGUAGE plpgsql AS $$

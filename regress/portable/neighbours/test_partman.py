@@ -4,6 +4,7 @@ import pytest
 from portable.neighbours.checks import about_tables, printed, require
 from portable.sample import SUPERUSER, claim
 from release import A
+from scene import Background, wait_until
 from sql_edition import APP, INSTALLER
 
 pytestmark = pytest.mark.long
@@ -75,6 +76,23 @@ def test_a_week_of_nights(database):
         assert len(partitions(database) - old) == 8 and about_tables(database) == []
     assert {database.ask(INSTALLER, f"TRUNCATE {name}") for name in partitions(database)} == {
         "ZF005"}
+
+
+def test_two_repairs_take_turns_and_a_wrong_table_is_refused(database):
+    if database.edition != "sql":
+        return
+    repair = "SELECT fence_internal.protect_partitions({})".format
+    write(database, 1)
+    database.execute(INSTALLER, MAINTAIN)
+    with database.connect(INSTALLER) as first:
+        first.execute("BEGIN;" + repair("'event'"))
+        second = Background(database.execute, INSTALLER, repair("'event'"))
+        wait_until(lambda: database.rows(INSTALLER, "SELECT FROM pg_locks WHERE NOT granted"))
+        first.execute("COMMIT")
+    assert not isinstance(second.get(), str) and about_tables(database) == []
+    database.execute(INSTALLER, "CREATE TABLE other()")
+    assert [database.ask(INSTALLER, repair(name))
+            for name in ("NULL", "'other'", "'event_default'")] == ["ZF010", "ZF012", "ZF012"]
 
 
 def test_rows_leave_the_default_partition(database):
