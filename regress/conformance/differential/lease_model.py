@@ -73,7 +73,7 @@ class Leases:
 
     def note_attempt(self, where, before, epoch, writer):
         values = self.key(where).values
-        previous = 0 if before.standing() == "deleted" else max(before.epoch, 0)
+        previous = 0 if before.deleted else max(before.epoch, 0)
         settled = max(values.get("fence.finished", (0, None))[0],
                       int(values.get("fence.skipped", (None, 0))[1]))
         if epoch - 1 > previous and previous <= settled:
