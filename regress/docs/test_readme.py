@@ -1,4 +1,5 @@
-"""The README shows what really happens, and its commands are there."""
+"""The README and the checklist for production show what really happens."""
+import contextlib
 import re
 import subprocess
 import sys
@@ -8,6 +9,7 @@ import pytest
 import readme_leader
 import sources
 import transcript
+import variant
 from manual import statements
 from pgserver import Server
 from program import LONGEST, wait_until
@@ -16,22 +18,32 @@ from sql_edition import APP, INSTALLER, SqlServer
 pytestmark = pytest.mark.quick
 
 README = transcript.TOP / "README.md"
+CHECKLIST = transcript.TOP / "docs/operations/production.md"
 
 
-@pytest.fixture(scope="module", params=["extension", "sql"])
-def set_up(request):
-    """A server after the README's set-up, which no superuser does on the SQL edition."""
-    with (SqlServer if request.param == "sql" else Server)() as server:
+@contextlib.contextmanager
+def server_after(page, edition):
+    """A server after the page's SQL, which no superuser runs on the SQL edition. The last statement
+    is the doctor's, and must find nothing but that test servers do not flush."""
+    with (SqlServer if edition == "sql" else Server)() as server:
         options = {}
-        if request.param == "sql":
+        if edition == "sql":
             server.sql(f"DROP SCHEMA fence, fence_internal CASCADE; DROP OWNED BY {APP};"
                        f" DROP ROLE {APP}; ALTER ROLE {INSTALLER} CREATEROLE;"
                        f" REVOKE pg_signal_backend, pg_read_all_stats FROM {INSTALLER}")
             server.psql(INSTALLER, "-f", transcript.TOP / "fence.sql")
             options = {"user": INSTALLER}
         with server.connect(**options) as db:
-            for _, sql, _ in statements(README, "PostgreSQL"):
-                db.execute(sql)
+            for _, sql, _ in statements(page, "PostgreSQL"):
+                result = db.execute(sql)
+            assert "fence_doctor" in sql
+            assert [row for row in result if row[0] != "info" and "fsync" not in row[1]] == []
+        yield server
+
+
+@pytest.fixture(scope="module", params=["extension", "sql"])
+def set_up(request):
+    with server_after(README, request.param) as server:
         yield server
 
 
@@ -39,7 +51,7 @@ def set_up(request):
 def run(set_up, start, tmp_path):
     """Starts a program of the README as the application's role."""
     def program(name):
-        return start("node" if name.endswith(".js") else sys.executable,
+        return start("node" if name.endswith(".mjs") else sys.executable,
                      readme_leader.save(name, tmp_path),
                      environment={**set_up.variables(), **transcript.packages(), "PGUSER": "app"})
     return program
@@ -67,8 +79,8 @@ def test_the_first_program_is_refused_and_releases_its_key(set_up, run):
 @pytest.mark.slow
 def test_the_leader(set_up, run, tmp_path):
     """Each language meets one edition, because a takeover takes ten seconds."""
-    name = "leader.py" if isinstance(set_up, SqlServer) else "leader.js"
-    if name == "leader.js":
+    name = "leader.py" if isinstance(set_up, SqlServer) else "leader.mjs"
+    if name == "leader.mjs":
         node_modules.link_modules(tmp_path)
     readme_leader.play(set_up, lambda: run(name))
 
@@ -96,6 +108,20 @@ def test_the_fleet_waits_for_the_database_and_hands_its_shards_on(set_up, run):
 
     assert first.process.wait(LONGEST) == 0
     wait_until(lambda: has_all(second))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("edition", ["extension", "sql"])
+def test_the_checklist_satisfies_the_doctor_and_counts_the_connections(edition, start):
+    page = CHECKLIST.read_text(encoding="utf-8")
+    keepalives, = re.findall(r"`(keepalives_idle=.*?)`", page)
+    stated, = re.findall(r"^\| `fence run` \| (\d+) \|$", page, re.M)
+    with server_after(CHECKLIST, edition) as server:
+        start(variant.built("client/fence"), "run", "--url", f"postgresql://app@?{keepalives}",
+              "services", "leader", "--", "sh", "-c", "echo leading; exec sleep 600",
+              environment=server.variables()).wait_until_it_says("leading")
+
+        assert server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == stated
 
 
 def test_make_sqlite_shell_opens_a_shell_with_fence_loaded():

@@ -60,4 +60,7 @@ class Npm:
         self.run = [*inside, "env", f"NODE_PATH={MODULES}", "node"]
         self.programs = folder / "node_modules/.bin"
         self.job = [*self.run, shutil.copy(HERE / "job.js", folder)]
-        self.leader = [*self.run, readme_leader.save("leader.js", folder)]
+        # An import ignores NODE_PATH, and npm would remove a link in its own node_modules.
+        (folder / "leader/node_modules").mkdir(parents=True)
+        (folder / "leader/node_modules/pg").symlink_to(MODULES / "pg")
+        self.leader = [*self.run, readme_leader.save("leader.mjs", folder / "leader")]
