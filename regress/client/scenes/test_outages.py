@@ -1,4 +1,4 @@
-"""Which errors pass and which are final, as docs/guide/drivers.md lists them."""
+"""Which errors are transient and which are final, as docs/reference/errors.md lists them."""
 import contextlib
 import re
 import subprocess

@@ -121,7 +121,7 @@ def test_a_reader_can_still_use_the_standby_itself(stage, router):
     ({"disable_load_balance_on_write": "off", "write_function_list": "fence[.].*"}, [])])
 def test_the_manual_s_advice(own, start, settings, after_assertion):
     """psycopg uses the extended protocol for a binary result."""
-    page = (variant.TOP / "docs/guide/drivers.md").read_text()
+    page = (variant.TOP / "docs/operations/poolers.md").read_text()
     log, = re.findall(r"^WITH on_primary .*?;", page, re.M | re.S)
     table = re.sub(r"\(.*\)", "(SELECT * FROM lag)", log)
     me = f"'orders', 'o-17', 1, '{uuid.uuid4()}'"
