@@ -1,6 +1,6 @@
 // Waiting for another session's claim of a key. A claim inside a transaction block (an open claim)
 // keeps its locks while its client thinks or freezes, so whoever waits for it also watches it.
-// pg_ext/README.md has the protocol.
+// docs/internals/eviction.md has the protocol.
 #ifndef FENCE_PG_EXT_CLAIM_WAIT_H
 #define FENCE_PG_EXT_CLAIM_WAIT_H
 

@@ -54,7 +54,7 @@ def text(value):
 
 def described_tables():
     """{table: (tag or None, columns)}, with the columns in the page's order."""
-    page = (transcript.TOP / "sql/sqlite/README.md").read_text(encoding="utf-8")
+    page = (transcript.TOP / "docs/internals/file-format.md").read_text(encoding="utf-8")
     found = re.findall(r"^\*\*(fence_\w+)\*\*(?:, tag (\d+))?[^`]*`([^`]+)`", page, re.M)
     return {table: (int(tag) if tag else None, re.findall(r"\w+", columns))
             for table, tag, columns in found}

@@ -1,4 +1,4 @@
-"""The file, format 7, is what sql/sqlite/README.md says: read here without any help of
+"""The file, format 7, is what docs/internals/file-format.md says: read here without any help of
 Fence."""
 import hashlib
 import sqlite3

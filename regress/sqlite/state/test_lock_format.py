@@ -1,4 +1,4 @@
-"""What the file holds of record locks is what sql/sqlite/README.md says: read here
+"""What the file holds of record locks is what docs/internals/file-format.md says: read here
 without any help of Fence."""
 
 import contextlib
