@@ -43,7 +43,8 @@ def test_every_link_resolves(page):
 
 
 def test_the_readme_leads_to_every_page():
-    indexes = [transcript.TOP / "README.md", transcript.TOP / "docs/reference/README.md"]
+    indexes = [transcript.TOP / folder / "README.md"
+               for folder in ("", "docs/reference", "docs/internals")]
     linked = {index.parent / path for index in indexes
               for path in re.findall(r"\]\(([^)#:]+)", index.read_text(encoding="utf-8"))}
     assert set(transcript.PAGES[1:]) - linked == set()
@@ -61,7 +62,7 @@ def test_every_example_is_run(page):
     text = page.read_text(encoding="utf-8")
     run = {session.line for session in transcript.sessions(page) + psql_session.sessions(page)}
     # test_sql_examples.py runs sql, and test_readme.py checks the make targets of sh.
-    accepted = {"sql", "sh", "text", "mermaid"} | RUN_ELSEWHERE.get(page.name, set())
+    accepted = {"sql", "sh", "text"} | RUN_ELSEWHERE.get(page.name, set())
     assert [block[0] for block in transcript.BLOCK.finditer(text) if block[1] not in accepted
             and not re.match(r"(#|//) (leader|scheduler|member|request|pay|nightly)\.", block[2])
             and text.count("\n", 0, block.start()) + 1 not in run] == []
