@@ -17,10 +17,11 @@ import transcript
 from docs.examples_database import connect, run
 from manual import ENGINES, FOLDER, PAGES, SIGNATURE, SIGNATURES, functions, statements
 from pgserver import Server
+from sql_edition import LACKED
 
 pytestmark = pytest.mark.quick
 
-SETTING = re.compile(r"^\| `(\w+)` \| (\w+) \| (\w+) \| (\w+) to (\w+) \|", re.M)
+SETTING = re.compile(r"^\| `(\w+)` \| ([\w, ]+) \| (\w+) \| (\w+) to (\w+) \|", re.M)
 PUBLIC_FUNCTIONS = "pg_proc WHERE pronamespace = 'fence'::regnamespace"
 PUBLIC_VIEWS = "pg_class WHERE relnamespace = 'fence'::regnamespace"
 
@@ -30,10 +31,10 @@ def views(engine: str) -> dict[str, list[str]]:
             if not one.result and engine in one.engines}
 
 
-def settings(engine: str) -> dict[str, tuple[str, ...]]:
+def settings(implementation: str) -> dict[str, tuple[str, ...]]:
     """The default, the minimum and the maximum of each."""
     return {row[0]: row[2:] for row in SETTING.findall(PAGES["settings"])
-            if row[1] in (engine, "both")}
+            if implementation in row[1].split(", ")}
 
 
 def names_after(page: str, start: str) -> set[str]:
@@ -132,6 +133,18 @@ def test_sqlite_has_these_views_and_table_valued_functions(lite):
     assert documented == offered
 
 
+def test_the_sql_edition_lacks_these_functions():
+    # These two pages say so at their top.
+    whole = {name for name, *_ in SIGNATURE.findall(PAGES["delegation"] + PAGES["shard"])}
+    assert marked("not in the SQL edition") == {
+        one.name for one in functions("PostgreSQL") if LACKED.fullmatch(one.name)} - whole
+
+
+def test_the_sql_edition_has_this_format(sql_server):
+    """The page's examples show the other two."""
+    assert f"| SQL edition | {sql_server.sql('SELECT fence.fence_install()')} |" in PAGES["admin"]
+
+
 # ---- what README.md says of all functions ------------------------------------------------
 
 def test_sqlite_takes_no_other_names(lite):
@@ -187,7 +200,14 @@ def test_postgresql_has_these_settings(pg):
     pg.execute("SELECT fence.fence_version()")
     rows = pg.execute("SELECT name, boot_val, coalesce(min_val, 'off'), coalesce(max_val, 'on')"
                       " FROM pg_settings WHERE name LIKE 'fence.%'")
-    assert settings("PostgreSQL") == {row[0].removeprefix("fence."): row[1:] for row in rows}
+    assert settings("extension") == {row[0].removeprefix("fence."): row[1:] for row in rows}
+
+
+def test_the_sql_edition_has_these_settings(sql_server):
+    with sql_server.connect() as db:
+        rows = db.execute("SELECT name, fence.fence_config(name)::text, lowest::text, highest::text"
+                          " FROM fence_internal.setting_value")
+        assert settings("SQL edition") == {row[0]: row[1:] for row in rows}
 
 
 def test_sqlite_has_no_other_settings():
