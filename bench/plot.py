@@ -66,13 +66,17 @@ def draw_bars(axes: Any, figures: dict[str, float], groups: list[str], series: S
         medians = [figures[key] for key in keys]
         spread = [[abs(figures[f"{key}.{end}"] - figures[key]) for key in keys]
                   for end in ("min", "max")]
-        bars = axes.barh([i + 0.27 * (place - 1) for i in range(len(keys))], medians, 0.25,
-                         xerr=spread, color=COLORS[color], label=legend,
-                         error_kw={"elinewidth": 0.8})
-        axes.bar_label(bars, fmt=f"%.{digits}f", padding=4, fontsize=9)
+        rows = [i + 0.27 * (place - 1) for i in range(len(keys))]
+        axes.barh(rows, medians, 0.25, xerr=spread, color=COLORS[color], label=legend,
+                  error_kw={"elinewidth": 0.8})
+        # Before the bar. After it, a number would cover the whisker or seem to mark its end.
+        for row, median in zip(rows, medians):
+            axes.annotate(f"{median:,.{digits}f}", (0, row), (-4, 0), textcoords="offset points",
+                          ha="right", va="center", fontsize=9)
     axes.set_yticks(range(len(groups)), groups)
+    axes.tick_params(axis="y", length=0, pad=42)
     axes.invert_yaxis()
-    axes.margins(x=0.08, y=0.02)
+    axes.margins(x=0.02, y=0.02)
     axes.legend(loc="lower center", bbox_to_anchor=(0.5, 0.98), ncols=3)
 
 
@@ -104,8 +108,8 @@ def draw_costs(path: Path, figures: dict[str, float]) -> bool:
     for axes, (title, groups, series, digits) in zip(places, panels):
         draw_bars(axes, figures, groups, series, digits)
         axes.set_title(title, fontsize=11, fontweight="bold", pad=24)
-    picture.supxlabel("Shorter is better. A bar is the median, and its line spans all rounds.",
-                      fontsize=9)
+    picture.supxlabel("Shorter is better. A bar and its number are the median,"
+                      " and its line spans all rounds.", fontsize=9)
     picture.savefig(path, metadata={"Date": None, "Creator": None})
     return True
 

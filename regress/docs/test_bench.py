@@ -71,6 +71,14 @@ def test_the_pictures_show_the_figures(tmp_path):
     assert "<!-- 1,000 -->" in (tmp_path / "lines.svg").read_text()
 
 
+def test_a_long_whisker_does_not_move_the_number_of_its_bar():
+    pytest.importorskip("matplotlib", reason="matplotlib is missing; run `scripts/deps plots`")
+    figures = {"a": 443, "a.min": 400, "a.max": 1300, "b": 1103, "b.min": 1000, "b.max": 1200}
+    _, (axes,) = plot.canvas(8, 2, 1, 1)
+    plot.draw_bars(axes, figures, ["A", "B"], {("SQL edition", "sql"): ["a", "b"]}, 0)
+    assert [(text.get_text(), text.xy[0]) for text in axes.texts] == [("443", 0), ("1,103", 0)]
+
+
 @pytest.mark.long
 def test_a_run_leaves_figures_and_their_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "append", "batch", "traces", "acquire",
