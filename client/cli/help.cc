@@ -11,7 +11,7 @@ constexpr const char* purpose =
     "inspect and manage key ownership in a PostgreSQL or SQLite database";
 
 constexpr const char* time_text =
-    "TIME is one or more whole numbers, each followed by ms, s, m, h or d, as in 1h30m. A bare "
+    "TIME is one or more numbers, each followed by ms, s, m, h or d, as in 1h30m or 1.5s. A bare "
     "number means milliseconds, but --since and the options that are specific to run need a unit.";
 
 constexpr const char* shells = "bash zsh fish";
