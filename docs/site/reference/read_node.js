@@ -1,0 +1,47 @@
+'use strict';
+// Prints the entries (see entry.py) of a declaration file as JSON, by TypeScript's own parser.
+const fs = require('node:fs');
+const ts = require('typescript');
+
+const path = process.argv[2];
+const file = ts.createSourceFile(path, fs.readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true);
+const entries = [];
+
+const textOf = (node) => ts.getTextOfJSDocComment(node?.comment) ?? '';
+const oneLine = (node) => node.getText().replace(/\s+/g, ' ');
+
+// Of a class or an interface, only what precedes its members.
+function signatureOf(node) {
+  const source = node.members ? file.text.slice(node.getStart(), node.members.pos - 1) : node.getText();
+  return source.replace(/^export /, '').replace(/\n +/g, '\n  ').trim();
+}
+
+function add(node, parent = '') {
+  if (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private) return;
+  const own = node.name?.getText() ?? parent;  // a constructor has its class's name
+  const name = parent && !own.startsWith('[') ? `${parent}.${own}` : parent + own;
+  const comment = ts.getJSDocCommentsAndTags(node).findLast(ts.isJSDoc);
+  if (!comment && entries.at(-1)?.name === name) {  // an overload shares the comment before it
+    entries.at(-1).signature += `\n${signatureOf(node)}`;
+    return;
+  }
+  const tags = (kind) => (comment?.tags ?? []).filter((tag) => tag.tagName.text === kind);
+  const isField = ts.isPropertySignature(node) || ts.isPropertyDeclaration(node);
+  entries.push({
+    name,
+    parent,
+    is_field: isField,
+    // D is the options' type parameter, for which every call passes Duration.
+    signature: isField ? oneLine(node.type).replace(/^D$/, 'Duration') : signatureOf(node),
+    text: textOf(comment),
+    default: textOf(tags('defaultValue')[0]),
+    bases: (node.heritageClauses ?? []).flatMap(({ types }) => types.map((type) => oneLine(type.expression))),
+    parameters: tags('param').map((tag) => ({ name: tag.name.getText(), signature: '', text: textOf(tag) })),
+    returns: textOf(tags('returns')[0]),
+    errors: tags('throws').map((tag) => [tag.typeExpression?.type.getText() ?? '', textOf(tag)]),
+  });
+  node.members?.forEach((member) => add(member, name));
+}
+
+file.statements.forEach((statement) => add(statement));
+console.log(JSON.stringify(entries));
