@@ -16,15 +16,17 @@ import (
 // Option configures Acquire, Claim, Once or Lead.
 type Option func(*request)
 
-// WithWait gives up with ErrContended after this long, and at once for 0. It limits the wait for
-// another owner. Only the context also limits the wait for a slow database or a full pool.
+// WithWait limits the wait for another owner of the key. The call then fails with ErrContended, and
+// with 0 it does not wait. The default is no limit. To also limit the wait for a slow database or a
+// full pool, give the context a deadline.
 func WithWait(wait time.Duration) Option { return func(r *request) { r.wait = wait } }
 
-// WithMaxHold stops renewing after this long, even if the work makes progress.
+// WithMaxHold stops renewing the key's lease this long after it was acquired, even if the work
+// makes progress. The default, 0, is no limit.
 func WithMaxHold(hold time.Duration) Option { return func(r *request) { r.maxHold = hold } }
 
-// WithWriter gives Claim the writer of a shard's executor. A namespace that is bound to shards
-// accepts no other.
+// WithWriter gives Claim the writer of a shard's executor. Use it only for a namespace that is
+// bound to shards, which accepts no other writer. By default, Claim generates a new one.
 func WithWriter(writer string) Option { return func(r *request) { r.writer = writer } }
 
 // name identifies a key. In a context, it leads to the key's owner.
@@ -75,11 +77,12 @@ func (s *Session) request(ctx context.Context, namespace, key string,
 	return r, nil
 }
 
-// Acquire waits in line for a key and returns its owner, which the caller must release. ctx limits
-// only the wait. While it waits it holds no connection, and it outlasts an outage of the database.
+// Acquire waits in line for a key and returns its owner, which the caller must release. A namespace
+// has 1 to 255 bytes, and a key 1 to 1,024. ctx limits only the wait. While Acquire waits it holds
+// no connection, and it goes on waiting through an outage of the database.
 //
-// The error is ErrContended, ErrSetup, ErrConnectionLost, or that of ctx. Acquiring a key under
-// its own owner's context is an error.
+// The error is ErrContended, ErrSetup, ErrConnectionLost, or that of ctx. It is also an error if
+// ctx comes from the key's current owner, because that work would wait for itself.
 func (s *Session) Acquire(ctx context.Context, namespace, key string,
 	options ...Option) (*Owner, error) {
 	r, err := s.request(ctx, namespace, key, options)

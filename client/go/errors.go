@@ -26,15 +26,16 @@ var (
 
 // Error is a refusal by Fence, or a failure that this package found. It never holds a writer.
 type Error struct {
-	Code    string         // such as "ZF001"; empty if the database did not refuse
-	Detail  map[string]any // the JSON detail of that code
+	Code    string         // Fence's code, such as "ZF001"; empty if the database did not refuse
+	Detail  map[string]any // The JSON detail of that code
 	kind    error
 	message string
 }
 
+// Error returns the message, on one line.
 func (e *Error) Error() string { return "fencedb: " + escaped(e.message) }
 
-// Unwrap returns the error's kind, if it has one.
+// Unwrap returns the error's kind, such as ErrRefused, or nil if it has none.
 func (e *Error) Unwrap() error { return e.kind }
 
 func failure(kind error, format string, values ...any) error {

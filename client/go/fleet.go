@@ -51,22 +51,26 @@ type JoinOption func(*Fleet)
 // released. The default is 10 s.
 func WithDrain(drain time.Duration) JoinOption { return func(f *Fleet) { f.drain = drain } }
 
-// WithWarmup sets how long a new process waits before it takes shards from the others, unless one
-// of them leaves. The default is 10 s.
+// WithWarmup sets how long a new process takes no shard. The wait ends early if a member leaves, or
+// if no shard is taken. The default is 10 s.
 func WithWarmup(warmup time.Duration) JoinOption { return func(f *Fleet) { f.warmup = warmup } }
 
-// Join makes this process a member of the fleet that divides 1 to 4,096 shards in a namespace of
-// its own. It returns after one read, and balances in the background. work runs on a goroutine for
-// each shard that the member gains, and may be nil. The member drains and leaves when ctx ends, so
-// pass a context from signal.NotifyContext, and call Wait before the program exits.
+// Join makes this process a member of a fleet: the processes that divide a namespace's shards among
+// themselves. There are 1 to 4,096 shards, and the namespace must be used for nothing else. Join
+// returns after one read, and balances in the background. work runs on a goroutine for each shard
+// that the member gains, and may be nil. The member drains and leaves when ctx ends, so pass a
+// context from signal.NotifyContext, and call Fleet.Wait before the program exits.
 //
-// The fleet's Transact, Append and Open share two connections, or one on SQLite. If SetMaxOpenConns
-// was called before, they share all but two, which are left for renewals and polls.
+// The Transact, Append and Open calls of the member's shards share two connections, or one on
+// SQLite. On PostgreSQL, if SetMaxOpenConns was called before Join, they share all connections but
+// two, which are left for renewals and polls.
 //
-// In an outage it logs that, and returns a fleet without shards that keeps trying. To start in one,
-// the session needs WithLazyConnect. Only final errors are returned, by Wait if they come later:
-// ErrSetup if the fleet has another number of shards, the database has Fence 0.2, or Citus
-// distributes it, or the driver's for a refused login. The error can also be that of ctx.
+// If the database is unreachable, Join logs that, and returns a fleet without shards that keeps
+// trying. To start during an outage, the session also needs WithLazyConnect.
+//
+// The error is ErrSetup if the fleet has another number of shards, the database has Fence 0.2, or
+// Citus distributes the database. It is the driver's error for a refused login. If one of these
+// occurs after Join has returned, Fleet.Wait returns it. The error can also be that of ctx.
 func (s *Session) Join(ctx context.Context, namespace string, shards int, work ShardWork,
 	options ...JoinOption) (*Fleet, error) {
 	f := &Fleet{space: space{s, namespace, shards}, work: work, drain: 10 * time.Second,
@@ -194,16 +198,19 @@ func (f *Fleet) release(shard *Shard) {
 }
 
 // Wait returns when the member has left. It returns nil after Leave, the end of Join's context or
-// Session.Close, and otherwise the error that made it leave, such as ErrSetup. Errors that pass,
-// such as a broken connection, never do that. It is ErrRefused if a shard has stalled while its
-// earlier work still runs. Exit then, so that a supervisor restarts the process.
+// Session.Close. Otherwise it returns the error that made the member leave, such as ErrSetup. A
+// transient error, such as a broken connection, never makes a member leave.
+//
+// The error is ErrRefused if a shard has stalled while its earlier work still runs. Exit then, so
+// that a supervisor restarts the process.
 func (f *Fleet) Wait() error {
 	<-f.left
 	return f.err
 }
 
-// Leave stops every shard, and then is Wait. Called from a shard's work or an admission, it would
-// wait for the whole drain: cancel Join's context there.
+// Leave stops every shard, and then waits and returns as Fleet.Wait does. Do not call it from a
+// shard's work or an admission, where it would wait for the whole drain. Cancel Join's context
+// there.
 func (f *Fleet) Leave() error {
 	f.leave()
 	return f.Wait()
@@ -232,8 +239,9 @@ func (f *Fleet) Shards() (numbers []int) {
 	return numbers
 }
 
-// Admit calls serve with the key's shard, unless that is elsewhere or stopping, and returns whether
-// it did. It sends nothing. A drain waits for serve. The error is that of ShardOf or of serve.
+// Admit calls serve with the key's shard, unless this member does not hold that shard or is
+// stopping it. It returns whether it called serve, and sends nothing. The shard's drain waits for
+// serve. The error is that of ShardOf or of serve.
 func (f *Fleet) Admit(key string, serve func(*Shard) error) (bool, error) {
 	number, err := ShardOf(key, f.shards)
 	if err != nil {

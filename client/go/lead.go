@@ -8,15 +8,17 @@ import (
 	"time"
 )
 
-// Lead campaigns for a key and calls work. It does both again whenever the key is lost, or work
-// fails with an error that passes, such as a broken connection or a deadlock. It releases the key
-// and returns nil when ctx ends, so pass a context from signal.NotifyContext. If work returns for
-// any other reason, so does Lead. Its other errors are those of Acquire, but once it has led, it
-// waits for ZF012 to pass.
+// Lead campaigns for a key and calls work as its owner. It does both again whenever the key is
+// lost, or work fails with a transient error, such as a broken connection or a deadlock. If work
+// returns for any other reason, Lead returns the same result. When ctx ends, Lead releases the key
+// and returns nil, so pass a context from signal.NotifyContext.
 //
-// Under WithMaxStall, work runs on a goroutine of its own, whose panic or runtime.Goexit is repeated
-// on the caller's. If work is stuck after a loss, Lead leaves it running and returns the loss, which
-// is ErrRefused. Exit then, so that a supervisor restarts the process.
+// Its other errors are those of Session.Acquire. Once it has led, its campaign treats ZF012 as
+// transient.
+//
+// Under WithMaxStall, work runs on another goroutine. A panic or runtime.Goexit there is repeated
+// on the caller's goroutine. If work is stuck after a loss, Lead leaves it running and returns the
+// loss, which is ErrRefused. Exit then, so that a supervisor restarts the process.
 func (s *Session) Lead(ctx context.Context, namespace, key string, work Work,
 	options ...Option) error {
 	var start goodStart

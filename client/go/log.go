@@ -10,9 +10,9 @@ import (
 
 // Entry is one entry of a key's log.
 type Entry struct {
-	Idx     int64
-	Epoch   int64 // 0 if it was written without one
-	Payload []byte
+	Idx     int64  // The entry's position in the log
+	Epoch   int64  // The epoch at which it was written; 0 if it was written without one
+	Payload []byte // The entry's content
 }
 
 // Append commits an entry at the end of the key's log and returns its idx. After a lost reply it
@@ -63,9 +63,9 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	return 0, err
 }
 
-// Read calls visit for each entry of the key's log from idx from on, until visit returns an error.
-// It fetches 100 entries at a time, and holds no connection while visit runs. It fails if it ends
-// before an entry that this owner knows of, unless that was trimmed.
+// Read calls visit for each entry of the key's log whose idx is at least from, until visit returns
+// an error. It fetches 100 entries at a time, and holds no connection while visit runs. It fails if
+// the log ends before an entry that this owner knows of, unless that entry was trimmed.
 func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) error {
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()

@@ -7,29 +7,36 @@ import (
 	"time"
 )
 
-// WithMinInterval makes Once also skip its tick if a run that succeeded began less than this long
-// before the call. 0 means no interval. A database before Fence 0.4 gives ErrSetup.
+// WithMinInterval makes Once also skip the job if a successful run began less than this long before
+// the call. The default, 0, is no interval. If the database's Fence is older than 0.4, Once fails
+// with ErrSetup.
 func WithMinInterval(interval time.Duration) Option {
 	return func(r *request) { r.interval = interval }
 }
 
-// WithOnOvertaken is called with the stored tick when Once skips a tick because a later one is
-// done. The skipped one may never have run. The default logs that.
+// WithOnOvertaken sets the function that Once calls when it skips a tick because a later one is
+// done. The function gets the later tick. The skipped tick may never have run, so the default logs
+// a warning.
 func WithOnOvertaken(overtaken func(stored int64)) Option {
 	return func(r *request) { r.overtaken = overtaken }
 }
 
-// Once calls work as the key's owner, unless this tick or a later one is done, and returns whether
-// it did. A caller waits while another one runs, so a run that fails or crashes is repeated. For a
-// time, pass the scheduled time's Unix(), as the other clients do.
+// Once runs a scheduled job. It calls work as the key's owner, unless this tick or a later one is
+// done, and returns whether it called work. Other callers wait while one runs the job, so a run
+// that fails or crashes is repeated. To use a time as the tick, pass the scheduled time's Unix(),
+// as the other clients do.
 //
-// The tick is done when the transaction given to Finish commits, or without Finish when work
-// returns nil before ctx ends. If the last transaction was rolled back, Once returns an error and
-// leaves the tick open. If one that was given to Assert is still open, it gets the mark, and the
-// caller must commit it. The work's and the owner's contexts then outlast it by a lease.
+// The tick is done when the transaction given to Owner.Finish commits. Without that call, it is
+// done when work returns nil before ctx ends. If the job's last transaction was rolled back, Once
+// returns an error, and the tick is not done.
 //
-// The error is ErrRefused if the key was lost before the mark, and ErrUnknownOutcome if the mark
-// got no reply. The others are those of Acquire, of work and of ctx.
+// If a transaction that was given to Owner.Assert is still open when work returns, the tick is
+// marked as done in that transaction, and the caller must commit it. The contexts of the work and
+// the owner then stay alive until a lease after the transaction has ended, because database/sql
+// rolls back a transaction whose context ends.
+//
+// The error is ErrRefused if the key was lost before the tick was marked, and ErrUnknownOutcome if
+// the marking got no reply. The others are those of Session.Acquire, of work and of ctx.
 func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, work Work,
 	options ...Option) (bool, error) {
 	return s.once(ctx, namespace, key, sql.NullInt64{Int64: tick, Valid: true}, work, options)
@@ -166,8 +173,9 @@ func (o *Owner) Finish(ctx context.Context, tx *sql.Tx) error {
 
 var errNoJob = failure(nil, "Finish needs an owner from Once")
 
-// FinishWith is Finish for a transaction that is no *sql.Tx. It calls exec a few times, to run one
-// statement in that transaction, and returns its first error. Commit before the work returns.
+// FinishWith is Owner.Finish for a transaction that is not a *sql.Tx. exec must run one statement
+// in that transaction. FinishWith calls it a few times, and returns its first error. Commit before
+// the work returns.
 func (o *Owner) FinishWith(exec func(query string, values ...any) error) error {
 	if o.job == nil {
 		return errNoJob

@@ -14,9 +14,9 @@ type opening struct {
 	owner *Owner // nil if that has failed
 }
 
-// Open takes a key of this shard in another namespace, such as an actor's, and returns the same
-// owner until that is released or refused. It has no lease, and ends with the shard. A refusal of
-// the key gives up only the key.
+// Open takes a key of this shard, such as an actor's, in another namespace than the fleet's.
+// Further calls return the same owner, until the key is released or refused. The key has no lease,
+// and its ownership ends with the shard's. If the key is refused, the member keeps the shard.
 //
 // The error is ErrRefused if the shard is lost, ErrContended if the key stays leased,
 // ErrConnectionLost, or that of ctx. A key of another shard is an error too.

@@ -193,7 +193,8 @@ func (o *Owner) Writer() string { return o.writer() }
 // String names the key and the epoch.
 func (o *Owner) String() string { return fmt.Sprintf("%v at epoch %d", o.name, o.epoch) }
 
-// Context ends when the key is lost or released. From Go 1.20 on, its cause is that of Err.
+// Context returns a context that ends when the key is lost or released. From Go 1.20 on,
+// context.Cause gives the error of Owner.Err for it.
 func (o *Owner) Context() context.Context { return o.ctx }
 
 // Err returns why the key is no longer owned, or nil. It sends nothing. Besides a refusal, the

@@ -8,11 +8,12 @@ import (
 )
 
 // WithMaxStall stops renewing a key whose work has made no progress for this long, so that hung
-// work loses it. Owner.Progress says what counts. It must be at least the lease, or a short outage
-// would be a stall. Lead then runs its work on another goroutine, and gives up work that is stuck.
+// work loses its key. Owner.Progress says what counts as progress. The limit must be at least the
+// lease, or a short outage would count as a stall. With a limit, Session.Lead runs its work on
+// another goroutine, and returns if the work is stuck.
 //
-// By default, and with 0, the key is kept, and a leader's or a shard's work that shows no progress
-// for ten leases is only logged. math.MaxInt64 turns that off too.
+// By default, and with 0, the key is kept, and a warning is logged if the work of a leader or a
+// shard shows no progress for ten leases. math.MaxInt64 keeps the key without that warning.
 func WithMaxStall(stall time.Duration) SessionOption {
 	return func(s *Session) { s.maxStall = stall }
 }
@@ -53,11 +54,13 @@ func (c *stallClock) gap() time.Duration {
 // Progress tells WithMaxStall that the work goes on. It sends nothing, and does not undo a stall.
 //
 // An assertion, the commit of Transact, an Append and the time in Sleep are progress too. Other
-// statements are not, and neither is a wait for a context. An opened key's counts for its shard.
+// statements are not, and neither is a wait for a context. Progress on a key from Shard.Open counts
+// for its shard.
 func (o *Owner) Progress() { o.clock.restart(0) }
 
-// Sleep pauses the work, and that time is progress. It ends early with the error of Err if the key
-// is lost, or with that of ctx, so also when a shard is to stop.
+// Sleep pauses the work, and that time counts as progress. It ends early with the error of
+// Owner.Err if the key is lost. It also ends early with the error of ctx, as happens when a shard
+// is to stop.
 func (o *Owner) Sleep(ctx context.Context, duration time.Duration) error {
 	defer o.clock.excuse()()
 	owned, cancel := until(ctx, o.ctx.Done())

@@ -19,9 +19,11 @@ func (o *Owner) releaseIn(tx *sql.Tx) {
 	o.asserted = tx
 }
 
-// Release stops renewing and hands the key on. Call it after a loss too. If the last transaction
-// that was given to Assert is still open, the release becomes a part of it, so that it can still
-// commit; close its Rows first. After an error that passes, the session keeps trying until Close.
+// Release stops renewing and gives the key up. Call it after a loss too. After a transient error,
+// the session keeps trying until Close.
+//
+// If the last transaction that was given to Assert is still open, the release becomes a part of
+// that transaction, so that it can still commit. Close the transaction's Rows first.
 func (o *Owner) Release() error { return o.release(true) }
 
 func (o *Owner) release(mayJoin bool) error {

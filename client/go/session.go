@@ -74,9 +74,11 @@ func WithLogger(logf func(format string, values ...any)) SessionOption {
 	return func(s *Session) { s.logf = logf }
 }
 
-// WithLazyConnect leaves connecting, and its errors, to the first call that needs the database.
-// Lead then waits for a database that is down. So do Acquire and Once if WithWait or a deadline
-// limits them; otherwise they fail, so that a mistyped address is reported.
+// WithLazyConnect leaves connecting, and its errors, to the first call that needs the database. By
+// default, NewSession connects.
+//
+// Lead then waits for a database that is down. Acquire and Once wait for it only if WithWait or a
+// deadline limits them. Otherwise they fail, so that a mistyped address is reported.
 func WithLazyConnect() SessionOption { return func(s *Session) { s.lazy = true } }
 
 // NewSession connects, and starts renewing in the background. ctx limits only this call. The error

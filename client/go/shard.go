@@ -12,16 +12,17 @@ import (
 	"time"
 )
 
-// ShardWork runs as the owner of a shard. ctx ends when the shard is to stop or is lost. The shard
-// then drains: it stays owned until the work has returned, or WithDrain has passed.
+// ShardWork runs as the owner of a shard. ctx ends when the shard is to stop or is lost. A stopping
+// shard drains: it stays owned until the work has returned, or the time of WithDrain has passed.
 //
-// The stop does not cancel the methods of the shard and of the keys that it has opened, so keep
-// passing ctx to them, and test ctx.Err() in your loop. A deadline that you add still applies.
-// Only Sleep ends at the stop.
-// For any other call that must outlast the stop, pass shard.Context(), which ends at the release.
+// The methods of the shard, and of the keys that it has opened, still accept ctx after the stop has
+// ended it. So keep passing ctx to them, and test ctx.Err() in your loop. A deadline that you add
+// still applies, and Sleep does end at the stop. To any other call that must go on after the stop,
+// pass shard.Context(), which ends at the release.
 //
 // Work that returns nil keeps its shard. An error or a panic is logged and stops only this shard,
-// which is taken again later: after up to 32 polls if its work keeps failing.
+// which is taken again after a pause. The pause grows to 32 polls if the work keeps failing. A
+// member polls every second, or ten times per lease if that is more often.
 type ShardWork func(ctx context.Context, shard *Shard) error
 
 // Shard is the owner of one shard of a fleet. The fleet releases it.
@@ -42,8 +43,9 @@ type Shard struct {
 // Number returns the shard's number, counted from 0.
 func (sh *Shard) Number() int { return sh.number }
 
-// Transact is Owner.Transact, and also gives work the context for its statements, which the stop
-// does not end. Name it ctx, so that it hides the one that the stop does end.
+// Transact is like Owner.Transact, and also gives work a context for its statements. That context
+// goes on while the shard drains, unlike the one that ShardWork gets. Name the parameter ctx, so
+// that it hides the outer context.
 func (sh *Shard) Transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
 	return sh.transact(ctx, work)
 }

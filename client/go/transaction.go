@@ -51,9 +51,12 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 	})
 }
 
-// Assertion returns the statement of Assert, for a transaction that is no *sql.Tx, such as one of a
-// pgxpool. The values hold the writer, so do not log them. The error is that of Err. Commit before
-// the key is released. Under Once, the job must then call FinishWith or Finish.
+// Assertion returns the SQL and the parameters that assert the key, for a transaction that is not a
+// *sql.Tx, such as one of a pgxpool. The values hold the writer, so do not log them. The error is
+// that of Owner.Err.
+//
+// Commit before the key is released. A job of Once that uses Assertion must also call FinishWith or
+// Finish.
 func (o *Owner) Assertion() (query string, values []any, err error) {
 	if o.job != nil {
 		o.job.requireFinish()
@@ -67,11 +70,12 @@ func (o *Owner) Assertion() (query string, values []any, err error) {
 }
 
 // Transact calls work in a transaction that has asserted the key. It commits if work returns nil,
-// and returns nil only if that succeeded. Otherwise the error is that of work or of ctx,
+// and returns nil only if the commit succeeded. Otherwise the error is that of work or of ctx,
 // ErrRefused, ErrConnectionLost or ErrUnknownOutcome. work must not commit or roll back.
 //
-// The loss of the key rolls the transaction back, but only after a statement under way. So give
-// each a context that ends with the key: that of Work, or Context.
+// The loss of the key rolls the transaction back, but only after the running statement has ended.
+// So give each statement a context that ends with the key: the one that Work gets, or
+// Owner.Context.
 func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 	return o.transact(ctx, func(life context.Context, tx *sql.Tx) error {
 		err := work(tx)
@@ -175,10 +179,11 @@ func (o *Owner) explained(ctx context.Context, err error) error {
 	return err
 }
 
-// Explain is FromDriver for an error of your own transaction or its Commit, and also asks the
-// database whether the key is lost. If so, the result is ErrRefused, even if err only says that a
-// successor has ended the connection, or a library has hidden the refusal. A Commit whose
-// connection broke may have been stored before the loss. Lead and Once do this for their work.
+// Explain converts an error of your own transaction or its Commit as FromDriver does, and also asks
+// the database whether the key is lost. If it is, the result is ErrRefused, even if err only says
+// that a successor has ended the connection, or a library has hidden the refusal. A Commit whose
+// connection broke may still have been stored before the loss. Lead and Once call Explain on the
+// error of their work.
 func (o *Owner) Explain(ctx context.Context, err error) error {
 	if err = o.noted(FromDriver(err)); err == nil {
 		return nil

@@ -120,7 +120,7 @@ func isCancelled(err error) bool {
 
 func isLocked(err error) bool { return err != nil && lockedFile.MatchString(err.Error()) }
 
-// isPassing tells whether the same call may succeed in a moment; see docs/guide/drivers.md.
+// isPassing tells whether the same call may succeed in a moment; see docs/reference/errors.md.
 func isPassing(err error) bool {
 	return contention[stateIn(err)] || isBroken(err) || isReadOnly(err) || isLocked(err)
 }

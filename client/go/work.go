@@ -2,8 +2,8 @@ package fencedb
 
 import "context"
 
-// Work runs as the owner of a key. Its context ends at the loss of the key, and with the caller's,
-// whose deadline it has.
+// Work runs as the owner of a key. ctx ends when the key is lost, or when the caller's context
+// ends. It has the caller's deadline.
 type Work func(ctx context.Context, owner *Owner) error
 
 // workContext returns a context that ends with outer or the ownership.

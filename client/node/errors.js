@@ -113,7 +113,7 @@ function hide(value, writer, depth = 5) {
 /** @type {(error: any) => boolean} */
 const isBusy = (error) => /^SQLITE_BUSY/.test(error?.code);
 
-// Which errors pass: see docs/guide/drivers.md.
+// The transient errors, which docs/reference/errors.md lists.
 const PASSING =
   /^(08...|57P0[1-5]|25P0[34]|53300|25006|40001|40P01|55P03|57014)$|^SQLITE_(BUSY|LOCKED)/;
 // PgBouncer has one code, 08P01, for all its errors. PostgreSQL gives it to a wrong number of

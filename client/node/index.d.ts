@@ -2,140 +2,200 @@
 // Fence for Node: the SQLite extension, and ownership of a key through pg or better-sqlite3.
 
 /** A better-sqlite3 `Database`. Only its shape is named, so that neither driver is required. */
-export interface SqliteDatabase { loadExtension(path: string): unknown }
+export interface SqliteDatabase {
+  /** The driver's method, by which the type is recognised. */
+  loadExtension(path: string): unknown;
+}
 /** A `pg.Client`, connected or not. */
-export interface PgClient { escapeLiteral(text: string): string }
+export interface PgClient {
+  /** The driver's method, by which the type is recognised. */
+  escapeLiteral(text: string): string;
+}
+/** A connection of either driver. */
 export type Connection = SqliteDatabase | PgClient;
 /**
- * Returns a new connection each time it is called, which Fence closes. `() => pool.connect()` works
- * too: a session keeps two of the pool's clients, and takes one more for each `transaction`.
+ * Returns a new connection each time it is called. Fence closes those connections. `() =>
+ * pool.connect()` works too: a session keeps two of the pool's clients, and takes one more for each
+ * `transaction`.
  */
 export type Connect<Db> = () => Db | PromiseLike<Db>;
-/** A number must be a safe integer. */
+/**
+ * A key is stored as text, so `17` and `'17'` are the same key. A number must be a safe integer.
+ */
 export type Key = string | number | bigint;
-/** The scheduled time of a job, not the clock's. A Date counts as whole Unix seconds. */
+/**
+ * Identifies a run of a job. Pass the time for which the run was scheduled, not the current time. A
+ * Date counts as whole Unix seconds.
+ */
 export type Tick = number | bigint | Date;
 /**
  * Milliseconds, or text with the units ms, s, m, h and d, such as `'1h30m'`. Every call accepts
- * both. A variable for options that hold text needs a type such as `SessionOptions<Duration>`.
+ * both.
+ *
+ * The types of options hold numbers by default. To declare a variable whose options hold text,
+ * write a type such as `SessionOptions<Duration>`.
  */
 export type Duration = number | string;
+/** A function that runs as the owner of a key. */
 export type Work<Db, T> = (owner: Owner<Db>) => T | PromiseLike<T>;
 
 /** Runs a statement in an open transaction, and returns its rows as objects, or `{ rows }`. */
 export type RunStatement = (text: string, values: string[]) => unknown;
 /**
- * An open transaction: a `pg` client or a better-sqlite3 `Database` that is in one, a transaction
- * of Knex, Kysely or Drizzle (on those two drivers), or a function for any other library.
+ * An open transaction, in one of these forms:
+ *
+ * - a `pg` client or a better-sqlite3 `Database` that is in a transaction;
+ * - a transaction of Knex, Kysely or Drizzle, on one of those two drivers;
+ * - for any other library, a `RunStatement` function.
  */
 export type OpenTransaction =
   Connection | RunStatement | { isTransaction?: boolean } | { rollback(): unknown };
 
+/** What a session passes to its `Logger`. */
 export interface Warning {
-  /** Later releases may add events. */
+  /** What happened. Later releases may add events. */
   event: 'lost' | 'outage' | 'waiting' | 'not-released' | 'cannot-evict' | 'overtaken'
     | 'implausible-interval' | 'work-failed' | 'drain-expired' | 'waiting-for-connection'
     | 'left-fleet' | 'still-running' | 'stalled' | 'no-progress' | 'stuck' | string & {};
   /** One line, with control characters escaped. Its wording may change. */
   message: string;
-  /** The session's. */
+  /** The session's label. */
   label: string;
+  /** The namespace of the key or the fleet, if the warning is about one. */
   namespace?: string;
+  /** The key, if the warning is about one. */
   key?: string;
-  /** That of the error behind it, such as `ZF001`. */
+  /** The code of the error that caused the warning, such as `ZF001`. */
   code?: string;
-  /** Where a shard's work threw. */
+  /** The stack trace, if a shard's work threw. */
   trace?: string;
 }
 
-/** Such as `console`. If `warn` throws or rejects, the warning becomes a process warning. */
-export interface Logger { warn(warning: Warning): unknown }
+/** Receives a session's warnings. `console` is one. */
+export interface Logger {
+  /** Gets each warning. If it throws or rejects, the warning becomes a process warning. */
+  warn(warning: Warning): unknown;
+}
 
+/** Options of `Session`, which `lead`, `Owner.acquire` and `Owner.run` accept too. */
 export interface SessionOptions<D = number> {
-  /** The length of each lease, 100 to 86,400,000 ms. The default is 30,000. */
+  /**
+   * Milliseconds for which each renewal keeps other processes out, 100 to 86,400,000.
+   * @defaultValue 30000
+   */
   lease?: D;
   /** Names this process to others, in up to 255 bytes. The default is `host:pid`. */
   label?: string;
   /** Gets the session's warnings. By default they are process warnings named `FenceWarning`. */
   logger?: Logger;
   /**
-   * The renewals of a key end for good once its work has made no progress for this long, and the
-   * key is lost with a quarter of its lease left. `Owner.progress` says what counts. It must be at
-   * least `lease`. By default the key is kept, with a warning if the work of a leader or a shard
-   * shows no progress for ten leases. `Infinity` turns that warning off too.
+   * Milliseconds without progress after which a key is no longer renewed; at least `lease`. The key
+   * is then lost when a quarter of its lease is left. `Owner.progress` says what counts as
+   * progress. By default the key is kept, and a warning is logged if the work of a leader or a
+   * shard shows no progress for ten leases. `Infinity` keeps the key without that warning.
    */
   maxStall?: D;
 }
 
+/** Options of every call that takes a key. */
 export interface HoldOptions<D = number> {
-  /** Renewals stop after this long, so that stuck work loses its key. */
+  /**
+   * Milliseconds after which the lease is no longer renewed, even if the work is healthy; at least
+   * 1. The default is no limit.
+   */
   maxHold?: D;
-  /** Ends the wait with the signal's reason. It has no effect once the key is acquired. */
+  /**
+   * Ends the wait for the key, so that the call rejects with the signal's reason. It has no effect
+   * once the key is acquired.
+   */
   signal?: AbortSignal;
 }
 
+/** Options of `Session.claim`. */
 export interface ClaimOptions<D = number> extends HoldOptions<D> {
-  /** Only for a namespace that is bound to shards, which accepts no other than the executor's. */
+  /**
+   * The writer of the shard's executor. Pass it only for a namespace that is bound to shards, which
+   * accepts no other writer. By default a new one is generated.
+   */
   writer?: string;
 }
 
+/** Options of `Session.acquire`. */
 export interface AcquireOptions<D = number> extends HoldOptions<D> {
   /**
-   * How long to wait for the key, and for a database that is unavailable. The default is no
-   * limit, but then a session that has never reached the database fails at once.
+   * Milliseconds to wait for the key, and for a database that is unavailable. The default is no
+   * limit. Without a limit, a session that has never reached the database fails at once.
    */
   wait?: D;
 }
 
+/** Options of `Session.once`. */
 export interface OnceOptions<D = number> extends AcquireOptions<D> {
   /**
-   * Skips the job if a run that succeeded began less than this long ago. It needs Fence 0.4 in the
-   * database. A number that looks like seconds or hours logs a warning.
+   * Skips the job if a successful run began less than this many milliseconds ago. By default there
+   * is no interval. A number that looks like seconds or hours logs a warning. It needs Fence 0.4 in
+   * the database.
    */
   minInterval?: D;
-  /** Called if the job is skipped because a later tick is done. The default logs a warning. */
+  /**
+   * Is called with the later tick, if the job is skipped because a later tick is done. The default
+   * logs a warning.
+   */
   onOvertaken?: (storedTick: bigint) => unknown;
 }
 
+/** Options of `Owner.acquire` and `Owner.run`. */
 export interface Options<D = number> extends SessionOptions<D>, AcquireOptions<D> {}
 
+/** Options of `Fleet.wait`, which `lead` accepts too. */
 export interface SignalOptions {
-  /** Stops leading, or leaves the fleet, as SIGTERM does. */
+  /** Aborting it stops the leader, or makes the member leave its fleet, as SIGTERM does. */
   signal?: AbortSignal;
-  /** False leaves SIGTERM and SIGINT to the application, which then aborts `signal`. */
+  /**
+   * False leaves SIGTERM and SIGINT to the application, which should then abort `signal`.
+   * @defaultValue true
+   */
   handleSignals?: boolean;
 }
 
+/** Options of `lead`. */
 export interface LeadOptions<D = number> extends SessionOptions<D>, HoldOptions<D>, SignalOptions {}
 
+/** Options of `Session.join`. */
 export interface JoinOptions<D = number> {
   /**
-   * How long a stopping shard waits for its work and admissions before it is released, 0 to
-   * 86,400,000 ms. The default is 10,000.
+   * Milliseconds for which a stopping shard waits for its work and admissions to end before it is
+   * released, 0 to 86,400,000.
+   * @defaultValue 10000
    */
   drain?: D;
   /**
-   * How long a new process waits before it is a member, 0 to 86,400,000 ms. The default is 10,000.
-   * The wait ends early if a member leaves, or if no shard is taken.
+   * Milliseconds for which a new process takes no shard, 0 to 86,400,000. The wait ends early if a
+   * member leaves, or if no shard is taken.
+   * @defaultValue 10000
    */
   warmup?: D;
 }
 
-/** The statement that asserts a key. Its values include the writer, which is a secret. */
+/** The SQL and the parameters that assert a key, from `Owner.assertion`. */
 export interface Assertion {
-  /** With the driver's placeholders: `$1` on PostgreSQL, and `?` on SQLite. */
+  /** The SQL with the driver's placeholders: `$1` on PostgreSQL, and `?` on SQLite. */
   text: string;
-  /** With `?`, for Knex: `trx.raw(sql, values)`. */
+  /** The SQL with `?` as placeholders, for Knex: `trx.raw(sql, values)`. */
   sql: string;
-  /** For a template tag: `sql(strings, ...values)`. */
+  /** The SQL in parts, for a template tag: `sql(strings, ...values)`. */
   strings: TemplateStringsArray;
+  /** The parameters. They include the writer, which is a secret, so do not log them. */
   values: string[];
 }
 
+/** One entry of a key's log. */
 export interface Entry {
+  /** The entry's position in the log. */
   idx: bigint;
-  /** Null if the entry was written without an epoch. */
+  /** The epoch at which it was written, or null if it was written without one. */
   epoch: bigint | null;
+  /** The entry's content. */
   payload: Buffer;
 }
 
@@ -154,13 +214,17 @@ export function loadablePath(): string;
 
 /**
  * Loads Fence into a SQLite connection that does not have it.
+ * @param db A connection of your own. Fence loads itself into those that `connect` returns.
  * @throws {SetupError} if that is impossible, or if the connection has an older Fence.
  */
 export function load(db: SqliteDatabase): void;
 
 /**
- * Returns the key's shard, counted from 0, as `fence_shard` does. It sends nothing.
- * @throws {RangeError} if the key is not 1 to 1,024 bytes, or `shards` is not 1 to 2^31 - 1.
+ * Returns the key's shard, counted from 0, as the SQL function `fence_shard` does. It sends
+ * nothing.
+ * @param key 1 to 1,024 bytes.
+ * @param shards The number of shards, 1 to 2^31 - 1.
+ * @throws {RangeError} if an argument is out of range.
  */
 export function shardOf(key: Key, shards: number): number;
 
@@ -169,19 +233,27 @@ export function shardOf(key: Key, shards: number): number;
  * keeps the process alive until it is closed. Losses and long waits go to its `logger`.
  */
 export class Session<Db extends Connection = Connection> {
+  /**
+   * Creates a session, without connecting yet.
+   * @param connect Opens a connection. It is called again for renewals and to reconnect.
+   * @param options May be left out.
+   */
   constructor(connect: Connect<Db>, options?: SessionOptions<Duration>);
 
   /**
-   * Waits in line for a key. With `work`, it calls that, releases the key however it ends, and
-   * returns its result. Without, it returns the owner, which the caller must release.
-   * @param namespace the group of keys, which need not be created first
-   * @throws {Contended} if the wait runs out. Without a limit, also if the call is inside `work`
-   *   for the same key, or if this process released the key in a transaction that stays open for
-   *   another second.
+   * Waits in line for a key. With `work`, it calls `work`, releases the key however `work` ends,
+   * and returns its result. Without `work`, it returns the owner, which the caller must release.
+   * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
+   * @param key The key to own, 1 to 1,024 bytes.
+   * @param options May be left out.
+   * @param work Runs as the key's owner.
+   * @throws {Contended} if the wait runs out. A wait without a limit also throws it instead of
+   *   waiting for itself: if the call is inside `work` for the same key, or if this process
+   *   released the key in a transaction that stays open for another second.
    * @throws {SetupError} if Fence is missing or too old.
    * @throws {ConnectionLost} if the login is refused, or the wait ends during an outage.
-   * @throws {Refused} if `work` has used `assertOn` or `assertion`, throws, and has lost the key.
-   *   That uncovers a refusal which an ORM has wrapped.
+   * @throws {Refused} instead of the error of `work`, if the key is lost and `work` has used
+   *   `assertOn` or `assertion`. So you see a refusal even if an ORM has wrapped it.
    */
   acquire<T>(namespace: string, key: Key, work: Work<Db, T>): Promise<T>;
   acquire<T>(namespace: string, key: Key, options: AcquireOptions<Duration>,
@@ -189,7 +261,13 @@ export class Session<Db extends Connection = Connection> {
   acquire(namespace: string, key: Key, options?: AcquireOptions<Duration>): Promise<Owner<Db>>;
 
   /**
-   * Like `acquire`, but takes the key without waiting, at an epoch that a queue or a shard assigned.
+   * Like `Session.acquire`, but takes the key without waiting, at an epoch that a queue or a shard
+   * assigned.
+   * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
+   * @param key The key to own, 1 to 1,024 bytes.
+   * @param epoch The assigned epoch.
+   * @param options May be left out.
+   * @param work Runs as the key's owner.
    * @throws {Refused} if the key has had this epoch or a higher one.
    */
   claim<T>(namespace: string, key: Key, epoch: number | bigint, work: Work<Db, T>): Promise<T>;
@@ -199,18 +277,26 @@ export class Session<Db extends Connection = Connection> {
     options?: ClaimOptions<Duration>): Promise<Owner<Db>>;
 
   /**
-   * Like `acquire`, unless this tick or a later one is done, also during the wait. The tick is done
-   * when `owner.finish` commits or, without that call, when `work` returns.
-   * @returns the result of `work`, or undefined if it was not called
-   * @throws {FenceError} if `work` returns but the tick cannot count as done: its last transaction
-   *   was rolled back, it used `owner.assertion` without `owner.finish`, or it left a transaction
-   *   of `wrap` open, or one of `transaction` for over a second.
-   * @throws {SetupError} also if the stored tick is days ahead of the clock and this one is not.
+   * Runs `work` as a scheduled job. It waits for the key as `Session.acquire` does, and skips the
+   * job if this tick or a later one is done, or becomes done during the wait.
+   *
+   * The tick is done when the transaction given to `Owner.finish` commits. Without that call, it is
+   * done when `work` returns.
+   * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
+   * @param key The job's name, 1 to 1,024 bytes.
+   * @param tick Identifies this run. With the option `minInterval`, it may be null or left out.
+   * @param options May be left out.
+   * @param work The job, which runs as the key's owner.
+   * @returns the result of `work`, or undefined if the job was skipped
+   * @throws {FenceError} if `work` returns but the tick cannot count as done. That is so if its
+   *   last transaction was rolled back, if it used `owner.assertion` without `owner.finish`, if it
+   *   left a transaction of `wrap` open, or if a `transaction` call is still open a second later.
+   * @throws {SetupError} if the stored tick is days ahead of the clock, and this tick is not.
+   * @throws any error of `work`, and what `Session.acquire` throws.
    */
   once<T>(namespace: string, key: Key, tick: Tick, work: Work<Db, T>): Promise<T | undefined>;
   once<T>(namespace: string, key: Key, tick: Tick, options: OnceOptions<Duration>,
     work: Work<Db, T>): Promise<T | undefined>;
-  /** With `minInterval`, the tick may be null or left out. */
   once<T>(namespace: string, key: Key, tick: Tick | null | undefined,
     options: OnceOptions<Duration> & { minInterval: Duration },
     work: Work<Db, T>): Promise<T | undefined>;
@@ -219,14 +305,19 @@ export class Session<Db extends Connection = Connection> {
     work: Work<Db, T>): Promise<T | undefined>;
 
   /**
-   * Joins the processes that divide the namespace's shards among themselves. It returns after one
-   * read, and balances in the background, also through outages. If that read meets one, the fleet
-   * has no shards and keeps trying, and `wait` throws any final error that comes later.
-   * @param namespace 1 to 255 bytes, for this fleet only
-   * @param shards 1 to 4,096, and the same in every member
-   * @param work is called for each gained shard, and must end when `shard.stopping` aborts. If it
-   *   returns earlier, the shard is kept. If it throws, the error is logged, and the shard stops
-   *   and is taken again after a pause, which doubles from 2 to 32 polls while it keeps failing.
+   * Makes this process a member of a fleet: the processes that divide a namespace's shards among
+   * themselves. It returns after one read, and balances in the background, also through outages.
+   *
+   * If the database is unreachable, it returns a fleet without shards that keeps trying. If an
+   * error below then occurs later, `Fleet.wait` throws it.
+   * @param namespace The fleet's name, 1 to 255 bytes. Use this namespace for nothing else.
+   * @param shards The number of shards, 1 to 4,096. All members must use the same number.
+   * @param options May be left out.
+   * @param work Is called with each shard that the member gains, and must end when `shard.stopping`
+   *   aborts. If it returns earlier, the shard is kept. If it throws, the error is logged, and the
+   *   shard stops and is taken again after a pause. The pause doubles with each failure in a row,
+   *   from 2 to 32 polls. A member polls every second, or ten times per lease if that is more
+   *   often.
    * @throws {TypeError} if `work` is a generator function.
    * @throws {SetupError} if the oldest member has another number of shards, Fence is missing or
    *   older than 0.3, or Citus distributes the database.
@@ -238,6 +329,9 @@ export class Session<Db extends Connection = Connection> {
 
   /**
    * Asks which member of a fleet owns the key's shard. The caller need not be a member.
+   * @param namespace The fleet's name.
+   * @param shards The fleet's number of shards.
+   * @param key The key to look for.
    * @returns that member's label, or null if the shard has no owner
    * @throws {SetupError} if the oldest member has another number of shards, or Fence is too old.
    */
@@ -253,15 +347,23 @@ export class Session<Db extends Connection = Connection> {
 }
 
 /**
- * Waits for a key and calls `work`, and does so again whenever the key is lost or `work` throws an
- * error that passes, as docs/guide/drivers.md lists them. It also waits for a database that has not
- * started. SIGTERM and SIGINT release the key and abort `owner.signal`. `work` must then return or
- * throw, as it must after a loss. They do not end the process: if that still runs five seconds
- * later, a warning says so. Once it has led, it also outlasts ZF012 in its campaign.
- * @returns the result of `work` if that returns while it owns the key, or undefined after a signal
- * @throws {FenceError} the loss, if `maxStall` is set and `work` still runs a lease after a stall,
- *   or `maxStall` and a lease after any other loss. On PostgreSQL, that time does not begin in an
- *   outage. Nothing can end such work, so exit the process.
+ * Waits for the database and the key, and calls `work` as the key's owner. It campaigns again
+ * whenever the key is lost, or `work` throws a transient error (see docs/reference/errors.md). Once
+ * it has led, its campaign also treats ZF012 as transient.
+ *
+ * SIGTERM and SIGINT release the key and abort `owner.signal`. `work` must then return or throw, as
+ * it must after a loss. The first signal does not end the process. If the process still runs five
+ * seconds later, a warning says so.
+ * @param connect Opens a connection. It is called again for renewals and to reconnect.
+ * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
+ * @param key The key to own, 1 to 1,024 bytes.
+ * @param options May be left out.
+ * @param work Is called each time that this process becomes the leader.
+ * @returns the result of `work`, if `work` returns while it owns the key; undefined after a signal
+ * @throws {FenceError} if `maxStall` is set and `work` is stuck; the error is the owner's `loss`.
+ *   Work is stuck if it still runs one lease after a loss by a stall, or `maxStall` plus one lease
+ *   after any other loss. On PostgreSQL, that time does not begin during an outage. Nothing can end
+ *   stuck work, so exit the process.
  * @throws any other error of `work`, and what `Session.acquire` throws.
  */
 export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
@@ -271,27 +373,35 @@ export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: 
 
 /**
  * Owns one key, and renews its lease in the background. Calls run one at a time, in order. After
- * the key is lost, every call rejects with `loss` and sends nothing. Write `Owner<pg.Client>` to
- * have the `db` of `transaction` checked: no other default than `any` fits every driver.
+ * the key is lost, every call rejects with `loss` and sends nothing.
+ *
+ * Where you name this type, write `Owner<pg.Client>`. With a plain `Owner`, the `db` of
+ * `transaction` is `any`.
  */
 export class Owner<Db = any> {
   private constructor(...internal: never[]);
 
   /**
-   * Acquires a key in a session of its own, which keeps the process alive until the release.
-   * @param connect opens a connection; it is called again for renewals and to reconnect
-   * @param namespace the group of keys, which need not be created first
-   * @param key the key to own
+   * Acquires a key in a new session, which keeps the process alive until you release the key.
+   * @param connect Opens a connection. It is called again for renewals and to reconnect.
+   * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
+   * @param key The key to own, 1 to 1,024 bytes.
+   * @param options May be left out.
    * @throws {Contended} if the wait runs out.
    * @throws {SetupError} if Fence is missing or too old.
-   * @throws {ConnectionLost} as `Session.acquire` does.
+   * @throws {ConnectionLost} if the login is refused, or the wait ends during an outage.
    */
   static acquire<Db extends Connection>(
     connect: Connect<Db>, namespace: string, key: Key,
     options?: Options<Duration>): Promise<Owner<Db>>;
 
   /**
-   * Acquires a key as `acquire` does, calls `work`, and releases the key however `work` ends.
+   * Acquires a key as `Owner.acquire` does, calls `work`, and releases the key however `work` ends.
+   * @param connect Opens a connection. It is called again for renewals and to reconnect.
+   * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
+   * @param key The key to own, 1 to 1,024 bytes.
+   * @param options May be left out.
+   * @param work Runs as the key's owner.
    * @returns the result of `work`
    */
   static run<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
@@ -299,31 +409,37 @@ export class Owner<Db = any> {
   static run<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
     options: Options<Duration>, work: Work<Db, T>): Promise<T>;
 
+  /** The key's namespace. */
   readonly namespace: string;
+  /** The key, as text. */
   readonly key: string;
+  /** The number that rises with each new owner of the key. */
   readonly epoch: bigint;
-  /** A secret: pass it only as a parameter of a statement. */
+  /** The secret that identifies this owner in SQL. Pass it only as a parameter. */
   readonly writer: string;
   /**
-   * Why the key is no longer owned, or null. It sends nothing. Besides a refusal or a release, the
-   * reason can be that renewals have failed, or were ended by `maxStall` or `maxHold`, until only a
-   * quarter of the lease is left.
+   * Why the key is no longer owned, or null. It sends nothing. The reason can be a refusal, a
+   * release, or that only a quarter of the lease is left. That last case follows when renewals keep
+   * failing, or when `maxStall` or `maxHold` has ended them.
    */
   readonly loss: FenceError | null;
   /** Aborted when the key is lost or released, with `loss` as its reason. */
   readonly signal: AbortSignal;
 
   /**
-   * Waits for the key to be lost, and returns `loss`.
-   * @param timeout the default is no limit. Only a wait with a limit counts as progress.
+   * Waits for the key to be lost, and returns `loss`, which is null after a timeout.
+   * @param timeout In milliseconds. The default is no limit. Only a wait with a limit counts as
+   *   progress.
    */
   waitForLoss(timeout?: Duration): Promise<FenceError | null>;
 
   /**
-   * Tells `maxStall` that the work goes on. It sends nothing, and does not undo a stall. An
-   * assertion (also by `wrap`, `finish` or reading `assertion`), an append, and the start and the
-   * commit of `transaction` count too, but no other statement. An opened key's progress is that of
-   * its shard.
+   * Tells `maxStall` that the work goes on. It sends nothing, and does not undo a stall.
+   *
+   * These count as progress too: an assertion (also by `wrap`, by `finish` or by reading
+   * `assertion`), an append, the start and the commit of `transaction`, and the time in
+   * `waitForLoss` or `waitForStop` with a timeout. No other statement counts. Progress on a key
+   * from `Shard.open` counts for its shard.
    */
   progress(): void;
 
@@ -335,7 +451,7 @@ export class Owner<Db = any> {
 
   /**
    * Appends an entry to the key's log. Inside `transaction` it commits with the transaction.
-   * @param payload bytes, or a string, which is stored as UTF-8
+   * @param payload Bytes, or a string, which is stored as UTF-8.
    * @returns the entry's idx
    * @throws {Refused} if the key is lost.
    * @throws {UnknownOutcome} if the reply is lost and two resends fail too.
@@ -344,15 +460,15 @@ export class Owner<Db = any> {
 
   /**
    * Yields the log's entries, fetching about 4 MiB at a time.
-   * @param fromIdx the lowest idx to yield; the default is 0
+   * @param fromIdx The lowest idx to yield. The default is 0.
    */
   read(fromIdx?: bigint | number): AsyncGenerator<Entry, void, undefined>;
 
   /**
    * Stores a named value of the key, which its next owner gets too, and replaces any earlier one.
    * Inside `transaction` it commits with the transaction. It is safe to call again after an error.
-   * @param name 1 to 255 bytes
-   * @param value bytes, or a string, which is stored as UTF-8
+   * @param name 1 to 255 bytes.
+   * @param value Bytes, or a string, which is stored as UTF-8.
    * @throws {Refused} if the key is lost.
    * @throws {ConnectionLost} if nothing was stored.
    * @throws {UnknownOutcome} if the reply is lost and a resend fails too.
@@ -361,6 +477,7 @@ export class Owner<Db = any> {
 
   /**
    * Reads a named value from the primary, or inside `transaction` in the transaction.
+   * @param name The name that was given to `Owner.put`.
    * @returns its bytes, which may be empty, or null if there is no value of that name
    * @throws {Refused} if the key is no longer owned.
    */
@@ -369,7 +486,7 @@ export class Owner<Db = any> {
   /**
    * Removes the start of the key's log for good. The next append continues after the last idx, even
    * if no entry is left. It commits and throws as `put` does.
-   * @param throughIdx the highest idx to remove, at least 0
+   * @param throughIdx The highest idx to remove, at least 0.
    * @returns the number of entries removed
    */
   trim(throughIdx: bigint | number): Promise<number>;
@@ -377,41 +494,50 @@ export class Owner<Db = any> {
   /**
    * Runs `work` in a transaction that has asserted the key. It rolls back if `work` throws or the
    * key is lost, and commits otherwise.
-   * @param work gets the driver's connection, which it must not keep, commit or close
+   * @param work Gets the driver's connection, which it must not keep, commit or close.
    * @returns the result of `work`, once it is committed
    * @throws {Refused} if the key is lost.
    * @throws {ConnectionLost} if the connection broke and nothing was stored.
    * @throws {UnknownOutcome} if the commit got no reply.
-   * @throws {FenceError} if `work` ignored an error, or ended the transaction as an ORM's would.
+   * @throws {FenceError} if `work` ignored an error, or ended the transaction itself. An ORM does
+   *   that if it runs its own transaction on `db`.
    */
   transaction<T>(work: (db: Db) => T | PromiseLike<T>): Promise<T>;
 
   /**
-   * Asserts the key in the application's open transaction. If that is still open when the key is
-   * released, the release and a tick commit with it; after a rollback, the lease expires.
-   * With better-sqlite3, also under Drizzle, the call is synchronous, and `db` needs `load`.
+   * Asserts the key in your own open transaction.
+   *
+   * If the transaction is still open when the key is released, the release commits with the
+   * transaction, and so does the tick of `once`. If the transaction then rolls back, the key stays
+   * taken until its lease expires.
+   *
+   * With better-sqlite3, also under Drizzle, the call is synchronous, and you must first call
+   * `load` on the connection.
+   * @param db The open transaction.
    * @throws {Refused} if the key is lost.
    * @throws {SetupError} outside a transaction.
    */
   assertOn(db: OpenTransaction): Promise<void> | void;
 
   /**
-   * Asserts the key as `assertOn` does, and marks the tick of `once` as done in that transaction,
-   * which should be the job's last. The `db` of `transaction` is accepted too.
+   * Asserts the key as `Owner.assertOn` does, and marks the tick of `Session.once` as done if this
+   * transaction commits.
+   * @param db The job's last transaction. The `db` of `Owner.transaction` is accepted too.
    */
   finish(db: OpenTransaction): Promise<void> | void;
 
   /**
-   * The statement that asserts the key, for the application to run. The client cannot see that
-   * transaction, so it must commit before the release. Prefer `assertOn`.
-   * @throws {Refused} if the key is lost.
+   * The SQL and the parameters that assert the key, for libraries that `Owner.assertOn` does not
+   * accept. The client cannot see the transaction in which you run it, so commit before the
+   * release. Reading this property throws `Refused` if the key is lost.
    */
   readonly assertion: Assertion;
 
   /**
-   * Returns a view of a `pg.Pool` in which every transaction asserts the key. A statement outside a
-   * transaction gets one, so run migrations on the pool itself. Statements throw as `transaction`
-   * does, and cursors are refused. `end()` ends the pool itself.
+   * Returns a view of a pool in which every transaction asserts the key. A statement outside a
+   * transaction runs in a new one, so run migrations on the pool itself. Statements throw as
+   * `Owner.transaction` does, and cursors are refused. The view's `end()` ends the pool itself.
+   * @param pool A `pg.Pool`.
    */
   wrap<Pool extends { totalCount: number }>(pool: Pool): Pool;
 
@@ -423,28 +549,32 @@ export class Owner<Db = any> {
   release(): Promise<void>;
   /** The same as `release`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
-  /** Omits the writer. */
+  /** Gives `JSON.stringify` the owner without its writer, which is a secret. */
   toJSON(): { namespace: string; key: string; epoch: string };
 }
 
-/** One member of a fleet. */
+/** This process as one member of a fleet, from `Session.join`. */
 export interface Fleet<Db = any> {
-  /** The sorted numbers of the shards that it holds and is not stopping. */
+  /** The sorted numbers of the shards that this member holds and is not stopping. */
   readonly shards: number[];
 
   /**
-   * Calls `work` with the key's shard, or with null if that is elsewhere or stopping. It sends
-   * nothing. A drain waits for `work`.
+   * Admits a request for a key, and calls `work`. It sends nothing. The shard's drain waits for
+   * `work`.
+   * @param key The key that the request is for.
+   * @param work Gets the key's shard, or null if this member does not hold that shard or is
+   *   stopping it.
    * @returns the result of `work`
    */
   admit<T>(key: Key, work: (shard: Shard<Db> | null) => T | PromiseLike<T>): Promise<T>;
 
   /**
    * Waits until the member has left. Meanwhile SIGTERM and SIGINT make it leave. As with `lead`,
-   * only a second signal ends the process, and a warning tells of one that goes on running.
-   * @throws the error that made it leave: one that does not pass, as docs/guide/drivers.md lists
-   *   them, or a SetupError if the oldest member has another number of shards. ZF012 is
-   *   transient once it has been a member.
+   * only a second signal ends the process, and a warning is logged if the process goes on running.
+   * @param options May be left out.
+   * @throws the error that made the member leave, which is never a transient one (see
+   *   docs/reference/errors.md). Once the process has been a member, ZF012 counts as transient.
+   * @throws {SetupError} if the oldest member has another number of shards.
    * @throws {Refused} if a shard stalls while its earlier work still runs. Nothing can end such
    *   work, so exit the process.
    */
@@ -460,32 +590,40 @@ export interface Fleet<Db = any> {
 }
 
 /**
- * Owns one shard of a fleet. Its key is its number. The `transaction` calls of a member's shards
- * and opened keys share two connections, and a nested one gets another. For more, use `assertOn` or
- * `wrap` with a pool. When the shard is released or lost, their running statements are cancelled.
+ * Owns one shard of a fleet. Its key is the shard's number.
+ *
+ * The `transaction` calls of all of a member's shards and opened keys share two connections, and a
+ * nested call gets another. For more connections, use `assertOn` or `wrap` with your own pool. When
+ * the shard is released or lost, the statements that run in its `transaction` calls, and in those
+ * of its opened keys, are cancelled.
  */
 export interface Shard<Db = any> extends Owner<Db> {
+  /** The shard's number, counted from 0. */
   readonly number: number;
   /**
-   * Aborted when the shard is to move or is lost. Unless it is lost, it can still write until its
-   * work and admissions have ended, or for `drain`. Then `signal` aborts too.
+   * Aborted when the shard is to move or is lost. A shard that is to move can still write until its
+   * work and admissions have ended, or until `drain` has passed. Then `signal` aborts too.
    */
   readonly stopping: AbortSignal;
 
   /**
    * Waits for `stopping`, and returns whether it is aborted.
-   * @param timeout the default is no limit. Only a wait with a limit counts as progress.
+   * @param timeout In milliseconds. The default is no limit. Only a wait with a limit counts as
+   *   progress.
    */
   waitForStop(timeout?: Duration): Promise<boolean>;
 
   /**
-   * Takes a key of this shard, and returns its owner: the same one until that is released or
-   * refused. It has no lease, and ends with the shard. On SQLite, call it outside `transaction`.
-   * @param namespace any but the fleet's own
+   * Takes a key of this shard, such as an actor's, and returns its owner. Further calls return the
+   * same owner, until the key is released or refused. The key has no lease, and its ownership ends
+   * with the shard's. On SQLite, call this outside `transaction`.
+   * @param namespace Any namespace but the fleet's own.
+   * @param key A key that `shardOf` maps to this shard.
    * @throws {RangeError} if the key belongs to another shard, or the namespace is the fleet's.
    * @throws {Refused} if the shard is lost.
    * @throws {SetupError} if the role may not write the namespace.
-   * @throws {Contended} if the key stays leased for a third of a lease, within 5 to 30 seconds.
+   * @throws {Contended} if the key is still leased after a wait of a third of a lease. That wait is
+   *   at least 5 and at most 30 seconds.
    */
   open(namespace: string, key: Key): Promise<Owner<Db>>;
 
@@ -496,8 +634,16 @@ export interface Shard<Db = any> extends Owner<Db> {
   release(): Promise<void>;
 }
 
-/** No member of these errors contains a writer. Errors that do not concern Fence are the driver's. */
+/**
+ * The base class of Fence's errors. None of their properties contains a writer. Errors that do not
+ * concern Fence are the driver's.
+ */
 export class FenceError extends Error {
+  /**
+   * Creates an error, as a test of your own error handling may need to.
+   * @param message The error's text.
+   * @param options Its `code`, `detail` and `cause`.
+   */
   constructor(message: string,
     options?: { code?: string | null; detail?: Record<string, unknown>; cause?: unknown });
   /** Fence's error code, such as `ZF001`, or null if the client found the fault. */
@@ -508,7 +654,10 @@ export class FenceError extends Error {
 
 /** This process no longer owns the key. Stop its work: retrying never helps. */
 export class Refused extends FenceError {
-  /** True if the reply to this call's commit was lost, so that it may have been stored in time. */
+  /**
+   * True if the reply to this call's commit was lost, so that the write may have been stored before
+   * the key was lost.
+   */
   readonly inDoubt: boolean;
 }
 /** Another owner's lease was still running when the wait ended. */

@@ -17,6 +17,7 @@ from ._roster import shard_of
 from ._session import AsyncSession, Session
 
 __version__ = "0.5.0"
+"""The version of this package. The database's Fence can have another."""
 __all__ = ["AsyncFleet", "AsyncOwner", "AsyncSession", "AsyncShard", "Conflict", "ConnectionLost",
            "Contended", "Entry", "FenceError", "Fleet", "Owner", "Refused", "Session", "SetupError",
            "Shard", "UnknownOutcome", "lead", "lead_async", "load", "loadable_path", "shard_of",

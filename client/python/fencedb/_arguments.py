@@ -12,8 +12,11 @@ from uuid import UUID
 from ._log import logger, warn_once
 
 Duration = Union[float, str, timedelta]
+"""Seconds, a timedelta, or text with the units ms, s, m, h and d, such as `"1h30m"`."""
 Key = Union[str, int, UUID]
+"""A key is stored as text, so `17` and `"17"` are the same key."""
 Tick = Union[int, datetime]
+"""Identifies a run of a job. A datetime must have a time zone, and counts as whole Unix seconds."""
 
 UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 # Node and the command read the same texts: see regress/conformance/vectors/durations.json.

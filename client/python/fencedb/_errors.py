@@ -9,8 +9,14 @@ from ._log import escape
 
 
 class FenceError(Exception):
-    """`code` is Fence's error code, or None if the client found the fault. `detail` is the JSON
-    detail of that code. Neither they nor the message contain a writer."""
+    """The base class of Fence's exceptions. Neither its message nor its attributes contain a
+    writer.
+
+    Attributes:
+        code (str | None): Fence's error code, such as `ZF001`, or None if the client found the
+            fault.
+        detail (dict[str, Any]): The JSON detail of that code.
+    """
 
     def __init__(self, message: str, code: str | None = None,
                  detail: dict[str, Any] | None = None) -> None:
@@ -19,8 +25,12 @@ class FenceError(Exception):
 
 
 class Refused(FenceError):
-    """This process no longer owns the key. Stop its work: retrying never helps. `in_doubt` is true
-    if the reply to this call's commit was lost, so that it may have been stored in time."""
+    """This process no longer owns the key. Stop its work: retrying never helps.
+
+    Attributes:
+        in_doubt (bool): True if the reply to this call's commit was lost, so that the write may
+            have been stored before the key was lost.
+    """
 
     in_doubt = False
 
@@ -42,8 +52,9 @@ class ConnectionLost(FenceError):
 
 
 class UnknownOutcome(FenceError):
-    """The connection broke during a commit, which may or may not have happened. Or its wait for the
-    synchronous standbys was cancelled, so that a failover may undo it."""
+    """The connection broke during a commit, which may or may not have happened. It is also raised
+    if a commit's wait for the synchronous standbys was cancelled, because a failover may then undo
+    the commit."""
 
 
 class Locked(FenceError):
@@ -119,7 +130,7 @@ def is_contention(error: BaseException) -> bool:
 
 
 def is_passing(error: BaseException) -> bool:
-    """Whether the same call may succeed later. docs/guide/drivers.md has the table."""
+    """Whether the same call may succeed later. docs/reference/errors.md has the table."""
     if is_disconnect(error):
         return not REFUSED_LOGIN.search(str(error))
     return is_contention(error) or sqlstate(driver_error(error)) in ("25006", "53300")

@@ -33,8 +33,12 @@ def loadable_path() -> str:
 
 
 def load(connection: sqlite3.Connection) -> None:
-    """Loads Fence into a sqlite3 connection that does not have it, and leaves extension loading
-    disabled. Raises SetupError if that is impossible, or if the connection has an older Fence."""
+    """Loads Fence into a SQLite connection that does not have it, and leaves extension loading
+    disabled. Raises `SetupError` if that is impossible, or if the connection has an older Fence.
+
+    Args:
+        connection: One of your own. Fence loads itself into those that `connect` returns.
+    """
     cursor = connection.cursor()
     cursor.row_factory = None
     try:

@@ -23,11 +23,13 @@ class BaseShard(Base):
 
     @property
     def number(self) -> int:
+        """The shard's number, counted from 0."""
         return self._tenure.number
 
     @property
     def stopping(self) -> bool:
-        """Whether the shard drains or is lost. While it drains, it can still write and open."""
+        """Whether the shard is draining or lost. While it drains, it can still write and open
+        keys."""
         return self._tenure.is_stopping()
 
 
@@ -38,39 +40,57 @@ def shard_for(kind: type[Kind], tenure: Tenure) -> Kind:
 
 
 class Shard(BaseShard, Owner[Connection]):
-    """The owner of one shard, whose key is its number. Only a fleet creates it. The transactions
-    and appends of a fleet's shards and opened keys share two connections."""
+    """The owner of one shard of a fleet. Its key is the shard's number. Only a fleet creates it.
+
+    The transactions and appends of all of a member's shards and opened keys share two
+    connections."""
 
     def wait_for_stop(self, timeout: Duration | None = None) -> bool:
-        """Waits up to `timeout` seconds for the shard to stop, and returns `stopping`. With a
-        timeout, the wait counts as progress."""
+        """Waits until the shard is stopping, and returns `stopping`, which is False after a
+        timeout.
+
+        Args:
+            timeout: Seconds. None means no limit. Only a wait with a limit counts as progress.
+        """
         return finish(self._tenure.wait_for_stop(timeout))
 
     def open(self, namespace: str, key: Key) -> Owner[Connection]:
-        """Takes a key of this shard from its former owner. Returns the same owner until that is
-        released or refused. It has no lease, and is refused once the shard has ended.
+        """Takes a key of this shard, such as an actor's, from its former owner, and returns the new
+        owner. Further calls return the same owner, until the key is released or refused. The key
+        has no lease, and is refused once the shard has ended.
 
-        Raises ValueError for a key of another shard or in the fleet's namespace, Contended if the
-        key has a lease, and otherwise what `transaction()` does. It is safe to call again."""
+        It can also raise what `Owner.transaction` raises, and is safe to call again.
+
+        Args:
+            namespace: Any namespace but the fleet's own.
+            key: A key that `shard_of` maps to this shard.
+
+        Raises:
+            ValueError: for a key of another shard, or for the fleet's namespace.
+            Contended: if the key has a lease.
+        """
         owner: Owner[Connection] = finish(
             self._tenure.open(namespace, key, partial(owner_of, Owner)))
         return owner
 
 
 class AsyncShard(BaseShard, AsyncOwner[Connection]):
-    """Shard for asyncio."""
+    """`Shard` for asyncio."""
 
     async def wait_for_stop(self, timeout: Duration | None = None) -> bool:
+        """`Shard.wait_for_stop` for asyncio."""
         return await self._tenure.wait_for_stop(timeout)
 
     async def open(self, namespace: str, key: Key) -> AsyncOwner[Connection]:
+        """`Shard.open` for asyncio."""
         owner: AsyncOwner[Connection] = await self._tenure.open(
             namespace, key, partial(owner_of, AsyncOwner))
         return owner
 
 
 class Admission(Generic[Kind]):
-    """Gives a shard or None to `with` or to `async with`."""
+    """The result of `Fleet.admit`. Use it in one `with` or `async with`, which gives the key's
+    shard or None."""
 
     def __init__(self, member: Member, number: int) -> None:
         self._member, self._number = member, number
@@ -116,8 +136,13 @@ class BaseFleet(Generic[Kind]):
         return [] if member.is_leaving() else sorted(one.number for one in member.active())
 
     def admit(self, key: Key) -> Admission[Kind]:
-        """For a with statement, which gets the key's shard, or None if that is elsewhere or
-        stopping. It sends nothing. The shard's drain waits for the end of the block."""
+        """Admits a request for a key. Use the result in a with statement, which gives the key's
+        shard, or None if this member does not hold that shard or is stopping it. It sends nothing.
+        The shard's drain waits for the end of the block.
+
+        Args:
+            key: The key that the request is for.
+        """
         return Admission(self._member, shard_of(key, self._member.shards))
 
     def _on_sigterm(self, stop: Callable[[], object], wanted: bool) -> ContextManager[object]:
@@ -125,7 +150,8 @@ class BaseFleet(Generic[Kind]):
 
 
 class Fleet(BaseFleet[Shard[Connection]]):
-    """One member of a fleet, from Session.join. It leaves at the end of a with statement."""
+    """This process as one member of a fleet, from `Session.join`. The end of its with statement
+    makes it leave."""
 
     def __enter__(self) -> Fleet[Connection]:
         return self
@@ -135,19 +161,23 @@ class Fleet(BaseFleet[Shard[Connection]]):
 
     def wait(self, *, handle_signals: bool = True) -> None:
         """Blocks until the member has left, and raises the error that made it leave, if any. In the
-        main thread, SIGTERM makes it leave, unless `handle_signals` is false."""
+        main thread, SIGTERM makes the member leave.
+
+        Args:
+            handle_signals: False leaves SIGTERM to the application.
+        """
         with self._on_sigterm(self._member.start_leaving, handle_signals):
             finish(self._member.wait())
 
     def leave(self) -> None:
         """Stops every shard, and returns when all have drained and are released. If the database
-        cannot be reached, the releases go on in the background. In `work`, it returns at once."""
+        cannot be reached, the releases go on in the background. Called from a shard's `work`, it
+        returns at once."""
         finish(self._member.leave())
 
 
 class AsyncFleet(BaseFleet[AsyncShard[Connection]]):
-    """Fleet for asyncio. Work that outlasts its drain is cancelled. Cancelling `wait` or `leave`
-    ends only the waiting."""
+    """`Fleet` for asyncio. Work that outlasts its drain is cancelled."""
 
     async def __aenter__(self) -> AsyncFleet[Connection]:
         return self
@@ -156,16 +186,19 @@ class AsyncFleet(BaseFleet[AsyncShard[Connection]]):
         await self.leave()
 
     async def wait(self, *, handle_signals: bool = True) -> None:
+        """`Fleet.wait` for asyncio. Cancelling it ends only the waiting."""
         stop = partial(asyncio.get_running_loop().call_soon_threadsafe, self._member.start_leaving)
         with self._on_sigterm(stop, handle_signals):
             await self._member.wait()
 
     async def leave(self) -> None:
+        """`Fleet.leave` for asyncio. If it is cancelled, the member still leaves."""
         await self._member.leave()
 
 
 class Joining(Generic[Connection]):
-    """Gives a fleet to `await` or to `async with`."""
+    """The result of `AsyncSession.join`. Use it in `async with`, which gives an `AsyncFleet` and
+    leaves the fleet at the end. Or await it, and leave the fleet yourself."""
 
     def __init__(self, member: Member) -> None:
         self._member = member

@@ -97,17 +97,33 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
          work: Callable[[Owner[Connection]], Result], *, lease: Duration = 30,
          label: str | None = None, max_hold: Duration | None = None,
          max_stall: Duration | None = None, handle_signals: bool = True) -> Result | None:
-    """Waits for the database and the key, and calls `work(owner)`. It campaigns again if the key is
-    lost when `work` ends, or if `work` raises an error that passes, such as a broken connection.
-    Otherwise it releases the key, and returns or raises what `work` did. `max_hold` ends the
-    renewals of each term, even of a healthy one. The other arguments are those of Session.
+    """Waits for the database and the key, and calls `work(owner)` as the key's owner.
 
-    With `max_stall`, it raises the loss if `work` stays stuck after it, so that a supervisor can
-    restart the process. For that it must interrupt `work`, which needs the main thread and its own
-    handler of SIGTERM. Otherwise it logs an error, and goes on waiting for `work`.
+    It campaigns again if the key is lost by the time `work` ends, or if `work` raises a transient
+    error, such as a broken connection. Otherwise it releases the key, and returns the result of
+    `work` or raises its error.
 
-    In the main thread, SIGTERM interrupts `work`, releases the key and returns None, unless
-    `handle_signals` is false. SIGINT does the same, but raises KeyboardInterrupt."""
+    In the main thread, SIGTERM interrupts `work`, releases the key and makes `lead` return None.
+    SIGINT also interrupts `work` and releases the key, but raises KeyboardInterrupt.
+
+    With `max_stall`, if `work` stays stuck after the key is lost, `lead` raises the loss, so that a
+    supervisor can restart the process (see docs/guide/leases.md#stalls). To do so it must interrupt
+    `work`, which needs the main thread and the SIGTERM handler of `lead`. Without them it logs an
+    error, and goes on waiting for `work`.
+
+    Args:
+        connect: Returns a new psycopg 3 or sqlite3 connection each time it is called.
+        namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+        key: The key to own, 1 to 1,024 bytes.
+        work: Gets the owner, and is called each time that this process becomes the leader.
+        lease: Seconds for which each renewal keeps other processes out, 0.1 to 86,400.
+        label: Names this process to others, in up to 255 bytes. None means `host:pid`.
+        max_hold: Seconds after which the renewals of each term end, even if the work is healthy.
+            None means no limit.
+        max_stall: Seconds without progress after which the key is no longer renewed. None means no
+            limit. `Session` has the rules.
+        handle_signals: False leaves SIGTERM to the application.
+    """
     def stop() -> None:
         raise Terminated
     core, interrupter = Core(connect, Threads, lease, label, max_stall, single=True), Interrupter()
@@ -123,11 +139,18 @@ async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: st
                      lease: Duration = 30, label: str | None = None,
                      max_hold: Duration | None = None, max_stall: Duration | None = None,
                      handle_signals: bool = True) -> Result | None:
-    """lead for asyncio. SIGTERM cancels `work`. Cancelling this call releases the key too, so as a
-    task beside a server, pass `handle_signals=False` and cancel it when the server stops.
+    """`lead` for asyncio. SIGTERM cancels `work`.
 
-    With `max_stall`, `work` is a task of its own, which is cancelled if it is stuck after a loss.
-    If it has not ended a lease later, this call raises the loss and leaves the task behind."""
+    Cancelling this call releases the key too. So to run it as a task beside a server, pass
+    `handle_signals=False`, and cancel the task when the server stops.
+
+    With `max_stall`, `work` runs as a separate task, which is cancelled if it is stuck after a
+    loss. If that task has not ended a lease later, this call raises the loss and leaves the task
+    behind.
+
+    Args:
+        connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
+    """
     core = Core(connect, Tasks, lease, label, max_stall, single=True)
     task: asyncio.Task[Result] = asyncio.create_task(
         reign(core, AsyncOwner, namespace, key, work, max_hold, Interrupter()))

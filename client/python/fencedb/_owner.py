@@ -28,8 +28,16 @@ LAST_CALL = 1  # seconds for which a release under max_stall waits for another c
 
 
 class Entry(NamedTuple):
+    """One entry of a key's log, as a named tuple.
+
+    Attributes:
+        idx: The entry's position in the log.
+        epoch: The epoch at which it was written, or None if it was written without one.
+        payload: The entry's content.
+    """
+
     idx: int
-    epoch: int | None  # None if it was written without one
+    epoch: int | None
     payload: bytes
 
 
@@ -60,26 +68,34 @@ class Base:
 
     @property
     def epoch(self) -> int:
+        """The number that rises with each new owner of the key."""
         return int(self._acquired(2))
 
     @property
     def writer(self) -> str:
-        """A secret: pass it only as a parameter."""
+        """The secret that identifies this owner in SQL. Pass it only as a parameter."""
         return str(self._acquired(3))
 
     @property
     def loss(self) -> FenceError | None:
-        """Why the key is no longer owned, or None. It sends nothing. Besides a refusal, the reason
-        can be that the lease was not renewed, so that only a quarter of it is left."""
+        """Why the key is no longer owned, or None. It sends nothing. The reason can be a refusal,
+        or that the lease was not renewed and only a quarter of it is left."""
         return self._lease.loss()
 
     def progress(self) -> None:
-        """Tells `max_stall` that the work goes on. It sends nothing, and any thread may call it."""
+        """Tells `max_stall` that the work goes on. It sends nothing, and any thread may call it.
+
+        An assertion, an append and the commit of `transaction()` count as progress too. So does the
+        time in `wait_for_loss` or `wait_for_stop` with a timeout."""
         self._lease.clock.restart()
 
     def wrap(self, pool: Pool) -> Pool:
-        """Returns a stand-in for a pool of psycopg_pool, whose every transaction asserts the key. A
-        statement outside a transaction gets one. Raises TypeError for anything else."""
+        """Returns a stand-in for a pool, in which every transaction asserts the key. A statement
+        outside a transaction runs in a new one.
+
+        Args:
+            pool: A pool of psycopg_pool. Anything else raises TypeError.
+        """
         wrapped: Pool = wrap(self._ownership, pool)
         return wrapped
 
@@ -127,11 +143,27 @@ def owner_of(kind: type[Self], ownership: Ownership) -> Self:
 
 
 class Owner(Base, Generic[Connection]):
-    """The owner of a key. After the first refusal, every call raises it and sends nothing.
+    """The owner of one key. Once the key is lost, every call raises that error and sends nothing.
 
-    Session's calls return owners. Made directly, it has a session of its own with two connections,
-    and acquires the key when the with statement begins. The arguments are those of Session and
-    Session.acquire."""
+    The end of its with statement releases the key. Owners usually come from `lead` or a `Session`.
+    An owner that you construct opens its own session, with two connections, and acquires the key
+    when the with statement begins.
+
+    Args:
+        connect: Returns a new psycopg 3 or sqlite3 connection each time it is called.
+        namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+        key: The key to own, 1 to 1,024 bytes.
+        lease: Seconds for which each renewal keeps other processes out, 0.1 to 86,400.
+        wait: Seconds to wait for the key and for the database. None means no limit.
+        max_hold: Seconds after which the lease is no longer renewed. None means no limit.
+        label: Names this process to others, in up to 255 bytes. None means `host:pid`.
+        max_stall: Seconds without progress after which the key is no longer renewed. None means no
+            limit. `Session` has the rules.
+
+    Attributes:
+        namespace (str): The key's namespace.
+        key (str): The key, as text.
+    """
 
     def __init__(self, connect: Callable[[], Connection], namespace: str, key: Key, *,
                  lease: Duration = 30, wait: Duration | None = None,
@@ -154,7 +186,7 @@ class Owner(Base, Generic[Connection]):
         """Gives the key up now, so an open transaction cannot commit. It is safe in a signal
         handler. If the database cannot be reached, it goes on trying in the background.
 
-        It first waits for any call or transaction() of this owner in another thread, however long
+        It first waits for any call or `transaction()` of this owner in another thread, however long
         that takes. With `max_stall` it waits at most a second, and then ends that call."""
         self._end_in_turn(self._ownership.give_up, releasing=True)
 
@@ -172,28 +204,44 @@ class Owner(Base, Generic[Connection]):
                 self._turn.release()
 
     def wait_for_loss(self, timeout: Duration | None = None) -> FenceError | None:
-        """Waits up to `timeout` seconds for the key to be lost, and returns `loss`. With a
-        timeout, the wait counts as progress."""
+        """Waits for the key to be lost, and returns `loss`, which is None after a timeout.
+
+        Args:
+            timeout: Seconds. None means no limit. Only a wait with a limit counts as progress.
+        """
         return finish(self._ownership.wait_for_loss(timeout))
 
     def check(self) -> None:
-        """Asks the database whether the key is still owned. Raises Refused if it is not."""
+        """Asks the database whether the key is still owned. Raises `Refused` if it is not."""
         with self._turn:
             finish(self._ownership.check())
 
     def assert_on(self, connection: object) -> None:
-        """Asserts the key in the open transaction of a connection of psycopg, psycopg2, sqlite3 or
-        Django, or of SQLAlchemy's Connection or Session. Raises Refused, or FenceError if there is
-        no transaction."""
+        """Asserts the key in your own open transaction. Raises `Refused` if the key is lost, and
+        `FenceError` if no transaction is open.
+
+        Args:
+            connection: A connection of psycopg, psycopg2, sqlite3 or Django, or a connection or
+                session of SQLAlchemy.
+        """
         finish(assert_on(self._ownership, connection))
 
     def finish(self, connection: object) -> None:
-        """Like assert_on, and marks the run of Session.once as done in that transaction."""
+        """Asserts the key, and marks the run of `Session.once` as done if this transaction commits.
+
+        Args:
+            connection: Has the job's last transaction open. `Owner.assert_on` lists the types.
+        """
         finish(finish_on(self._ownership, connection))
 
     def append(self, payload: bytes | str) -> int:
         """Appends an entry to the key's log and returns its idx. Inside `transaction()` it commits
-        with the transaction. Raises Refused, or UnknownOutcome if a resend gets no reply either."""
+        with the transaction. Raises `Refused` if the key is lost, and `UnknownOutcome` if the reply
+        is lost and a resend gets none either.
+
+        Args:
+            payload: The entry's content. A str is stored as UTF-8.
+        """
         if type(payload) is not bytes:
             payload = as_bytes(payload)
         with self._turn:
@@ -219,8 +267,12 @@ class Owner(Base, Generic[Connection]):
             return idx
 
     def read(self, from_idx: int = 0) -> Iterator[Entry]:
-        """Yields the log's entries from `from_idx` on, fetching about 4 MiB at a time. Raises
-        FenceError if it ends before an entry that this owner knows of, unless that was trimmed."""
+        """Yields the log's entries, fetching about 4 MiB at a time. Raises `FenceError` if the log
+        ends before an entry that this owner knows of, unless that entry was trimmed.
+
+        Args:
+            from_idx: The lowest idx to yield.
+        """
         while True:
             with self._turn:
                 page = finish(self._page(from_idx))
@@ -230,31 +282,47 @@ class Owner(Base, Generic[Connection]):
             from_idx = page[-1].idx + 1
 
     def put(self, name: str, value: bytes | str) -> None:
-        """Stores a value under a name of 1 to 255 bytes, and replaces any earlier one. A str is
-        stored as UTF-8. The values belong to the key, so its next owner gets them.
+        """Stores a named value of the key, which its next owner gets too. Inside `transaction()` it
+        commits with the transaction.
 
-        Inside `transaction()` it commits with the transaction. Raises Refused, ConnectionLost if
-        nothing was stored, or UnknownOutcome if a resend fails too. It is safe to call again."""
+        Raises `Refused` if the key is lost, `ConnectionLost` if nothing was stored, and
+        `UnknownOutcome` if the reply is lost and a resend fails too. It is safe to call again.
+
+        Args:
+            name: 1 to 255 bytes. An earlier value of this name is replaced.
+            value: The content. A str is stored as UTF-8.
+        """
         with self._turn:
             finish(_values.put(self._ownership, name, as_bytes(value, "value")))
 
     def get(self, name: str) -> bytes | None:
-        """Returns the value of that name, or None if there is none. It reads from the primary, or
-        inside `transaction()` in the transaction. Raises Refused if the key is no longer owned."""
+        """Returns a named value, or None if there is none. It reads from the primary, or inside
+        `transaction()` in the transaction. Raises `Refused` if the key is no longer owned.
+
+        Args:
+            name: The name that was given to `Owner.put`.
+        """
         with self._turn:
             return finish(_values.get(self._ownership, name))
 
     def trim(self, through_idx: int) -> int:
-        """Removes the log's entries up to and including `through_idx` for good, and returns their
-        number. The next append continues after the last idx, even if no entry is left. It commits
-        and raises as `put` does."""
+        """Removes the start of the log for good, and returns the number of entries removed. It
+        commits and raises as `Owner.put` does.
+
+        Args:
+            through_idx: The highest idx to remove. The next append continues after the log's last
+                idx, even if no entry is left.
+        """
         with self._turn:
             return finish(_values.trim(self._ownership, through_idx))
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:
-        """Yields a connection in a transaction that has asserted the key, and commits at the end.
-        Raises Refused, ConnectionLost if nothing was stored, or UnknownOutcome."""
+        """Yields a connection in a transaction that has asserted the key. The transaction commits
+        when the with statement ends, or rolls back if the block raises.
+
+        Raises `Refused` if the key is lost, `ConnectionLost` if the connection broke and nothing
+        was stored, and `UnknownOutcome` if the commit got no reply."""
         with self._turn:
             transaction = Transaction(self._ownership)
             db = finish(transaction.begin()).db
@@ -266,8 +334,11 @@ class Owner(Base, Generic[Connection]):
 
 
 class AsyncOwner(Base, Generic[Connection]):
-    """Owner for asyncio. `connect` returns an awaitable of a new psycopg.AsyncConnection.
-    assert_on also takes asyncpg's connections, and SQLAlchemy's for asyncio."""
+    """`Owner` for asyncio.
+
+    Args:
+        connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
+    """
 
     def __init__(self, connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key, *,
                  lease: Duration = 30, wait: Duration | None = None,
@@ -285,8 +356,7 @@ class AsyncOwner(Base, Generic[Connection]):
         await self._end(self._in_turn(lambda: leave(self._ownership, error), releasing=False))
 
     async def release(self) -> None:
-        """It first waits for any call or transaction() of this owner in another task, however long
-        that takes. With `max_stall` it waits at most a second, and then ends that call."""
+        """`Owner.release` for asyncio. It first waits for this owner's call in another task."""
         await self._end(self._in_turn(self._ownership.give_up, releasing=True))
 
     async def _in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
@@ -299,23 +369,30 @@ class AsyncOwner(Base, Generic[Connection]):
             await self._ownership.give_up(at_once=False)
 
     async def wait_for_loss(self, timeout: Duration | None = None) -> FenceError | None:
+        """`Owner.wait_for_loss` for asyncio."""
         return await self._ownership.wait_for_loss(timeout)
 
     async def check(self) -> None:
+        """`Owner.check` for asyncio."""
         async with self._turn.lock():
             await self._ownership.check()
 
     async def assert_on(self, connection: object) -> None:
+        """`Owner.assert_on` for asyncio. It also takes connections of asyncpg, and those of psycopg
+        and SQLAlchemy for asyncio."""
         await assert_on(self._ownership, connection)
 
     async def finish(self, connection: object) -> None:
+        """`Owner.finish` for asyncio."""
         await finish_on(self._ownership, connection)
 
     async def append(self, payload: bytes | str) -> int:
+        """`Owner.append` for asyncio."""
         async with self._turn.lock():
             return await self._ownership.append(as_bytes(payload))
 
     async def read(self, from_idx: int = 0) -> AsyncIterator[Entry]:
+        """`Owner.read` for asyncio."""
         while True:
             async with self._turn.lock():
                 page = await self._page(from_idx)
@@ -326,19 +403,23 @@ class AsyncOwner(Base, Generic[Connection]):
             from_idx = page[-1].idx + 1
 
     async def put(self, name: str, value: bytes | str) -> None:
+        """`Owner.put` for asyncio."""
         async with self._turn.lock():
             await _values.put(self._ownership, name, as_bytes(value, "value"))
 
     async def get(self, name: str) -> bytes | None:
+        """`Owner.get` for asyncio."""
         async with self._turn.lock():
             return await _values.get(self._ownership, name)
 
     async def trim(self, through_idx: int) -> int:
+        """`Owner.trim` for asyncio."""
         async with self._turn.lock():
             return await _values.trim(self._ownership, through_idx)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[Connection]:
+        """`Owner.transaction` for asyncio."""
         async with self._turn.hold():
             transaction = Transaction(self._ownership)
             db = (await transaction.begin()).db

@@ -21,8 +21,13 @@ DISTRIBUTED = "a fleet cannot run on a database that Citus distributes; use shar
 
 
 def shard_of(key: Key, shards: int) -> int:
-    """Returns the key's shard, from 0 to `shards` - 1, as fence_shard does. It sends nothing.
-    Raises ValueError unless the key has 1 to 1,024 bytes and `shards` is positive."""
+    """Returns the key's shard, from 0 to `shards` - 1, as the SQL function `fence_shard` does. It
+    sends nothing. Raises ValueError for an argument that is out of range.
+
+    Args:
+        key: 1 to 1,024 bytes.
+        shards: The number of shards, 1 to 2^31 - 1.
+    """
     data, state = key_text(key).encode(), 14695981039346656037
     if not 1 <= len(data) <= 1024:
         raise ValueError(f"key must have 1 to 1,024 bytes, not {len(data)}")

@@ -20,6 +20,7 @@ from ._roster import locate
 from ._runtime import Tasks, Threads, finish
 
 OnOvertaken = Callable[[int], object]
+"""Gets the later tick that made `Session.once` skip a job."""
 
 
 async def is_due(ownership: Ownership, wait: Duration | None,
@@ -43,17 +44,20 @@ async def is_due(ownership: Ownership, wait: Duration | None,
 class Session(Generic[Connection]):
     """Owns any number of keys, and renews their leases on one thread. Threads may share it.
 
-    `connect` returns a new psycopg 3 or sqlite3 connection each time it is called. `lease` is 0.1
-    to 86,400 seconds; every duration may also be a timedelta or text such as "30s". `label` tells
-    others who owns a key, and is host:pid by default. The with statement or the first call
-    connects, and raises ConnectionLost for a wrong address, or SetupError if Fence is missing or
-    too old. In a forked child, the session starts afresh and owns nothing.
+    It connects when its with statement begins, or at its first call. That raises `ConnectionLost`
+    for a wrong address, and `SetupError` if Fence is missing or too old. The end of the with
+    statement closes it. In a forked child, the session starts afresh and owns nothing.
 
-    With `max_stall`, which is at least the lease, a key is no longer renewed once its work has
-    shown no progress for that long. It is then lost, and its open transaction() is ended. Progress
-    is an assertion, an append, the commit of transaction(), a call of progress(), and time in
-    wait_for_loss or wait_for_stop with a timeout. By default the key is kept, and the work of a
-    leader or a shard is logged after ten leases without progress; math.inf ends that too."""
+    Args:
+        connect: Returns a new psycopg 3 or sqlite3 connection each time it is called.
+        lease: Seconds for which each renewal keeps other processes out, 0.1 to 86,400.
+        label: Names this process to others, in up to 255 bytes. None means `host:pid`.
+        max_stall: Seconds without progress after which a key is no longer renewed; at least the
+            lease. The key is then lost, and its open `transaction()` is ended. `Owner.progress`
+            says what counts as progress. With None, the key is kept, and a warning is logged if the
+            work of a leader or a shard shows no progress for ten leases. `math.inf` keeps the key
+            without that warning.
+    """
 
     def __init__(self, connect: Callable[[], Connection], lease: Duration = 30,
                  label: str | None = None, *, max_stall: Duration | None = None) -> None:
@@ -67,27 +71,47 @@ class Session(Generic[Connection]):
         self.close()
 
     def close(self) -> None:
-        """Leaves every fleet, releases every key, ends every wait for one with RuntimeError, and
-        closes the connections."""
+        """Leaves every fleet, releases every key, and closes the connections. Each call that is
+        waiting for a key raises RuntimeError."""
         finish(self._core.close())
 
     def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
                 max_hold: Duration | None = None) -> Owner[Connection]:
-        """Returns the key's owner, to use in a with statement or to release. Raises Contended after
-        `wait` seconds, or ConnectionLost if the database is then still unreachable. After
-        `max_hold` seconds, the lease is no longer renewed. None means no limit.
+        """Waits in line for a key and returns its owner. Use the owner in a with statement, or call
+        `Owner.release`.
 
-        Without a limit on `wait`, it raises at once if this thread holds the key, or if the
-        session has never been able to connect."""
+        Args:
+            namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+            key: The key to own, 1 to 1,024 bytes.
+            wait: Seconds to wait for the key and for the database. None means no limit.
+            max_hold: Seconds after which the lease is no longer renewed. None means no limit.
+
+        Raises:
+            Contended: if the key is still taken after `wait`. Without a limit on `wait`, at once if
+                this thread already holds the key.
+            ConnectionLost: if the database is still unreachable after `wait`. Without a limit on
+                `wait`, at once if the session has never been able to connect.
+        """
         ownership = Ownership(self._core, namespace, key, max_hold)
         finish(acquire(ownership, seconds("wait", wait)))
         return owner_of(Owner, ownership)
 
     def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
               writer: str | UUID | None = None) -> Owner[Connection]:
-        """Takes the key at an epoch that something else assigned, without waiting for a lease.
-        Raises Refused unless the epoch is above the key's. `writer` is only for a namespace that is
-        bound to shards, which accepts no other than the executor's."""
+        """Takes a key at an epoch that a queue or a shard assigned, and returns its owner. It does
+        not wait for another owner's lease.
+
+        Args:
+            namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+            key: The key to own, 1 to 1,024 bytes.
+            epoch: The assigned epoch.
+            max_hold: Seconds after which the lease is no longer renewed. None means no limit.
+            writer: The writer of the shard's executor. Pass it only for a namespace that is bound
+                to shards, which accepts no other writer. None generates a new one.
+
+        Raises:
+            Refused: unless the epoch is above the key's.
+        """
         ownership = Ownership(self._core, namespace, key, max_hold)
         finish(claim(ownership, integer("epoch", epoch), writer))
         return owner_of(Owner, ownership)
@@ -96,13 +120,29 @@ class Session(Generic[Connection]):
     def once(self, namespace: str, key: Key, tick: Tick | None = None, wait: Duration | None = None,
              max_hold: Duration | None = None, *, min_interval: Duration | None = None,
              on_overtaken: OnOvertaken | None = None) -> Iterator[Owner[Connection] | None]:
-        """Like acquire, but yields None if this tick or a later one is done, or if the last run
-        that is done began less than `min_interval` seconds ago. It needs at least one of the two.
-        A tick is an int, or a datetime with a time zone, which counts as whole Unix seconds.
+        """Runs the block of a with statement as a scheduled job. It waits for the key as
+        `Session.acquire` does, and yields the owner, or None if the job is to be skipped. It needs
+        `tick`, `min_interval` or both.
 
-        If a later tick is done, it first calls `on_overtaken` with that tick, or logs a warning.
-        A normal end of the block marks the run as done, or raises FenceError if the job's last
-        transaction did not commit. Before Fence 0.4, `min_interval` raises SetupError."""
+        The run is done when the transaction given to `Owner.finish` commits. Without that call, it
+        is done when the block ends normally.
+
+        Args:
+            namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+            key: The job's name, 1 to 1,024 bytes.
+            tick: Identifies this run, usually by its scheduled time. The job is skipped if this
+                tick or a later one is done.
+            wait: Seconds to wait for the key and for the database. None means no limit.
+            max_hold: Seconds after which the lease is no longer renewed. None means no limit.
+            min_interval: The job is skipped if the last successful run began less than this many
+                seconds ago.
+            on_overtaken: Is called with the later tick, if the job is skipped because a later tick
+                is done. None logs a warning instead.
+
+        Raises:
+            FenceError: if the block ends normally, but the job's last transaction did not commit.
+            SetupError: for `min_interval`, if the database's Fence is older than 0.4.
+        """
         job = Job(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._core, namespace, key, max_hold, job)
         if finish(is_due(ownership, wait, on_overtaken)):
@@ -114,35 +154,56 @@ class Session(Generic[Connection]):
     def join(self, namespace: str, shards: int,
              work: Callable[[Shard[Connection]], object] | None = None, drain: Duration = 10,
              warmup: Duration = 10) -> Fleet[Connection]:
-        """Joins the processes that divide `shards` shards (1 to 4,096) among themselves, in a
-        namespace that is for them only. It returns after one read, and balances in the background.
+        """Makes this process a member of a fleet: the processes that divide a namespace's shards
+        among themselves. It returns after one read, and balances in the background.
 
-        Each shard that it gains runs `work(shard)` on a thread. If that raises, the error is logged
-        and the shard is taken anew, after a pause that doubles with each failure in a row. A
-        stopping shard is released when its work and admissions have ended, or after `drain`
-        seconds; its open transaction is then cancelled. Unless members are missing, a new process
-        takes nothing for `warmup` seconds.
+        If the database is unreachable, it logs that, and returns a fleet without shards that keeps
+        trying. If an error below then occurs later, `Fleet.wait` raises it.
 
-        With `max_stall`, a shard whose work or admissions stall is lost, and taken anew after its
-        drain. If it stalls while its earlier work still runs, the member leaves with Refused.
+        With `max_stall`, a shard whose work or admissions stall is lost, and is taken again after
+        its drain. If the shard stalls again while its earlier work still runs, the member leaves
+        the fleet, and `Fleet.wait` raises `Refused`.
 
-        In an outage it logs that, and returns a fleet without shards that keeps trying. It raises
-        only final errors, which `wait` raises if they come later: ConnectionLost for a refused
-        login, or SetupError if the fleet has another number of shards, Fence is older than 0.3, or
-        Citus distributes the database."""
+        Args:
+            namespace: The fleet's name, 1 to 255 bytes. Use this namespace for nothing else.
+            shards: The number of shards, 1 to 4,096. All members must use the same number.
+            work: Is called on a new thread with each shard that the member gains. If it raises, the
+                error is logged, and the shard is taken again after a pause that doubles with each
+                failure in a row.
+            drain: Seconds for which a stopping shard waits for its work and admissions to end. The
+                shard is then released, and its open transaction is cancelled.
+            warmup: Seconds for which a new process takes no shard. The wait ends early if a member
+                leaves, or if no shard is taken.
+
+        Raises:
+            ConnectionLost: if the login is refused.
+            SetupError: if the oldest member has another number of shards, the database's Fence is
+                older than 0.3, or Citus distributes the database.
+        """
         member = Member(self._core, namespace, shards, work, drain, warmup,
                         partial(shard_for, Shard))
         finish(start(member))
         return Fleet(member)
 
     def locate(self, namespace: str, shards: int, key: Key) -> str | None:
-        """Returns the label of the member that owns the key's shard, or None, by one query. The
-        caller need not be a member. Raises SetupError if the fleet has another number of shards."""
+        """Returns the label of the member that owns the key's shard, or None if the shard has no
+        owner. It sends one query, and the caller need not be a member.
+
+        Args:
+            namespace: The fleet's name.
+            shards: The fleet's number of shards.
+            key: The key to look for.
+
+        Raises:
+            SetupError: if the fleet has another number of shards.
+        """
         return finish(locate(self._core, namespace, shards, key))
 
 
 class Acquiring(Generic[Connection]):
-    """Gives an owner to `await` or to `async with`."""
+    """The result of `AsyncSession.acquire` and `AsyncSession.claim`. Use it in `async with`, which
+    gives an `AsyncOwner` and releases the key at the end. Or await it, and release the key
+    yourself."""
 
     def __init__(self, ownership: Ownership, get: Callable[[], Awaitable[object]]) -> None:
         self._lease, self._get = ownership.lease, get
@@ -162,8 +223,12 @@ class Acquiring(Generic[Connection]):
 
 
 class AsyncSession(Generic[Connection]):
-    """Session for asyncio. `connect` returns an awaitable of a new psycopg.AsyncConnection. Leases
-    are renewed by a task, so blocking the event loop for too long loses them."""
+    """`Session` for asyncio. A task renews the leases, so they are lost if the event loop is
+    blocked for too long.
+
+    Args:
+        connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
+    """
 
     def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = 30,
                  label: str | None = None, *, max_stall: Duration | None = None) -> None:
@@ -177,15 +242,18 @@ class AsyncSession(Generic[Connection]):
         await self.close()
 
     async def close(self) -> None:
+        """`Session.close` for asyncio."""
         await self._core.close()
 
     def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
                 max_hold: Duration | None = None) -> Acquiring[Connection]:
+        """`Session.acquire` for asyncio. Await the result, or use it in `async with`."""
         ownership = Ownership(self._core, namespace, key, max_hold)
         return Acquiring(ownership, lambda: acquire(ownership, seconds("wait", wait)))
 
     def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
               writer: str | UUID | None = None) -> Acquiring[Connection]:
+        """`Session.claim` for asyncio. Await the result, or use it in `async with`."""
         ownership = Ownership(self._core, namespace, key, max_hold)
         return Acquiring(ownership, lambda: claim(ownership, integer("epoch", epoch), writer))
 
@@ -194,7 +262,7 @@ class AsyncSession(Generic[Connection]):
                    wait: Duration | None = None, max_hold: Duration | None = None, *,
                    min_interval: Duration | None = None, on_overtaken: OnOvertaken | None = None
                    ) -> AsyncIterator[AsyncOwner[Connection] | None]:
-        """`on_overtaken` may be an async function."""
+        """`Session.once` for asyncio. `on_overtaken` may be an async function."""
         job = Job(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._core, namespace, key, max_hold, job)
         if await is_due(ownership, wait, on_overtaken):
@@ -206,9 +274,16 @@ class AsyncSession(Generic[Connection]):
     def join(self, namespace: str, shards: int,
              work: Callable[[AsyncShard[Connection]], Awaitable[object]] | None = None,
              drain: Duration = 10, warmup: Duration = 10) -> Joining[Connection]:
-        """Each shard's `work` is a task, which is cancelled when the shard is lost by a stall."""
+        """`Session.join` for asyncio. Await the result, or use it in `async with`.
+
+        Args:
+            work: An async function, which runs as a task for each shard that the member gains. The
+                task is cancelled if it outlasts the drain, or if the shard is lost by a stall. An
+                error is handled as in `Session.join`.
+        """
         return Joining(Member(self._core, namespace, shards, work, drain, warmup,
                               partial(shard_for, AsyncShard)))
 
     async def locate(self, namespace: str, shards: int, key: Key) -> str | None:
+        """`Session.locate` for asyncio."""
         return await locate(self._core, namespace, shards, key)

@@ -79,11 +79,13 @@ class Page:
             return self.link(name.replace("\\", ""), plain)
 
         return re.sub(r"(?s:```.*?```)|`(?P<quoted>[^`]+)`|docs/(?P<page>[\w/-]+\.md(#[\w-]+)?)"
-                      r"|\b(?P<bare>[A-Z]\w+(\.|::)(\w|\\_)+|[A-Z][a-z]+[A-Z]\w+)", replace, text)
+                      r"|\b(?P<bare>[A-Z]\w+(\.|::)(\w|\\_)+(\(\))?|[A-Z][a-z]+[A-Z]\w+)",
+                      replace, text)
 
     def item(self, one: Entry) -> str:
         """A field or a parameter."""
-        facts = [self.link(one.signature, one.signature)] if one.signature else []
+        kind = re.split(r"[<\[]| \| (None|null)$", one.signature)[0]  # `Work` of `Work<Db, T>`
+        facts = [self.link(one.signature, kind)] if one.signature else []
         facts += [f"default `{one.default}`"] if one.default else []
         head = f"- **`{short(one.name)}`**" + (f" ({', '.join(facts)})" if facts else "")
         return f"{head}: {self.linked(' '.join(one.text.split()))}" if one.text else head
@@ -102,8 +104,8 @@ class Page:
                 yield f"**Returns** {self.linked(one.returns)}"
             if one.errors:
                 yield f"**{RAISES[self.language]}**"
-                yield "\n".join("- " + self.linked(" ".join(f"{kind and f'`{kind}`'} {why}".split()))
-                                for kind, why in one.errors)
+                lines = (f"`{kind}` {why}" if kind else why for kind, why in one.errors)
+                yield "\n".join("- " + self.linked(" ".join(line.split())) for line in lines)
 
     def members(self, name: str) -> list[Entry]:
         return [one for one in self.entries if one.parent == name]

@@ -21,22 +21,27 @@ function add(node, parent = '') {
   const own = node.name?.getText() ?? parent;  // a constructor has its class's name
   const name = parent && !own.startsWith('[') ? `${parent}.${own}` : parent + own;
   const comment = ts.getJSDocCommentsAndTags(node).findLast(ts.isJSDoc);
-  if (!comment && entries.at(-1)?.name === name) {  // an overload shares the comment before it
-    entries.at(-1).signature += `\n${signatureOf(node)}`;
-    return;
-  }
   const tags = (kind) => (comment?.tags ?? []).filter((tag) => tag.tagName.text === kind);
+  // The first overload has the comment of all, and the longest has all parameters.
+  const overloads = (node.parent.members ?? node.parent.statements)
+    .filter((other) => (other.name?.getText() ?? parent) === own);
+  if (node !== overloads[0]) return;
+  const [parameters] = overloads.map((one) => one.parameters ?? []).sort((a, b) => b.length - a.length);
   const isField = ts.isPropertySignature(node) || ts.isPropertyDeclaration(node);
   entries.push({
     name,
     parent,
     is_field: isField,
     // D is the options' type parameter, for which every call passes Duration.
-    signature: isField ? oneLine(node.type).replace(/^D$/, 'Duration') : signatureOf(node),
+    signature: isField ? oneLine(node.type).replace(/^D$/, 'Duration') : overloads.map(signatureOf).join('\n'),
     text: textOf(comment),
     default: textOf(tags('defaultValue')[0]),
     bases: (node.heritageClauses ?? []).flatMap(({ types }) => types.map((type) => oneLine(type.expression))),
-    parameters: tags('param').map((tag) => ({ name: tag.name.getText(), signature: '', text: textOf(tag) })),
+    parameters: parameters.map((one) => ({
+      name: one.name.text,
+      signature: oneLine(one.type),
+      text: textOf(tags('param').find((tag) => tag.name.text === one.name.text)),
+    })),
     returns: textOf(tags('returns')[0]),
     errors: tags('throws').map((tag) => [tag.typeExpression?.type.getText() ?? '', textOf(tag)]),
   });

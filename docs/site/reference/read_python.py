@@ -20,7 +20,7 @@ def items(thing: Any, kind: str) -> list[Any]:
 
 
 def parameters_of(thing: Any) -> list[Any]:
-    if thing.is_class:  # only the library constructs a class whose docstring has no arguments
+    if thing.is_class:
         return parameters_of(thing.members["__init__"]) if "__init__" in thing.members else []
     return [one for one in thing.parameters if one.name != "self"]
 
@@ -47,6 +47,7 @@ def describe(thing: Any, twin: Any, parent: str = "") -> Entry:
         return Entry(name, shown, text, parent, is_field=bool(parent))
     described = {one.name: one.description
                  for one in items(twin, "parameters") + items(thing, "parameters")}
+    # A class that documents no arguments is one that only the library constructs.
     parameters = parameters_of(thing) if described or not thing.is_class else []
     return Entry(
         name, signature(thing, parameters), text, parent,
