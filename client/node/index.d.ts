@@ -3,12 +3,18 @@
 
 /** A better-sqlite3 `Database`. Only its shape is named, so that neither driver is required. */
 export interface SqliteDatabase {
-  /** The driver's method, by which the type is recognised. */
+  /**
+   * The driver's method, by which the type is recognised.
+   * @param path The extension's file.
+   */
   loadExtension(path: string): unknown;
 }
 /** A `pg.Client`, connected or not. */
 export interface PgClient {
-  /** The driver's method, by which the type is recognised. */
+  /**
+   * The driver's method, by which the type is recognised.
+   * @param text The text to quote.
+   */
   escapeLiteral(text: string): string;
 }
 /** A connection of either driver. */
@@ -73,7 +79,10 @@ export interface Warning {
 
 /** Receives a session's warnings. `console` is one. */
 export interface Logger {
-  /** Gets each warning. If it throws or rejects, the warning becomes a process warning. */
+  /**
+   * Is called for each warning. If it throws or rejects, the warning becomes a process warning.
+   * @param warning What happened, and to which key.
+   */
   warn(warning: Warning): unknown;
 }
 

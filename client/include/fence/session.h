@@ -55,7 +55,6 @@ class Cancellation {
 // has no code.
 class Cancelled : public Contended {
  public:
-  // Has the constructor of Contended.
   using Contended::Contended;
 };
 

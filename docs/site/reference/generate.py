@@ -8,7 +8,7 @@ import subprocess
 import sys
 from collections import Counter
 from pathlib import Path
-from typing import Any, Iterator
+from typing import Any, Iterable, Iterator
 
 import read_cpp
 import read_python
@@ -22,15 +22,15 @@ FIRST = {
         Refused Contended Conflict SetupError ConnectionLost UnknownOutcome lead_async AsyncSession
         AsyncOwner AsyncFleet AsyncShard""",
     "node": """lead LeadOptions Session SessionOptions AcquireOptions OnceOptions JoinOptions
-        Session.Session Session.acquire Session.once Session.join Session.locate Owner
+        Session.constructor Session.acquire Session.once Session.join Session.locate Owner
         Owner.transaction Owner.assertOn Owner.finish Owner.wrap Fleet Shard FenceError Refused
         Contended Conflict SetupError ConnectionLost UnknownOutcome load loadablePath sqlEdition
         shardOf""",
     "go": """Session NewSession Session.Lead Session.Acquire Session.Once Session.OncePer
-        Session.Join SessionOption WithLease Option Work Owner Owner.Transact Owner.Assert
-        Owner.Finish Fleet JoinOption ShardWork Shard Error""",
+        Session.Join SessionOption WithLease Option WithWait Work Owner Owner.Transact
+        Owner.Assert Owner.Finish Fleet JoinOption ShardWork Shard Error""",
     "cpp": """Session SessionOptions AcquireOptions Schedule Owner OwnerOptions Database Options
-        Transaction Error ErrorKind Detail Log""",
+        Transaction Error ErrorKind Detail Cancellation Cancelled Waiting Log""",
 }
 RAISES = {"python": "Raises", "node": "Throws"}
 
@@ -43,8 +43,14 @@ def run_reader(*command: str | Path) -> list[Entry]:
     return entries
 
 
-def anchor(name: str) -> str:
-    return re.sub(r"[^\w-]", "", name).lower()
+def anchors(headings: Iterable[str]) -> dict[str, str]:
+    """By GitHub's rule, which numbers a repeat: `ErrorKind` follows `Error::kind`."""
+    found, seen = {}, Counter[str]()
+    for heading in headings:
+        anchor = re.sub(r"[^\w-]", "", heading).lower()
+        found[heading] = f"{anchor}-{seen[anchor]}".removesuffix("-0")
+        seen[anchor] += 1
+    return found
 
 
 def short(name: str) -> str:
@@ -57,11 +63,9 @@ class Page:
         first = FIRST[language].split()
         self.language = language
         self.entries = sorted(entries, key=lambda one: (first + [one.name]).index(one.name))
-        headings = {one.name for one in entries if not one.is_field}
-        # Generators number a repeated anchor in different ways, so nothing links to one.
-        uses = Counter(map(anchor, headings))
-        self.anchors = {name: anchor(name) for name in headings if uses[anchor(name)] == 1}
-        self.anchors |= {one.name: anchor(one.parent) for one in entries if one.is_field}
+        self.anchors = anchors(name for chapter in self.headings("")
+                               for name in [chapter, *self.headings(chapter)])
+        self.anchors |= {one.name: self.anchors[one.parent] for one in entries if one.is_field}
 
     def link(self, label: str, name: str) -> str:
         return f"[`{label}`](#{self.anchors[name]})" if name in self.anchors else f"`{label}`"
@@ -71,7 +75,8 @@ class Page:
         qualified or have two capitals, or `Work` at the start of a sentence would be one."""
         def replace(found: re.Match[str]) -> str:
             if found["page"]:
-                return f"[{found[0]}](../{found['page']})"
+                title = Path(found[0].partition("#")[0]).read_text("utf-8").partition("\n")[0]
+                return f"[{title.lstrip('# ')}](../{found['page']})"
             name = found["quoted"] or found["bare"] or ""
             plain = name.replace("\\", "").removesuffix("()")
             if plain == within or plain not in self.anchors:
@@ -110,11 +115,14 @@ class Page:
     def members(self, name: str) -> list[Entry]:
         return [one for one in self.entries if one.parent == name]
 
+    def headings(self, parent: str) -> list[str]:
+        return list(dict.fromkeys(one.name for one in self.members(parent) if not one.is_field))
+
     def inherited(self, name: str) -> list[Entry]:
         bases = [base for one in self.entries if one.name == name for base in one.bases]
-        own = {short(one.name) for one in self.members(name)}
+        own = {short(one.name) for one in self.members(name)} | {"constructor", *bases}
         found = {short(one.name): one for base in bases
-                 for one in self.members(base) + self.inherited(base) if short(one.name) != base}
+                 for one in self.members(base) + self.inherited(base)}
         return [one for member, one in found.items() if member not in own]
 
     def chapter(self, name: str) -> Iterator[str]:
@@ -128,13 +136,13 @@ class Page:
         if inherited:
             links = [self.link(short(one.name), one.name) for one in inherited]
             yield f"**Inherited:** {', '.join(links)}"
-        for member in dict.fromkeys(one.name for one in members if not one.is_field):
+        for member in self.headings(name):
             yield from self.section("###", member)
             yield "\n".join(map(self.item, self.members(member)))  # of a nested enumeration
 
     def markdown(self) -> str:
-        names = dict.fromkeys(one.name for one in self.entries if not one.parent)
-        return "\n\n".join(part for name in names for part in self.chapter(name) if part) + "\n"
+        parts = (part for name in self.headings("") for part in self.chapter(name))
+        return "\n\n".join(filter(None, parts)) + "\n"
 
 
 def main() -> None:

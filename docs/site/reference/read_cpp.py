@@ -25,9 +25,8 @@ WARN_AS_ERROR = YES
 
 def code(element: Element, path: str) -> str:
     """Source text, spaced as the headers are."""
-    text = " ".join("".join(element.find(path).itertext()).split()  # type: ignore[union-attr]
-                    if element.find(path) is not None else [])
-    return re.sub(r"(?<=<) | (?=[>&*])", "", text)
+    text = "".join(part for found in element.findall(path) for part in found.itertext())
+    return re.sub(r"(?<=<) | (?=[>&*])", "", " ".join(text.split()))
 
 
 def markdown(element: Element) -> str:
@@ -42,17 +41,20 @@ def markdown(element: Element) -> str:
     return re.sub(r"(^  .*\n)+|^.+\n", block, text, flags=re.M).strip()
 
 
+def parameter(element: Element) -> str:
+    declared = f"{code(element, 'type')} {code(element, 'declname')}".strip()
+    return f"{declared} = {code(element, 'defval')}".removesuffix(" = ")
+
+
 def template(element: Element) -> str:
-    names = [f"{code(one, 'type')} {code(one, 'declname')}".strip()
-             for one in element.findall("templateparamlist/param")]
+    names = list(map(parameter, element.findall("templateparamlist/param")))
     return f"template <{', '.join(names)}>\n" if names else ""
 
 
 def function(member: Element) -> str:
     words = [word for word in ("static", "explicit") if member.get(word) == "yes"]
-    head = " ".join([*words, code(member, "type"), code(member, "name")]).replace("  ", " ").strip()
-    parameters = [f"{code(one, 'type')} {code(one, 'declname')} = {code(one, 'defval')}"
-                  .removesuffix(" = ").strip() for one in member.findall("param")]
+    head = " ".join(filter(None, [*words, code(member, "type"), code(member, "name")]))
+    parameters = list(map(parameter, member.findall("param")))
     tail = code(member, "argsstring").rpartition(")")[2].replace("=", " = ")
     return template(member) + call(head, parameters, tail.removesuffix(" = 0")) + ";"
 
@@ -64,6 +66,7 @@ def members(compound: Element, owner: Entry | None) -> Iterator[Entry]:
         name = f"{parent}::{own}" if parent else own
         if kind == "variable":
             value = re.sub(r"^= |^\{(.*)\}$", r"\1", code(member, "initializer"))
+            value += " ms" * (code(member, "type") == "Duration" and value.isdigit())
             static = "static " * (member.get("static") == "yes")
             yield Entry(name, static + code(member, "type"), text, parent, True,
                         "" if static else value)
@@ -93,16 +96,17 @@ def entries(headers: Path) -> list[Entry]:
             filter=Path(__file__).with_name("doxygen_filter.py")))
         compounds = [parse(path).findall("compounddef")[0] for path in Path(output, "xml").iterdir()
                      if re.fullmatch(r"(class|struct|namespace)fence.*\.xml", path.name)]
-    found = []
+    found: list[Entry] = []
     for one in sorted(compounds, key=lambda one: (one.get("kind") == "namespace", position(one))):
         if one.get("kind") == "namespace":
-            found += list(members(one, None))
+            # The members of an inline namespace are listed in its parent too.
+            found += [entry for entry in members(one, None) if entry not in found]
         elif one.get("prot") == "public":
             name = code(one, "compoundname").rpartition("::")[2]
-            bases = [re.sub(r"^fence::(client::)?", "", base.text or "")
-                     for base in one.findall("basecompoundref")]
-            head = f"{one.get('kind')} {name}" + "".join(f" : public {base}" for base in bases)
+            base = re.sub(r"^fence::(client::)?", "", code(one, "basecompoundref"))
+            head = f"{one.get('kind')} {name}" + (f" : public {base}" if base else "")
             include = f"#include <fence/{Path(position(one)[0]).name}>\n\n"
-            owner = Entry(name, f"{include}{template(one)}{head};", markdown(one), bases=bases)
+            owner = Entry(name, f"{include}{template(one)}{head};", markdown(one),
+                          bases=re.findall(r"^\w+", base))
             found += [owner, *members(one, owner)]
     return found
