@@ -12,6 +12,11 @@ class FenceError(Exception):
     """The base class of Fence's exceptions. Neither its message nor its attributes contain a
     writer.
 
+    Args:
+        message: The error's text.
+        code: Becomes the attribute `code`.
+        detail: Becomes the attribute `detail`. None is an empty dict.
+
     Attributes:
         code (str | None): Fence's error code, such as `ZF001`, or None if the client found the
             fault.

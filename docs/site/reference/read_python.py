@@ -62,6 +62,7 @@ def with_members(thing: Any, twin: Any, exported: set[str]) -> Iterator[Entry]:
     if not thing.is_class:
         return
     entry.bases = [base.name for base in thing.resolved_bases if base.name in exported]
+    entry.signature += "".join(f"({base})" for base in entry.bases)
     attributes = {one.name: one for one in items(twin, "attributes")}
     for name, one in attributes.items():
         yield Entry(f"{thing.name}.{name}", str(one.annotation), one.description, thing.name, True)

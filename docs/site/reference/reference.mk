@@ -1,5 +1,5 @@
-# The clients' references, from their own comments and types. The site appends each
-# $(BUILD)/docs/reference/LANGUAGE.md to docs/reference/LANGUAGE.md. `scripts/deps docs` has the tools.
+# The clients' references, from their own comments and types. The site appends each to the page of
+# the same name in docs/reference. `scripts/deps docs` has the tools.
 
 REFERENCE := docs/site/reference
 REFERENCE_OUTPUT := $(BUILD)/docs/reference
