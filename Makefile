@@ -80,7 +80,7 @@ all: sqlite  ## build the extensions and the client, if their headers are found
 
 help:
 	@sed -nE 's/^([a-z-]+):.*## /\1\t/p; s/^## ([^:]+): /\1\t/p' Makefile client/client.mk regress/suites.mk \
-	  bench/bench.mk packaging/packages.mk | expand -t 16
+	  bench/bench.mk packaging/packages.mk docs/site/site.mk | expand -t 16
 
 deps:
 	@scripts/deps check
@@ -230,6 +230,7 @@ include client/client.mk
 include packaging/packages.mk
 include regress/suites.mk
 include bench/bench.mk
+include docs/site/site.mk
 
 # ---- the rest --------------------------------------------------------------
 

@@ -1,0 +1,130 @@
+"""Gives MkDocs the manual where it lies in the repository, and every file that the manual links to.
+
+A page is known by its path in the repository, so MkDocs resolves and checks the links as they are
+written for GitHub. The functions named on_* are MkDocs's events.
+"""
+import os
+import re
+from collections import Counter
+from pathlib import Path
+from typing import Any, Iterator
+
+from mkdocs.exceptions import PluginError  # type: ignore[import]
+from mkdocs.structure.files import File, InclusionLevel  # type: ignore[import]
+
+TOP = Path(__file__).resolve().parents[2]
+GENERATED = {f"docs/reference/{client}.md" for client in ("python", "node", "go", "cpp")}
+LINK = re.compile(r"\]\(([^)#:\s]+)[)#]")
+PICTURES = (".svg", ".png")
+LONGEST_HIGHLIGHTED = 100_000  # characters; fence.sql would take seconds to build and to show
+# A page's weight in the search, by the first pattern that fits. The search prefers short sections
+# and rare words: unweighted, it would rank the table of errors last, and fence_assert_shard above
+# fence_assert.
+WEIGHTS = {r"docs/reference/errors": 3,
+           r"docs/\w+/(shards?|locks|delegation|citus)\.": 0.5,
+           r"docs/reference/(python|node|go|cpp)\.": 0.5,
+           r"docs/(guide|reference)/": 1.5,
+           r"docs/(?!internals)|examples/|README": 1,
+           r"": 0.2}
+
+
+class Source(File):  # type: ignore[misc]
+    """A file or folder that is not Markdown, shown as a page, because a server would offer most
+    of them for download only."""
+
+    def is_documentation_page(self) -> bool:
+        return True
+
+
+def address(path: str) -> str:
+    """Many servers hide what begins with a dot, such as .github."""
+    return re.sub(r"(^|/)\.", r"\1", path)
+
+
+def listing(folder: Path) -> str:
+    return "".join(f"- [`{entry.name}`]({folder.name}/{entry.name})\n"
+                   for entry in sorted(folder.iterdir())
+                   if not re.match(r"\.|__pycache__|node_modules", entry.name))
+
+
+def code(file: Path) -> str:
+    text = file.read_text("utf-8", errors="replace")
+    language = file.suffix[1:] if len(text) < LONGEST_HIGHLIGHTED else ""
+    fence = "`" * 10
+    return (f'<a download href="{address(file.name)}">Download</a>\n\n'
+            f"{fence}{language}\n{text}\n{fence}\n")
+
+
+def files_for(path: str, config: Any) -> Iterator[Any]:
+    """What the site has for a path of the repository."""
+    place = TOP / path
+    if path in GENERATED:
+        generated = Path(config.extra["references"], place.name)
+        if not generated.exists():
+            raise PluginError(f"{generated} is missing; `make docs` generates it")
+        yield File.generated(config, path, content=f"{place.read_text('utf-8')}\n"
+                                                   f"{generated.read_text('utf-8')}")
+    elif path.endswith((".md", *PICTURES)):
+        yield File.generated(config, path, abs_src_path=str(place))
+    else:
+        body = listing(place) if place.is_dir() else code(place)
+        page = Source.generated(config, path, content=f"# `{path}`\n\n{body}")
+        page.dest_uri = f"{address(path)}.html"
+        yield page
+        if place.is_file():
+            download = File.generated(config, f"{path}.download", abs_src_path=str(place))
+            download.dest_uri = address(path)
+            yield download
+
+
+def expand(nav: Any, named: str) -> Any:
+    """Replaces each pattern in the navigation with its pages, except those in `named`."""
+    if isinstance(nav, dict):
+        return {title: expand(entry, named) for title, entry in nav.items()}
+    if not isinstance(nav, list):
+        return nav
+    entries = []
+    for entry in nav:
+        if isinstance(entry, str) and "*" in entry:
+            entries += [path for path in matching(entry) if repr(path) not in named]
+        else:
+            entries.append(expand(entry, named))
+    return entries
+
+
+def matching(pattern: str) -> list[str]:
+    return sorted(str(path.relative_to(TOP)) for path in TOP.glob(pattern))
+
+
+def on_config(config: Any) -> None:
+    config.nav = expand(config.nav, repr(config.nav))
+
+
+def on_files(files: Any, config: Any) -> None:
+    manual = ["README.md", *matching("docs/**/*.md")]
+    waiting = list(manual)
+    while waiting:
+        path = waiting.pop()
+        # MkDocs reports a link to what is left out here.
+        if path in files.src_uris or path.startswith("..") or not (TOP / path).exists():
+            continue
+        for file in files_for(path, config):
+            file.inclusion = (InclusionLevel.INCLUDED if path in manual
+                              else InclusionLevel.NOT_IN_NAV)
+            files.append(file)
+        if path.endswith(".md") or (TOP / path).is_dir():
+            waiting += [os.path.relpath((TOP / path).parent / link, TOP)
+                        for link in LINK.findall(files.src_uris[path].content_string)]
+
+
+def on_page_markdown(markdown: str, page: Any, config: Any, files: Any) -> None:
+    seen: Counter[str] = Counter()
+
+    def github_anchor(heading: str, separator: str) -> str:
+        anchor = re.sub(r"[^\w\- ]", "", heading).strip().lower().replace(" ", separator)
+        seen[anchor] += 1
+        return anchor if seen[anchor] == 1 else f"{anchor}-{seen[anchor] - 1}"
+
+    config.mdx_configs["toc"]["slugify"] = github_anchor
+    weight = next(WEIGHTS[pattern] for pattern in WEIGHTS if re.match(pattern, page.file.src_uri))
+    page.meta["search"] = {"exclude": isinstance(page.file, Source), "boost": weight}

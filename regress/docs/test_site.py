@@ -1,0 +1,157 @@
+"""`make docs`: what fails its build, and the site in a browser, served from a sub-path."""
+import functools
+import http.server
+import json
+import os
+import re
+import shutil
+import threading
+
+import pytest
+from commands import BUILD, run, succeed
+from pgserver import TOP
+from program import LONGEST, wait_until
+
+SITE = TOP / BUILD / "site"
+PYTHON = TOP / BUILD / "docs-tools/bin/python"
+PHONE = {"width": 375, "height": 700, "deviceScaleFactor": 1, "mobile": False}
+
+pytestmark = pytest.mark.skipif(
+    not PYTHON.exists(), reason="MkDocs is not installed; `scripts/deps docs` needs micromamba")
+
+
+@pytest.fixture
+def build_with(tmp_path):
+    """Builds a manual of two pages with the real configuration, and with some files changed."""
+    def build(changes):
+        shutil.copytree(TOP / "docs/site", tmp_path / "docs/site")
+        files = {"docs/site/small.yml": "INHERIT: mkdocs.yml\nnav: [README.md, docs/reference/*]",
+                 "README.md": "# Home\n[a](docs/reference/go.md#a--b_ct-1) [b](example/)",
+                 "docs/reference/go.md": "# Go\n## A & `b_c<T>`",
+                 "generated/go.md": "## A & `b_c<T>`",
+                 "example/README.md": "# Example\n[c](../.hidden/run.sh)",
+                 ".hidden/run.sh": "echo '<b>'", **changes}
+        for path, text in files.items():
+            if text is not None:
+                (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+                (tmp_path / path).write_text(text)
+        return run(PYTHON, "-m", "mkdocs", "build", "-f", tmp_path / "docs/site/small.yml",
+                   "-d", tmp_path / "site",
+                   env={**os.environ, "FENCE_REFERENCES": str(tmp_path / "generated")})
+    return build
+
+
+def test_linked_files_are_included_and_not_searched(build_with, tmp_path):
+    status, output = build_with({})
+    assert status == 0, output
+    site = tmp_path / "site"
+    assert 'href="../hidden/run.sh.html"' in (site / "example/index.html").read_text()
+    assert "&lt;b&gt;" in (site / "hidden/run.sh.html").read_text()
+    assert (site / "hidden/run.sh").read_text() == "echo '<b>'"
+    index = json.loads((site / "search/search_index.json").read_text())
+    assert {entry["location"].partition("#")[0] for entry in index["docs"]} == {
+        "index.html", "docs/reference/go.html", "example/index.html"}
+
+
+@pytest.mark.parametrize("changes, complaint", [
+    pytest.param({"README.md": "[a](docs/gone.md)"}, "docs/gone.md", id="link"),
+    pytest.param({"README.md": "[a](docs/reference/go.md#gone)"}, "#gone", id="anchor"),
+    pytest.param({".hidden/run.sh": None}, "run.sh", id="link of an included file"),
+    pytest.param({"docs/new.md": "# New"}, "docs/new.md", id="page outside the navigation"),
+    pytest.param({"generated/go.md": None}, "go.md is missing", id="generated reference")])
+def test_a_fault_fails_the_build(build_with, changes, complaint):
+    status, output = build_with(changes)
+    assert status == 1 and complaint in output, output
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    """The address of the real site."""
+    succeed("make", "-s", f"BUILD={BUILD}", "docs")
+    root = tmp_path_factory.mktemp("www")
+    (root / "manual").symlink_to(SITE)
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=root)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield f"http://127.0.0.1:{server.server_port}/manual/"
+        server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def chromium():
+    reason = "Chromium or Selenium is not installed; run `scripts/deps browser`"
+    webdriver = pytest.importorskip("selenium.webdriver", reason=reason)
+    if not shutil.which("chromedriver"):
+        pytest.skip(reason)
+    options = webdriver.ChromeOptions()
+    for flag in ("--headless --disable-gpu --disable-quic --no-first-run --disable-sync"
+                 " --disable-background-networking --disable-component-update"
+                 " --window-size=1400,900").split():
+        options.add_argument(flag)
+    # A request to another host is logged, and goes nowhere.
+    options.add_argument("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+    if os.geteuid() == 0:
+        options.add_argument("--no-sandbox")
+    options.set_capability("goog:loggingPrefs", {"performance": "ALL"})
+    service = webdriver.chrome.service.Service(shutil.which("chromedriver"))
+    with webdriver.Chrome(service=service, options=options) as driver:
+        yield driver
+
+
+@pytest.fixture
+def browser(chromium, site):
+    """Fails the test if a page asks for anything outside the site, or for a file that it lacks."""
+    yield chromium
+    events = [json.loads(line["message"])["message"] for line in chromium.get_log("performance")]
+    asked = {event["params"]["request"]["url"] for event in events
+             if event["method"] == "Network.requestWillBeSent"}
+    fetched = {re.split("[?#]", url)[0] for url in asked if not url.startswith("data:")}
+    assert fetched and [url for url in fetched if not url.startswith(site)
+                        or not (SITE / url.removeprefix(site)).exists()] == []
+
+
+@pytest.mark.parametrize("query, expected, among_first", [
+    ("ZF005", r"docs/(reference/errors|operations/troubleshooting)\.html", 1),
+    ("max_stall", r"docs/guide/leases\.html.*#stalls$", 3),
+    ("outbox", r"examples/recipes/.*#.*outbox", 1),
+    ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
+def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_first):
+    browser.get(site)
+    box = browser.find_element("name", "query")
+    box.click()
+    box.send_keys(query)
+
+    def results():
+        """Each links to its page with the query, which tells them from those for fewer letters."""
+        return browser.execute_script(
+            "return [...document.querySelectorAll('.md-search-result__item')]"
+            ".map((page) => [...page.querySelectorAll(':scope > a')].pop())"
+            ".filter((link) => new URL(link.href).searchParams.get('h') === arguments[0])",
+            query.lower())
+
+    first = wait_until(results, 2 * LONGEST)[:among_first]
+    addresses = [link.get_attribute("href") for link in first]
+    right = [link for link, address in zip(first, addresses) if re.search(expected, address)]
+    assert right, addresses
+    right[0].click()
+    wait_until(lambda: re.search(expected, browser.current_url))
+    assert query.lower() in browser.find_element("tag name", "article").text.lower()
+
+
+def test_no_page_is_wider_than_a_phone(browser, site):
+    index = json.loads((SITE / "search/search_index.json").read_text())
+    pages = {entry["location"].partition("#")[0] for entry in index["docs"]}
+    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", PHONE)
+    # Or each page would spend a second on indexing the manual.
+    browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": ["*/search_index.json"]})
+    try:
+        too_wide = []
+        for page in sorted(pages) + ["LICENSE.html", "regress/matrix.html"]:
+            browser.get(site + page)
+            if browser.execute_script("const page = document.documentElement;"
+                                      "return page.scrollWidth > page.clientWidth"):
+                too_wide.append(page)
+        assert len(pages) > 50 and too_wide == []
+    finally:
+        browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": []})
+        browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
