@@ -15,12 +15,13 @@ from mkdocs.structure.files import File, InclusionLevel  # type: ignore[import]
 TOP = Path(__file__).resolve().parents[2]
 GENERATED = {f"docs/reference/{client}.md" for client in ("python", "node", "go", "cpp")}
 LINK = re.compile(r"\]\(([^)#:\s]+)[)#]")
+ERRORS = "docs/reference/errors.md"
+ERROR_ROW = re.compile(r"<tr>(\s*<td>((ZF\d{3}).*?)</td>(.*?)</tr>)", re.S)
 PICTURES = (".svg", ".png")
 LONGEST_HIGHLIGHTED = 100_000  # characters; fence.sql would take seconds to build and to show
-# A page's weight in the search, by the first pattern that fits. The search prefers short sections
-# and rare words: unweighted, it would rank the table of errors last, and fence_assert_shard above
-# fence_assert.
-WEIGHTS = {r"docs/reference/errors": 3,
+# A page's weight in the search, by the first pattern that fits. The search prefers rare words:
+# unweighted, it would rank fence_assert_shard above fence_assert.
+WEIGHTS = {r"docs/guide/leases": 2.5,
            r"docs/\w+/(shards?|locks|delegation|citus)\.": 0.5,
            r"docs/reference/(python|node|go|cpp)\.": 0.5,
            r"docs/(guide|reference)/": 1.5,
@@ -128,3 +129,14 @@ def on_page_markdown(markdown: str, page: Any, config: Any, files: Any) -> None:
     config.mdx_configs["toc"]["slugify"] = github_anchor
     weight = next(WEIGHTS[pattern] for pattern in WEIGHTS if re.match(pattern, page.file.src_uri))
     page.meta["search"] = {"exclude": isinstance(page.file, Source), "boost": weight}
+
+
+def on_post_page(output: str, page: Any, config: Any) -> str:
+    """Makes each row of the table of errors a result of the search, which knows only sections."""
+    if page.file.src_uri != ERRORS:
+        return output
+    for _, title, number, cells in ERROR_ROW.findall(output):
+        config.plugins["material/search"].search_index.entries.append({
+            "location": f"{page.url}#{number}", "title": title.rstrip(" *"), "boost": 3,
+            "text": f"<p>{re.sub('<.*?>', '', cells)}</p>"})
+    return ERROR_ROW.sub(r'<tr id="\3">\1', output)

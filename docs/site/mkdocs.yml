@@ -43,7 +43,8 @@ markdown_extensions:
 plugins:
   - search:
       # Not the underscore, so that max_stall is one word. Not the point of 0.5 either.
-      separator: '[\s\-,:;!?=*|/"''`()\[\]{}]+|\.(?!\d)|&[lg]t;'
+      # The prefix of fence.failover_wait is dropped, or it would match every function's name.
+      separator: '\bfence\.(?=[a-z]+_)|[\s\-,:;!?=*|/"''`()\[\]{}]+|\.(?!\d)|&[lg]t;'
 
 # The common path comes first. A pattern stands for the pages that no other line names.
 nav:
@@ -114,6 +115,7 @@ nav:
       - Reference of record locks: docs/reference/delegation.md
       - docs/operations/citus.md
   - Internals:
+      - Overview: docs/internals/README.md
       - docs/internals/architecture.md
       - docs/internals/*.md
       - CONTRIBUTING.md

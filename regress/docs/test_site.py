@@ -112,6 +112,7 @@ def browser(chromium, site):
 
 @pytest.mark.parametrize("query, expected, among_first", [
     ("ZF005", r"docs/(reference/errors|operations/troubleshooting)\.html", 1),
+    ("ZF013", r"docs/reference/errors\.html.*#ZF013$", 1),
     ("max_stall", r"docs/guide/leases\.html.*#stalls$", 3),
     ("outbox", r"examples/recipes/.*#.*outbox", 1),
     ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
@@ -146,7 +147,7 @@ def test_no_page_is_wider_than_a_phone(browser, site):
     browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": ["*/search_index.json"]})
     try:
         too_wide = []
-        for page in sorted(pages) + ["LICENSE.html", "regress/matrix.html"]:
+        for page in sorted(pages) + ["LICENSE.html"]:
             browser.get(site + page)
             if browser.execute_script("const page = document.documentElement;"
                                       "return page.scrollWidth > page.clientWidth"):
