@@ -14,7 +14,18 @@ from program import LONGEST, wait_until
 
 SITE = TOP / BUILD / "site"
 PYTHON = TOP / BUILD / "docs-tools/bin/python"
-PHONE = {"width": 375, "height": 700, "deviceScaleFactor": 1, "mobile": False}
+# By how many pixels a page is wider than a phone.
+OVERFLOW = """
+const [src, done] = arguments;
+const frame = Object.assign(document.createElement('iframe'),
+                            { src, width: 375, sandbox: 'allow-same-origin' });
+frame.onload = () => {
+  const page = frame.contentDocument.documentElement;
+  done(page.scrollWidth - page.clientWidth);
+  frame.remove();
+};
+document.body.append(frame);
+"""
 
 pytestmark = pytest.mark.skipif(
     not PYTHON.exists(), reason="MkDocs is not installed; `scripts/deps docs` needs micromamba")
@@ -111,13 +122,13 @@ def browser(chromium, site):
 
 
 @pytest.mark.parametrize("query, expected, among_first", [
-    ("ZF005", r"docs/(reference/errors|operations/troubleshooting)\.html", 1),
-    ("ZF013", r"docs/reference/errors\.html.*#ZF013$", 1),
+    ("ZF005", r"docs/reference/errors\.html.*#ZF005$", 1),
     ("max_stall", r"docs/guide/leases\.html.*#stalls$", 3),
     ("outbox", r"examples/recipes/.*#.*outbox", 1),
     ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
 def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_first):
-    browser.get(site)
+    if not browser.current_url.startswith(site):  # each page that opens indexes the manual again
+        browser.get(site)
     box = browser.find_element("name", "query")
     box.click()
     box.send_keys(query)
@@ -140,19 +151,9 @@ def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_
 
 
 def test_no_page_is_wider_than_a_phone(browser, site):
+    """Each page is shown in a frame without its scripts, which would double the time."""
     index = json.loads((SITE / "search/search_index.json").read_text())
-    pages = {entry["location"].partition("#")[0] for entry in index["docs"]}
-    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", PHONE)
-    # Or each page would spend a second on indexing the manual.
-    browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": ["*/search_index.json"]})
-    try:
-        too_wide = []
-        for page in sorted(pages) + ["LICENSE.html"]:
-            browser.get(site + page)
-            if browser.execute_script("const page = document.documentElement;"
-                                      "return page.scrollWidth > page.clientWidth"):
-                too_wide.append(page)
-        assert len(pages) > 50 and too_wide == []
-    finally:
-        browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": []})
-        browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+    pages = {entry["location"].partition("#")[0] for entry in index["docs"]} | {"LICENSE.html"}
+    browser.get(site)
+    assert len(pages) > 50 and [page for page in sorted(pages)
+                                if browser.execute_async_script(OVERFLOW, site + page)] == []
