@@ -65,10 +65,11 @@ def test_linked_files_are_included_and_not_searched(build_with, tmp_path):
 
 
 @pytest.mark.parametrize("changes, complaint", [
-    pytest.param({"README.md": "[a](docs/gone.md)"}, "docs/gone.md", id="link"),
+    pytest.param({"README.md": "[a](gone.md)"}, "gone.md", id="link"),
     pytest.param({"README.md": "[a](docs/reference/go.md#gone)"}, "#gone", id="anchor"),
     pytest.param({".hidden/run.sh": None}, "run.sh", id="link of an included file"),
-    pytest.param({"docs/new.md": "# New"}, "docs/new.md", id="page outside the navigation"),
+    pytest.param({"docs/not.listed.md": "# New"}, "not.listed.md",
+                 id="page outside the navigation"),
     pytest.param({"generated/go.md": None}, "go.md is missing", id="generated reference")])
 def test_a_fault_fails_the_build(build_with, changes, complaint):
     status, output = build_with(changes)
