@@ -1,5 +1,6 @@
 import pytest
-from pgserver import DATABASE, Server
+from pgserver import DATABASE, USER, Server
+from sql_edition import EVICTS, INSTALLER, SqlServer
 
 
 @pytest.fixture(scope="module")
@@ -18,3 +19,16 @@ def page_server(pages_server):
     if roles:
         pages_server.sql(f"DROP ROLE {roles}", database="postgres")
     pages_server.create_database()
+
+
+@pytest.fixture(params=[Server, SqlServer], ids=["extension", "sql"])
+def recipe_server(request):
+    """A new server after the setup.sql of the module's RECIPE, which creates ordinary roles. On the
+    SQL edition no superuser runs that script, and the installer may evict nobody."""
+    with request.param() as server:
+        server.admin = INSTALLER if request.param is SqlServer else USER
+        if request.param is SqlServer:
+            server.sql(f"ALTER ROLE {INSTALLER} CREATEROLE; REVOKE {EVICTS} FROM {INSTALLER}")
+        with server.connect(user=server.admin) as db:
+            db.execute((request.module.RECIPE / "setup.sql").read_text())
+        yield server

@@ -1,0 +1,67 @@
+// Publishes the events of the table `outbox`, and adds them up in `balance`. Run several copies.
+import { Session, type Shard } from 'fencedb';
+import pg from 'pg';
+
+const SHARDS = 16;
+
+/** node-postgres returns bigint and xid8 as strings. */
+interface OutboxEvent { id: string; tx: string; account: string; cents: number }
+
+// Every transaction below the snapshot's xmin has ended, so no event can still appear among these.
+const NEXT_EVENTS = `
+  SELECT id, tx, account, cents FROM outbox
+  WHERE shard = $1 AND (tx, id) > (SELECT tx, id FROM checkpoint WHERE shard = $1)
+    AND tx < pg_snapshot_xmin(pg_current_snapshot())
+  ORDER BY tx, id LIMIT 100`;
+const APPLY = `
+  INSERT INTO balance(account, shard, cents) VALUES ($1, $2, $3)
+  ON CONFLICT (account) DO UPDATE SET cents = balance.cents + excluded.cents`;
+const ADVANCE = 'UPDATE checkpoint SET tx = $2, id = $3 WHERE shard = $1';
+
+// For polling: an idle shard then uses no transaction ID, as shard.transaction() would.
+const pool = new pg.Pool({ max: 2 }).on('error', console.error);
+
+/** Stands for your broker. It must resolve only when the broker has stored the event. */
+function publish({ id, account, cents }: OutboxEvent): Promise<void> {
+  return new Promise((resolve, reject) => {
+    process.stdout.write(`event ${id}: ${account} ${cents}\n`,
+      (error) => error ? reject(error) : resolve());
+  });
+}
+
+async function relay(shard: Shard<pg.Client>): Promise<void> {
+  while (!shard.stopping.aborted) {
+    const { rows: events } = await pool.query<OutboxEvent>(NEXT_EVENTS, [shard.number]);
+    const last = events.at(-1);
+    if (!last) {
+      await shard.waitForStop('500ms');
+      continue;
+    }
+    // At least once. No transaction is open, so a slow broker delays no other shard.
+    for (const event of events) {
+      shard.signal.throwIfAborted();
+      await publish(event);
+      shard.progress();
+    }
+    // Exactly once: the sums commit with the checkpoint, and only while the shard is owned.
+    await shard.transaction(async (db) => {
+      for (const { account, cents } of events) {
+        await db.query(APPLY, [account, shard.number, cents]);
+      }
+      await db.query(ADVANCE, [shard.number, last.tx, last.id]);
+    });
+  }
+}
+
+async function main(): Promise<void> {
+  const session = new Session(() => new pg.Client(), { lease: '10s', maxStall: '1m' });
+  const fleet = await session.join('relay', SHARDS, relay);
+  await fleet.wait();  // until SIGTERM
+  await session.close();
+  await pool.end();
+}
+
+main().catch((error: unknown) => {
+  console.error(error);
+  process.exit(1);  // also ends work that hangs, so that a supervisor can restart the relay
+});
