@@ -14,6 +14,8 @@ pytestmark = [pytest.mark.examples, pytest.mark.expects_in_log("fence terminated
 
 RECIPE = variant.TOP / "examples/recipes/outbox"
 ADD = "INSERT INTO outbox(account, cents) VALUES (%s, %s)"
+WAITING = """SELECT 1 FROM outbox o JOIN checkpoint c USING (shard)
+             WHERE (o.tx, o.id) > (c.tx, c.id)"""
 # Loaded before the relay, this replaces the acknowledgement of its first event by an action.
 AT_FIRST_EVENT = """const write = process.stdout.write;
 process.stdout.write = (line, done) => {
@@ -56,7 +58,8 @@ def produce(server, *events):
 
 def wait_for_balances(server, **expected):
     with server.connect() as db:
-        wait_until(lambda: dict(db.execute("SELECT account, cents FROM balance")) == expected)
+        wait_until(lambda: not db.execute(WAITING).fetchone())
+        assert dict(db.execute("SELECT account, cents FROM balance")) == expected
 
 
 def published(member):
