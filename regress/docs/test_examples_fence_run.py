@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 import variant
+from pgserver import Server
 from program import LONGEST, wait_until
+from sql_edition import SqlServer
 
 pytestmark = [pytest.mark.examples, pytest.mark.expects_in_log("fence terminated process")]
 
@@ -90,6 +92,8 @@ def test_one_leads_until_sigterm_and_a_superseded_program_is_refused(db, lead, t
     assert epochs(db) == sorted(epochs(db))
 
 
+@pytest.mark.parametrize("recipe_server", [SqlServer, pytest.param(Server, marks=pytest.mark.long)],
+                         indirect=True)
 def test_a_leader_that_hangs_hands_over(db, lead):
     with db.transaction():
         db.execute("LOCK tick")

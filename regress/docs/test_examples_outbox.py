@@ -7,8 +7,9 @@ import pytest
 import variant
 from commands import succeed
 from node_modules import link_modules
-from pgserver import DATABASE
+from pgserver import DATABASE, Server
 from program import LONGEST, wait_until
+from sql_edition import SqlServer
 
 pytestmark = [pytest.mark.examples, pytest.mark.expects_in_log("fence terminated process")]
 
@@ -113,6 +114,8 @@ def test_a_frozen_member_cannot_apply_an_event_again_or_move_the_checkpoint(reci
     assert (published(frozen), published(successor)[:2]) == ([1], [1, 2])
 
 
+@pytest.mark.parametrize("recipe_server", [SqlServer, pytest.param(Server, marks=pytest.mark.long)],
+                         indirect=True)
 def test_the_shards_of_a_killed_member_move(recipe_server, member):
     accounts = {f"a{number}": 1 for number in range(200)}
     produce(recipe_server, *accounts.items())
