@@ -78,31 +78,8 @@ def files_for(path: str, config: Any) -> Iterator[Any]:
             yield download
 
 
-def expand(nav: Any, named: str) -> Any:
-    """Replaces each pattern in the navigation with its pages, except those in `named`."""
-    if isinstance(nav, dict):
-        return {title: expand(entry, named) for title, entry in nav.items()}
-    if not isinstance(nav, list):
-        return nav
-    entries = []
-    for entry in nav:
-        if isinstance(entry, str) and "*" in entry:
-            entries += [path for path in matching(entry) if repr(path) not in named]
-        else:
-            entries.append(expand(entry, named))
-    return entries
-
-
-def matching(pattern: str) -> list[str]:
-    return sorted(str(path.relative_to(TOP)) for path in TOP.glob(pattern))
-
-
-def on_config(config: Any) -> None:
-    config.nav = expand(config.nav, repr(config.nav))
-
-
 def on_files(files: Any, config: Any) -> None:
-    manual = ["README.md", *matching("docs/**/*.md")]
+    manual = ["README.md", *(str(path.relative_to(TOP)) for path in TOP.glob("docs/**/*.md"))]
     waiting = list(manual)
     while waiting:
         path = waiting.pop()

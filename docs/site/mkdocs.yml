@@ -46,7 +46,7 @@ plugins:
       # The prefix of fence.failover_wait is dropped, or it would match every function's name.
       separator: '\bfence\.(?=[a-z]+_)|[\s\-,:;!?=*|/"''`()\[\]{}]+|\.(?!\d)|&[lg]t;'
 
-# The common path comes first. A pattern stands for the pages that no other line names.
+# The common path comes first.
 nav:
   - Home: README.md
   - Tutorial: docs/tutorial.md
@@ -117,6 +117,19 @@ nav:
   - Internals:
       - Overview: docs/internals/README.md
       - docs/internals/architecture.md
-      - docs/internals/*.md
+      - docs/internals/commit-check.md
+      - docs/internals/sql-edition.md
+      - docs/internals/locks.md
+      - docs/internals/eviction.md
+      - docs/internals/leases.md
+      - docs/internals/lineage.md
+      - docs/internals/sqlite.md
+      - docs/internals/protected-tables.md
+      - docs/internals/shards-and-record-locks.md
+      - docs/internals/storage.md
+      - docs/internals/file-format.md
+      - docs/internals/upgrades.md
+      - docs/internals/testing.md
+      - docs/internals/decisions.md
       - CONTRIBUTING.md
       - SECURITY.md

@@ -36,7 +36,8 @@ def build_with(tmp_path):
     """Builds a manual of two pages with the real configuration, and with some files changed."""
     def build(changes):
         shutil.copytree(TOP / "docs/site", tmp_path / "docs/site")
-        files = {"docs/site/small.yml": "INHERIT: mkdocs.yml\nnav: [README.md, docs/reference/*]",
+        files = {"docs/site/small.yml":
+                 "INHERIT: mkdocs.yml\nnav: [README.md, docs/reference/go.md]",
                  "README.md": "# Home\n[a](docs/reference/go.md#a--b_ct-1) [b](example/)",
                  "docs/reference/go.md": "# Go\n## A & `b_c<T>`",
                  "generated/go.md": "## A & `b_c<T>`",
