@@ -1,0 +1,482 @@
+"""Each entry of docs/operations/troubleshooting.md, in a real incident: its messages appear, its
+command shows the cause, and after its cure the work goes on. incident.py reads the page."""
+import contextlib
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+import transcript
+from docs.incident import CLIENTS, EDITIONS, ENTRIES, FENCE, PAGE, Incident, blocks, messages
+from pgserver import Server
+from places import sqlite_place
+from program import LONGEST, wait_until
+from sql_edition import APP, EVICTS, INSTALLER, SqlServer
+from templates import new_database
+
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
+
+# Every insert also locks the one row of `total`, for which a successor can then wait.
+TABLES = """
+    CREATE TABLE work(key text NOT NULL, epoch bigint, note text);
+    SELECT fence.fence_protect('work', 'scene', '["key"]');
+    CREATE TABLE total AS SELECT 0 AS n;
+    CREATE FUNCTION add() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN UPDATE total SET n = n + 1; RETURN NULL; END';
+    CREATE TRIGGER add AFTER INSERT ON work EXECUTE FUNCTION add();
+    GRANT SELECT, INSERT, UPDATE ON work, total TO app, batch, mailer;
+    SELECT fence.fence_grant_writer('app'), fence.fence_grant_writer('batch'),
+      fence.fence_grant_writer('mailer', 'mail')"""
+ASSERT = "BEGIN; SELECT fence.fence_assert('scene', 'leader', {epoch}, '{writer}');"
+INSERT = "INSERT INTO work VALUES ('leader', 0, 'plain');"
+SHORT = 3000  # a lease that expires soon, and that a busy machine still renews
+LONG = pytest.mark.long
+CASES = {}  # for each heading, the clients and editions that meet it
+
+
+@pytest.fixture(name="servers", scope="module")
+def start_servers():
+    """As after the README's set-up: the installer may not terminate other roles' sessions."""
+    with contextlib.ExitStack() as stack:
+        servers = {}
+
+        def server_of(edition):
+            if edition not in servers:
+                is_sql = edition == "SQL edition"
+                servers[edition] = stack.enter_context(SqlServer() if is_sql else Server())
+                servers[edition].sql("CREATE ROLE batch LOGIN; CREATE ROLE mailer LOGIN;" + (
+                    f"REVOKE {EVICTS} FROM {INSTALLER}" if is_sql else f"CREATE ROLE {APP} LOGIN"))
+            return servers[edition]
+
+        yield server_of
+
+
+@pytest.fixture(name="it")
+def make_incident(request, servers, start, tmp_path):
+    heading, client, edition = request.param
+    if edition == "SQLite":
+        yield Incident(heading, client, edition, None, sqlite_place(tmp_path, None)[1], start,
+                       tmp_path)
+        return
+    server = servers(edition)
+    with new_database(server) as name, \
+            Incident(heading, client, edition, server, name, start, tmp_path) as incident:
+        incident.ask(TABLES, incident.installer)
+        yield incident
+    server.sql(f"ALTER ROLE {APP} RESET ALL")
+
+
+def entry(heading, clients=CLIENTS[:1], editions=EDITIONS, first=pytest.mark.slow):
+    """Python meets every edition, and the other clients take turns. Only the first case can be
+    in the group slow."""
+    cases = CASES[heading] = [(clients[0], edition) for edition in editions] + [
+        (client, editions[turn % len(editions)]) for turn, client in enumerate(clients[1:])]
+
+    def decorate(follow):
+        @pytest.mark.parametrize("it", [
+            pytest.param((heading, *case), id="-".join(case),
+                         marks=LONG if number else first)
+            for number, case in enumerate(cases)], indirect=True)
+        def test(it):
+            follow(it)
+            assert it.unread == []
+        return test
+    return decorate
+
+
+def test_every_block_and_every_clients_message_has_a_case():
+    assert set(CASES) == {heading for heading in ENTRIES if blocks(heading)}
+    for heading, cases in CASES.items():
+        labels = {label for language, body in blocks(heading) if language == "text"
+                  for labels, _ in messages(body) for label in labels}
+        assert labels & {*CLIENTS, *EDITIONS} <= {name for case in cases for name in case}, heading
+
+
+def test_the_index_quotes_the_messages_of_its_sections():
+    rows = re.findall(r"^\| .* \| (`.*`) \| \[(.*)\]\(#", PAGE.partition("\n## ")[0], re.M)
+    assert [title for _, title in rows] == re.findall(r"^## (.*)", PAGE, re.M)[1:]
+    for quotes, title in rows:
+        section = PAGE.partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+        shown = "".join(body for language, body in transcript.BLOCK.findall(section)
+                        if language == "text")
+        assert [one for one in re.findall(r"`(.*?)`", quotes) if one not in shown] == []
+
+
+@entry("First commands")
+def test_the_first_commands(it):
+    it.acquire(it.connect(application_name="web-1"), lease_ms=100)
+    it.lead("web-2")
+    it.works("web-2")
+    it.lead("web-3")
+    it.await_candidates(2)
+    it.diagnoses()
+    it.diagnoses()
+    assert it.diagnoses()["edition"] == it.edition.split()[0].lower()
+    for words in sorted(set(re.findall(r"`fence (?!run|terminated)([^`]+)`", PAGE))):
+        done = subprocess.run([FENCE, "--url", it.url(it.installer), *shlex.split(words)],
+                              capture_output=True, text=True, timeout=LONGEST, check=False)
+        assert done.returncode in (0, 1) and not done.stderr, done  # 1 is a finding, or "no"
+
+
+# ---- Nobody leads ------------------------------------------------------------------
+
+@entry("No candidate is running", first=LONG)
+def test_no_candidate(it):
+    leader = it.lead("web-1", SHORT)
+    it.works("web-1")
+    leader.kill()
+    it.await_candidates(0)
+    it.diagnoses()
+    it.lead("web-2")
+    it.works("web-2")
+
+
+@entry("The owner is dead or frozen", CLIENTS)
+def test_a_dead_owner(it):
+    leader = it.lead("web-1", 600000)
+    it.works("web-1")
+    leader.kill()
+    it.sees(it.lead("web-2"), it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
+    left = int(it.diagnoses()["remaining_ms"])
+    wait_until(lambda: it.ask("SELECT remaining_ms FROM fence.fence_leases") < left)
+    assert not it.has_written("web-2")
+    cure = it.unread[0][1]
+    it.runs()
+    it.works("web-2")
+    assert it.ask(cure) is False, "the epoch protects the successor"
+
+
+@entry("The owner's work hangs", CLIENTS[:3], first=LONG)
+def test_hung_work(it):
+    leader = it.lead("web-1", 2000)
+    it.works("web-1")
+    leader.order("h hang leader stuck")
+    it.lead("web-2")
+    wait_until(lambda: "progress" in leader.said(), 2 * LONGEST)
+    it.sees(leader)
+    it.diagnoses()
+    it.runs()
+    it.works("web-2")
+
+
+@entry("Stuck work has ended the process", CLIENTS[:3], first=LONG)
+def test_stuck_work(it):
+    leader = it.lead("web-1", SHORT, MAX_STALL_MS=str(SHORT))
+    it.works("web-1")
+    leader.order("h hang leader deaf")
+    it.sees(leader)
+    leader.wait_until_it_says("o error refused")
+    it.diagnoses()
+    it.lead("web-2")
+    it.works("web-2")
+
+
+@entry("A paused process locks the SQLite file", editions=["SQLite"], first=LONG)
+def test_a_locked_file(it):
+    def lock():
+        return it.start(sys.executable, "-uc", """import signal, sqlite3, sys
+db = sqlite3.connect(sys.argv[1], timeout=0)
+db.execute("BEGIN IMMEDIATE")
+print("locked")
+signal.pause()""", it.address["dbname"])
+
+    paused = lock()
+    assert paused.answer() == "locked"
+    successor, other = it.act("web-2", "lead leader quiet", BUSY_MS="1000"), lock()
+    other.process.wait(LONGEST)
+    it.sees(successor, other.said())
+    printed, shown = it.types(), it.take("text").strip()
+    line, = (one for one in printed.splitlines() if transcript.shows(shown, one))
+    assert str(paused.process.pid) in line
+    paused.kill()
+    successor.wait_until_it_says("leading leader")
+
+
+# ---- A successor does nothing ------------------------------------------------------
+
+def pause_in_a_transaction(it, user=APP):
+    """An owner whose lease has expired, or soon will."""
+    db = it.connect(user, application_name="web-1")
+    db.execute(ASSERT.format(**it.acquire(db, lease_ms=100)) + INSERT)
+    return db
+
+
+@pytest.mark.expects_in_log("fence cannot evict process")
+@entry("Fence cannot evict the former owner", CLIENTS, EDITIONS[:1])
+def test_an_owner_that_cannot_be_evicted(it):
+    pause_in_a_transaction(it, "batch")
+    it.sees(it.lead("web-2"))
+    it.await_lock_wait()
+    it.diagnoses()
+    assert not it.has_written("web-2")
+    it.runs()
+    it.works("web-2")
+
+
+@entry("Another session holds a lock")
+def test_a_forgotten_lock(it):
+    it.connect().execute("BEGIN; SELECT FROM total FOR UPDATE")
+    it.sees(error=it.error_of("SET lock_timeout = 1; UPDATE total SET n = 0"))
+    it.lead("web-2")
+    it.await_lock_wait()
+    it.diagnoses()
+    it.runs()
+    it.works("web-2")
+
+
+# ---- Writes get ZF005 --------------------------------------------------------------
+
+@pytest.mark.expects_in_log("ZF005")
+@entry("The program does not assert the row's key")
+def test_a_missing_assertion(it):
+    owner, db = it.acquire(), it.connect()
+    with contextlib.closing(it.connect()) as other:
+        other.execute(ASSERT.format(**owner))
+        errors = [it.error_of(INSERT)]
+    with contextlib.closing(it.connect()) as other:
+        errors.append(it.error_of("BEGIN; SELECT fence.fence_acquire('scene', 1);" + INSERT, other))
+    if it.edition == "SQL edition":
+        db.execute(ASSERT.format(**owner).removeprefix("BEGIN;"))
+    errors.append(it.error_of(INSERT, db))
+    error, = {one.splitlines()[0] for one in errors}
+    it.sees(error=error)
+    it.diagnoses()
+    it.runs(**owner)
+    assert it.has_written("asserted")
+    it.runs()
+    db.execute(INSERT)
+    it.runs()
+    assert error in it.error_of(INSERT)
+
+
+@entry("A migration or a manual correction is refused")
+def test_a_migration(it):
+    it.ask(ASSERT.format(**it.acquire()) + INSERT + "COMMIT")
+    db = it.connect(it.installer)
+    assert "has not asserted" in it.error_of("UPDATE work SET note = ''", db)
+    it.sees(error=it.error_of("TRUNCATE work", db))
+    assert it.diagnoses()["owner"] == it.installer
+    it.runs()
+    assert it.has_written("corrected")
+
+
+# ---- Work stops after a failover ---------------------------------------------------
+
+def set_failover_wait(it, ms):
+    it.ask(f"SELECT fence.fence_config('failover_wait', {ms})" if it.edition == "SQL edition" else
+           f"ALTER DATABASE {it.address['dbname']} SET fence.failover_wait = {ms}", it.installer)
+
+
+@entry("New leases wait for a minute", CLIENTS)
+def test_the_wait_after_a_failover(it):
+    it.fail_over()
+    it.sees(it.lead("web-2"))
+    it.diagnoses()
+    it.runs()
+    it.runs()
+    it.works("web-2")  # gives up after half of that minute
+
+
+@entry("The clients reach a standby", CLIENTS, first=LONG)
+def test_a_standby(it):
+    standby = it.standby()
+    address = it.server.folder / f".s.PGSQL.1{standby.port}"
+    address.symlink_to(f".s.PGSQL.{standby.port}")
+    it.address["port"] = f"1{standby.port}"
+    it.sees(it.lead("web-2"), it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
+    it.diagnoses()
+    address.unlink()
+    address.symlink_to(f".s.PGSQL.{it.server.port}")
+    if it.client == "fence run":
+        it.lead("web-2")
+    it.works("web-2")
+
+
+@entry("An owner keeps getting ZF007", first=LONG)
+def test_an_epoch_from_before_the_failover(it):
+    set_failover_wait(it, 2000)
+    owner = it.acquire()
+    it.fail_over()
+    it.sees(error=it.error_of(ASSERT.format(**owner)))
+    it.diagnoses()
+    epoch, writer = re.search(r'"epoch": "(\d{16})", "writer": "(.*?)"', it.runs(**owner)).groups()
+    it.ask(ASSERT.format(epoch=epoch, writer=writer) + INSERT + "COMMIT")
+    assert it.has_written("plain")
+
+
+@entry("Owners get ZF007 after a planned switchover", first=LONG)
+def test_a_switchover(it):
+    write = ASSERT.format(**it.acquire()) + INSERT + "COMMIT"
+    it.fail_over()
+    it.sees(error=it.error_of(write))
+    it.runs()
+    it.ask(write)
+    assert it.has_written("plain") and it.ask("SELECT fence.fence_acquire('scene', 'new')")
+
+
+@entry("Commits wait for a synchronous standby", first=LONG)
+def test_a_missing_standby(it):
+    standby = it.standby()
+    standby.stop("fast")
+    it.server.conf(synchronous_standby_names="*")
+    it.callback(it.server.conf, synchronous_standby_names=None)
+    it.server.sql("CHECKPOINT")  # it is the checkpointer that makes commits wait
+    it.lead("web-2")
+    wait_until(lambda: it.ask("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
+    it.diagnoses()
+    standby.start()
+    it.works("web-2")
+
+
+# ---- A job does not run ------------------------------------------------------------
+
+@entry("A job does not run", ["fence run"])
+def test_the_last_success(it):
+    assert it.job(1).process.wait(LONGEST) == 0
+    assert it.ask(f"""SELECT '{it.diagnoses()["last_success"]}'
+                      BETWEEN now() - interval '5 min' AND now()""")
+
+
+@entry("An earlier run still holds the key", CLIENTS)
+def test_a_hung_run(it):
+    it.run("web-1", "report", "--tick", 1, "--", "sleep", 600)
+    it.await_candidates(1)
+    it.sees(it.job(2))
+    it.diagnoses()
+    it.runs()
+    it.job(2).wait_until_it_says("ok ran")
+
+
+@entry("The job is skipped as done", ["fence run"])
+def test_a_skipped_job(it):
+    def attempt():
+        program = it.run("web-1", "report", "--min-interval", "22h", "--", "true")
+        assert program.process.wait(LONGEST) == 0
+        return program
+
+    attempt()
+    it.sees(attempt())
+    it.diagnoses()
+    (it.folder / "make-report").write_text("#!/bin/sh\necho ran")
+    (it.folder / "make-report").chmod(0o755)
+    assert it.types() == "ran\n"
+
+
+@entry("The stored tick is too high", CLIENTS)
+def test_a_tick_in_milliseconds(it):
+    wrong = it.run("web-1", "report", "--tick", 1767225600000, "--", "true")
+    assert wrong.process.wait(LONGEST) == 0
+    it.sees(it.job(1767312000))
+    it.sees(it.job(20260102))
+    it.diagnoses()
+    it.runs()
+    it.job(1767312000).wait_until_it_says("ok ran")
+
+
+@entry("The run fails, or no host starts it", ["fence run"], first=LONG)
+def test_a_failed_run(it):
+    # The history omits a run of less than a second.
+    failed = it.run("web-1", "report", "--tick", 1, "--", "sh", "-c", "sleep 1.1; exit 1")
+    assert (failed.process.wait(LONGEST), failed.said()) == (1, "")
+    it.diagnoses()
+    it.job(1).wait_until_it_says("ok ran")
+
+
+# ---- Sessions are terminated, and keys lost ----------------------------------------
+
+def idle_seconds(it, db):
+    """None once its session has ended."""
+    return it.ask("SELECT extract(epoch FROM now() - state_change) FROM pg_stat_activity"
+                  f" WHERE pid = {db.info.backend_pid}")
+
+
+@entry("Fence has evicted the session")
+def test_an_eviction(it):
+    paused = pause_in_a_transaction(it)
+    wait_until(lambda: idle_seconds(it, paused) > 1)
+    it.lead("web-2")
+    it.works("web-2")
+    it.sees(error=it.error_of("COMMIT", paused))
+    it.diagnoses()
+    assert not it.has_written("plain")
+
+
+@entry("A timeout has ended the session", first=LONG)
+def test_a_timeout(it):
+    it.ask("ALTER ROLE app SET idle_in_transaction_session_timeout = '500ms'")
+    write, db = ASSERT.format(**it.acquire()) + INSERT, it.connect()
+    db.execute(write)
+    wait_until(lambda: idle_seconds(it, db) is None)
+    it.sees(error=it.error_of("COMMIT", db))
+    it.diagnoses()
+    it.runs()
+    db = it.connect()
+    db.execute(write)
+    wait_until(lambda: idle_seconds(it, db) > 1)
+    db.execute("COMMIT")
+    assert it.has_written("plain") == 1
+
+
+@entry("The lease was not renewed in time", CLIENTS, first=LONG)
+def test_a_pause(it):
+    leader = it.lead("web-1", SHORT)
+    it.works("web-1")
+    leader.freeze()
+    it.lead("web-2")
+    it.works("web-2")
+    leader.thaw()
+    it.sees(leader, it.error_of(ASSERT.format(epoch=1, writer="0" * 31 + "1")))
+    found = it.diagnoses()
+    assert int(found["silent_ms"]) >= int(found["lease_ms"]) == SHORT
+
+
+@entry("The owner was deposed", CLIENTS, first=LONG)
+def test_a_depose(it):
+    leader = it.lead("web-1", 6000)
+    it.works("web-1")
+    it.ask("SELECT fence.fence_depose('scene', 'leader')", "batch")
+    it.sees(leader)
+    assert "ZF003" in leader.said()
+    it.diagnoses()
+    if it.client == "fence run":
+        it.lead("web-1")
+    wait_until(lambda: it.ask("SELECT max(epoch) FROM work") > 1)
+
+
+# ---- Set-up ------------------------------------------------------------------------
+
+@entry("ZF007 after a restore or clone", CLIENTS, first=LONG)
+def test_a_copy(it):
+    it.server.sql(f"CREATE DATABASE restored TEMPLATE {it.address['dbname']} OWNER {it.installer}")
+    it.callback(it.server.sql, "DROP DATABASE restored WITH (FORCE)")
+    it.address["dbname"] = "restored"
+    it.sees(it.lead("web-1"))
+    it.diagnoses()
+    it.runs()
+    assert "a failover or restore" in it.error_of("SELECT fence.fence_acquire('scene', 'leader')")
+    set_failover_wait(it, 0)
+    it.lead("web-2")
+    it.works("web-2")
+
+
+@entry("Permission denied (42501)", CLIENTS)
+def test_a_missing_grant(it):
+    it.sees(it.lead("web-1", user="mailer"),
+            it.error_of("SELECT fence.fence_acquire('scene', 'leader')", it.connect("mailer")))
+    it.diagnoses()
+    it.runs()
+    it.lead("web-2", user="mailer")
+    it.works("web-2")
+
+
+@entry("ZF012 above READ COMMITTED")
+def test_a_higher_isolation_level(it):
+    it.ask("SELECT fence.fence_release('scene', 'leader', {epoch}, '{writer}')".format(
+        **it.acquire()))
+    it.ask("ALTER ROLE app SET default_transaction_isolation = 'repeatable read'")
+    it.sees(error=it.error_of("BEGIN; SELECT fence.fence_acquire('scene', 'leader')"))
+    it.diagnoses()
+    writer = re.search(r'"writer": "(.*?)"', it.runs())[1]
+    it.ask(ASSERT.format(epoch=2, writer=writer) + INSERT + "COMMIT")
+    assert it.has_written("plain")
