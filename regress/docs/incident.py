@@ -13,13 +13,16 @@ import subprocess
 import sys
 
 import psycopg
+import pytest
 import transcript
 import variant
 from go_programs import go_program
 from node_modules import node_path
+from places import sqlite_place
 from program import LONGEST, wait_until
 from replica import Replica
 from sql_edition import APP, INSTALLER
+from templates import new_database
 
 PAGE = (transcript.TOP / "docs/operations/troubleshooting.md").read_text(encoding="utf-8")
 ENTRIES = dict(re.findall(r"^###? (.*)\n((?:(?!^##).*\n)*)", PAGE, re.M))
@@ -29,6 +32,18 @@ FENCE = variant.built("client/fence")
 # The page shows an example of these columns' values.
 VARYING = {"pid", "blocked_pid", "at", "since", "xact_start", "last_success", "last_start",
            "remaining_ms", "lease_ms", "silent_ms"}
+# Every insert also locks the one row of `total`, for which a successor can then wait.
+TABLES = """
+    CREATE TABLE work(key text NOT NULL, epoch bigint, note text);
+    SELECT fence.fence_protect('work', 'scene', '["key"]');
+    CREATE TABLE total AS SELECT 0 AS n;
+    CREATE FUNCTION add() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN UPDATE total SET n = n + 1; RETURN NULL; END';
+    CREATE TRIGGER add AFTER INSERT ON work EXECUTE FUNCTION add();
+    GRANT SELECT, INSERT, UPDATE ON work, total TO app, batch, mailer;
+    SELECT fence.fence_grant_writer('app'), fence.fence_grant_writer('batch'),
+      fence.fence_grant_writer('mailer', 'mail')"""
+CASES = {}  # for each heading, the clients and editions that meet it
 PORTS = itertools.count(5433)
 
 
@@ -58,14 +73,21 @@ def actor(client):
 
 
 class Incident(contextlib.ExitStack):
-    def __init__(self, heading, client, edition, server, database, start, folder):
+    def __init__(self, heading, client, edition, start, folder):
         super().__init__()
         self.unread, self.client, self.edition = blocks(heading), client, edition
-        self.server, self.start, self.folder = server, start, folder
+        self.start, self.folder, self.server = start, folder, None
         self.installer = INSTALLER if edition == "SQL edition" else "postgres"
-        self.address = {"dbname": database, "port": server and server.port}
-        self.log_begins = server and len(server.log())
         self.pids = {}  # the page's example: the real one
+
+    def use_sqlite(self):
+        self.address = {"dbname": sqlite_place(self.folder, None)[1]}
+
+    def use(self, server):
+        self.server, self.log_begins = server, len(server.log())
+        self.address = {"dbname": self.enter_context(new_database(server)), "port": server.port}
+        self.callback(server.sql, f"ALTER ROLE {APP} RESET ALL")
+        self.ask(TABLES, self.installer)
 
     # ---- the page ------------------------------------------------------------------
 
@@ -209,3 +231,25 @@ class Incident(contextlib.ExitStack):
         standby = self.standby()
         standby.promote()
         self.address["port"] = standby.port
+
+
+def entry(heading, clients=CLIENTS[:1], editions=EDITIONS, first=pytest.mark.slow):
+    """Makes a test of a function that takes an Incident. The first client meets every edition, and
+    the others take turns. `first` is the group of the first case; the others are long."""
+    cases = CASES[heading] = [(clients[0], edition) for edition in editions] + [
+        (client, editions[turn % len(editions)]) for turn, client in enumerate(clients[1:])]
+
+    def decorate(follow):
+        @pytest.mark.parametrize("client, used", [
+            pytest.param(*case, marks=pytest.mark.long if number else first)
+            for number, case in enumerate(cases)])
+        def test(client, used, servers, start, tmp_path):
+            with Incident(heading, client, used, start, tmp_path) as it:
+                if used == "SQLite":
+                    it.use_sqlite()
+                else:
+                    it.use(servers(used))
+                follow(it)
+                assert it.unread == []
+        return test
+    return decorate

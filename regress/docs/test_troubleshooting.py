@@ -2,37 +2,22 @@
 command shows the cause, and after its cure the work goes on. incident.py reads the page."""
 import contextlib
 import re
-import shlex
 import subprocess
 import sys
 
 import pytest
 import transcript
-from docs.incident import CLIENTS, EDITIONS, ENTRIES, FENCE, PAGE, Incident, blocks, messages
+from docs.incident import CASES, CLIENTS, EDITIONS, ENTRIES, FENCE, PAGE, blocks, entry, messages
 from pgserver import Server
-from places import sqlite_place
 from program import LONGEST, wait_until
 from sql_edition import APP, EVICTS, INSTALLER, SqlServer
-from templates import new_database
 
 pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
-# Every insert also locks the one row of `total`, for which a successor can then wait.
-TABLES = """
-    CREATE TABLE work(key text NOT NULL, epoch bigint, note text);
-    SELECT fence.fence_protect('work', 'scene', '["key"]');
-    CREATE TABLE total AS SELECT 0 AS n;
-    CREATE FUNCTION add() RETURNS trigger LANGUAGE plpgsql
-      AS 'BEGIN UPDATE total SET n = n + 1; RETURN NULL; END';
-    CREATE TRIGGER add AFTER INSERT ON work EXECUTE FUNCTION add();
-    GRANT SELECT, INSERT, UPDATE ON work, total TO app, batch, mailer;
-    SELECT fence.fence_grant_writer('app'), fence.fence_grant_writer('batch'),
-      fence.fence_grant_writer('mailer', 'mail')"""
 ASSERT = "BEGIN; SELECT fence.fence_assert('scene', 'leader', {epoch}, '{writer}');"
 INSERT = "INSERT INTO work VALUES ('leader', 0, 'plain');"
 SHORT = 3000  # a lease that expires soon, and that a busy machine still renews
 LONG = pytest.mark.long
-CASES = {}  # for each heading, the clients and editions that meet it
 
 
 @pytest.fixture(name="servers", scope="module")
@@ -50,39 +35,6 @@ def start_servers():
             return servers[edition]
 
         yield server_of
-
-
-@pytest.fixture(name="it")
-def make_incident(request, servers, start, tmp_path):
-    heading, client, edition = request.param
-    if edition == "SQLite":
-        yield Incident(heading, client, edition, None, sqlite_place(tmp_path, None)[1], start,
-                       tmp_path)
-        return
-    server = servers(edition)
-    with new_database(server) as name, \
-            Incident(heading, client, edition, server, name, start, tmp_path) as incident:
-        incident.ask(TABLES, incident.installer)
-        yield incident
-    server.sql(f"ALTER ROLE {APP} RESET ALL")
-
-
-def entry(heading, clients=CLIENTS[:1], editions=EDITIONS, first=pytest.mark.slow):
-    """Python meets every edition, and the other clients take turns. Only the first case can be
-    in the group slow."""
-    cases = CASES[heading] = [(clients[0], edition) for edition in editions] + [
-        (client, editions[turn % len(editions)]) for turn, client in enumerate(clients[1:])]
-
-    def decorate(follow):
-        @pytest.mark.parametrize("it", [
-            pytest.param((heading, *case), id="-".join(case),
-                         marks=LONG if number else first)
-            for number, case in enumerate(cases)], indirect=True)
-        def test(it):
-            follow(it)
-            assert it.unread == []
-        return test
-    return decorate
 
 
 def test_every_block_and_every_clients_message_has_a_case():
@@ -114,7 +66,7 @@ def test_the_first_commands(it):
     it.diagnoses()
     assert it.diagnoses()["edition"] == it.edition.split()[0].lower()
     for words in sorted(set(re.findall(r"`fence (?!run|terminated)([^`]+)`", PAGE))):
-        done = subprocess.run([FENCE, "--url", it.url(it.installer), *shlex.split(words)],
+        done = subprocess.run([FENCE, "--url", it.url(it.installer), *words.split()],
                               capture_output=True, text=True, timeout=LONGEST, check=False)
         assert done.returncode in (0, 1) and not done.stderr, done  # 1 is a finding, or "no"
 
@@ -169,6 +121,20 @@ def test_stuck_work(it):
     leader.wait_until_it_says("o error refused")
     it.diagnoses()
     it.lead("web-2")
+    it.works("web-2")
+
+
+@pytest.mark.expects_in_log("fence cannot evict process")
+@entry("A paused transaction is taking the key", CLIENTS, EDITIONS[:1], first=LONG)
+def test_an_uncommitted_acquire(it):
+    paused = it.connect("batch")
+    paused.execute("BEGIN; SELECT fence.fence_acquire('scene', 'leader', 100)")
+    successor = it.lead("web-2")
+    it.sees(successor)
+    it.pids["4711"] = re.search(r"evict process (\d+)", successor.said())[1]
+    it.diagnoses()
+    assert not it.has_written("web-2")
+    it.runs()
     it.works("web-2")
 
 
