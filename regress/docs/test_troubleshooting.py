@@ -129,9 +129,8 @@ def test_stuck_work(it):
 def test_an_uncommitted_acquire(it):
     paused = it.connect("batch")
     paused.execute("BEGIN; SELECT fence.fence_acquire('scene', 'leader', 100)")
-    successor = it.lead("web-2")
-    it.sees(successor)
-    it.pids["4711"] = re.search(r"evict process (\d+)", successor.said())[1]
+    it.sees(it.lead("web-2"))
+    it.pids["4711"] = re.findall(r"cannot evict process (\d+)", it.server.log())[-1]
     it.diagnoses()
     assert not it.has_written("web-2")
     it.runs()
