@@ -124,7 +124,8 @@ export interface HoldOptions<D = number> {
 export interface ClaimOptions<D = number> extends HoldOptions<D> {
   /**
    * The writer of the shard's executor. Pass it only for a namespace that is bound to shards, which
-   * accepts no other writer. By default a new one is generated.
+   * accepts no other writer. Then keep one owner for each key, because a second would have the same
+   * epoch and writer. By default a new writer is generated.
    */
   writer?: string;
 }

@@ -91,7 +91,8 @@ class Base:
 
     def wrap(self, pool: Pool) -> Pool:
         """Returns a stand-in for a pool, in which every transaction asserts the key. A statement
-        outside a transaction runs in a new one.
+        outside a transaction runs in a new one. It covers cursors from `cursor()` and `execute()`,
+        but not one that you construct, as in `psycopg.ClientCursor(db)`.
 
         Args:
             pool: A pool of psycopg_pool. Anything else raises TypeError.

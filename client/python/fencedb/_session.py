@@ -107,7 +107,8 @@ class Session(Generic[Connection]):
             epoch: The assigned epoch.
             max_hold: Seconds after which the lease is no longer renewed. None means no limit.
             writer: The writer of the shard's executor. Pass it only for a namespace that is bound
-                to shards, which accepts no other writer. None generates a new one.
+                to shards, which accepts no other writer. Then keep one owner for each key, because
+                a second would have the same epoch and writer. None generates a new writer.
 
         Raises:
             Refused: unless the epoch is above the key's.
