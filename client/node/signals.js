@@ -24,8 +24,9 @@ function onSignals({ signal, handleSignals = true }, stop, { link, stopped, call
   /** @param {string} name */
   async function onSignal(name) {
     await end();
-    const message = `${link.label} is still running, but ${stopped} at ${name}; when ${call}`
-      + ' returns, close your servers and pools, or pass handleSignals: false';
+    const message = `${link.label} is still running, but ${stopped} at ${name}; let the work end`
+      + ` when its signal aborts, and when ${call} returns, close your servers and pools, or pass`
+      + ' handleSignals: false';
     setTimeout(() => link.log.warn('still-running', message), LINGERING).unref();
   }
 

@@ -99,9 +99,9 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
          max_stall: Duration | None = None, handle_signals: bool = True) -> Result | None:
     """Waits for the database and the key, and calls `work(owner)` as the key's owner.
 
-    It campaigns again if the key is lost by the time `work` ends, or if `work` raises a transient
-    error, such as a broken connection. Otherwise it releases the key, and returns the result of
-    `work` or raises its error.
+    When `work` ends, `lead` campaigns again in two cases: the key has been lost, or `work` has
+    raised a transient error, such as a broken connection. Otherwise it releases the key, and
+    returns the result of `work` or raises its error.
 
     In the main thread, SIGTERM interrupts `work`, releases the key and makes `lead` return None.
     SIGINT also interrupts `work` and releases the key, but raises KeyboardInterrupt.

@@ -221,6 +221,9 @@ class Owner(Base, Generic[Connection]):
         """Asserts the key in your own open transaction. Raises `Refused` if the key is lost, and
         `FenceError` if no transaction is open.
 
+        If the key is lost or released later, your COMMIT raises the driver's error and not
+        `Refused`. A successor may also evict the transaction, which terminates your connection.
+
         Args:
             connection: A connection of psycopg, psycopg2, sqlite3 or Django, or a connection or
                 session of SQLAlchemy.
