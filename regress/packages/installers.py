@@ -49,7 +49,8 @@ class Pip:
 class Npm:
     package = TARBALL
     command_package = f"fencedb-cli-{VERSION}.tgz"
-    on_sqlite = {"new Client()": "new (require('better-sqlite3'))('app.db')",
+    on_sqlite = {"pg from 'pg'": "Database from 'better-sqlite3'",
+                 "pg.Client()": "Database('app.db')",
                  "db.query(": "db.prepare(", "($1)', [": "(?)').run(["}
 
     def __init__(self, folder, inside=()):
@@ -62,5 +63,6 @@ class Npm:
         self.job = [*self.run, shutil.copy(HERE / "job.js", folder)]
         # An import ignores NODE_PATH, and npm would remove a link in its own node_modules.
         (folder / "leader/node_modules").mkdir(parents=True)
-        (folder / "leader/node_modules/pg").symlink_to(MODULES / "pg")
+        for driver in "pg", "better-sqlite3":
+            (folder / "leader/node_modules" / driver).symlink_to(MODULES / driver)
         self.leader = [*self.run, readme_leader.save("leader.mjs", folder / "leader")]
