@@ -12,7 +12,7 @@ MARKDOWN = [transcript.TOP / path for path in sources.files(".md")]
 # Wordings that have a standard term, and remarks on the project's history.
 AVOIDED = re.compile(r"\b(anew|mends?|dooms|bare calls?|lapse[sd]?|under way|holds? up|somebody"
                      r"|give[sn]? back|asked back|seals?|transaction of its own|prototype"
-                     r"|earlier builds?|past runs?)\b", re.I)
+                     r"|earlier builds?|past runs?|passing errors?)\b", re.I)
 # Examples that a test of their own runs: test_guides.py, client/test_client.py, client/test_cli.py,
 # client/go/test_go.py, test_readme.py, test_tutorial.py, test_testing_guide.py,
 # packages/test_container.py, test_schema_tools.py, test_supabase.py, test_troubleshooting.py.
