@@ -3,6 +3,7 @@ import contextlib
 import re
 import shutil
 import sqlite3
+import time
 from datetime import datetime, timezone
 
 import pytest
@@ -95,7 +96,7 @@ def test_a_key_without_a_lease_ends_with_how_it_stands(keys, database):
 def let_age(database, seconds):
     """Until every running lease and every row of the history is that old."""
     times = database.rows("SELECT since FROM fence_candidates UNION SELECT at FROM fence_history")
-    last = max(datetime.fromisoformat(str(time)) for time, in times)
+    last = max(datetime.fromisoformat(str(one)) for one, in times)
     wait_until(lambda: (datetime.now(timezone.utc) - last).total_seconds() > seconds)
 
 
@@ -105,6 +106,9 @@ def test_the_last_owner_is_named_once(keys, database):
     keys.take("b", "second", "deleted")
     let_age(database, 1.1)  # a shorter ownership is not recorded
     keys.release("first")
+    # An end is the sum of two times in whole milliseconds, so ends that are closer can swap.
+    apart = time.monotonic() + 0.005
+    wait_until(lambda: time.monotonic() > apart)
     keys.release("second", "deleted")
     database.call("oplog_metadata_upsert", "n", "deleted", 9, writer := new_writer())
     database.call("fenced_delete", "n", "deleted", 9, writer)

@@ -52,10 +52,16 @@ def servers_with_routes():
         def servers(engine):
             server = started.enter_context((SqlServer if engine == "sql" else Server)())
             pooler = started.enter_context(Pooler(server, connections=2))
+            router = functools.cache(lambda: started.enter_context(Router(server)))
+
+            def through_pgpool():
+                # It connects to the standby too, and fails if that lacks the new database.
+                router().standby.catch_up()
+                return server.folder, router().port
+
             return server, {"direct": lambda: (server.folder, server.port),
                             "pgbouncer": lambda: (pooler.folder, pooler.port),
-                            "pgpool": functools.cache(lambda: (
-                                server.folder, started.enter_context(Router(server)).port))}
+                            "pgpool": through_pgpool}
 
         yield servers
 
