@@ -396,6 +396,7 @@ def test_a_pause(it):
     assert int(found["silent_ms"]) >= int(found["lease_ms"]) == SHORT
 
 
+@pytest.mark.expects_in_log("fence cannot evict process")  # if the leader is in a transaction
 @entry("The owner was deposed", CLIENTS, first=LONG)
 def test_a_depose(it):
     leader = it.lead("web-1", 6000)
