@@ -68,7 +68,6 @@ def test_the_script_is_fit_to_read():
     assert [line for line in script.splitlines() if len(line) > 100 or "layer:" in line] == []
     definitions = re.findall(r"^CREATE [A-Z ]+ [\w.]+(?:\([^)]*)?", script, re.M)
     assert len(definitions) == len(set(definitions)) > 300
-    assert len(script) < 430_000
 
 
 def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):

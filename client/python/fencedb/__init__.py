@@ -16,7 +16,7 @@ from ._owner import AsyncOwner, Entry, Owner
 from ._roster import shard_of
 from ._session import AsyncSession, Session
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 """The version of this package. The database's Fence can have another."""
 __all__ = ["AsyncFleet", "AsyncOwner", "AsyncSession", "AsyncShard", "Conflict", "ConnectionLost",
            "Contended", "Entry", "FenceError", "Fleet", "Owner", "Refused", "Session", "SetupError",
