@@ -10,6 +10,7 @@
 \ir commit.sql
 \ir claims.sql
 \ir line.sql
+\ir lease-clock.sql
 \ir leases.sql
 \ir history.sql
 \ir takeover.sql
