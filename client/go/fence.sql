@@ -1597,6 +1597,16 @@ CREATE OR REPLACE FUNCTION fence_internal.flush_at_commit() RETURNS boolean LANG
 RETURN current_setting('synchronous_commit') <> 'off'
   OR set_config('synchronous_commit', 'local', true) IS NOT NULL;
 
+IF old_version < '{0,6,0}' THEN
+-- A call that finds its work done confirms an earlier commit, which may not have reached the disk
+-- or a synchronous standby yet. So its own commit must wait as synchronous_commit says. The server
+-- waits only if the transaction has an ID and has written WAL. setval gives it both, locks no row,
+-- and sends nothing to logical decoding.
+CREATE SEQUENCE fence_internal.wal_marker;
+END IF;
+CREATE OR REPLACE FUNCTION fence_internal.commit_like_a_write() RETURNS bigint LANGUAGE sql
+RETURN setval('fence_internal.wal_marker', 1);
+
 -- Why the caller does not own the key, or NULL. These are the rules of judge_owner in
 -- core/state/ownership.cc.
 CREATE OR REPLACE FUNCTION fence_internal.judge_owner(r fence_internal.record,
@@ -2292,7 +2302,7 @@ BEGIN
     locked := fence_internal.lock_key(me, 'claim', began);
     r := fence_internal.read_record(me);
   END LOOP;
-  PERFORM fence_internal.own(me);
+  PERFORM fence_internal.own(me), fence_internal.commit_like_a_write();
   RETURN nullif(fence_internal.last_idx(me), -1);
 END $$;
 
@@ -2395,6 +2405,7 @@ BEGIN
   LOOP
     r := fence_internal.read_record(me);
     IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
+      PERFORM fence_internal.commit_like_a_write();
       RETURN 0;
     END IF;
     PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete %1$s');
@@ -2486,8 +2497,7 @@ BEGIN
     RETURN QUERY TABLE fence_internal.readable_place;
   END IF;
 END $$;
--- Leases on keys. They decide who may acquire, and no write reads them, so the clock cannot let two
--- owners write.
+-- When a lease or the wait after a failover began, and what is left of it on the wall clock.
 
 IF old_version < '{0,4,0}' THEN
 -- The latest time that was found far in the future, and when that was, in Unix microseconds. They
@@ -2547,6 +2557,25 @@ RETURNS bigint LANGUAGE sql
 RETURN greatest(0, l.length_ms
   - greatest(0, fence_internal.ms_since(fence_internal.lease_began(l, term_began_us))));
 
+-- For how long a key that was not claimed at this site may have a lease that a failover or restore
+-- has lost.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.missed_ms(r fence_internal.record)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  began_us bigint := coalesce(pg_sequence_last_value('fence_internal.wait_began'), 0);
+  wait_ms bigint;
+BEGIN
+  IF began_us = 0 OR r.site = fence_internal.site() THEN
+    RETURN 0;
+  END IF;
+  wait_ms := fence_internal.setting_ms('failover_wait');
+  RETURN greatest(0, wait_ms - greatest(0,
+    fence_internal.ms_since(fence_internal.not_in_future(to_timestamp(began_us / 1e6), wait_ms))));
+END $$;
+-- Leases on keys. They decide who may acquire, and no write reads them, so the clock cannot let two
+-- owners write.
+
 -- What is left of the lease of the record's owner. It counts a renewal or release that this
 -- transaction has not yet committed.
 -- [no search_path]
@@ -2593,23 +2622,6 @@ BEGIN
   ON CONFLICT (namespace, key)
   DO UPDATE SET epoch = me.epoch, renewed_at = excluded.renewed_at, length_ms = lease_ms
   WHERE l.epoch <> me.epoch OR fence_internal.ms_left(l, term_began_us) <= lease_ms;
-END $$;
-
--- For how long a key that was not claimed at this site may have a lease that a failover or restore
--- has lost.
--- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.missed_ms(r fence_internal.record)
-RETURNS bigint LANGUAGE plpgsql AS $$
-DECLARE
-  began_us bigint := coalesce(pg_sequence_last_value('fence_internal.wait_began'), 0);
-  wait_ms bigint;
-BEGIN
-  IF began_us = 0 OR r.site = fence_internal.site() THEN
-    RETURN 0;
-  END IF;
-  wait_ms := fence_internal.setting_ms('failover_wait');
-  RETURN greatest(0, wait_ms - greatest(0,
-    fence_internal.ms_since(fence_internal.not_in_future(to_timestamp(began_us / 1e6), wait_ms))));
 END $$;
 
 -- Locks the row of the lease, which fence_renew_many may hold, inserting a void one if there is
@@ -2827,7 +2839,7 @@ BEGIN
   END IF;
   LOOP
     IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
-      PERFORM fence_internal.check_snapshot(me);
+      PERFORM fence_internal.check_snapshot(me), fence_internal.commit_like_a_write();
       RETURN false;
     ELSIF r.site = fence_internal.site() THEN
       -- The commit would have to wait anyway. Waiting now makes the result true to what happens.
@@ -2854,7 +2866,8 @@ DECLARE
   r fence_internal.record := fence_internal.read_record(me);
   released boolean := false;
 BEGIN
-  IF r.writer = me.writer THEN
+  -- Clients repeat this call without end, so with nothing to release it waits for no standby.
+  IF r.writer = me.writer AND r.deleted_at IS NULL THEN
     released := fence.fence_release(namespace, key, r.epoch, writer);
   ELSE
     PERFORM fence_internal.admit(me, 'own'),
@@ -3496,7 +3509,8 @@ BEGIN
     AND asserted.released IS NOT TRUE;
   -- With another session's open claim, the commit of the renewal would have to wait.
   IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
-    PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
+    PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL),
+      fence_internal.commit_like_a_write();
     rest := fence_internal.begin_on_predecessors(r, writer);
     RETURN ROW(jsonb_build_object('owned', true, 'epoch', r.epoch::text,
       'last', nullif(fence_internal.last_idx(me), -1)::text,
@@ -3621,6 +3635,7 @@ BEGIN
       due_ms := NULL;
     END LOOP;
   EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
+    PERFORM fence_internal.commit_like_a_write();
     RETURN ROW(to_jsonb(false), rest);
   END;
   me.epoch := coalesce(r.epoch, 0);
@@ -3634,6 +3649,7 @@ BEGIN
   END IF;
   PERFORM CASE WHEN owned
       THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
+    CASE WHEN NOT owned THEN fence_internal.commit_like_a_write() END,
     fence_internal.end_ownership(me.ns, me.key),
     pg_advisory_xact_lock_shared(fence_internal.deadline_lock(30000));
   RAISE LOG '%',
@@ -4013,6 +4029,7 @@ BEGIN
       PERFORM fence_internal.refuse_owner(conflict.reason, me,
         fence_internal.own(me, idxs, payloads), jsonb_build_object('n', conflict.idx));
     END IF;
+    PERFORM fence_internal.commit_like_a_write();
   END IF;
   IF stored > 0 AND expected_last <> log.last THEN
     PERFORM fence_internal.refuse_owner(ARRAY['ZF013',
@@ -4253,6 +4270,7 @@ BEGIN
   SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log AS l
   WHERE (l.namespace, l.key) = (me.ns, me.key) AND least(through_idx, l.last) > l.trimmed;
   IF NOT FOUND THEN
+    PERFORM fence_internal.commit_like_a_write();
     RETURN 0;
   END IF;
   SELECT count(*) INTO entries FROM fence_internal.log_entry AS e
@@ -4279,6 +4297,7 @@ BEGIN
   WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch > r.buried
   ORDER BY v.epoch DESC LIMIT 1;
   IF old.value IS NOT DISTINCT FROM bytes AND (bytes IS NULL OR old.epoch = me.epoch) THEN
+    PERFORM fence_internal.commit_like_a_write();
     RETURN false;
   END IF;
   INSERT INTO fence_internal.value VALUES (me.ns, me.key, wanted, me.epoch, bytes)
@@ -4554,7 +4573,7 @@ BEGIN
     PERFORM fence_internal.note_attempt(me, r, job.skipped IS NULL, job.date_ms);
   END IF;
   IF job.skipped IS NOT NULL THEN
-    PERFORM fence.fence_resign(namespace, key, writer);
+    PERFORM fence.fence_resign(namespace, key, writer), fence_internal.commit_like_a_write();
     RETURN ROW(job.skipped, polled.evictions);
   END IF;
   RETURN ROW(
@@ -4662,6 +4681,7 @@ BEGIN
       AND (tick IS NULL OR tick = (fence_internal.mark(me, 'fence.tick')).number)
       AND (date_ms IS NULL OR date_ms = (fence_internal.mark(me, 'fence.started')).number)
     THEN
+      PERFORM fence_internal.commit_like_a_write();
       RETURN true;
     END IF;
     PERFORM fence_internal.check_owner(me), fence_internal.check_snapshot(me);
@@ -6594,9 +6614,9 @@ DECLARE
     'fence_internal.record_takeover(fence_internal.claimant, fence_internal.record, text, bigint)',
     'fence_internal.keep_release(fence_internal.claimant)',
     'fence.fence_once(text, text, text, bigint, bigint, bigint, text, bigint)',
+    'fence_internal.missed_ms(fence_internal.record)',
     'fence_internal.lease_left_ms(fence_internal.record)',
     'fence_internal.extend_lease(fence_internal.claimant, bigint)',
-    'fence_internal.missed_ms(fence_internal.record)',
     'fence_internal.end_ownership(text, text)',
     'fence_internal.end_brief_hold(fence_internal.assertion)',
     'fence.fence_renew(text, text, bigint, text, bigint)',

@@ -54,7 +54,8 @@ BEGIN
     AND asserted.released IS NOT TRUE;
   -- With another session's open claim, the commit of the renewal would have to wait.
   IF owns AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
-    PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL);
+    PERFORM fence_internal.add_assertion(r, true, lease_ms), fence_internal.leave_line(me, NULL),
+      fence_internal.commit_like_a_write();
     rest := fence_internal.begin_on_predecessors(r, writer);
     RETURN ROW(jsonb_build_object('owned', true, 'epoch', r.epoch::text,
       'last', nullif(fence_internal.last_idx(me), -1)::text,
@@ -175,6 +176,7 @@ BEGIN
       due_ms := NULL;
     END LOOP;
   EXCEPTION WHEN no_data_found THEN  -- only a rollback releases the lock
+    PERFORM fence_internal.commit_like_a_write();
     RETURN ROW(to_jsonb(false), rest);
   END;
   me.epoch := coalesce(r.epoch, 0);
@@ -188,6 +190,7 @@ BEGIN
   END IF;
   PERFORM CASE WHEN owned
       THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
+    CASE WHEN NOT owned THEN fence_internal.commit_like_a_write() END,
     fence_internal.end_ownership(me.ns, me.key),
     pg_advisory_xact_lock_shared(fence_internal.deadline_lock(@depose_honoured_ms));
   RAISE LOG '%',

@@ -162,7 +162,7 @@ BEGIN
     locked := fence_internal.lock_key(me, 'claim', began);
     r := fence_internal.read_record(me);
   END LOOP;
-  PERFORM fence_internal.own(me);
+  PERFORM fence_internal.own(me), fence_internal.commit_like_a_write();
   RETURN nullif(fence_internal.last_idx(me), -1);
 END $$;
 
@@ -257,6 +257,7 @@ BEGIN
   LOOP
     r := fence_internal.read_record(me);
     IF r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer) THEN
+      PERFORM fence_internal.commit_like_a_write();
       RETURN 0;
     END IF;
     PERFORM fence_internal.check_owner(me), fence_internal.check_isolation(me, 'delete %1$s');

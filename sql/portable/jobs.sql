@@ -124,7 +124,7 @@ BEGIN
     PERFORM fence_internal.note_attempt(me, r, job.skipped IS NULL, job.date_ms);
   END IF;
   IF job.skipped IS NOT NULL THEN
-    PERFORM fence.fence_resign(namespace, key, writer);
+    PERFORM fence.fence_resign(namespace, key, writer), fence_internal.commit_like_a_write();
     RETURN ROW(job.skipped, polled.evictions);
   END IF;
   RETURN ROW(
@@ -226,6 +226,7 @@ BEGIN
       AND (tick IS NULL OR tick = (fence_internal.mark(me, 'fence.tick')).number)
       AND (date_ms IS NULL OR date_ms = (fence_internal.mark(me, 'fence.started')).number)
     THEN
+      PERFORM fence_internal.commit_like_a_write();
       RETURN true;
     END IF;
     PERFORM fence_internal.check_owner(me), fence_internal.check_snapshot(me);

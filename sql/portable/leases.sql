@@ -257,7 +257,7 @@ BEGIN
   END IF;
   LOOP
     IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
-      PERFORM fence_internal.check_snapshot(me);
+      PERFORM fence_internal.check_snapshot(me), fence_internal.commit_like_a_write();
       RETURN false;
     ELSIF r.site = fence_internal.site() THEN
       -- The commit would have to wait anyway. Waiting now makes the result true to what happens.
@@ -284,7 +284,8 @@ DECLARE
   r fence_internal.record := fence_internal.read_record(me);
   released boolean := false;
 BEGIN
-  IF r.writer = me.writer THEN
+  -- Clients repeat this call without end, so with nothing to release it waits for no standby.
+  IF r.writer = me.writer AND r.deleted_at IS NULL THEN
     released := fence.fence_release(namespace, key, r.epoch, writer);
   ELSE
     PERFORM fence_internal.admit(me, 'own'),

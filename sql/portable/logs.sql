@@ -45,6 +45,7 @@ BEGIN
       PERFORM fence_internal.refuse_owner(conflict.reason, me,
         fence_internal.own(me, idxs, payloads), jsonb_build_object('n', conflict.idx));
     END IF;
+    PERFORM fence_internal.commit_like_a_write();
   END IF;
   IF stored > 0 AND expected_last <> log.last THEN
     PERFORM fence_internal.refuse_owner(@not_the_last, me, fence_internal.own(me),
@@ -247,6 +248,7 @@ BEGIN
   SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log AS l
   WHERE (l.namespace, l.key) = (me.ns, me.key) AND least(through_idx, l.last) > l.trimmed;
   IF NOT FOUND THEN
+    PERFORM fence_internal.commit_like_a_write();
     RETURN 0;
   END IF;
   SELECT count(*) INTO entries FROM fence_internal.log_entry AS e
@@ -272,6 +274,7 @@ BEGIN
   WHERE (v.namespace, v.key, v.name) = (me.ns, me.key, wanted) AND v.epoch > r.buried
   ORDER BY v.epoch DESC LIMIT 1;
   IF old.value IS NOT DISTINCT FROM bytes AND (bytes IS NULL OR old.epoch = me.epoch) THEN
+    PERFORM fence_internal.commit_like_a_write();
     RETURN false;
   END IF;
   INSERT INTO fence_internal.value VALUES (me.ns, me.key, wanted, me.epoch, bytes)

@@ -12,6 +12,14 @@ CREATE FUNCTION fence_internal.flush_at_commit() RETURNS boolean LANGUAGE sql
 RETURN current_setting('synchronous_commit') <> 'off'
   OR set_config('synchronous_commit', 'local', true) IS NOT NULL;
 
+-- A call that finds its work done confirms an earlier commit, which may not have reached the disk
+-- or a synchronous standby yet. So its own commit must wait as synchronous_commit says. The server
+-- waits only if the transaction has an ID and has written WAL. setval gives it both, locks no row,
+-- and sends nothing to logical decoding.
+CREATE SEQUENCE fence_internal.wal_marker;
+CREATE FUNCTION fence_internal.commit_like_a_write() RETURNS bigint LANGUAGE sql
+RETURN setval('fence_internal.wal_marker', 1);
+
 -- Why the caller does not own the key, or NULL. These are the rules of judge_owner in
 -- core/state/ownership.cc.
 CREATE FUNCTION fence_internal.judge_owner(r fence_internal.record, me fence_internal.claimant)
