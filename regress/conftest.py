@@ -12,7 +12,7 @@ from pgtree import is_public
 from scene import Scene
 from sql_edition import APP, SqlServer
 
-pytest_plugins = ["groups", "gtest_cases", "places", "schedule", "server_logs"]
+pytest_plugins = ["cuts", "groups", "gtest_cases", "places", "schedule", "server_logs"]
 
 # Worker processes that tests start import the same helpers.
 os.environ["PYTHONPATH"] = f"{TOP}/regress:{TOP}/regress/support:{TOP}/scripts"

@@ -61,9 +61,11 @@ QUIETLY = $(MAKE) --no-print-directory -s -j$(JOBS)
 # file stay with one worker (support/schedule.py), and each worker has one server that they share.
 WORKERS := $(if $(filter 1,$(JOBS)),2,3)
 WAITING_WORKERS := $(if $(filter 1,$(JOBS)),2,4)
+# .ci/run sets CUTS=yes, to leave out what support/cuts.py names and what another target repeats.
+with_cuts = $(if $(filter yes,$(CUTS)),$(1))
 # $(call pytest,NAME): its results count as NAME of the target that runs it.
 pytest = mkdir -p $(BUILD)/pytest && $(PYTHON) -m pytest -c regress/pytest.ini -n $(WORKERS) --dist loadfile \
-  --basetemp=$(BUILD)/pytest/$@ --junitxml=$(BUILD)/results/$@/$(1).xml $(PYTEST_FLAGS)
+  --basetemp=$(BUILD)/pytest/$@ --junitxml=$(BUILD)/results/$@/$(1).xml $(call with_cuts,--cuts) $(PYTEST_FLAGS)
 
 # The longest compilations first, so that no core ends with one of them alone. The command's must
 # not have to wait for the script that it embeds.
@@ -86,7 +88,7 @@ EVERY_SUITE := $(SUITES:%=regress/%)
 check: built  ## while you work: every feature, each client, lint; 5 min
 	@$(call pytest,quick) -m quick $(EVERY_SUITE)
 
-## .ci/run: for a pull request: adds slow tests and sanitizers; 70 min
+## .ci/run: for a pull request: adds slow tests and sanitizers; 50 min
 CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major
 
 ## check-SUITE: the quick and slow tests in regress/SUITE, or GROUP=long
@@ -98,10 +100,12 @@ lint: built
 	@$(call pytest,lint) --dist load regress/support/test_lint.py
 
 # The slow GoogleTest cases run in check-sanitize.
+UNDER_ASSERTS := with_asserts and not sql_edition
+SLOW = slow and (plain_build or not gtest) $(call with_cuts,and not with_asan and not ($(UNDER_ASSERTS)))
 STRESS_SECONDS ?= 8
 check-slow: export STRESS_SECONDS := $(STRESS_SECONDS)
 check-slow: all-built
-	@$(call pytest,slow) -n $(WAITING_WORKERS) -m 'slow and (plain_build or not gtest) or examples' $(EVERY_SUITE)
+	@$(call pytest,slow) -n $(WAITING_WORKERS) -m '$(SLOW) or examples' $(EVERY_SUITE)
 
 check-examples: all-built
 	@$(call pytest,examples) -m examples regress/docs
@@ -135,7 +139,7 @@ check-asserts: built
 	@export PG_CONFIG=$$(scripts/pg-asserts); \
 	  $(call clang_variant,asserts,$(UBSAN),$(SANITIZER_RUNTIME)) PG_CONFIG=$$PG_CONFIG pg sql-edition
 	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); \
-	  $(call pytest,asserts) -m 'asserts or with_asserts and not sql_edition and ($(GROUP))' $(EVERY_SUITE)
+	  $(call pytest,asserts) -m 'asserts or $(UNDER_ASSERTS) and ($(GROUP))' $(EVERY_SUITE)
 
 # Without spin, the searches are skipped and the other tests still run.
 check-model:

@@ -54,6 +54,8 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run ${{ matrix.part }}
+        env:
+          CUTS: ${{ (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) && 'no' || 'yes' }}
 
   wheels:
     if: github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')

@@ -107,6 +107,7 @@ def test_without_the_library_it_says_how_to_build_it(stage):
 # Act 2: A runs. Act 3: A is frozen. Act 5: B has gone on, A was refused.
 @pytest.mark.parametrize("act, frozen", [(2, [False]), (3, [True]), (5, [False, False])])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.sampled
 def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number):
     demo = stage.start_stepping()
     go_to_prompt(demo, act)

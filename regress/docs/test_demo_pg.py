@@ -113,6 +113,7 @@ def test_the_command_of_make_demo_pg_needs_no_server_that_runs(stage):
 # Act 2: A is in autocommit. Act 3: A is frozen. Act 4: B has gone on.
 @pytest.mark.parametrize("act, frozen", [(2, [False]), (3, [True]), (4, [True, False])])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.sampled
 def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number):
     demo = stage.start_stepping()
     go_to_prompt(demo, act)

@@ -4,7 +4,7 @@
 Reads the JUnit files RESULTS_DIR/SUITE/*.xml. Prints what was skipped or failed
 and why, the slowest test files, a line a result file, and last `N passed, N failed, N skipped` alone on its
 line. A suite that left no case counts as a failure. Exits with 1 if anything
-failed or nothing passed.
+failed or nothing passed. Writes the time of every test file to RESULTS_DIR/times.tsv.
 """
 import collections
 import pathlib
@@ -49,12 +49,27 @@ def collect(folder, suites):
     return found
 
 
-def print_slowest(folder):
-    """By the seconds that their cases took, in all suites together."""
-    seconds = collections.Counter()
+def read_times(folder):
+    """{(suite, test file): the seconds of each of its cases}"""
+    times = collections.defaultdict(list)
     for path in pathlib.Path(folder).glob("*/*.xml"):
         for name, time in re.findall(r'<testcase classname="([^"]*)"[^>]* time="([\d.]+)"', path.read_text()):
-            seconds[re.sub(r"\.(?!cc$)", "/", name)] += float(time)
+            times[path.parent.name, re.sub(r"\.(?!cc$)", "/", name)].append(float(time))
+    return times
+
+
+def write_times(folder, times):
+    rows = sorted(((sum(cases), len(cases), *names) for names, cases in times.items()), reverse=True)
+    pathlib.Path(folder).mkdir(parents=True, exist_ok=True)
+    pathlib.Path(folder, "times.tsv").write_text(
+        "seconds\ttests\ttarget\tfile\n" + "".join("%.1f\t%d\t%s\t%s\n" % row for row in rows))
+
+
+def print_slowest(times):
+    """By the seconds that their cases took, in all suites together."""
+    seconds = collections.Counter()
+    for (_, name), cases in times.items():
+        seconds[name] += sum(cases)
     print(f"the {SLOWEST} slowest files:", *(f"{time:7.0f} s  {name}" for name, time in seconds.most_common(SLOWEST)),
           sep="\n", end="\n\n")
 
@@ -63,7 +78,9 @@ def main(folder, names):
     suites = collect(folder, names)
     totals = dict.fromkeys(("passed", "failed", "skipped"), 0)
     print()
-    print_slowest(folder)
+    times = read_times(folder)
+    write_times(folder, times)
+    print_slowest(times)
     for shown in ("skipped", "failed"):
         for stem, cases in suites.items():
             for name, result, reason in cases:

@@ -1,0 +1,98 @@
+"""The tests that `.ci/run` leaves to `make check-all`. See "Cuts" in ../README.md."""
+import collections
+import hashlib
+import shlex
+from fnmatch import fnmatch
+from typing import Any, Generator, NamedTuple, Optional
+
+import changes
+import pytest
+from pgserver import TOP
+
+
+class Feature(NamedTuple):
+    """Patterns of paths, in which * also matches a slash."""
+    tests: list[str]
+    code: list[str]
+
+
+RECORD_LOCKS = Feature(
+    tests=["regress/*/delegation/*", "regress/client/locks_test.cc",
+           "regress/stress/test_lock_stress.py"],
+    code=["*/delegation/*", "*/delegation*.cc", "*/delegation*.h", "sql/*homes.sql",
+          "client/include/fence/locks.h", "sqlite_ext/diagnose/verify_locks.cc",
+          "regress/core/stored_membership.h", "regress/pg/locks.py",
+          "regress/stress/lock_workloads.py"])
+SHARD_SPACES = Feature(
+    tests=["regress/core/shard/*", "regress/pg/shard/*", "regress/client/executor_test.cc",
+           "regress/stress/test_shard_fleet.py", "regress/docs/test_examples_shards.py"],
+    code=["*/shard/*", "*/shard_*.cc", "*/shard_*.h", "client/include/fence/executor.h",
+          "sqlite_ext/diagnose/verify_shards.cc", "examples/*/shards/*",
+          "regress/stress/shard_*.py"])
+FEATURES = RECORD_LOCKS, SHARD_SPACES
+
+# asyncio runs the same coroutines as the threaded client. These scenes test what differs.
+SCENES_OF_ASYNCIO = ("test_stalls.py", "test_fleet_shards.py", "test_ownership.py",
+                     "test_errors.py")
+MOST_UNSAMPLED, SAMPLE = 6, 3
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--cuts", action="store_true", help="leave out what .ci/run leaves out")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "sampled: see README.md")
+
+
+def matches(path: str, patterns: list[str]) -> bool:
+    return any(fnmatch(path, pattern) for pattern in patterns)
+
+
+def tests_unchanged_code(path: str, changed: Optional[set[str]]) -> bool:
+    """A changed test file runs, but does not make the others of its feature run."""
+    if changed is None or path in changed:
+        return False
+    return any(matches(path, feature.tests) and not any(
+        matches(one, feature.code) for one in changed
+        if not matches(one, ["*/test_*.py", "*_test.cc"])) for feature in FEATURES)
+
+
+def repeats_a_scene(item: pytest.Item) -> bool:
+    return (item.path.match("client/scenes/*") and item.path.name not in SCENES_OF_ASYNCIO
+            and hasattr(item, "callspec") and item.callspec.params.get("client") == "python_async")
+
+
+def outside_the_sample(names: list[str], commit: str) -> set[str]:
+    """Of the IDs of tests with parameters, those that this commit does not run."""
+    by_function = collections.defaultdict(list)
+    for name in sorted(names, key=lambda one: hashlib.sha256(f"{commit}{one}".encode()).digest()):
+        by_function[name.partition("[")[0]].append(name)
+    return {name for cases in by_function.values() if len(cases) > MOST_UNSAMPLED
+            for name in cases[SAMPLE:]}
+
+
+@pytest.hookimpl(trylast=True)  # type: ignore[misc]  # Debian's pluggy has no types
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """After -m has made its choice. A quick test is never cut."""
+    if not config.getoption("cuts"):
+        return
+    slow = [item for item in items if any(map(item.get_closest_marker, ("slow", "examples")))]
+    changed = changes.changed_files()
+    unchanged = {path for path in {item.path for item in slow}
+                 if tests_unchanged_code(str(path.relative_to(TOP)), changed)}
+    cut = {item.nodeid for item in slow if item.path in unchanged or repeats_a_scene(item)}
+    if head := changes.git("rev-parse", "HEAD"):
+        cut |= outside_the_sample([item.nodeid for item in slow if item.nodeid not in cut
+                                   and item.get_closest_marker("sampled")], head[0])
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in cut])
+    items[:] = [item for item in items if item.nodeid not in cut]
+
+
+@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    report = (yield).get_result()
+    if report.failed and item.get_closest_marker("sampled"):
+        report.sections.append((
+            "the next commit may not sample this case; to repeat it",
+            f"/usr/bin/python3 -m pytest {shlex.quote(f'regress/{item.nodeid}')}"))

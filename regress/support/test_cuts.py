@@ -1,0 +1,78 @@
+"""What `.ci/run` leaves out, and that it does not leave out more."""
+import os
+import sys
+
+import changes
+import cuts
+import pytest
+import released_build
+import sources
+from commands import run
+from pgserver import TOP
+
+LOCKS, SHARDS = "regress/pg/delegation/test_homes.py", "regress/client/executor_test.cc"
+
+
+@pytest.mark.parametrize("changed, left_out", [
+    (None, []), ({"pg_ext/lock/key_lock.cc", "sql/portable/locks.sql"}, [LOCKS, SHARDS]),
+    ({"core/delegation/membership.h"}, [SHARDS]), ({"client/src/shard/router.cc"}, [LOCKS]),
+    ({LOCKS}, [SHARDS]), ({"regress/pg/delegation/test_membership.py"}, [LOCKS, SHARDS])])
+def test_a_feature_is_tested_if_its_code_has_changed(changed, left_out):
+    paths = LOCKS, SHARDS, "regress/conformance/shard/test_fence_shard.py"
+    assert [path for path in paths if cuts.tests_unchanged_code(path, changed)] == left_out
+
+
+def test_every_pattern_names_a_file():
+    paths = sources.files(".py", ".cc", ".h", ".sql")
+    patterns = [pattern for feature in cuts.FEATURES for pattern in feature.tests + feature.code]
+    patterns += [f"regress/client/scenes/{name}" for name in cuts.SCENES_OF_ASYNCIO]
+    assert [one for one in patterns if not any(cuts.matches(path, [one]) for path in paths)] == []
+
+
+def test_the_mark_with_asan_is_only_where_check_sanitize_looks():
+    marked = {path.split("/")[1] for path in sources.files(".py")
+              if f"mark.{'with_asan'}" in (TOP / path).read_text()}
+    assert marked and marked <= {"client", "sqlite", "core"}
+
+
+def test_a_sample_is_fixed_by_the_commit_and_every_case_has_its_turn():
+    many, few = [f"a[{n}]" for n in range(7)], [f"b[{n}]" for n in range(6)]
+    samples = [set(many + few) - cuts.outside_the_sample(many + few, str(n)) for n in range(20)]
+    assert all(set(few) < sample and len(sample) == 6 + 3 for sample in samples)
+    assert set().union(*samples) == set(many + few)
+    assert cuts.outside_the_sample(many, "1") == cuts.outside_the_sample(many[::-1], "1")
+
+
+@pytest.mark.slow
+def test_a_sampled_failure_says_how_to_repeat_it(tmp_path):
+    (tmp_path / "test_probe.py").write_text(
+        "import pytest\n@pytest.mark.sampled\n@pytest.mark.parametrize('n', ['a b'])\n"
+        "def test_it(n):\n    assert not n\n")
+    _, printed = run(sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-p", "cuts",
+                     "--rootdir", tmp_path, tmp_path / "test_probe.py")
+    assert "-m pytest 'regress/test_probe.py::test_it[a b]'\n" in printed
+
+
+def test_a_changed_header_brings_the_files_that_include_it(tmp_path):
+    texts = {"include/lib/a.h": "", "b.h": "#include <lib/a.h>", "c.cc": '#include "../b.h"',
+             "ab.h": "", "d.cc": '#include "ab.h"'}
+    (tmp_path / "include/lib").mkdir(parents=True)
+    for path, text in texts.items():
+        (tmp_path / path).write_text(text)
+    assert changes.with_includers({"include/lib/a.h"}, texts, tmp_path) == {
+        "include/lib/a.h", "b.h", "c.cc"}
+
+
+@pytest.mark.slow
+def test_changes_since_an_old_release_are_found(monkeypatch):
+    monkeypatch.setattr(changes, "COMMIT", released_build.COMMITS["0.4.0"])
+    released_build.skip_without_history(changes.COMMIT)
+    changed = changes.changed_files()
+    assert "client/go/values.go" in changed and "migrations/pg/fence--0.3.0.sql" not in changed
+    assert changes.changed_variables("DEFINES", "CLIENT_TEST_OBJ") == ["CLIENT_TEST_OBJ"]
+
+
+@pytest.mark.parametrize("name", ["GIT_DIR", "PATH"])
+def test_without_the_history_or_git_nothing_is_known(name, monkeypatch):
+    monkeypatch.setenv(name, os.devnull)
+    assert changes.changed_files() is None
