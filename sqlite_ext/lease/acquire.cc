@@ -30,6 +30,11 @@ constexpr int64_t interrupt_ms = 20;
 const Reason cannot_wait = {
     Code::contended, "%k is not free, and the call could not wait because %f",
     "call it outside a transaction, in a SELECT without FROM, after other SELECTs have finished"};
+const Reason overtaken = {
+    Code::contended,
+    "%k is not free, and the call could not wait because another connection took the key just "
+    "before this transaction got the write lock",
+    "run ROLLBACK and retry, or call it outside a transaction"};
 
 class Acquire {
  public:
@@ -52,6 +57,7 @@ class Acquire {
   bool check_turn(Failure* failure) const noexcept;
   bool take_locked(WriteProgress* progress, Failure* failure) noexcept;
   bool take(Failure* failure) noexcept;
+  bool take_after_side(Failure* failure) noexcept;
   bool look_in_recorded_run(Failure* failure) noexcept;
   bool attempt(Failure* failure) noexcept;
   bool write_place(Failure* failure) noexcept;
@@ -126,6 +132,48 @@ bool Acquire::take(Failure* failure) noexcept {
   return run_durably(caller_, judge, write, failure, OnRefusal::go_on);
 }
 
+// The caller's transaction keeps the lock if it finds the key taken after all, and then cannot wait
+// on. So the call first stores a place that keeps other waiters back. That place can expire during
+// a slow commit or a wait for the lock, so the call checks its turn again, and then takes the lock
+// at once or starts over.
+bool Acquire::take_after_side(Failure* failure) noexcept {
+  // With a rollback journal, no other connection can commit while this statement is open.
+  Use reader(waiting_, Sql::data_version);
+  const auto open_reader = [&](int64_t* version) {
+    if (!reader.step()) {
+      failure->pass_on(waiting_->db, reader.rc());
+      return false;
+    }
+    *version = sqlite3_column_int64(reader.get(), 0);
+    return true;
+  };
+  int64_t before = 0;
+  int64_t now = 0;
+  if (!open_reader(&before)) {
+    return false;
+  }
+  sqlite3_reset(reader.get());
+  if (!keep_place(failure)) {
+    return false;
+  }
+  const NoBusyTimeout at_once(caller_);
+  if (!open_reader(&now) || (now != before && !look(waiting_, failure)) || !check_turn(failure)) {
+    return false;
+  }
+  if (at_once.may_still_wait()) {
+    sqlite3_reset(reader.get());  // or it could wait for a writer whose commit waits for the reader
+  }
+  const auto write = [&](WriteProgress* progress, Failure* refused) {
+    sqlite3_reset(reader.get());
+    at_once.end();
+    // Its turn has come, even if a waiter that it has passed counts again by now.
+    return look(caller_, refused) && (key_.remaining_ms == 0 || check_turn(refused)) &&
+           take_locked(progress, refused);
+  };
+  return run_durably(
+      caller_, [](Failure*) { return true; }, write, failure, OnRefusal::go_on);
+}
+
 // A new run is committed by itself, so that leases from before it expire even if this call fails.
 bool Acquire::look_in_recorded_run(Failure* failure) noexcept {
   const auto record = [&](WriteProgress*, Failure* refused) {
@@ -148,11 +196,8 @@ bool Acquire::attempt(Failure* failure) noexcept {
     can_wait_ = false;
     return take(failure);
   }
-  // The caller's transaction keeps the lock if it finds the key taken after all, and then cannot
-  // wait on. So it first holds a place that keeps others from overtaking it.
   return check_turn(failure) &&
-         (!beside || last_attempt_ || (keep_place(failure) && check_turn(failure))) &&
-         take(failure);
+         (beside && !last_attempt_ ? take_after_side(failure) : take(failure));
 }
 
 bool Acquire::write_place(Failure* failure) noexcept {
@@ -249,10 +294,9 @@ bool Acquire::run(Failure* failure) noexcept {
   }
   if (failure->code() == Code::contended && (has_snapshot ? wait_ms_ > 0 : boot_ms() < until_ms_)) {
     Refusal refusal = failure->refusal();
-    refusal.reason = &cannot_wait;
-    refusal.fault = has_snapshot || can_wait_
-                        ? "its statement or transaction has already used the file"
-                        : "Fence cannot use a second connection to this database";
+    refusal.reason = can_wait_ && !has_snapshot ? &overtaken : &cannot_wait;
+    refusal.fault = has_snapshot ? "its statement or transaction has already used the file"
+                                 : "Fence cannot use a second connection to this database";
     failure->refuse(refusal);
   }
   if (seq_ != 0) {

@@ -100,6 +100,23 @@ void copy_pragmas(Connection* caller, Connection* side) noexcept {
   }
 }
 
+NoBusyTimeout::NoBusyTimeout(Connection* caller) noexcept : db_(caller->db) {
+  OwnRows rows(caller);
+  Failure unread;
+  if (rows.start("PRAGMA %.*s", "busy_timeout", &unread) && rows.step(&unread)) {
+    timeout_ms_ = static_cast<int>(rows.number(0));
+  }
+  if (timeout_ms_ != 0) {
+    sqlite3_busy_timeout(db_, 0);
+  }
+}
+
+void NoBusyTimeout::end() const noexcept {
+  if (timeout_ms_ != 0) {
+    sqlite3_busy_timeout(db_, timeout_ms_);
+  }
+}
+
 bool shares_cache(sqlite3* db) noexcept {
   int whole = 0;
   int own_part = 0;

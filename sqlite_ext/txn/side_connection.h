@@ -18,6 +18,25 @@ Connection* side_connection(Connection* caller) noexcept;
 // Before it writes: gives it the caller's pragmas that govern writes and checkpoints.
 void copy_pragmas(Connection* caller, Connection* side) noexcept;
 
+// While it exists, the caller's busy_timeout is 0: SQLite takes a lock at once or reports that it
+// is busy.
+class NoBusyTimeout {
+ public:
+  explicit NoBusyTimeout(Connection* caller) noexcept;
+  ~NoBusyTimeout() { end(); }
+  NoBusyTimeout(const NoBusyTimeout&) = delete;
+  NoBusyTimeout& operator=(const NoBusyTimeout&) = delete;
+
+  // Without a timeout the caller may have a busy handler of its own. That stays in force, because
+  // SQLite has no way to read a handler and put it back.
+  bool may_still_wait() const noexcept { return timeout_ms_ == 0; }
+  void end() const noexcept;
+
+ private:
+  sqlite3* db_;
+  int timeout_ms_ = 0;
+};
+
 // Do other connections use the same page cache? They then share its snapshot and its table locks.
 bool shares_cache(sqlite3* db) noexcept;
 

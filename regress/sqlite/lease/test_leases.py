@@ -3,6 +3,7 @@ import contextlib
 import json
 import shutil
 import sqlite3
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -81,6 +82,104 @@ def test_the_next_waiter_gets_the_key_after_a_kill_and_after_a_rollback(db, queu
     assert acquired(undone)[0] == EPOCH + 1
     assert undone.ask("sql ROLLBACK") == "ok None"
     assert acquired(last)[0] == EPOCH + 1
+
+
+# What a waiter runs on the caller's connection: after it has stored its turn, to get the write
+# lock, and between two polls.
+HAS_TURN, LOCKS, POLLS = "busy_timeout", "SET epoch = epoch WHERE 0", "SELECT 1"
+
+
+def acquire_after_begin(path, *events):
+    """Each event is the end of a statement, and what happens just before the call runs that."""
+    pending = list(events)
+
+    def trace(sql):
+        if pending and sql.endswith(pending[0][0]):
+            pending.pop(0)[1]()
+
+    with contextlib.closing(connect(path, isolation_level=None, timeout=2 * BOUND)) as waiter:
+        waiter.executescript("BEGIN; SAVEPOINT s")
+        waiter.set_trace_callback(trace)
+        try:
+            (owner,), = waiter.execute(f"SELECT fence_acquire('n', 'k', 0, {2000 * BOUND})")
+        finally:
+            waiter.set_trace_callback(None)
+            assert waiter.execute("PRAGMA busy_timeout").fetchone() == (2000 * BOUND,)
+        assert not pending
+        waiter.execute("RELEASE s")
+        waiter.commit()
+        return int(json.loads(owner)["epoch"])
+
+
+@pytest.fixture(name="rival")
+def impatient_connection(db, open_file):
+    """The key is free."""
+    release(db)
+    return open_file(isolation_level=None, timeout=0, check_same_thread=False)
+
+
+def overtake(rival):
+    """In autocommit mode, it passes a waiter that does not use its turn within 100 ms."""
+    (owner,), = rival.execute("SELECT fence_acquire('n', 'k', 600000)")
+    return json.loads(owner)["epoch"], json.loads(owner)["writer"]
+
+
+@pytest.mark.slow
+def test_a_waiter_that_is_overtaken_after_it_has_stored_its_turn_waits_on(path, rival):
+    owner = []
+    assert acquire_after_begin(path, (HAS_TURN, lambda: owner.extend(overtake(rival))),
+                               (POLLS, lambda: release(rival, *owner))) == EPOCH + 2
+
+
+@pytest.mark.slow
+def test_a_waiter_that_finds_the_write_lock_taken_waits_on(path, rival):
+    owner, polled = [], threading.Event()
+
+    def take():
+        rival.execute("BEGIN IMMEDIATE")
+        owner.extend(overtake(rival))
+
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(acquire_after_begin, path, (LOCKS, take), (POLLS, polled.set))
+        polled.wait(BOUND)
+        rival.execute(f"PRAGMA busy_timeout = {1000 * BOUND}")
+        rival.commit()
+        wait_until(lambda: polled.is_set() or waiting.done())
+        release(rival, *owner)
+        assert waiting.result() == EPOCH + 2
+
+
+@pytest.mark.slow
+def test_only_in_wal_mode_is_a_waiter_overtaken_just_before_it_locks(db, path, rival):
+    """With a rollback journal the rival's commit is busy, and Python drops that error."""
+    if db.execute("PRAGMA journal_mode").fetchone() == ("wal",):
+        with pytest.raises(sqlite3.Error, match="^ZF016.* another connection took the key just"):
+            acquire_after_begin(path, (LOCKS, lambda: overtake(rival)))
+    else:
+        assert acquire_after_begin(path, (LOCKS, lambda: overtake(rival))) == EPOCH + 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("db", ["wal"], indirect=True)
+def test_a_waiter_that_is_slow_to_lock_is_not_refused_for_a_killed_one(db, path, queue_up):
+    """After such a delay, a connection no longer knows that the lock was free for the other."""
+    queue_up().kill()
+    release(db)
+    assert acquire_after_begin(path, (LOCKS, lambda: time.sleep(0.3))) == EPOCH + 1
+
+
+@pytest.mark.parametrize("call", ["fence_campaign('n', 'k', ?)", "fence_once('n', 'k', ?, 1)"])
+def test_an_old_writer_is_told_that_its_frozen_successor_locks_the_file(open_file, call):
+    """Nobody can be evicted, but the old writer's polls do not pass for a lost campaign."""
+    owner = open_file(isolation_level=None, timeout=0)
+    successor = open_file(isolation_level=None)
+    successor.execute("BEGIN")
+    (won,), = successor.execute("SELECT fence_campaign('n', 'k', ?)", (OTHER,))
+    assert json.loads(won)["owned"]
+    with pytest.raises(sqlite3.OperationalError, match="database is locked"):
+        owner.execute(f"SELECT {call}", (OWNER,))
+    successor.rollback()
+    assert json.loads(owner.execute(f"SELECT {call}", (OWNER,)).fetchone()[0])["owned"]
 
 
 def test_one_statement_dequeues_and_acquires_with_the_default_settings(open_file):
