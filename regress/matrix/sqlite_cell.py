@@ -42,9 +42,10 @@ class Session(sqlite3.Connection):
         db = connect(f"file:{path}?cache={cache}", uri=True, factory=cls, isolation_level=None,
                      timeout=0, **options)
         db.place, db.attachable, db.probes = (path, cache), path.with_name("other.db"), []
-        db.call = db.hidden_error = None
+        db.call = db.hidden_error = db.kept = None
         db.create_function("md5", 1, md5)
         db.create_function("called", 1, db.called)
+        db.create_function("keep", 1, functools.partial(setattr, db, "kept"))
         return db
 
     def another(self):
@@ -174,6 +175,7 @@ def failures(path, context, table):
         helper = session.neighbour = Session.open(path, cache, cached_statements=0)
         helper.run(f"ATTACH '{helper.attachable}' AS other;"
                    " DELETE FROM main.noted; DELETE FROM other.noted")
+        session.column(FILL_REFUSAL_LOG)  # so that a context's own refusals take no more memory
         return session, helper
 
     failed, sessions = [], open_both()

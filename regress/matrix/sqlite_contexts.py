@@ -8,7 +8,8 @@ import sqlite3
 import sys
 from typing import NamedTuple
 
-from matrix.calls import ALONE, BLOCK, IMPLICIT, Scope
+import pytest
+from matrix.calls import ALONE, BLOCK, IMPLICIT, B, Scope
 
 JOBS = 100
 # The application's tables. The attached file `other` has them too.
@@ -32,7 +33,7 @@ class Context(NamedTuple):
     @property
     def notes(self):
         """Does the application store a row in `noted` for each repetition?"""
-        return self.scope != ALONE and RETURNING not in self.layers
+        return self.scope != ALONE and not {RETURNING, in_failed_cursor} & set(self.layers)
 
 
 # ---- the call ------------------------------------------------------------------------------------
@@ -57,6 +58,42 @@ def in_write(template, table="noted"):
         return db.column(f"SELECT result FROM {table} WHERE i BETWEEN :low AND :high",
                          bounds(numbers))
     return layer
+
+
+def can_write(db):
+    try:
+        db.run("BEGIN IMMEDIATE; ROLLBACK")
+    except sqlite3.OperationalError as error:
+        assert error.sqlite_errorname == "SQLITE_BUSY", error
+        return False
+    return True
+
+
+def in_failed_cursor(db, numbers, _):
+    """A SELECT makes the call in its first step, and fails in the next, under a later savepoint.
+
+    PostgreSQL would release locks that the first step took. On SQLite the only lock is the file's,
+    which lasts until the transaction ends, and a SELECT that fails undoes nothing. So the write
+    and its lock both stay. Three calls keep that lock although they found nothing to change: a
+    repeated append, fence_once for a job that is done, and fence_repair."""
+    [number], other = numbers, db.neighbour
+    with db.errors_of_called():
+        # Python would raise the second step's error before it returns the first row.
+        cursor = db.execute(f"""
+            SELECT CASE column1 WHEN 1 THEN keep({db.expression(":i")})
+                                ELSE oplog_metadata_upsert('filler', 'k', 0, '{B}') END
+            FROM (VALUES (1), (2))""", {"i": number})
+    was_open = can_write(other)
+    db.run("SAVEPOINT s")
+    with pytest.raises(sqlite3.Error, match='^ZF001.*"filler/k"'):
+        cursor.fetchall()
+    db.run("ROLLBACK TO s")
+    is_open, version = can_write(other), other.column("PRAGMA data_version")
+    db.run("COMMIT")
+    assert is_open == was_open, "the failure took or released the write lock"
+    assert not is_open or other.column("PRAGMA data_version") == version, \
+        "another connection could write before the first step's write was committed"
+    return [db.kept]
 
 
 # ---- what surrounds it ---------------------------------------------------------------------------
@@ -206,6 +243,7 @@ CONTEXTS = {
     "savepoints": Context(BLOCK, [SAVEPOINT, noting(), probed, each, SAVEPOINT, statement],
                           "snapshot"),
     "second_attempt": Context(BLOCK, [transaction(), each, *RETRIED], "snapshot"),
+    "failed_cursor": Context(BLOCK, [each, between("BEGIN", "", "ROLLBACK"), in_failed_cursor]),
 
     "first": Context(ALONE, [*FIRST, statement]),
     "first_in_block": Context(BLOCK, [*FIRST, CORRELATED, transaction(), *NOTED], READING),
