@@ -137,6 +137,7 @@ FENCE_FUNCTION(fence_pg_once) {
   }
   if (verdict.state != JobState::due) {
     resign(fcinfo, call.name, call.claimant.writer);
+    commit_like_a_write();  // the standbys may not have confirmed the run that is done
   }
   JsonResult json;
   put_job(verdict, campaign, &json);

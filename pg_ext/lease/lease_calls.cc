@@ -119,7 +119,9 @@ bool resign(FunctionCallInfo call, const RecordName& name, const WriterHash& wri
     record = read_record(name, Reading::glance).ownership();
   }
   owner.claimant.epoch = record.epoch;
-  const bool released = record.writer == writer && release(call, owner, record, mode);
+  // Clients repeat this call without end, so with nothing to release it waits for no standby.
+  const bool owns = record.writer == writer && record.state == RecordState::live;
+  const bool released = owns && release(call, owner, record, mode);
   const bool left = leave_line(name, writer);
   return released || left;
 }

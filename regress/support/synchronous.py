@@ -3,27 +3,31 @@ import contextlib
 import os
 import signal
 from pathlib import Path
-from typing import Any, Iterator
+from typing import Any, Iterator, Optional
 
 import psycopg
 import psycopg.sql
 from pghost import is_running
-from pgserver import Server
+from pgserver import DATABASE, USER, Server
 from program import wait_until
 from replica import Replica
+from sql_edition import APP, SqlServer
 
 CANCELLED_WAIT = "canceling (the )?wait for synchronous replication"
+# How to connect to each edition on the servers of with_both_editions.
+EDITIONS = {"extension": {"dbname": "extension", "user": USER},
+            "sql": {"dbname": DATABASE, "user": APP}}
 
 
 class Pair(contextlib.ExitStack):
-    def __init__(self, **options: Any) -> None:
+    def __init__(self, kind: type[Server] = Server, **options: Any) -> None:
         super().__init__()
-        self.options = options
+        self.kind, self.options = kind, options
 
     def __enter__(self) -> "Pair":
         with contextlib.ExitStack() as undo:
             undo.push(self)
-            self.primary = self.enter_context(Server(**self.options))
+            self.primary = self.enter_context(self.kind(**self.options))
             self.standby = Replica(self.primary, "standby", 5433)
             self.callback(self.standby.stop)
             self.standby.start()
@@ -91,9 +95,10 @@ class Pair(contextlib.ExitStack):
         return self.ask("SELECT ARRAY(SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
                         " AND backend_type <> 'autovacuum worker')")
 
-    def end_wait(self, how: str = "cancel") -> None:
-        """Waits until a commit waits for the standby, and then until it no longer does."""
-        pid = wait_until(self.waiters)[0]
+    def end_wait(self, how: str = "cancel", of: Optional[int] = None) -> None:
+        """Waits until a commit, or that of this process, waits for the standby, and then until it
+        no longer does."""
+        pid = wait_until(lambda: [one for one in self.waiters() if of in (None, one)])[0]
         if how == "shutdown":
             self.primary.process.send_signal(signal.SIGINT)
             wait_until(lambda: not is_running(pid))
@@ -103,3 +108,11 @@ class Pair(contextlib.ExitStack):
         elif how != "timeout":
             self.ask(f"SELECT pg_{how}_backend({pid})")
         wait_until(lambda: pid not in self.waiters())
+
+
+@contextlib.contextmanager
+def with_both_editions(**conf: Any) -> Iterator[Pair]:
+    with Pair(SqlServer, extension=True, conf={"autovacuum": "off", **conf}) as pair:
+        pair.primary.sql("CREATE DATABASE extension")
+        pair.primary.sql("CREATE EXTENSION fence", "extension")
+        yield pair

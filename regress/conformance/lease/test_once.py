@@ -178,7 +178,7 @@ def test_a_loser_resigns_without_waiting_for_a_job_that_is_one_statement(connect
 
 
 @AND_SQL_EDITION
-def test_a_poll_for_a_tick_that_is_done_writes_nothing(connect, engine):
+def test_a_poll_for_a_tick_that_is_done_changes_no_row(connect, engine):
     owner, other = connect(), connect()
     assert owner.once(1, DAY) == "yours" and owner.finish()
     if engine == "sqlite":
@@ -187,7 +187,9 @@ def test_a_poll_for_a_tick_that_is_done_writes_nothing(connect, engine):
         other.rows("BEGIN")
 
     assert [other.once(1), other.once(0), other.once(None, DAY)] == ["done", "overtaken", "done"]
-    assert engine == "sqlite" or other.rows("SELECT pg_current_xact_id_if_assigned()") == [(None,)]
+    assert engine == "sqlite" or other.rows(
+        "SELECT relname FROM pg_stat_xact_user_tables WHERE n_tup_ins + n_tup_upd + n_tup_del > 0"
+    ) == []
 
 
 @pytest.mark.slow
