@@ -112,7 +112,7 @@ const std::vector<Flag> flags = {
     {"tick", 'T', "N", "skip if the command succeeded for this tick or a later one"},
     {"min-interval", 'm', "TIME", "skip if a successful run began less than TIME ago"},
     {"skip-status", 'S', "N",
-     "exit with N after a skip or a wait that ran out; only an overtaken tick is logged"},
+     "exit with N after a skip or a wait for another owner; only an overtaken tick is logged"},
     {"max-hold", 'H', "TIME", "end the command, with status 3, after TIME"},
     {"max-stall", 'M', "TIME", "stop renewing after TIME without progress; at least --lease"},
     {"progress-file", 'P', "PATH", "the file that the command touches to show progress"},

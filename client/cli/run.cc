@@ -153,7 +153,9 @@ std::optional<Owner> await_turn(const Session& session, const Arguments& argumen
     if (error.code() == Code::contended && is_outer_run(error.detail().stored_writer)) {
       local_error(Code::contended, nested_run).raise();
     }
-    if (error.code() != Code::contended || !plan.skip_status) {
+    // During failover_wait no other host may be running the command either.
+    if (error.code() != Code::contended || !plan.skip_status ||
+        std::strstr(error.what(), failover_mark) != nullptr) {
       throw;
     }
   }

@@ -24,6 +24,9 @@ inline bool says_cannot_evict(const std::string& line) {
 // In the line that tells of a stall, before its duration.
 constexpr const char* stall_mark = " has stalled for ";
 
+// In the line and the error that tell of a wait for failover_wait.
+constexpr const char* failover_mark = "may have a lease that a failover or restore has lost";
+
 }  // namespace client
 }  // namespace fence
 

@@ -81,6 +81,16 @@ def test_the_status_and_message_of_a_skip(run):
     assert "label must be" in fence_run(f"run n k -S 0 --label {'x' * 256} -- true", status=2)
 
 
+@NOT_ON_SQLITE
+def test_the_status_of_a_skip_does_not_hide_the_wait_after_a_failover(database):
+    assert runs("--tick 7")
+    database.call("fence_declare_restore")
+    for flags in "--no-wait", "--wait 20ms", "--tick 8 --no-wait", "--tick 8 --wait 20ms":
+        said = fence_run(f"run n k {flags} --skip-status 0 -- echo ran", status=5)
+        assert "ZF016" in said and "can lower failover_wait" in said and said.count("\n") == 1
+    assert fence_run("run n k --tick 7 --no-wait --skip-status 75 -- echo ran", status=75) == ""
+
+
 @AND_SQL_EDITION
 @SCHEDULES
 def test_three_hosts_with_the_same_line_run_the_job_once(run, database, schedule):

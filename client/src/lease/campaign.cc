@@ -4,6 +4,7 @@
 
 #include "client/src/attempts.h"
 #include "client/src/lease/older_jobs.h"
+#include "client/src/warnings.h"
 #include "core/lease/campaign.h"
 
 namespace fence {
@@ -252,8 +253,7 @@ void Campaign::tell_place() {
 }
 
 std::string Campaign::failover_obstacle() const {
-  return "may have a lease that a failover or restore has lost, for another " +
-         std::to_string(waiting_.remaining.count()) +
+  return failover_mark + (", for another " + std::to_string(waiting_.remaining.count())) +
          " ms; an administrator can lower failover_wait";
 }
 
