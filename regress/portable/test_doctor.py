@@ -145,7 +145,7 @@ def test_setting_that_takes_a_restart():
         assert doctor.doctor(server)[-1][:2] == ("info", "setting old_snapshot_threshold")
 
 
-@doctor.provokes("no_synchronous_standby", on=["sql"])
+@doctor.provokes("no_synchronous_standby", "failover_wait", on=["sql"])
 def test_standby_that_nobody_waits_for(healthy):
     standby = Replica(healthy, "standby", 5440).start()
     try:
@@ -153,6 +153,20 @@ def test_standby_that_nobody_waits_for(healthy):
         row, = doctor.doctor(healthy)
         assert row[3].startswith("-- set synchronous_standby_names = 'ANY 1 (walreceiver)' in")
         assert doctor.doctor(healthy, port=standby.port) == []
+
+        for port in healthy.port, standby.port:
+            doctor.run_sql(healthy, "ALTER SYSTEM SET synchronous_standby_names = '*';"
+                                    " SELECT pg_reload_conf()", port=port)
+        assert doctor.doctor(healthy, port=standby.port) == []
+        row, = doctor.doctor(healthy)
+        assert row[:2] == ("info", "setting failover_wait") and "is 60000 ms" in row[2]
+        condition, repair = row[3].split(", run ")
+        assert condition == "-- if only synchronous standbys are promoted"
+        doctor.run_sql(healthy, repair)
+        assert doctor.doctor(healthy) == []
     finally:
+        doctor.run_sql(healthy, "ALTER SYSTEM RESET synchronous_standby_names;"
+                                " SELECT fence.fence_config('failover_wait', 60000);"
+                                " SELECT pg_reload_conf()")
         standby.stop()
         wait_until(lambda: healthy.sql("SELECT count(*) FROM pg_stat_replication") == "0")

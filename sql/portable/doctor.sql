@@ -21,6 +21,9 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
     ' and functions, and disable the triggers of its own tables'),
   ('cannot_evict', 'warning',
     'Fence cannot evict paused sessions of this writer when another login role takes over'),
+  ('failover_wait', 'info',
+    'is %s ms although synchronous standbys are configured, so new leases wait that long after'
+    ' each promotion'),
   ('catalog_refused', 'warning', '%s'), ('detection_refused', 'warning', '%s'),
   ('checks_skipped', 'info', 'some checks were skipped: %s');
 
@@ -211,6 +214,17 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
 $$;
 
+-- The repair is a comment, because only the administrator knows which standbys can be promoted.
+CREATE FUNCTION fence_internal.failover_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'failover_wait', 'setting failover_wait', wait_ms::text,
+    '-- if only synchronous standbys are promoted,'
+    ' run SELECT fence.fence_config(''failover_wait'', 0)'
+  FROM fence_internal.setting_ms('failover_wait') AS wait_ms
+  WHERE wait_ms <> 0 AND fence_internal.server_setting('synchronous_standby_names') <> ''
+    AND NOT pg_is_in_recovery()
+$$;
+
 -- A waiter that has got its key keeps its ticket, and is then honoured.
 CREATE FUNCTION fence_internal.long_waiters()
 RETURNS TABLE(pid integer, since timestamptz) LANGUAGE plpgsql AS $$
@@ -281,7 +295,7 @@ DECLARE
   finder text;
 BEGIN
   FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting,'
-    ' replication, writer, privilege, role_setting, owner, grant}'::text[]
+    ' replication, failover, writer, privilege, role_setting, owner, grant}'::text[]
   LOOP
     BEGIN
       RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);

@@ -223,6 +223,7 @@ def test_standby_that_nobody_waits_for():
             wait_until(lambda: server.sql("SELECT state FROM pg_stat_replication") == "streaming")
             row, policy = doctor.doctor(server)
             assert policy[:2] == ("info", "policy") and "is local although there are standbys (walreceiver)" in policy[2]
+            assert "new leases then wait for fence.failover_wait" in policy[2]
             assert row == ("warning", "setting synchronous_standby_names",
                            "is empty although a standby is connected, so a failover can lose acknowledged claims and entries (after the repair, commits wait for a standby)",
                            "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (walreceiver)'; SELECT pg_reload_conf()")

@@ -19,7 +19,7 @@ TABLE fence_internal.shared_weakness UNION ALL VALUES
   ('event_trigger_missing', 'error', 'is missing, so %s'),
   ('event_trigger_weak', 'error', 'is not set to ENABLE ALWAYS, so some sessions bypass it'),
   ('event_triggers_off', 'error', 'is off, so Fence''s event triggers do not fire'),
-  ('policy_local', 'info', 'is local although there are standbys (%s), so a failover can lose acknowledged changes of ownership (the repair needs a synchronous standby)'),
+  ('policy_local', 'info', 'is local although there are standbys (%s), so a failover can lose acknowledged changes of ownership, and new leases then wait for fence.failover_wait (the repair needs a synchronous standby)'),
   ('quorum_without_standby', 'warning', 'is quorum, but no synchronous standby is configured, so every change of ownership is refused'),
   ('mode_optional', 'info', 'is in mode optional, so writes without an epoch are accepted, even from a superseded owner (repair once every program claims its keys)'),
   ('mode_unfenced', 'info', 'is in mode unfenced, so all writes are accepted, even from a superseded owner'),
