@@ -88,8 +88,8 @@ $""", fence("status cron --limit 1"))
 
 
 @NOT_ON_SQLITE
-@pytest.mark.parametrize("installed", ["0.4.0"])
-def test_against_0_4_0(jobs):
+@pytest.mark.parametrize("installed", ["0.4.0", "0.5.0"])
+def test_against_a_release(jobs):
     jobs.begin("fine", 1)(True)
     jobs.begin("broken", 1)(True)
     jobs.begin("broken", 2)(False)

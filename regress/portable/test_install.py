@@ -13,6 +13,9 @@ from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
 
 each_release = pytest.mark.parametrize("version", RELEASES)
+# CI upgrades from the oldest release and the two newest. Of the others it restores the dump.
+UPGRADED = [pytest.param(one, marks=pytest.mark.long if one in RELEASES[1:-2] else ())
+            for one in RELEASES]
 OPEN = """SELECT oid::regprocedure::text FROM pg_proc
     WHERE pronamespace::regnamespace::text LIKE 'fence%'
       AND has_function_privilege('public', oid, 'EXECUTE')
@@ -25,7 +28,7 @@ def empty(sql_server):
         yield database
 
 
-@pytest.fixture(params=RELEASES)
+@pytest.fixture(params=UPGRADED)
 def old(sql_server, request):
     with new_database(sql_server, version=request.param) as database:
         database.version = request.param
@@ -173,7 +176,7 @@ def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
 
 
 @pytest.mark.parametrize("level", ["read\\ committed", "serializable"])
-@pytest.mark.parametrize("version", [None, *RELEASES])
+@pytest.mark.parametrize("version", [None, *UPGRADED])
 def test_of_two_at_once_the_second_waits_and_finds_it_done(sql_server, version, level):
     with new_database(sql_server, False, version) as database, database.connect(INSTALLER) as first:
         first.execute("BEGIN")

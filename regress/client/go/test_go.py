@@ -60,7 +60,7 @@ def test_no_claim_after_a_release_in_a_transaction(run_tests):
 
 
 @pytest.mark.parametrize("engine", ["postgresql", "sql"])
-@pytest.mark.parametrize("installed", ["0.3.0", "0.4.0"])
+@pytest.mark.parametrize("installed", ["0.3.0", "0.4.0", "0.5.0"])
 def test_a_program_for_a_release_on_its_server(run_tests, installed):
     program = under_race_detector("api", "test", "-c")
     test = f"TestWrittenFor{installed.replace('.', '')}"

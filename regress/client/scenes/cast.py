@@ -20,10 +20,11 @@ WITHOUT_CANCEL = {"python"}
 POOLED = {"go", "go_pq"}
 
 
-def command_of(client):
-    """The command, and the variables that it needs. NAME@VERSION is the client of a release."""
+def command_of(client, sqlite=True):
+    """The command, and the variables that it needs. NAME@VERSION is the client of a release,
+    which takes a minute longer to build if it is to work on SQLite."""
     if "@" in client:
-        return released_command(*client.split("@"))
+        return released_command(*client.split("@"), sqlite)
     if client == "node":
         return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {
             "NODE_PATH": node_path(or_only_pg=True)}
@@ -38,18 +39,25 @@ def command_of(client):
             {"PYTHONPATH": str(variant.built("python-package"))})
 
 
-def released_command(client, version):
-    def made(target):
-        return released_build.made(version, f"build/{target}")
+def released_package(language, version, sqlite):
+    """The folder that holds its package fencedb."""
+    if sqlite:
+        return released_build.made(version, f"build/{language}-package/fencedb").parent
+    source = {"python": "client/python/fencedb", "node": "client/node"}[language]
+    folder = f"build/{language}-sources"
+    return released_build.tree(version, "sh", "-c", f"[ -d {folder} ] || (mkdir -p {folder}"
+                               f" && cp -r {source} {folder}/fencedb)") / folder
 
+
+def released_command(client, version, sqlite):
     if client == "cpp":
-        return [made("regress/scene_actor")], {}
+        return [released_build.made(version, "build/regress/scene_actor")], {}
     if client.startswith("go"):
         top = released_build.tree(version, "scripts/go", "build", "-o", "build/actor",
                                   "./regress/client/go/actor")
         return [top / "build/actor"], {"GO_DRIVER": "pq" if client == "go_pq" else "pgx"}
     command, variables = command_of(client)
-    package = made(f"{client.removesuffix('_async')}-package/fencedb").parent
+    package = released_package(client.removesuffix("_async"), version, sqlite)
     top = package.parents[1]
     return ([str(word).replace(str(CLIENTS), f"{top}/regress/client") for word in command],
             {"PYTHONPATH": str(package), "NODE_PATH": f"{package}:{variables.get('NODE_PATH')}"})

@@ -135,7 +135,7 @@ class Stage:
               **address):
         # Linux's autogroup scheduler gives an equal share of the CPU to each process that has
         # called setsid(), as every backend has. Actors that divide pytest's would renew too late.
-        command, variables = cast.command_of(client or self.client)
+        command, variables = cast.command_of(client or self.client, self.sqlite)
         variables = {**variables, **({"MAX_STALL_MS": str(max_stall)} if max_stall else {})}
         arguments = [self.url(**address), lease, label, *["late"] * late]
         actor = Actor(self.start(*command, *arguments,
