@@ -30,3 +30,6 @@ IF old_version < '{0,5,0}' THEN
       WHERE o.schema = 'fence_internal' AND o.type IN ('function', 'view')),
     '');
 END IF;
+IF EXISTS (SELECT FROM fence_internal.keyless_tables()) THEN
+\ir ../pg/add-primary-keys.sql
+END IF;

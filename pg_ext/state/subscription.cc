@@ -13,6 +13,7 @@ extern "C" {
 #include "replication/logicalworker.h"
 #include "replication/worker_internal.h"
 #include "storage/lmgr.h"
+#include "utils/datum.h"
 }
 
 namespace fence {
@@ -68,14 +69,35 @@ bool is_one_of(const OwnTable* own, std::initializer_list<const OwnTable*> table
   return false;
 }
 
+// By role, namespace and may_write. The namespace may be NULL, and each database has its own ids.
+bool find_same_grant(TupleTableSlot* row, TupleTableSlot* old) {
+  bool found = false;
+  for_each_row(relations().access, [&](TupleTableSlot* one) {
+    slot_getallattrs(one);
+    bool same = true;
+    for (int i = 0; same && i < access_columns; ++i) {
+      const FormData_pg_attribute* column = TupleDescAttr(one->tts_tupleDescriptor, i);
+      same = one->tts_isnull[i] || row->tts_isnull[i]
+                 ? one->tts_isnull[i] == row->tts_isnull[i]
+                 : datum_image_eq(one->tts_values[i], row->tts_values[i], column->attbyval,
+                                  column->attlen);
+    }
+    if (same) {
+      old->tts_tid = one->tts_tid;
+      found = true;
+    }
+  });
+  return found;
+}
+
 bool find_same_key(const OwnTable& own, Relation table, TupleTableSlot* row, TupleTableSlot* old) {
   if (&own == &relations().home) {  // it has one row, whatever the name
     return find_current_row(
         own, [](IndexScan*) {}, [&](TupleTableSlot* found) { old->tts_tid = found->tts_tid; });
   }
   slot_getallattrs(row);
-  return &own == &relations().access  // its key may be NULL
-             ? RelationFindReplTupleSeq(table, LockTupleExclusive, row, old)
+  return &own == &relations().access
+             ? find_same_grant(row, old)
              : RelationFindReplTupleByIndex(table, own.key, LockTupleExclusive, row, old);
 }
 

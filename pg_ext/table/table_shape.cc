@@ -108,9 +108,13 @@ Refusal not_as_made(const char* part, Relation table) {
   return fault(other_shape, psprintf("%s %s", part, qualified_name(RelationGetRelid(table))));
 }
 
+// The library adds no row to the table access, so it can ignore the column id and the primary key
+// on it. An updated database may lack them (sql/pg/admin/primary-keys.sql).
+bool is_filled_by_sql(const TableShape& shape) { return shape.columns == access_shape; }
+
 Refusal find_column_fault(Relation table, const TableShape& shape) {
   TupleDescData* have = RelationGetDescr(table);
-  if (have->natts != shape.count) {
+  if (have->natts < shape.count || (have->natts > shape.count && !is_filled_by_sql(shape))) {
     return fault(versions_differ, "");
   }
   for (int i = 0; i < shape.count; ++i) {
@@ -137,9 +141,14 @@ Refusal foreign_constraint(Oid constraint) {
   return fault(foreign_part, words);
 }
 
-// The server keeps foreign keys by triggers of its own, on both tables that one is about. Such a
-// trigger without a constraint is an extension's: Citus leaves it on the empty shell of a table
-// that it has distributed.
+// Citus leaves this trigger on the empty shell of a table that it has distributed. Other extensions
+// add internal triggers to tables that keep their rows, as pglogical does.
+bool marks_citus_shell(const Trigger& trigger) {
+  const char* function = get_func_name(trigger.tgfoid);
+  return function != nullptr && strcmp(function, "citus_truncate_trigger") == 0;
+}
+
+// The server keeps foreign keys by triggers of its own, on both tables that one is about.
 Refusal find_constraint_fault(Relation table) {
   const TupleConstr* constraints = RelationGetDescr(table)->constr;
   if (constraints != nullptr && constraints->num_check > 0) {
@@ -149,10 +158,11 @@ Refusal find_constraint_fault(Relation table) {
   const TriggerDesc* triggers = table->trigdesc;
   for (int i = 0; triggers != nullptr && i < triggers->numtriggers; ++i) {
     const Trigger& trigger = triggers->triggers[i];
-    if (trigger.tgisinternal) {
-      return OidIsValid(trigger.tgconstraint)
-                 ? foreign_constraint(trigger.tgconstraint)
-                 : fault(taken_over, qualified_name(RelationGetRelid(table)));
+    if (trigger.tgisinternal && OidIsValid(trigger.tgconstraint)) {
+      return foreign_constraint(trigger.tgconstraint);
+    }
+    if (trigger.tgisinternal && marks_citus_shell(trigger)) {
+      return fault(taken_over, qualified_name(RelationGetRelid(table)));
     }
   }
   return {};
@@ -189,7 +199,8 @@ bool may_stand(Relation index, const TableShape& shape) {
       form->indisexclusion) {
     return false;
   }
-  return !form->indisunique || (form->indimmediate && covers(index, shape.key));
+  return !form->indisunique || (form->indisprimary && is_filled_by_sql(shape)) ||
+         (form->indimmediate && covers(index, shape.key));
 }
 
 // Whether it is what a scan or a unique key of Fence's relies on. Not whether it is valid:

@@ -78,8 +78,8 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
 
     sources.replace("Makefile", f"VERSION := {version}", "VERSION := 0.10.0")
     sources.append("sql/portable/retired.sql", FUNCTION)
-    sources.replace("sql/portable/tables.sql", "at timestamptz NOT NULL) WITH (\n",
-                    "at timestamptz NOT NULL,\n  trial text) WITH (\n")
+    sources.replace("sql/portable/tables.sql", "PRIMARY KEY (relation, at)",
+                    "trial text, PRIMARY KEY (relation, at)")
     sources.append("migrations/portable/before.sql", STEP)
     script = sources.expand().stdout
     added = [line[1:] for line in difflib.unified_diff(

@@ -46,6 +46,7 @@
 \ir admin/install.sql
 \ir admin/begin-access.sql
 \ir admin/access.sql
+\ir admin/primary-keys.sql
 \ir diagnose/doctor.sql
 \ir finish.sql
 \ir admin/public.sql

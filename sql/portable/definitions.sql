@@ -30,6 +30,7 @@
 \ir lacking.sql
 \ir ../pg/admin/traits.sql
 \ir ../pg/admin/access.sql
+\ir ../pg/admin/primary-keys.sql
 \ir privileges.sql
 \ir search-path.sql
 \ir doctor.sql

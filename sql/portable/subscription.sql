@@ -100,7 +100,8 @@ BEGIN
   ELSIF TG_TABLE_NAME = 'setting' THEN
     DELETE FROM fence_internal.setting AS s WHERE s.name = NEW.name;
   ELSE
-    DELETE FROM fence_internal.access AS a WHERE a IS NOT DISTINCT FROM NEW;
+    DELETE FROM fence_internal.access AS a WHERE (a.role, a.namespace, a.may_write)
+      IS NOT DISTINCT FROM (NEW.role, NEW.namespace, NEW.may_write);
   END IF;
   RETURN NEW;
 END $$;

@@ -92,9 +92,8 @@ CREATE TABLE fence_internal.protected(relation regclass PRIMARY KEY,
   columns text[], inserts text NOT NULL DEFAULT 'owner', mode text NOT NULL DEFAULT 'refuse');
 
 -- When a table was last written in mode warn. Its latest row counts.
-CREATE TABLE fence_internal.warned(relation regclass NOT NULL, at timestamptz NOT NULL) WITH (
-  vacuum_truncate = false);
-ALTER TABLE fence_internal.warned REPLICA IDENTITY FULL;
+CREATE TABLE fence_internal.warned(relation regclass NOT NULL, at timestamptz NOT NULL,
+  PRIMARY KEY (relation, at)) WITH (vacuum_truncate = false);
 
 -- The calls of fence_override. No trigger removes a row at commit, because SET CONSTRAINTS could
 -- fire it early. A dump may bring the row to a cluster that repeats the transaction id, but not its
@@ -102,11 +101,11 @@ ALTER TABLE fence_internal.warned REPLICA IDENTITY FULL;
 CREATE UNLOGGED TABLE fence_internal.override(xact xid8, began timestamptz, relation regclass,
   PRIMARY KEY (xact, began, relation)) WITH (vacuum_truncate = false);
 
--- A NULL namespace means all of them. Without a replica identity, a published table refuses DELETE.
+-- A NULL namespace means all of them. The id is only for replication tools, and an upgraded
+-- database may lack it: see add_primary_keys.
 CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE "C",
-  may_write boolean NOT NULL);
+  may_write boolean NOT NULL, id uuid NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY);
 CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
-ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
 
 -- The namespaces that current_user may read, with '' for all, as in the index of the grants.
 CREATE VIEW fence_internal.readable AS

@@ -23,15 +23,20 @@ BEGIN
 END $$;
 
 -- Rows are only added and removed, so no writer waits for another, and one that rolls back hides
--- nothing.
+-- nothing. The lock keeps the second writer of one microsecond from waiting at the primary key.
 CREATE FUNCTION fence_internal.advance_warned_at(target regclass)
 RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  moment timestamptz := clock_timestamp();
 BEGIN
   INSERT INTO fence_internal.warned
-  SELECT target, clock_timestamp()
-  WHERE NOT EXISTS (
-    SELECT FROM fence_internal.warned AS w
-    WHERE w.relation = target AND abs(fence_internal.ms_since(w.at)) < @warned_interval_ms);
+  SELECT target, moment
+  WHERE CASE WHEN NOT EXISTS (
+      SELECT FROM fence_internal.warned AS w
+      WHERE w.relation = target AND abs(fence_internal.ms_since(w.at)) < @warned_interval_ms)
+    THEN pg_try_advisory_xact_lock(timestamp_hash_extended(moment AT TIME ZONE 'UTC',
+      target::oid::bigint)) END
+  ON CONFLICT DO NOTHING;
   IF FOUND THEN
     BEGIN
       DELETE FROM fence_internal.warned

@@ -81,12 +81,15 @@ def test_restore_is_adopted_only_where_the_entries_have_found_their_tables(serve
 
 @pytest.mark.parametrize("table", ["entry", "record"])
 def test_table_that_another_extension_has_taken_over_takes_no_write(home, table):
-    """Known by an internal trigger. Citus itself is served: regress/pg/citus."""
+    """Known by Citus's internal trigger, and by no other. Citus itself is served: regress/pg/citus."""
     home.claim(1)
-    home.observer.execute(f"CREATE TRIGGER shell AFTER TRUNCATE ON fence_internal.{table} EXECUTE FUNCTION fence_internal.guard();"
+    home.observer.execute("CREATE FUNCTION queue_truncate() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';"
+                          f" CREATE TRIGGER shell AFTER TRUNCATE ON fence_internal.{table} EXECUTE FUNCTION queue_truncate();"
                           " UPDATE pg_trigger SET tgisinternal = true WHERE tgname = 'shell'")
+    assert home.append(1, 1, by=home.connect()) == 1
+    home.observer.execute("ALTER FUNCTION queue_truncate RENAME TO citus_truncate_trigger")
     with pytest.raises(psycopg.Error, match=f"fence_internal.{table} is managed by another extension"):
-        home.append(1, 1, by=home.connect())
+        home.append(1, 2, by=home.connect())
 
 
 def test_keys_are_not_distributed_without_citus(home):

@@ -218,12 +218,11 @@ CREATE TABLE fence_internal.access(
   role regrole NOT NULL,
   namespace text COLLATE "C",
   may_write boolean NOT NULL,
+  -- Only for replication tools. An updated database may lack it: see admin/primary-keys.sql.
+  id uuid NOT NULL DEFAULT pg_catalog.gen_random_uuid() PRIMARY KEY,
   UNIQUE (role, namespace, may_write)
 );
 CREATE INDEX access_namespace ON fence_internal.access(namespace);
--- It has no primary key, since a namespace may be NULL; without either nothing could be
--- deleted where it is published.
-ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
 COMMENT ON TABLE fence_internal.access IS 'Grants made by fence_grant_writer and fence_grant_reader';
 
 -- Without this a dump would reset every epoch silently.
