@@ -136,7 +136,7 @@ BEGIN
   END IF;
 
   -- Leases come first, because their owners cannot renew during the copy. No clock has run -1, so the
-  -- extension counts what is left of each from its own start.
+  -- extension counts what is left of each from its own start, and lists a fleet's members once they renew.
   INSERT INTO fence_internal.lease
   SELECT namespace, key, epoch, record.writer, -1, 0, greatest(remaining_ms, 100)
   FROM fence_internal_replaced.record JOIN fence_internal_replaced.lease AS l USING (namespace, key, epoch),

@@ -194,6 +194,7 @@ int64_t adopt(bool declared) {
     row.timeline = here.term;
     add_row(table, row);
     access_term(generation, TermAccess::begin);
+    end_incarnation();  // a reader of the copy may have started the lease clock
   }
   adopt_protections();
   table_close(table, NoLock);
@@ -232,9 +233,7 @@ FENCE_FUNCTION(fence_pg_adopt) {
 FENCE_FUNCTION(fence_pg_declare_restore) {
   static_cast<void>(fcinfo);
   begin_call("fence_declare_restore()");
-  const int64_t generation = adopt(true);
-  end_incarnation();
-  PG_RETURN_INT64(generation);
+  PG_RETURN_INT64(adopt(true));
 }
 
 // () -> the generation, which stays the same

@@ -62,7 +62,7 @@ int64_t missed_lease_ms(int64_t longest_ms, int64_t margin_ms) {
       (term.cause == Term::Cause::quorum_promotion && under_quorum())) {
     return 0;
   }
-  // The lease clock began later than the term, and ends the wait if the wall clock was set back.
+  // The lease clock began after the takeover, and ends the wait if the wall clock was set back.
   const LeaseClock clock = begin_lease_clock();
   const int64_t at_most_ms = clock.began_ms + wait_ms + margin_ms - clock.now_ms;
   const int64_t left_ms = left_since(takeover_us(term));

@@ -4,6 +4,7 @@
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/control_file.h"
 #include "pg_ext/call/failure.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/table/owner_rights.h"
 
@@ -69,6 +70,18 @@ LeaseClock find_lease_clock() {
   const int64_t note = RecoveryInProgress() ? 0 : find_note();
   const int64_t now_ms = boottime_ms();
   return {note, note == 0 ? now_ms : note & time_mask, now_ms};
+}
+
+LeaseClock try_begin_lease_clock() {
+  const LeaseClock found = find_lease_clock();
+  // Every transaction that began on a standby is read-only.
+  if (found.run != 0 || XactReadOnly || IsInParallelMode() || !can_be_trusted() ||
+      !try_lock_life()) {
+    return found;
+  }
+  note_start();
+  let_go(life_tag(), ExclusiveLock);  // the note is there for everybody at once
+  return find_lease_clock();
 }
 
 LeaseClock begin_lease_clock() {

@@ -11,8 +11,11 @@ namespace fence {
 
 // Notes the start if nobody has yet.
 LeaseClock begin_lease_clock();
-// The same for readers: if nobody has noted the beginning yet, it is now.
+// Changes nothing: if nobody has noted the start yet, it is now.
 LeaseClock find_lease_clock();
+// For views, so that leases run out although nobody writes. It notes the start only if that needs
+// no wait and raises no error.
+LeaseClock try_begin_lease_clock();
 
 // When the clock started (see clock.h), or 0 if that is not noted.
 int64_t noted_start_ms();

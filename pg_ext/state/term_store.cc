@@ -46,11 +46,12 @@ bool replayed_all_wal(const Site& site) {
 }
 
 // Decided once, when the term begins: a quorum that is set later brings back nothing that was lost.
-// Nor does it cover the leases that the previous term was still waiting out.
+// Nor does it cover the leases that the previous term was still waiting out. That goes by the
+// clock, because a term that follows a wrong clock begins in the future.
 bool is_covered_by_quorum(const Term& stored, const Term& term) {
   const bool waited = stored.cause == Term::Cause::install || stored.accepted != 0 ||
                       stored.cause == Term::Cause::quorum_promotion ||
-                      (term.began_us - stored.began_us) / 1000 >= settings.failover_wait;
+                      (wall_clock_us() - stored.began_us) / 1000 >= settings.failover_wait;
   return term.cause == Term::Cause::promotion && term.began_us != stored.began_us && waited;
 }
 

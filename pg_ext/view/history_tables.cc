@@ -36,7 +36,7 @@ bool fill_released(const ViewRow& row, const RecordName& name, const Record& rec
 bool fill_expired(const ViewRow& row, const RecordName& name, const Record& record) {
   const KeyLease seen = lease_of(row.stored).lease;
   const Record owner = {RecordState::live, seen.owner.epoch, seen.owner.writer};
-  const LeaseClock clock = count_from_arrival(find_lease_clock());
+  const LeaseClock clock = count_from_arrival(try_begin_lease_clock());
   if (lease_remaining_ms(owner, seen, clock) > 0 || !may_release_key(record, seen.owner)) {
     return false;
   }

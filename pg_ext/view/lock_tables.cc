@@ -22,10 +22,9 @@ enum LeaseColumn { lease_epoch = 2, lease_writer, lease_remaining, lease_waiters
 constexpr Oid lease_types[] = {TEXTOID, TEXTOID, INT8OID, TEXTOID, INT8OID, INT8OID};
 
 // What is left of the row's lease, or 0 if its owner no longer has the key.
-int64_t find_remaining_ms(const ViewRow& row, const KeyLease& lease) {
+int64_t find_remaining_ms(const ViewRow& row, const KeyLease& lease, const LeaseClock& clock) {
   const Record if_still_owner = {RecordState::live, lease.owner.epoch, lease.owner.writer};
-  const int64_t remaining_ms =
-      lease_remaining_ms(if_still_owner, lease, count_from_arrival(find_lease_clock()));
+  const int64_t remaining_ms = lease_remaining_ms(if_still_owner, lease, count_from_arrival(clock));
   if (remaining_ms == 0) {
     return 0;
   }
@@ -36,7 +35,7 @@ int64_t find_remaining_ms(const ViewRow& row, const KeyLease& lease) {
 
 bool fill_lease(const ViewRow& row) {
   const KeyLease lease = lease_of(row.stored).lease;
-  const int64_t remaining_ms = find_remaining_ms(row, lease);
+  const int64_t remaining_ms = find_remaining_ms(row, lease, try_begin_lease_clock());
   if (remaining_ms == 0) {
     return false;
   }
@@ -61,9 +60,18 @@ void set_label_and_since(const ViewRow& row, std::string_view label, TimestampTz
   row.set(candidate_since, TimestampTzGetDatum(since));
 }
 
+// A new run of the clock restarts the leases of dead members too, and their fleet would leave
+// shards to them. A live member that is not listed takes its key again. A standby has no clock.
+bool is_restarted_member(const ViewRow& row, const KeyLease& lease, const LeaseClock& clock) {
+  constexpr std::string_view prefix = "member/";
+  return lease.run != clock.run && !RecoveryInProgress() &&
+         leading_name_of(row.stored).key.substr(0, prefix.size()) == prefix;
+}
+
 bool fill_owner(const ViewRow& row) {
   const KeyLease lease = lease_of(row.stored).lease;
-  if (find_remaining_ms(row, lease) == 0) {
+  const LeaseClock clock = try_begin_lease_clock();
+  if (is_restarted_member(row, lease, clock) || find_remaining_ms(row, lease, clock) == 0) {
     return false;
   }
   row.set_number(candidate_position, 0);

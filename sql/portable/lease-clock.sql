@@ -1,7 +1,8 @@
 -- When a lease or the wait after a failover began, and what is left of it on the wall clock.
 
 -- The latest time that was found far in the future, and when that was, in Unix microseconds. They
--- are sequences because the caller that notices is usually refused, and rolls back.
+-- are sequences because the caller that notices is usually refused, and rolls back. Each term
+-- notes them anew.
 CREATE SEQUENCE fence_internal.future_time MINVALUE 0;
 CREATE SEQUENCE fence_internal.future_time_seen MINVALUE 0;
 

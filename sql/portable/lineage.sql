@@ -43,6 +43,17 @@ END $$;
 CREATE FUNCTION fence_internal.site() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN fence_internal.current_home() # fence_internal.current_timeline();
 
+-- For views. NULL on a standby.
+-- [PUBLIC may execute] It returns only a hash.
+CREATE FUNCTION fence_internal.site_of_primary()
+RETURNS bigint STABLE SECURITY DEFINER SET enable_seqscan = off LANGUAGE plpgsql AS $$
+BEGIN
+  IF pg_is_in_recovery() THEN  -- not in one expression with site(), which the planner evaluates
+    RETURN NULL;
+  END IF;
+  RETURN fence_internal.site();
+END $$;
+
 -- The database that may write. A schema-only copy has no row, and a data-only restore adds to those
 -- it finds.
 CREATE TABLE fence_internal.lineage(generation bigint, home bigint, PRIMARY KEY (generation, home));
@@ -52,19 +63,58 @@ WHERE l.generation = (SELECT max(generation) FROM fence_internal.lineage)
   AND l.home <> fence_internal.current_home()
 LIMIT 1;
 
--- The last timeline seen, and the Unix time in microseconds at which that promotion or an adoption
--- was seen. They are sequences because the first caller to notice is usually refused, and rolls
--- back.
+-- The last timeline seen, and the Unix time in microseconds of that promotion or of an adoption.
+-- They are sequences because the first caller to notice is usually refused, and rolls back.
+-- term_began is also the floor of epochs, so it only rises, and a wrong clock leaves it in the
+-- future.
 CREATE SEQUENCE fence_internal.timeline MINVALUE 0;
 CREATE SEQUENCE fence_internal.term_began MINVALUE 0;
 CREATE SEQUENCE fence_internal.wait_began MINVALUE 0;  -- the same, until fence_lineage_accept
 
+-- The earliest time at which this server is known to have been promoted. Its start, and whatever it
+-- replayed as a standby, can be long before that.
+CREATE FUNCTION fence_internal.promoted_by() RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+  earliest timestamptz := clock_timestamp();
+BEGIN
+  BEGIN
+    -- The control file has the time rounded down to a second.
+    earliest := least(earliest, (
+        SELECT c.checkpoint_time + interval '1 s' FROM pg_control_checkpoint() AS c
+        WHERE c.timeline_id = fence_internal.current_timeline()));
+  EXCEPTION WHEN OTHERS THEN  -- the provider refuses it
+  END;
+  -- A standby has no launcher. Only a member of pg_read_all_stats sees when it started.
+  RETURN least(earliest, (
+      SELECT min(a.backend_start) FROM pg_stat_activity AS a
+      WHERE a.backend_type = 'autovacuum launcher'));
+EXCEPTION WHEN OTHERS THEN
+  RETURN earliest;
+END $$;
+
+-- Restarts the leases and the wait as of that time. Several first callers can be here at once.
+CREATE FUNCTION fence_internal.begin_term(began timestamptz) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  began_us bigint := extract(epoch FROM began) * 1000000;
+  last_us bigint := coalesce(pg_sequence_last_value('fence_internal.term_began'), 0);
+  now_us bigint := extract(epoch FROM clock_timestamp()) * 1000000;
+  -- The step leaves room for the epochs of the last term, as in core/state/term.cc.
+  floor_us bigint := CASE
+    WHEN began_us >= last_us THEN began_us
+    WHEN now_us >= last_us THEN now_us
+    ELSE last_us + 1000000000 END;
+BEGIN
+  -- What not_in_future has noted is from an earlier term. A floor in the future stands for began.
+  PERFORM setval('fence_internal.future_time', 0),
+    setval('fence_internal.term_began', floor_us),
+    setval('fence_internal.wait_began', began_us),
+    fence_internal.not_in_future(to_timestamp(floor_us / 1e6), 0),
+    setval('fence_internal.future_time_seen', began_us),
+    setval('fence_internal.timeline', fence_internal.current_timeline());
+END $$;
+
 CREATE FUNCTION fence_internal.begin_term() RETURNS void LANGUAGE sql AS $$
-  SELECT setval('fence_internal.wait_began',
-    setval('fence_internal.term_began',
-      greatest((extract(epoch FROM clock_timestamp()) * 1000000)::bigint, t.last_value + 1)))
-  FROM fence_internal.term_began AS t;
-  SELECT setval('fence_internal.timeline', fence_internal.current_timeline())
+  SELECT fence_internal.begin_term(clock_timestamp())
 $$;
 
 -- Why nothing may be written in this database before an adoption, or NULL.
@@ -93,7 +143,7 @@ BEGIN
   ELSIF pg_sequence_last_value('fence_internal.timeline')
     IS DISTINCT FROM fence_internal.current_timeline()
   THEN
-    PERFORM fence_internal.begin_term();
+    PERFORM fence_internal.begin_term(fence_internal.promoted_by());
   END IF;
 END $$;
 
@@ -137,8 +187,19 @@ END $$;
 CREATE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_unrestricted(), fence_internal.check_home(NULL);
-  UPDATE fence_internal.record AS r SET site = fence_internal.site()
-  WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1);
+  -- A member's lease keeps only what the promotion gave it, so that fence_candidates omits the
+  -- member until it renews. Whoever has locked such a lease is taking its key.
+  WITH revived AS (
+    UPDATE fence_internal.record AS r SET site = fence_internal.site()
+    WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1)
+    RETURNING r.namespace, r.key, r.epoch, r.writer)
+  UPDATE fence_internal.lease AS l
+  SET renewed_at = least(l.renewed_at,
+    clock_timestamp() - least(l.length_ms, @most_key_lease_ms) * interval '1 ms')
+  WHERE l.ctid = ANY (ARRAY(
+      SELECT one.ctid FROM revived JOIN fence_internal.lease AS one USING (namespace, key, epoch)
+      WHERE revived.key ^@ 'member/' AND revived.writer IS NOT NULL
+      FOR NO KEY UPDATE OF one SKIP LOCKED));
   PERFORM setval('fence_internal.wait_began', 0);
   RETURN fence.fence_adopt();
 END $$;

@@ -69,6 +69,9 @@ SELECT * FROM (
 WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);
 
+-- A new term restarts the leases of dead members too, and their fleet would leave shards to them.
+-- So a member needs a claim at this site, and a lease that runs without the restart. A live member
+-- that is not listed takes its key again.
 CREATE VIEW fence.fence_candidates WITH (security_barrier) AS
 SELECT * FROM (
   SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch
@@ -78,6 +81,8 @@ SELECT * FROM (
     fence_internal.term_began AS t
   WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL
     AND fence_internal.ms_left(l, t.last_value) > 0
+    AND (r.key ^@ 'member/' AND (fence_internal.ms_since(l.renewed_at) >= l.length_ms
+      OR r.site <> (SELECT fence_internal.site_of_primary()))) IS NOT TRUE
   UNION ALL
   SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since),
     label, since, NULL

@@ -46,6 +46,26 @@ class FailoverStage(Stage):
             self.database.rows(f"ALTER DATABASE {self.address['dbname']}"
                                f" SET fence.failover_wait = {ms}")
 
+    def expire_leases(self):
+        if self.edition:
+            self.database.rows("UPDATE fence_internal.lease SET renewed_at = 'yesterday'")
+        else:
+            self.update_past_guard("lease", "deadline_ms = 0")
+
+    def move_term_ahead(self):
+        """As if the clock had been a year ahead at the last promotion."""
+        began_us = "(extract(epoch FROM now() + interval '1 year') * 1e6)::bigint"
+        if self.edition:
+            self.one(f"SELECT setval('fence_internal.term_began', {began_us})")
+        else:
+            self.update_past_guard("term", f"began_us = {began_us}")
+
+    def update_past_guard(self, table, change):
+        self.database.rows(f"""DO $$ BEGIN
+            ALTER TABLE fence_internal.{table} DISABLE TRIGGER guard_rows;
+            UPDATE fence_internal.{table} SET {change};
+            ALTER TABLE fence_internal.{table} ENABLE ALWAYS TRIGGER guard_rows; END $$""")
+
     def stop_standby(self):
         """A failover then loses all later commits."""
         self.standby.catch_up()

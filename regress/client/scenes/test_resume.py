@@ -50,9 +50,12 @@ def waits(stage, actor):
 
 @ON_POSTGRESQL
 def test_leaders_and_fleets_resume_after_two_promotions(stage_with_standby):
-    stage = stage_with_standby
+    stage, fleet = stage_with_standby, Fleet(stage_with_standby, 2)
+    for dead in "member/3/0", "member/2/0":  # the first from before the fleet was resized
+        fleet.take(dead)
+    stage.expire_leases()
     leaders = stage.actor("b", 60000), stage.actor("c", 60000, max_stall=60000)
-    member = Fleet(stage, 2).alone("write", lease=60000)
+    member = fleet.alone("write", lease=60000)
     orders = leaders[0].lead("j"), leaders[1].lead("k"), member.send("wait")
     assert [member.ask("open 0 x"), member.ask("append x 1")] == ["1", "1"]
     epochs = write_again(stage, dict.fromkeys("jk01", 0))
@@ -64,8 +67,29 @@ def test_leaders_and_fleets_resume_after_two_promotions(stage_with_standby):
         assert int(member.ask("open 0 x")) > 10**15
         assert member.ask("append x y") == str(idx)
         assert failover_wait_runs(stage) and not any(order.reply() for order in orders)
+        assert sorted(fleet.members().values()) == ["a", "b", "c"]  # with the leaders
         if idx == 2:
+            stage.move_term_ahead()
             stage.add_standby()
+
+
+@plays("postgresql", without={"cpp"})
+def test_after_a_crash_a_live_member_takes_its_key_again_and_keeps_its_shards(client, own, start):
+    def member_epochs():
+        return [epoch for key, _, epoch in fleet.leased() if not key.isdigit()]
+
+    with stage_on(own, client, start) as stage:
+        port, proxy = stage.proxy()
+        fleet = Fleet(stage, 2)
+        member = fleet.alone("return", lease=NEVER, port=port)
+        waiting, before = member.send("wait"), fleet.owners()
+        fleet.take("member/2/99")
+        proxy("bar fence_renew")  # which would list it too
+    own.restart("immediate")
+
+    with contextlib.closing(open_database(stage.place, administrator=True)) as stage.database:
+        wait_until(lambda: member_epochs() == [2])
+        assert fleet.owners() == before and len(held_by(member)) == 2 and not waiting.reply()
 
 
 @ON_POSTGRESQL

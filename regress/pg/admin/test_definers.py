@@ -121,6 +121,7 @@ EDITIONS = {
         "CREATE TRIGGER again AFTER INSERT ON job FOR EACH ROW EXECUTE FUNCTION report_row()",
         "ALTER TABLE filled SET UNLOGGED", "DROP TABLE filled"],
     "sql": ["INSERT INTO filled(id) VALUES ('k')", "SELECT fence_internal.not_in_future(now(), 0)",
+            "SELECT fence_internal.site_of_primary()",
             # The rest of a takeover, and of fence_evict.
             "BEGIN; SELECT fence.fence_acquire('n', 'e'); SELECT fence_internal.evict_as_caller("
             "ARRAY[ROW(ROW('n', 'e', NULL, NULL), NULL, NULL, 0, 0, 0)]"

@@ -3,13 +3,13 @@ leases out. The standbys here were stopped before the primary's last commits."""
 import itertools
 import json
 import re
-import shutil
 from contextlib import ExitStack
 from types import SimpleNamespace
 
 import psycopg
 import pytest
 from copies import Log, by_psql, outcome as answer
+from pg.failovers import HOUR, TERM_AHEAD, acquire, lease, left_ms, let_pass, remove, session
 from pg.leases import Space, boot_ms
 from pg.lives import past_guards
 from pg.locks import Lock, make_table, outcome
@@ -19,23 +19,8 @@ from scene import owner, wait_until
 from sql_edition import SqlServer
 
 PORTS = itertools.count(5560)
-HOUR = 3_600_000
 CONF = {"shared_buffers": "8MB", "wal_keep_size": "256MB"}  # a backup must not strand a standby
 T1, T2, T3 = (f"{2:016x}-{1:016x}-{counter:016x}" for counter in (1, 2, 3))
-
-
-def session(server, wait_ms=None, database="fence"):
-    """Of the primary or a replica, with that fence.failover_wait."""
-    options = "" if wait_ms is None else f"-c fence.failover_wait={wait_ms}"
-    return server.connect(dbname=database, options=options)
-
-
-def acquire(db, key, lease_ms=0, wait_ms=0):
-    return answer(db, f"SELECT fence.try_fence_acquire('n', '{key}', {lease_ms}, {wait_ms})")
-
-
-def lease(db, key, wait_ms=0):
-    return acquire(db, key, 100, wait_ms)
 
 
 def as_owner(db, call, key, owned):
@@ -122,13 +107,6 @@ def past():
         primary.stop()
         found.standby = lambda: make(ColdCopy, of=behind)
         yield found
-
-
-def remove(*servers):
-    """At once, before the system has written their files out."""
-    for server in servers:
-        server.stop()
-        shutil.rmtree(server.folder)
 
 
 def promoted(past):
@@ -286,12 +264,10 @@ def test_siblings_mint_in_the_order_of_their_promotions(past):
 
 def test_the_wait_counts_from_the_promotion_and_no_restart_repeats_it(past):
     standby = past.standby().start()
-    started = boot_ms()
-    wait_until(lambda: boot_ms() > started + 200)
+    let_pass(200)
     before = boot_ms()
     standby.promote()
-    after = boot_ms()
-    wait_until(lambda: boot_ms() > after + 200)
+    let_pass(200)
     frozen = session(standby)
     frozen.execute("BEGIN")  # the first caller blocks nobody, and its rollback undoes nothing
     assert Log(frozen, "open").claim(1) is None
@@ -345,6 +321,8 @@ def test_quorum_spares_the_wait_only_where_it_has_covered_everything(past):
     with session(first) as db:
         db.execute("SELECT fence.fence_policy_set('quorum')")
         assert lease(db, "new")["code"] == "ZF016"  # it was set too late
+        db.execute(TERM_AHEAD)
+    second.catch_up()
     remove(first)
     second.promote()
     third = follow(past, second)
@@ -378,9 +356,13 @@ def primary(past):
 
 
 def test_a_restored_dump_mints_above_and_waits(past, primary):
-    with session(primary, database="restored") as db:
+    with session(primary, HOUR, "restored") as db:
+        wait_until(lambda: left_ms(db, "leased") < HOUR - 200)  # reading has started the clock
+        before = boot_ms()
         db.execute("SELECT fence.fence_adopt()")
-        assert lease(db, "unknown")["code"] == "ZF016"
+        for key in "unknown", "leased":
+            assert HOUR - lease(db, key)["remaining_ms"] <= boot_ms() - before + 2
+        assert HOUR - left_ms(db, "leased") <= boot_ms() - before + 2
         session(primary, database="restored").execute("SELECT fence.fence_lineage_accept()")
         assert Log(db, "claimed").append(1, 1) == "ZF007"
         assert_above(mint(db, past), past.minted)
