@@ -60,8 +60,8 @@ ISOLATION_TESTDB = fence_isolation_test
 override CPPFLAGS := $(filter-out -O%,$(CPPFLAGS))
 
 # Objects fit one server only, and -MMD does not list its headers. So they depend on a file that
-# is rewritten when PG_CONFIG leads to another server.
-BUILT_FOR := $(shell $(PG_CONFIG) --version --includedir-server)
+# is rewritten when PG_CONFIG leads to another server, or Fence's version changes.
+BUILT_FOR := $(shell $(PG_CONFIG) --version --includedir-server) $(FENCE_VERSION)
 ifneq ($(BUILT_FOR),$(file <built-for))
 .PHONY: built-for
 endif
