@@ -10,7 +10,7 @@ import subprocess
 from work import CONSTANTS, PAYLOAD_BYTES, Work, key_of, parse
 
 MARK = "pg_conf_load_time"
-SETTINGS = {"autovacuum": "off", "jit": "off"}
+SETTINGS = {"autovacuum": "off", "jit": "off", "max_prepared_transactions": 0}
 
 
 def command(server):

@@ -99,9 +99,9 @@ TARGETS = [
       for title, engine in (("extension", "extension"), ("SQLite", "sqlite")) for name, case in CASES.items()),
     *((f"SQL edition, CPU vs 0.3.0: {title}", f"bulk.ordinary.{name}.over_released", "<= 1.2")
       for name, (title, _) in bulk_ordinary.CASES.items()),
-    *((f"SQL edition, instructions vs 0.4.0: {title}", f"released.{name}.instructions_ratio", target)
-      for cases, target in ((released.FREQUENT, "<= 1.03"), (released.OTHERS, "<= 1.15"),
-                            (released.BULK, "<= 1.45"))
+    *((f"SQL edition, instructions vs 0.5.0: {title}", f"released.{name}.instructions_ratio", target)
+      for cases, target in ((released.FREQUENT, "<= 1.03"), (released.OTHERS, "<= 1.10"),
+                            (released.BULK, "<= 1.10"))
       for name, (title, _) in cases.items()),
     ("SQL edition, CPU: two namespaces in a statement vs one", "bulk.mixed.namespaces.cpu_ratio", "<= 1.5"),
     ("… a procedure's transaction after a bulk load vs without", "bulk.mixed.after_load.cpu_ratio", "<= 1.2"),

@@ -1,4 +1,4 @@
-"""Server instructions of the SQL edition's calls, beside those of release 0.4.0."""
+"""Server instructions of the SQL edition's calls, beside those of release 0.5.0."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
 import json
@@ -21,16 +21,16 @@ def call(text: str) -> Work:
     return Work([f"SELECT * FROM fence.{text}"])
 
 
-# Assertions and appends, which have the stricter target.
+# Assertions, appends and renewals, which have the stricter target.
 FREQUENT = {
     "assert": ("assertion", Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})", "COMMIT"])),
     "update": bulk_ordinary.CASES["update"],
     "append": ("append", PAIR["fence"]),
     "block5": ("five appends in a block", in_block(5)["fence"]),
-    "batch100": ("batch of 100", batches(100)["fence"])}
-OTHERS = {
+    "batch100": ("batch of 100", batches(100)["fence"]),
     "renew": ("renewal", call(f"fence_renew({OWNER})")),
-    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')")),
+    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')"))}
+OTHERS = {
     "once": ("fence_once by its owner", call(f"fence_once({{namespace}}, 'job', '{WRITER}', 1)")),
     "depose": ("fence_depose without an owner", call("fence_depose({namespace}, 'nobody')")),
     "assert_many": ("fence_assert_many of one key", bulk_ordinary.asserted(["0"])),
@@ -58,7 +58,7 @@ BULK_TABLE = f"""SET search_path = public, fence;
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
-        return Path(__file__).resolve().parents[2] / "migrations/portable/fence-0.4.0.sql"
+        return Path(__file__).resolve().parents[2] / "migrations/portable/fence-0.5.0.sql"
 
 
 def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") -> dict[str, float]:
@@ -76,8 +76,8 @@ def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") 
 
 def run(_server: Server, _scale: Any, report: Report) -> None:
     before, now = count(ReleasedStage), count(SqlStage)
-    report.table("The SQL edition: instructions beside 0.4.0, by a driver",
-                 ("call", "0.4.0", "now", "ratio"),
+    report.table("The SQL edition: instructions beside 0.5.0, by a driver",
+                 ("call", "0.5.0", "now", "ratio"),
                  [(title, before[name], now[name],
                    report.note(f"released.{name}.instructions_ratio", now[name] / before[name]))
                   for name, (title, _) in CASES.items()])

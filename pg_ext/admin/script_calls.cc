@@ -1,6 +1,7 @@
 // The C parts of administrative functions that are otherwise written in SQL.
 #include "core/base/argument.h"
 #include "pg_ext/call/arguments.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/record_store.h"
 #include "pg_ext/table/key_table.h"
 #include "pg_ext/table/relations.h"
@@ -55,6 +56,7 @@ FENCE_FUNCTION(fence_pg_begin_access) {
   }
   check_may_administer();
   Relation table = open_table(relations().access, ShareRowExclusiveLock);
+  hold_table_in_savepoint(RelationGetRelid(table), ShareRowExclusiveLock);
   if (IsolationUsesXactSnapshot()) {
     check_snapshot_is_new(table);
   }

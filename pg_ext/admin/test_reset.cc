@@ -5,6 +5,7 @@
 #include "pg_ext/admin/adoption.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/delegation/delegation_store.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/shard/shard_binding.h"
 #include "pg_ext/state/life.h"
 #include "pg_ext/state/lineage.h"
@@ -86,6 +87,7 @@ FENCE_FUNCTION(fence_pg_test_reset) {
   for (const OwnTable* own : state) {
     if (OidIsValid(own->table)) {  // the schema of 0.3.0 has no history
       table_close(open_table(*own, ExclusiveLock), NoLock);
+      hold_table_in_savepoint(own->table, ExclusiveLock);
     }
   }
   empty_entries();

@@ -34,7 +34,16 @@ class Campaign {
 
   CampaignResult poll() {
     Poll found;
-    const bool free = takeover_.is_free();
+    bool free = takeover_.is_free();
+    // The claim of a rival that has paused before its commit would keep the owner from renewing.
+    if (is_owner() && has_open_claim(name_.hash)) {
+      const auto still_owner = [&] {
+        free = takeover_.is_free();
+        return is_owner();
+      };
+      wait_for_open_claims(name_, eviction_deadline(), still_owner, Waiting::campaign);
+      still_owner();
+    }
     found.owns = is_owner();
     found.claim_is_open = (found.owns || free) && has_open_claim(name_.hash);
     if (judge_poll(found) == CampaignStep::renew) {  // which does not depend on the line

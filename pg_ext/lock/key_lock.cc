@@ -153,6 +153,13 @@ void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode) {
   CurrentResourceOwner = outer;
 }
 
+void hold_table_in_savepoint(Oid table, LOCKMODE mode) {
+  ResourceOwner outer = CurrentResourceOwner;
+  CurrentResourceOwner = CurTransactionResourceOwner;
+  LockRelationOid(table, mode);
+  CurrentResourceOwner = outer;
+}
+
 void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode) {
   if (CurTransactionResourceOwner != TopTransactionResourceOwner) {
     hold_lock_in_savepoint(tag, mode);

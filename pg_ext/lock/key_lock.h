@@ -108,6 +108,9 @@ void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& na
 void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms);
 // To the end of the transaction or of the savepoint that it is taken under.
 void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);
+// The same for a table. LockRelationOid alone would give the lock to a running cursor, which loses
+// it if a later fetch fails, although ROLLBACK TO keeps the writes of the earlier fetches.
+void hold_table_in_savepoint(Oid table, LOCKMODE mode);
 // Makes a lock of the whole transaction such a one.
 void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode);
 void let_go_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);

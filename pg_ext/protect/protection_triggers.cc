@@ -2,6 +2,7 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/server.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/protect/protected_table.h"
 #include "pg_ext/state/subscription.h"
 #include "pg_ext/table/owner_rights.h"
@@ -256,7 +257,11 @@ void complete(Oid table, bool restore) {
 
 List* lock_tree(Oid table, LOCKMODE lock) {
   LockRelationOid(table, lock);
-  return find_all_inheritors(table, lock, nullptr);
+  List* tree = find_all_inheritors(table, lock, nullptr);
+  for (int i = 0; i < list_length(tree); ++i) {
+    hold_table_in_savepoint(list_nth_oid(tree, i), lock);
+  }
+  return tree;
 }
 
 // A trigger that is missing or modified is left for fence_doctor to report.

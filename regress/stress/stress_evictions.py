@@ -99,6 +99,12 @@ class Actor:
         self.execute("ROLLBACK TO s")
         self.acts[kept:] = [act._replace(end=time.monotonic()) for act in self.acts[kept:]]
 
+    @contextlib.contextmanager
+    def released(self):
+        self.execute("SAVEPOINT s")
+        yield
+        self.execute("RELEASE s")
+
     def pause(self, most=LEASE):
         """Ends as soon as the server terminates the session, so that the time of that is known."""
         select.select([self.db.connection], [], [], self.random.uniform(most / 3, most))
@@ -121,9 +127,10 @@ class Actor:
         with self.act("asserted", owner.key, owner.epoch):
             self.call("fence_renew", *owner, 1000 * LONG_LEASE)
 
-    def renew_many(self, owner):
-        leases = json.dumps([{"namespace": self.worker.NAMESPACE, **owner._asdict()}])
-        with self.act("renewed", owner.key):
+    def renew_many(self, owner, namespace=None):
+        leases = json.dumps([{"namespace": namespace or self.worker.NAMESPACE, **owner._asdict()}])
+        # No rival wants a key of another namespace, so that renewal is no reason for an eviction.
+        with contextlib.nullcontext() if namespace else self.act("renewed", owner.key):
             self.execute("SELECT fence_renew_many(?, ?)", leases, 1000 * LONG_LEASE)
 
     def evict(self, owner):
@@ -213,7 +220,8 @@ class Handover(Scene):
         if self.chance(0.45):
             self.start_at(self.after_deadline(-0.5, -0.1))
             with actor.transaction():
-                actor.renew_many(self.owner)
+                with actor.released() if self.chance(0.5) else contextlib.nullcontext():
+                    actor.renew_many(self.owner)
                 if self.chance(0.75):
                     actor.work(self.after_deadline(0.4, 0.8))
                 else:
@@ -253,12 +261,18 @@ class Handover(Scene):
                 actor.pause()
 
     def bystander(self, actor):
-        """Idles all the while, as the owner of another key or after reading this one."""
+        """Idles all the while, as the owner of another key, after a batch renewal in another
+        namespace, or after reading this key."""
         owner = None
         with actor.transaction(block=False):
             owner = actor.claim(f"{self.key} aside")
+        with actor.transaction(block=False):
+            elsewhere = Owner(self.key, 1, new_writer())
+            actor.execute("SELECT oplog_metadata_upsert('elsewhere', ?, ?, ?)", *elsewhere)
         with actor.transaction():
-            if owner is None or self.chance(0.5):
+            if self.chance(0.5):
+                actor.renew_many(elsewhere, "elsewhere")
+            elif owner is None or self.chance(0.5):
                 actor.execute("SELECT count(*) FROM oplog_read(?, ?, 0)",
                               self.NAMESPACE, self.key)
             else:

@@ -34,7 +34,11 @@ LAYERS = {
     "idle_rechecks": {"= (r.namespace, r.key, r.epoch) AND one.writer IS NULL;":
                       "= (r.namespace, r.key, one.epoch);"},
     "job_rechecks": {"job := fence_internal.check_job(me, tick, interval_ms, waited_ms); --": "--"},
+    "keeps_key_lock": {"END IF; EXCEPTION WHEN OTHERS THEN -- see keep_lock\nRAISE; END;":
+                       "END IF; END;"},
     "keeps_line": {"> 0 OR coalesce(ahead, 0) = 0": "> 0 OR true"},
+    "keeps_locks": {"(id) IS NOT NULL; EXCEPTION WHEN OTHERS THEN RAISE;": "(id) IS NOT NULL;"},
+    "known_renewer": {"AND (bool_or(l.id = coalesce(": "AND (true OR bool_or(l.id = coalesce("},
     "lease_restarts": {"AND l.xmin = a.xmin RETURNING": "AND false RETURNING"},
     "override_ends": {"AND (o.xact, o.began) = (pg_current_xact_id(), now())": ""},
     "override_owner": {"AND fence_internal.caller_owns(o.relation)": ""},
@@ -44,6 +48,7 @@ LAYERS = {
     "renewal_snapshot": {"check_unrestricted(), fence_internal.check_snapshot(me);":
                          "check_unrestricted();"},
     "renewal_locks": {"RETURN NOT fence_internal.is_claimed(key_lock)": "RETURN true"},
+    "repeat_waits": {"setval('fence_internal.wal_marker', 1)": "1"},
     "restricted": {"WHEN insufficient_privilege THEN RETURN true; END $$;":
                    "WHEN insufficient_privilege THEN RETURN false; END $$;"},
     "settings_lock": {"EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);"

@@ -12,6 +12,18 @@ BEGIN
     'remaining_ms', lease_ms);
 END $$;
 
+-- One brief attempt to lock the key, which evicts a claimant that is due. It keeps no lock.
+CREATE FUNCTION fence_internal.outlasts_claim(me fence_internal.claimant)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.lock_key(me, 'take', clock_timestamp() - interval '20 ms', 40) THEN
+    RAISE no_data_found;  -- only a rollback releases the lock
+  END IF;
+  RETURN false;
+EXCEPTION WHEN no_data_found THEN
+  RETURN true;
+END $$;
+
 -- A campaign does not wait for a claim, so it returns one to the wrapper only at its first try.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.run_campaign(invoker fence_internal.invoker, namespace text,
@@ -43,6 +55,16 @@ BEGIN
   END IF;
   PERFORM fence_internal.admit(me, 'own'),
     CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+  -- The claim of a rival that has paused before its commit would keep the owner from renewing.
+  IF r.writer = me.writer AND fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    IF NOT fence_internal.outlasts_claim(me) AND first_try THEN
+      rest := fence_internal.begin_on_claimants(me, false);
+      IF rest IS NOT NULL THEN
+        RETURN ROW(NULL::jsonb, rest);
+      END IF;
+    END IF;
+    r := fence_internal.read_record(me);
+  END IF;
   asserted := fence_internal.own_assertion(me);
   left_ms := fence_internal.lease_left_ms(r);
   IF r.site IS DISTINCT FROM fence_internal.site() THEN
@@ -192,7 +214,7 @@ BEGIN
       THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
     CASE WHEN NOT owned THEN fence_internal.commit_like_a_write() END,
     fence_internal.end_ownership(me.ns, me.key),
-    pg_advisory_xact_lock_shared(fence_internal.deadline_lock(@depose_honoured_ms));
+    fence_internal.keep_lock(fence_internal.deadline_lock(@depose_honoured_ms));
   RAISE LOG '%',
     fence_internal.escaped(format(
       'role %s called fence_depose for key %s in namespace %s, which %s',

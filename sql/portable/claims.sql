@@ -68,6 +68,17 @@ BEGIN
       THEN fence_internal.pending_trim(r.namespace, r.key) END);
 END $$;
 
+-- Makes a revocation and an adoption wait for this claim, whose record they would not see. Returns
+-- false if a revocation is under way; see forget_grantee.
+-- [no search_path]
+CREATE FUNCTION fence_internal.show_claim() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  LOCK fence_internal.record IN ROW EXCLUSIVE MODE;
+  RETURN pg_try_advisory_xact_lock_shared(fence_internal.revoke_lock());
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
+END $$;
+
 -- Under the exclusive lock, with r the key's record. Makes the caller the owner and returns the
 -- last idx, or NULL.
 -- [no search_path]
@@ -77,11 +88,7 @@ RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := CASE WHEN r.key IS NULL THEN -1 ELSE fence_internal.log_end(r) END;
   spelling bytea := sha256(textsend(given_writer));
-  -- With this lock, a revocation is either visible already or waits for the commit; see
-  -- forget_grantee.
-  role oid := CASE
-    WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0))
-      THEN fence_internal.grantee(me.ns, true) END;
+  role oid := CASE WHEN fence_internal.show_claim() THEN fence_internal.grantee(me.ns, true) END;
   asserted boolean := fence_internal.replace_assertion(me) IS NULL;  -- costs less than PERFORM
 BEGIN
   IF role IS NULL THEN  -- see lock_if_idle
@@ -105,11 +112,13 @@ END $$;
 CREATE FUNCTION fence_internal.forget_grantee() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'revoke a grant'),
-    pg_advisory_xact_lock(hashtextextended('fence revoke', 0));
+    pg_advisory_xact_lock(fence_internal.revoke_lock());
   UPDATE fence_internal.record AS r SET grantee = NULL
   WHERE r.grantee = OLD.role AND r.namespace = coalesce(OLD.namespace, r.namespace)
     AND r.writer IS NOT NULL AND r.deleted_at IS NULL;
   RETURN NULL;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 CREATE TRIGGER forget_grantee AFTER UPDATE OR DELETE ON fence_internal.access FOR EACH ROW
 WHEN (OLD.may_write) EXECUTE FUNCTION fence_internal.forget_grantee();

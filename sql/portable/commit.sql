@@ -13,6 +13,37 @@ BEGIN
     AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
 END $$;
 
+-- Whether the client's message ends its first transaction with PREPARE TRANSACTION. Only the text
+-- tells that from a commit, so comments, constants and quoted names are removed from it first.
+-- [no search_path]
+CREATE FUNCTION fence_internal.is_prepare() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  IF (current_query() COLLATE "C" ILIKE '%prepare%transaction%') IS NOT TRUE THEN
+    RETURN false;
+  END IF;
+  RETURN (regexp_match(
+    regexp_replace(current_query() COLLATE "C", concat_ws('|',
+      E'--[^\n\r]*', '/[*]([^*]|[*]+[^*/])*[*]+/',
+      '''[^'']*''', E'\\m[eE]''([^''\\\\]|\\\\.|'''')*''', '"[^"]*"',
+      '[$][$]([$]{0,1}[^$])*[$][$]', E'[$]\\w+[$].*[$]\\w+[$]'), ' ', 'g'),
+    -- A nested comment has left its end.
+    E'(^|;|[*]/)\\s*(commit\\M|end\\M|prepare\\s+transaction\\s*(;|$))', 'i'))[2] ILIKE 'prepare%';
+END $$;
+
+-- For a call that holds locks until the commit, but asserts no key. Its row in the table assertion
+-- names no key, and only fires check_at_commit. Returns true.
+-- [no search_path]
+CREATE FUNCTION fence_internal.forbid_prepare() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, claimed)
+  VALUES ('', '', 0, 'none', true) ON CONFLICT DO NOTHING;
+  RETURN true;
+END $$;
+
+-- Otherwise the server refuses PREPARE TRANSACTION itself, as it does by default.
+CREATE FUNCTION fence_internal.allows_prepare() RETURNS boolean STABLE LANGUAGE sql
+RETURN current_setting('max_prepared_transactions') <> '0';
+
 -- The deciding check. Both triggers first try it in one statement, which is enough if the key's
 -- lock is free and the caller is the owner.
 -- [no search_path]
@@ -72,32 +103,35 @@ ALTER TABLE fence_internal.entry ENABLE ALWAYS TRIGGER check_entry;
 CREATE FUNCTION fence_internal.check_at_commit()
 RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  confirmed boolean := NEW.claimed;
+  ignored boolean;  -- an assignment costs less than PERFORM
 BEGIN
   -- Fired early, the trigger defers itself again. It does so once for each statement, or a commit
   -- would loop.
   IF NOT fence_internal.is_commit() THEN
-    IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
+    IF fence_internal.is_prepare() THEN
       PERFORM fence_internal.refuse(@not_prepared);
     ELSIF NEW.deferred_at IS DISTINCT FROM statement_timestamp() THEN
       SET CONSTRAINTS fence_internal.check_at_commit DEFERRED;
       UPDATE fence_internal.assertion SET deferred_at = statement_timestamp() WHERE ctid = NEW.ctid;
       RETURN NULL;
     END IF;
+    -- The transaction may go on, so a cursor must not own the key's lock; see keep_lock.
+    PERFORM fence_internal.confirm(ROW(a.namespace, a.key, a.epoch, a.writer), a.released)
+    FROM fence_internal.assertion AS a WHERE a.ctid = NEW.ctid AND NOT a.claimed;
   END IF;
   DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid;
   IF NOT FOUND THEN  -- the row was updated, and its new version has its own event
     RETURN NULL;
-  END IF;
-  IF NOT confirmed AND fence_internal.reads_latest()
+  ELSIF NOT NEW.claimed AND fence_internal.reads_latest()
     AND fence_internal.try_lock_key(fence_internal.key_lock(NEW.namespace, NEW.key), NEW.released)
   THEN
     PERFORM FROM fence_internal.record AS r
     WHERE r.namespace = NEW.namespace AND r.key = NEW.key AND r.epoch = NEW.epoch
       AND r.writer = NEW.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site();
-    confirmed := FOUND;
+  ELSE
+    FOUND := NEW.claimed;  -- a claim has had the key's exclusive lock since it was checked
   END IF;
-  IF NOT confirmed THEN
+  IF NOT FOUND THEN
     PERFORM fence_internal.confirm(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
       NEW.released);
   END IF;
@@ -118,12 +152,12 @@ BEGIN
     THEN
       PERFORM fence_internal.await_renewer(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer));
     END IF;
-    PERFORM fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
-      NEW.lease_ms);
+    ignored := fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
+      NEW.lease_ms) IS NULL;
   ELSIF NOT NEW.claimed THEN
     RETURN NULL;
   END IF;
-  confirmed := fence_internal.flush_at_commit();  -- an assignment costs less than PERFORM
+  ignored := fence_internal.flush_at_commit();
   RETURN NULL;
 END $$;
 CREATE CONSTRAINT TRIGGER check_at_commit AFTER INSERT OR UPDATE ON fence_internal.assertion

@@ -5,6 +5,7 @@
 \ir lineage.sql
 \ir subscription.sql
 \ir locks.sql
+\ir termination.sql
 \ir eviction.sql
 \ir ownership.sql
 \ir commit.sql

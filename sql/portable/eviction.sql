@@ -11,98 +11,11 @@ CREATE TYPE fence_internal.eviction AS (
   me fence_internal.claimant,  -- the key; the epoch only if the caller does not have the key's lock
   pids integer[],              -- NULL means the key's holders, which are waited for
   listed_at timestamptz,       -- a time before the pids were read
-  after_ms bigint,             -- evict_after
-  busy_ms bigint,              -- see end_holders
+  after_ms bigint,             -- evict_after; NULL means that the pids are only named
+  busy_ms bigint,              -- see end_holders; with pids, how long to wait until they are due
   grace_ms bigint);            -- see warn_of; NULL means no warning
 
 CREATE TYPE fence_internal.outcome AS (result jsonb, evictions fence_internal.eviction[]);
-
--- Not a view, because Azure does not upgrade a server on which an object depends on
--- pg_stat_activity.
--- [PUBLIC may execute]
-CREATE FUNCTION fence_internal.sessions()
-RETURNS TABLE(pid integer, role name, application_name text, since timestamptz,
-  idle_since timestamptz)
-STABLE LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN QUERY
-  SELECT a.pid, a.usename, a.application_name, a.xact_start,
-    CASE a.wait_event_type WHEN 'Client' THEN a.state_change END
-  FROM pg_stat_activity AS a;
-EXCEPTION WHEN insufficient_privilege THEN
-  RETURN;
-END $$;
-
--- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
--- run nothing since, so each still has the lock for which it was listed, in the same transaction.
--- A COPY never counts as idle, because nothing tells when its last row came.
---
--- spared are those that it could evict later, and due_ms is the time until the next of them is due,
--- or NULL. unreached are those that neither the current role nor the login role may see and signal.
---
--- The log gets a WARNING, which the client does not. With LOG it would also get the statement, and
--- so the writer.
--- [PUBLIC may execute]
-CREATE FUNCTION fence_internal.terminate_idle(me fence_internal.claimant, pids integer[],
-  listed_at timestamptz, after_ms bigint,
-  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint, OUT unreached integer[])
-SET client_min_messages = error LANGUAGE plpgsql AS $$
-DECLARE
-  one record;
-BEGIN
-  unreached := pids;
-  FOR attempt IN 1..2 LOOP
-    EXIT WHEN unreached = '{}' OR attempt = 2 AND current_setting('role') = 'none';
-    BEGIN
-      -- After SET ROLE, a session still belongs to the role that logged in. The server refuses this
-      -- in a SECURITY DEFINER function.
-      PERFORM CASE attempt WHEN 2 THEN set_config('role', 'none', true) END,
-        pg_stat_clear_snapshot();
-      FOR one IN
-        SELECT a.pid, a.xact_start,
-          CASE
-            -- The server wakes an idle session now and then, such as to update its caches.
-            WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
-                AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
-                -- A COPY leaves that view when a trigger rolls back a subtransaction.
-                AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
-              THEN fence_internal.ms_between(a.state_change, listed_at) END AS idle_ms
-        FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
-        WHERE a.pid = ANY (unreached) AND a.state_change IS NOT NULL
-          AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
-          AND r.rolsuper
-            <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
-          AND has_function_privilege('pg_terminate_backend(integer, bigint)', 'EXECUTE')
-      LOOP
-        IF one.xact_start IS NULL THEN
-          NULL;  -- its transaction has ended
-        ELSIF (one.idle_ms >= after_ms) IS NOT TRUE THEN
-          spared := spared || one.pid;
-          due_ms := least(due_ms, after_ms - one.idle_ms);
-        ELSIF pg_terminate_backend(one.pid) THEN
-          evicted := evicted || one.pid;
-          RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms,'
-              ' so that process % can use key %',
-            one.pid, one.idle_ms, pg_backend_pid(),
-            fence_internal.escaped(to_json(me.ns || '/' || me.key)::text);
-        END IF;
-        unreached := array_remove(unreached, one.pid);
-      END LOOP;
-      RAISE no_data_found;  -- the rollback restores the role
-    EXCEPTION WHEN no_data_found OR insufficient_privilege THEN  -- fence_doctor reports the second
-    END;
-  END LOOP;
-END $$;
-
--- The same for a wait that has no wrapper, and so only the installer's privileges.
-CREATE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
-  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
-LANGUAGE plpgsql AS $$
-BEGIN
-  SELECT t.evicted, t.spared, t.due_ms INTO evicted, spared, due_ms
-  FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
-    fence_internal.setting_ms('evict_after')) AS t;
-END $$;
 
 -- [PUBLIC may execute] It tells only what fence_evict would.
 CREATE FUNCTION fence_internal.is_superseded(invoker fence_internal.invoker, namespace text,
@@ -209,6 +122,7 @@ RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
 DECLARE
   listed_at timestamptz := clock_timestamp();
   pids integer[];
+  is_known boolean := true;
 BEGIN
   BEGIN
     IF NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key)) THEN
@@ -217,6 +131,7 @@ BEGIN
       OR fence_internal.try_lock_lease(me, 1))
     THEN
       pids := ARRAY(SELECT fence_internal.renewers(me));
+      is_known := pids <> '{}';
     END IF;
     RAISE no_data_found;  -- only a rollback releases the locks
   EXCEPTION WHEN no_data_found THEN
@@ -224,6 +139,11 @@ BEGIN
   IF pids IS NULL OR of_lease AND fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0
   THEN
     RETURN NULL;
+  ELSIF NOT is_known THEN  -- any paused renewer may have the row, so they are only named
+    RETURN (SELECT ARRAY[ROW(ROW(me.ns, me.key, NULL, NULL), array_agg(l.pid), listed_at, NULL,
+        NULL, fence_internal.grace_ms())::fence_internal.eviction]
+      FROM unnest(fence_internal.paused_locks()) AS l WHERE l.id = fence_internal.renewing_lock()
+      HAVING count(*) > 0);
   END IF;
   RETURN fence_internal.begin_on_listed(me,
     ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured()), listed_at,
@@ -308,7 +228,7 @@ BEGIN
   UPDATE fence_internal.lease AS l SET renewed_at = clock_timestamp()
   WHERE (l.namespace, l.key, l.epoch) = (a.namespace, a.key, a.epoch) AND l.xmin = a.xmin
   RETURNING l.length_ms INTO lease_ms;
-  PERFORM pg_advisory_xact_lock_shared(fence_internal.deadline_lock(
+  PERFORM fence_internal.keep_lock(fence_internal.deadline_lock(
     CASE WHEN a.writer = '' THEN @depose_honoured_ms ELSE lease_ms END));
 END $$;
 
@@ -329,8 +249,14 @@ BEGIN
       IF e.pids IS NULL THEN
         round := fence_internal.end_holders(e.me, e.after_ms, e.busy_ms);
         evicted := evicted + round.evicted;
+      ELSIF e.after_ms IS NULL THEN
+        SELECT e.pids AS unreached INTO round;
       ELSE
-        round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+        LOOP
+          round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+          EXIT WHEN (fence_internal.ms_since(e.listed_at) + round.due_ms <= e.busy_ms) IS NOT TRUE;
+          PERFORM pg_sleep(0.02);
+        END LOOP;
         due_ms := least(due_ms, round.due_ms);
       END IF;
       IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN

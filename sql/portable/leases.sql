@@ -62,19 +62,21 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN false;
 END $$;
 
--- The session whose fence_renew_many has locked that row. An uncommitted insert or a released
--- savepoint does not tell which renewer has it, so then these are all of them.
+-- The session whose fence_renew_many has locked that row, if it is known. Any other renewer may be
+-- healthy, and must not be evicted in its place.
 CREATE FUNCTION fence_internal.renewers(me fence_internal.claimant)
 RETURNS SETOF integer LANGUAGE plpgsql AS $$
+DECLARE
+  locker xid := (SELECT l.xmax FROM fence_internal.lease AS l
+    WHERE (l.namespace, l.key) = (me.ns, me.key));
 BEGIN
   RETURN QUERY
-  SELECT l.pid FROM fence_internal.lock AS l
-  WHERE l.id = fence_internal.renewing_lock() AND l.pid <> pg_backend_pid()
-    AND l.pid = coalesce((
-      SELECT min(x.pid) FROM fence_internal.lease AS one
-      JOIN pg_locks AS x ON x.transactionid = one.xmax
-      WHERE (one.namespace, one.key) = (me.ns, me.key) AND x.granted
-        AND x.mode = 'ExclusiveLock'), l.pid);
+  SELECT l.pid FROM fence_internal.hold AS l WHERE l.pid <> pg_backend_pid() GROUP BY l.pid
+  HAVING bool_or(l.id = fence_internal.renewing_lock())
+    AND (bool_or(l.id = coalesce(fence_internal.renewer_lock(locker),
+        fence_internal.lease_lock(fence_internal.key_lock(me.ns, me.key))))
+      OR l.pid IN (SELECT x.pid FROM pg_locks AS x
+        WHERE x.transactionid = locker AND x.granted AND x.mode = 'ExclusiveLock'));
 END $$;
 
 -- Locks that row after a brief wait, or after evicting an idle renewer.
@@ -154,6 +156,26 @@ BEGIN
   RETURN FOUND;
 END $$;
 
+-- Once the lease has ended, a rival may have won the key and paused before its commit. The commit
+-- of a renewal waits for that claim, but can evict it only with the installer's privileges. If
+-- those are not enough, this returns the eviction for the wrapper, and otherwise NULL.
+-- [no search_path]
+CREATE FUNCTION fence_internal.begin_on_rival(r fence_internal.record)
+RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(r.namespace, r.key, r.epoch, r.writer);
+  rest fence_internal.eviction;
+BEGIN
+  IF NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    RETURN NULL;
+  END IF;
+  -- fence_renew may have skipped admit, and may have a snapshot from before its successor.
+  PERFORM fence_internal.check_unrestricted(), fence_internal.check_snapshot(me);
+  rest := (fence_internal.begin_on_claimants(me, false))[1];
+  rest.busy_ms := fence_internal.lock_wait_ms();
+  RETURN CASE WHEN rest.pids IS NOT NULL THEN ARRAY[rest] END;
+END $$;
+
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
 -- successor needs.
 -- [PUBLIC may execute] It checks what its released function does.
@@ -171,8 +193,8 @@ BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_renew(text, text, bigint, text, bigint)')
   THEN
     PERFORM fence_internal.refuse_call('fence.fence_renew(text, text, bigint, text, bigint)');
-  -- Like assert_at_once, for a renewal that is at least as long as the stored lease, and has nobody
-  -- to evict.
+  -- Like assert_at_once, for a renewal that is at least as long as the stored lease, comes before
+  -- that ends, and has nobody to evict.
   ELSIF pg_current_xact_id_if_assigned() IS NULL
     AND current_setting('transaction_read_only') = 'off'
     AND lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms
@@ -182,9 +204,10 @@ BEGIN
     WHERE (one.namespace, one.key) = (namespace COLLATE "C", key COLLATE "C")
       AND CASE WHEN fence_internal.repeats_claim(one, epoch, writer) AND lease_ms >= (
           SELECT l.length_ms FROM fence_internal.lease AS l
-          WHERE (l.namespace, l.key) = (namespace COLLATE "C", key COLLATE "C"))
+          WHERE (l.namespace, l.key) = (namespace COLLATE "C", key COLLATE "C")
+            AND clock_timestamp() < l.renewed_at + l.length_ms * interval '1 ms')
           AND NOT fence_internal.has_earlier_holders(one.holder)
-        THEN pg_try_advisory_xact_lock_shared(one.holder) END;
+        THEN fence_internal.keep_lock(one.holder) END;
   END IF;
   IF FOUND THEN
     RETURN ROW(jsonb_build_object('remaining_ms', lease_ms), rest);
@@ -200,7 +223,9 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  rest := CASE WHEN lease_ms > 0 THEN fence_internal.begin_on_predecessors(r, writer) END;
+  rest := CASE WHEN lease_ms > 0
+    THEN fence_internal.begin_on_predecessors(r, writer)
+      || CASE left_ms WHEN 0 THEN fence_internal.begin_on_rival(r) END END;
   RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
 END $$;
 
@@ -268,7 +293,7 @@ BEGIN
     -- An owner from before a failover may end its lease, but must not get an assertion.
     ELSIF locked THEN
       PERFORM fence_internal.record_end(r, 'release', 0),
-        fence_internal.end_ownership(me.ns, me.key);
+        fence_internal.end_ownership(me.ns, me.key), fence_internal.forbid_prepare();
       RETURN true;
     ELSE
       locked := fence_internal.lock_key(me, 'release', began);

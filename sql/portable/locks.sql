@@ -10,9 +10,26 @@
 --   turn     shared     the same                      shows that no earlier campaign is left
 --   deadline shared     an acquire or depose          shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
---   lease    shared     the commit of a renewal       makes fence_renew_many leave the key out
+--   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
+--   lease    shared     the commit of a renewal, or   makes fence_renew_many leave the key out
+--                       a batch's first lease
 --   revoke   shared     a claim                       keeps the grant that it stores in the record
 --            exclusive  a revocation                  waits for those claims
+
+-- Takes a shared lock that a later call or the commit relies on. Returns true.
+--
+-- A lock that is taken while a cursor runs belongs to that cursor. If a later fetch fails, the
+-- server releases the lock, although ROLLBACK TO keeps the writes of the earlier fetches. But a
+-- block with an EXCEPTION clause is a subtransaction, which passes its locks to the transaction or
+-- savepoint that has those writes. So every lock that matters after its call is taken in such a
+-- block. A block that writes nothing takes no transaction ID.
+-- [no search_path]
+CREATE FUNCTION fence_internal.keep_lock(id bigint) RETURNS boolean STRICT LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN pg_advisory_xact_lock_shared(id) IS NOT NULL;
+EXCEPTION WHEN OTHERS THEN
+  RAISE;
+END $$;
 
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.key_lock(ns text, key text) RETURNS bigint IMMUTABLE LANGUAGE sql
@@ -30,6 +47,12 @@ RETURN key_lock # 3;
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended('fence renewing', 0);
+
+CREATE FUNCTION fence_internal.renewer_lock(subtransaction xid) RETURNS bigint STABLE LANGUAGE sql
+RETURN hashtextextended(subtransaction::text, fence_internal.renewing_lock());
+
+CREATE FUNCTION fence_internal.revoke_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN hashtextextended('fence revoke', 0);
 
 -- The Unix time that many milliseconds from now, in units of 64 ms so that a loop of acquires
 -- shares a few locks.
@@ -97,9 +120,14 @@ CREATE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS boolean LA
 RETURN NOT (id & 65532 = 0 AND fence_internal.is_free(id # 1) AND fence_internal.is_free(id # 2)
   AND fence_internal.is_free(id # 3));
 
-CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void LANGUAGE sql
-RETURN pg_advisory_xact_lock(
-  hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
+CREATE FUNCTION fence_internal.lock_owner(me fence_internal.claimant)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_advisory_xact_lock(
+    hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
+END $$;
 
 -- A ticket is a lock with two 32-bit arguments, which are this queue and a number.
 -- [PUBLIC may execute]
@@ -196,9 +224,13 @@ DECLARE
   slice_ms bigint;
   pids integer[];
 BEGIN
-  IF fence_internal.try_lock_key(wanted, purpose <> 'commit') THEN
-    RETURN true;
-  END IF;
+  BEGIN
+    IF fence_internal.try_lock_key(wanted, purpose <> 'commit') THEN
+      RETURN true;
+    END IF;
+  EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+    RAISE;
+  END;
   callers_timeout := current_setting('lock_timeout');
   waited_ms := fence_internal.ms_since(began);
   slice_ms := coalesce(most_ms, fence_internal.lock_wait_ms()) - waited_ms;

@@ -93,18 +93,21 @@ BEGIN
   FROM fence_internal.record AS r
   WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C",
         epoch, sha256(textsend(writer)), fence_internal.site())
-    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND payload IS NOT NULL
+    AND r.writer IS NOT NULL AND r.deleted_at IS NULL
     AND idx > greatest(r.tail, r.trimmed,
         CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
     AND CASE
+      WHEN payload IS NULL THEN false  -- as a condition of its own, it would cost a plan node
       WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE')
           OR fence_internal.grantee(namespace, true) IS NOT NULL
-        THEN pg_try_advisory_xact_lock_shared(r.holder) END
+        THEN fence_internal.keep_lock(r.holder) END
   ON CONFLICT DO NOTHING;
-  IF NOT FOUND THEN
+  IF FOUND AND first_write THEN
+    RETURN idx;
+  ELSIF NOT FOUND THEN
     PERFORM fence_internal.append_one(fence_internal.arguments(namespace, key, epoch, writer), idx,
       payload);
-  ELSIF NOT first_write THEN
+  ELSE
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
     -- If the key was asserted already, no new deferred trigger is left to refuse; see admit. This

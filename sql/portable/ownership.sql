@@ -184,7 +184,7 @@ BEGIN
   VALUES (r.namespace, r.key, r.epoch, r.writer, releases, renewed_ms) ON CONFLICT DO NOTHING;
   IF FOUND THEN
     -- Only is_free can delay it.
-    RETURN NOT findable OR pg_advisory_xact_lock_shared(r.holder) IS NOT NULL;
+    RETURN NOT findable OR fence_internal.keep_lock(r.holder);
   END IF;
   PERFORM fence_internal.refuse(@two_epochs, r.namespace, r.key,
     jsonb_build_object('asserted_epoch', r.epoch, 'stored_epoch', a.epoch))
@@ -214,7 +214,7 @@ BEGIN
     SELECT r.namespace, r.key, r.epoch, r.writer, releases FROM fence_internal.record AS r
     WHERE (r.namespace, r.key) = (ns COLLATE "C", key COLLATE "C")
       AND CASE WHEN fence_internal.repeats_claim(r, epoch, writer)
-        THEN pg_try_advisory_xact_lock_shared(r.holder) END;
+        THEN fence_internal.keep_lock(r.holder) END;
   END IF;
   RETURN FOUND;
 END $$;
@@ -236,9 +236,11 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   added boolean;
 BEGIN
-  added := fence_internal.assert_at_once(namespace, key, epoch, writer, false)
-    OR fence_internal.add_assertion(
+  -- In one expression, each transaction would also set up the two calls that it does not make.
+  IF NOT fence_internal.assert_at_once(namespace, key, epoch, writer, false) THEN
+    added := fence_internal.add_assertion(
       fence_internal.admit_owner(namespace, key, epoch, writer), true);
+  END IF;
 END $$;
 
 -- Only the first 64 keys can be found for eviction, to leave room in the lock table for the commit.
@@ -281,7 +283,7 @@ BEGIN
   WITH added AS (
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
     SELECT me.ns, unnest(names), me.epoch, me.writer ON CONFLICT DO NOTHING RETURNING key)
-  SELECT count(pg_advisory_xact_lock_shared(holders[array_position(findable, added.key)]))
+  SELECT count(fence_internal.keep_lock(holders[array_position(findable, added.key)]))
   INTO locked FROM added;
 END $$;
 

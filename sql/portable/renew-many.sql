@@ -7,6 +7,24 @@ CREATE FUNCTION fence_internal.may_renew(key_lock bigint) RETURNS boolean LANGUA
 RETURN NOT fence_internal.is_claimed(key_lock)
   AND fence_internal.is_free(fence_internal.lease_lock(key_lock));
 
+-- Takes the renewing lock as keep_lock would, and returns true. These renewals may leave no
+-- deferred trigger (see admit), so this is also the probe of is_restricted. It needs no rollback,
+-- as the transaction cannot be prepared.
+-- [no search_path]
+CREATE FUNCTION fence_internal.begin_renewing() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  UNLISTEN fence_is_restricted;
+  RETURN pg_advisory_xact_lock_shared(fence_internal.renewing_lock()) IS NOT NULL;
+EXCEPTION WHEN insufficient_privilege THEN
+  PERFORM fence_internal.check_unrestricted();  -- for its message
+  RAISE;
+END $$;
+
+-- A row names the subtransaction that has written or locked it, but pg_locks shows that ID only
+-- until its savepoint is released. So the renewer shows it by a lock; see renewers. Returns true.
+CREATE FUNCTION fence_internal.show_renewer(id xid) RETURNS boolean LANGUAGE sql
+RETURN id = pg_current_xact_id()::xid OR fence_internal.keep_lock(fence_internal.renewer_lock(id));
+
 -- What is wrong with an element of owners, or NULL. These are the rules of take_owner in
 -- core/json/json_list.cc.
 CREATE FUNCTION fence_internal.owner_fault(element jsonb) RETURNS text LANGUAGE sql
@@ -59,7 +77,8 @@ BEGIN
     SET renewed_at = clock_timestamp(),
       length_ms = greatest(lease_ms,
         CASE WHEN l.length_ms > lease_ms THEN fence_internal.ms_left(l, term_began_us) END)
-    WHERE l.ctid = ANY (ARRAY(SELECT due.ctid FROM due)) RETURNING true)
+    WHERE l.ctid = ANY (ARRAY(SELECT due.ctid FROM due))
+    RETURNING fence_internal.show_renewer(l.xmin))
   -- The UPDATE leaves out a locked row that is newer than the statement's snapshot.
   SELECT due.place FROM due
   WHERE (SELECT count(*) FROM renewed) = (SELECT count(*) FROM due)
@@ -86,6 +105,9 @@ BEGIN
   FOR NO KEY UPDATE SKIP LOCKED;
   IF FOUND THEN
     PERFORM fence_internal.extend_lease(me, lease_ms);
+    -- If a longer lease stays, the row is only locked.
+    PERFORM fence_internal.show_renewer(CASE WHEN l.xmax = 0 THEN l.xmin ELSE l.xmax END)
+    FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
     RETURN NULL;
   END IF;
   RETURN CASE
@@ -97,15 +119,22 @@ END $$;
 -- Inserts first leases, and returns the owners that got one. An insert cannot skip another
 -- session's uncommitted one, so all of them are then left to the next call. A subtransaction for
 -- each would slow down the whole server.
+--
+-- Others cannot see whose insert they wait for, so it keeps the lease locks of the first 64 keys.
 CREATE FUNCTION fence_internal.start_leases(owners fence_internal.claimant[], lease_ms bigint)
 RETURNS TABLE(ns text, key text) SET lock_timeout = 20 LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY
-  INSERT INTO fence_internal.lease AS l
-  SELECT r.namespace, r.key, r.epoch, clock_timestamp(), lease_ms FROM unnest(owners) AS o
-  JOIN fence_internal.record AS r
-    ON (r.namespace, r.key, r.epoch) = (o.ns, o.key, o.epoch) AND r.deleted_at IS NULL
-  ON CONFLICT DO NOTHING RETURNING l.namespace, l.key;
+  WITH started AS (
+    INSERT INTO fence_internal.lease AS l
+    SELECT r.namespace, r.key, r.epoch, clock_timestamp(), lease_ms FROM unnest(owners) AS o
+    JOIN fence_internal.record AS r
+      ON (r.namespace, r.key, r.epoch) = (o.ns, o.key, o.epoch) AND r.deleted_at IS NULL
+    ON CONFLICT DO NOTHING RETURNING l.namespace, l.key)
+  SELECT s.namespace, s.key FROM (SELECT *, row_number() OVER () AS place FROM started) AS s
+  WHERE CASE WHEN s.place > 64 THEN true ELSE
+    fence_internal.keep_lock(fence_internal.lease_lock(fence_internal.key_lock(s.namespace, s.key)))
+    END;
 EXCEPTION WHEN lock_not_available THEN
   RETURN;
 END $$;
@@ -221,14 +250,13 @@ BEGIN
     fence_internal.check_list(owners, 'owners', @most_renewed, NULL, @owners, NULL);
   IF (lease_ms = 0 OR lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms) IS NOT TRUE THEN
     PERFORM fence_internal.refuse(@bad_key_lease_ms);
-  -- These renewals leave no deferred trigger; see admit.
-  ELSIF current_setting('transaction_read_only') = 'on' OR fence_internal.is_restricted() THEN
+  ELSIF current_setting('transaction_read_only') = 'on' THEN
     PERFORM fence_internal.admit(NULL, 'own');
   ELSIF NOT fence_internal.reads_latest() THEN
     PERFORM fence_internal.check_isolation(NULL, 'renew many leases');
   END IF;
-  PERFORM pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
-    fence_internal.flush_at_commit();
+  PERFORM fence_internal.begin_renewing(), fence_internal.flush_at_commit(),
+    CASE WHEN fence_internal.allows_prepare() THEN fence_internal.forbid_prepare() END;
   IF lease_ms > 0 THEN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
   END IF;

@@ -36,6 +36,8 @@ BEGIN
       fence_internal.escaped(stale)
       USING HINT = 'reconnect them, or their queries are slower and ON CONFLICT can raise 42P10';
   END IF;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
 'Sets a search_path on every function of Fence, for linters, or with false undoes that.'

@@ -74,8 +74,7 @@ BEGIN
   ON CONFLICT (namespace, key)
   DO UPDATE SET epoch = excluded.epoch, at = excluded.at, released = false, label = excluded.label;
   minted := CASE
-    WHEN pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL
-      THEN me.epoch END;
+    WHEN fence_internal.keep_lock(fence_internal.deadline_lock(lease_ms)) THEN me.epoch END;
 END $$;
 
 CREATE FUNCTION fence_internal.is_ownerless(r fence_internal.record) RETURNS boolean LANGUAGE sql

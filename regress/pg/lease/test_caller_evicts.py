@@ -1,5 +1,6 @@
 """Without the GRANT, the SQL edition evicts with its caller's privileges, or warns."""
 import json
+import time
 
 import psycopg
 import pytest
@@ -7,7 +8,8 @@ from pg.handovers import HOUR, candidates, expire_lease, wait_until_idle_for
 from pgserver import USER
 from protected import assert_sql, update_sql, write
 from scene import Background, owner, wait_until
-from sql_edition import APP, INSTALLER
+from sql_edition import APP, EVICTS, INSTALLER
+from wire import Wire, copy_data, query
 
 EDITION = "sql without grant"
 pytestmark = [pytest.mark.every_major,
@@ -121,8 +123,8 @@ def test_an_uncommitted_acquire_is_safe_for_the_lease_that_starts_then(scene):
     new.db.execute("BEGIN")
     new.call(TAKEOVERS["acquire"], ms=500)
     assert scene.ask("""SELECT count(*) FROM fence_internal.lock WHERE pid = %s
-        AND id - fence_internal.deadline_lock(500 - fence_internal.ms_since(%s)) BETWEEN -1 AND 999
-        """, new.pid, due, by=scene.installer) > 0
+        AND id BETWEEN fence_internal.deadline_lock(500 - fence_internal.ms_since(%s)) - 1
+          AND fence_internal.deadline_lock(500)""", new.pid, due, by=scene.installer) > 0
 
 
 def test_a_depose_counts_nothing_in_the_row_of_an_earlier_one(scene):
@@ -188,6 +190,43 @@ def test_a_takeover_behind_a_claim_evicts_no_renewer_of_another_key(scene):
     new.call(TAKEOVERS["try_acquire"])
     scene.wait_for_exit(old.pid)
     assert renewer.db.execute("COMMIT").statusmessage == "COMMIT"
+
+
+def batch_renewal(scene, keys, writer=owner(1)):
+    """An idle transaction that has renewed these keys under a released savepoint."""
+    one = Session(scene)
+    one.db.execute("BEGIN; SAVEPOINT s")
+    assert scene.ask("SELECT fence.fence_renew_many(%s, 100)", json.dumps([
+        {"namespace": namespace, "key": key, "epoch": 1, "writer": writer}
+        for namespace, key in keys]), by=one.db) == []
+    one.db.execute("RELEASE s")
+    return one
+
+
+@pytest.mark.parametrize("grant", [False, True], ids=["as caller", "as installer"])
+@pytest.mark.parametrize("row", ["updated", "updated singly", "inserted", "unknown"])
+def test_only_the_renewer_that_has_the_row_is_evicted(scene, sql_server, request, row, grant):
+    if grant:
+        sql_server.sql(f"GRANT {EVICTS} TO {INSTALLER}")
+        request.addfinalizer(lambda: sql_server.sql(f"REVOKE {EVICTS} FROM {INSTALLER}"))
+    scene.configure(evict_after=100)
+    expire_lease(scene, leased=row.startswith("updated"))
+    keys = [("n", f"{scene.key} {n}") for n in range(64 * (row == "unknown"))] + [("n", scene.key)]
+    for namespace, key in [*keys, ("other", scene.key)]:
+        scene.ask("SELECT fence.oplog_metadata_upsert(%s, %s, 1, %s)", namespace, key, owner(1))
+    healthy = batch_renewal(scene, [("other", scene.key)])
+    # Another spelling of the writer leaves the short path.
+    old = batch_renewal(scene, keys, f"{{{owner(1)}}}" if row == "updated singly" else owner(1))
+    wait_until_idle_for(scene, old.db, 110)
+    new = Session(scene)
+    if row == "unknown":
+        assert not new.call(TAKEOVERS["campaign"])["owned"]
+        assert any(f"cannot evict process {old.pid}," in one for one in new.warnings)
+        assert old.db.execute("COMMIT").statusmessage == "COMMIT"
+    else:
+        wait_until(lambda: new.call(TAKEOVERS["campaign"])["owned"])
+        scene.wait_for_exit(old.pid)
+    assert healthy.db.execute("COMMIT").statusmessage == "COMMIT"
 
 
 @pytest.mark.parametrize("name", RENEWALS)
@@ -259,6 +298,26 @@ def test_so_is_its_frozen_claim(scene, name):
     else:
         assert new.call(TAKEOVERS[name])["owned"] is False
     assert_named(new.warnings, old)
+
+
+@pytest.mark.parametrize("default, rows", [("true", True), ("fence.fence_check({owner})", False)],
+                         ids=["rows arrive", "progress is hidden"])
+def test_so_is_a_claim_whose_copy_may_be_alive(scene, default, rows):
+    """fence_check rolls back a subtransaction, which ends the COPY's report of its progress."""
+    scene.configure(evict_after=1000)
+    old, new = Wire(scene.server, user=APP), Session(scene)
+    old.send(query(scene.fill(f"""BEGIN; SELECT fence.oplog_metadata_upsert({{owner}});
+        CREATE TEMP TABLE sink(n int, checked boolean DEFAULT {default});
+        COPY sink(n) FROM STDIN""")), copy_data("1\n"))
+    old.answers("copy in")
+    campaigns = Background(wait_until,
+                           lambda: new.call(TAKEOVERS["campaign"])["owned"] or new.warnings)
+    while not campaigns.done():
+        old.send(copy_data("1\n") * rows)
+        time.sleep(0.05)  # the pace of the rows
+    assert new.warnings[0].startswith(f"01Z01 fence cannot evict process {old.pid},")
+    assert scene.is_alive(old.pid)
+    old.close()
 
 
 def test_so_is_one_that_only_the_login_role_could_evict_from_a_definer_function(scene):
