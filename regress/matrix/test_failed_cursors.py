@@ -32,7 +32,7 @@ CONFLICTS = {
 KEYED = {**calls.LOGS, **calls.LEASES, **calls.PROTECTION}
 # (row, conflict): why the editions differ, with or without a cursor.
 DIFFERENCES = {
-}
+    ("delete", "holders"): "a delete on the SQL edition takes the key's lock, but no holder lock"}
 
 
 def outcome(db, sql):

@@ -89,6 +89,7 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
         assert install(old, user, PGOPTIONS="-c lock_timeout=5s") == ""
         old.assert_as_recorded(old.version)
         paused.execute("COMMIT")
+    old.execute(user, "SELECT fence_internal.add_primary_keys()")  # the upgrade did not wait for it
     with new_database(old.server) as new:
         assert fence_objects(old) == fence_objects(new.fill()) != ""
     assert_unchanged(old, ["NOTICE", "is already installed"])

@@ -68,6 +68,8 @@ BEGIN
     setval('fence_internal.wait_began', 0),
     CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
       THEN fence_internal.set_privileges() END;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE FUNCTION fence.fence_config(name text, value bigint DEFAULT NULL)
@@ -139,7 +141,10 @@ BEGIN
   END LOOP;
   INSERT INTO fence_internal.namespace AS n SELECT ns, highest WHERE purged > 0
   ON CONFLICT ON CONSTRAINT namespace_pkey DO UPDATE SET floor = greatest(n.floor, excluded.floor);
+  PERFORM fence_internal.forbid_prepare() WHERE purged > 0;
   RETURN purged;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 -- For fence_grant_writer and its relatives. The lock makes them take turns.
@@ -152,4 +157,6 @@ BEGIN
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
   PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;

@@ -299,6 +299,8 @@ BEGIN
   FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
   WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
     SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 -- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list
@@ -397,6 +399,8 @@ BEGIN
     PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
   END IF;
   PERFORM fence_internal.register(relation);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE FUNCTION fence.fence_unprotect(relation regclass) RETURNS void LANGUAGE plpgsql AS $$
@@ -412,4 +416,6 @@ BEGIN
         coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation LIMIT 1),
           relation::text)));
   END IF;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;

@@ -194,6 +194,8 @@ BEGIN
     fence_internal.require_protection(relation);
   EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);
   PERFORM fence_internal.store_mode(relation, mode);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE FUNCTION fence.fence_protect_columns(relation regclass, columns jsonb,
@@ -230,6 +232,8 @@ BEGIN
   p := fence_internal.require_protection(relation);
   PERFORM fence_internal.declare_settings(relation, p.namespace, names, inserts),
     fence_internal.register(relation);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE FUNCTION fence.fence_override(relation regclass)
