@@ -44,11 +44,15 @@ OTHERS = {
     "put": ("fenced_put", call(f"fenced_put({OWNER}, 'name', int8send({{idx}}))")),
     "read": ("oplog_read of one entry", call("oplog_read({namespace}, {key}, 0, NULL, 1)")),
     "keys": ("oplog_keys of one key", call("oplog_keys({namespace}, '', NULL, 1)")),
+    "members": ("fence_candidates of four members",
+                call("fence_candidates WHERE namespace = 'fleet'")),
     "unlisted": bulk_ordinary.CASES["unlisted"]}
 ROWS = 1000
 BULK = {"bulk": ("bulk UPDATE of an unlisted column, per row",
                  Work([bulk_cases.UPDATE.format(table="fenced")], entries=ROWS))}
 CASES = FREQUENT | OTHERS | BULK
+MEMBERS = f"""SELECT fence.fence_campaign('fleet', 'member/' || i, '{WRITER}', 3600000)
+    FROM generate_series(1, 4) AS i"""
 BULK_TABLE = f"""SET search_path = public, fence;
     CREATE TABLE fenced(id bigint PRIMARY KEY, owner bigint NOT NULL,
       balance bigint{bulk_cases.RUN_COLUMNS});
@@ -66,7 +70,7 @@ def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") 
     with Server(conf=callgrind.SETTINGS) as server, kind(server) as stage:
         bulk_ordinary.prepare(stage)
         stage.claim([key_of(0)])
-        stage.sql(f"{BULK_TABLE}; {change}")
+        stage.sql(f"{MEMBERS}; {BULK_TABLE}; {change}")
         server.stop()
         server.start(under=callgrind.command(server))
         works = {name: CASES[name][1] for name in names}

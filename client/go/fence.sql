@@ -231,9 +231,8 @@ END IF;
 
 IF old_version < '{0,3,0}' THEN
 -- When a table was last written in mode warn. Its latest row counts.
-CREATE TABLE fence_internal.warned(relation regclass NOT NULL, at timestamptz NOT NULL) WITH (
-  vacuum_truncate = false);
-ALTER TABLE fence_internal.warned REPLICA IDENTITY FULL;
+CREATE TABLE fence_internal.warned(relation regclass NOT NULL, at timestamptz NOT NULL,
+  PRIMARY KEY (relation, at)) WITH (vacuum_truncate = false);
 
 -- The calls of fence_override. No trigger removes a row at commit, because SET CONSTRAINTS could
 -- fire it early. A dump may bring the row to a cluster that repeats the transaction id, but not its
@@ -243,11 +242,11 @@ CREATE UNLOGGED TABLE fence_internal.override(xact xid8, began timestamptz, rela
 END IF;
 
 IF old_version < '{0,2,0}' THEN
--- A NULL namespace means all of them. Without a replica identity, a published table refuses DELETE.
+-- A NULL namespace means all of them. The id is only for replication tools, and an upgraded
+-- database may lack it: see add_primary_keys.
 CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE "C",
-  may_write boolean NOT NULL);
+  may_write boolean NOT NULL, id uuid NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY);
 CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
-ALTER TABLE fence_internal.access REPLICA IDENTITY FULL;
 
 -- The namespaces that current_user may read, with '' for all, as in the index of the grants.
 CREATE OR REPLACE VIEW fence_internal.readable AS
@@ -728,6 +727,17 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.site() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN fence_internal.current_home() # fence_internal.current_timeline();
 
+-- For views. NULL on a standby.
+-- [PUBLIC may execute] It returns only a hash.
+CREATE OR REPLACE FUNCTION fence_internal.site_of_primary()
+RETURNS bigint STABLE SECURITY DEFINER SET enable_seqscan = off LANGUAGE plpgsql AS $$
+BEGIN
+  IF pg_is_in_recovery() THEN  -- not in one expression with site(), which the planner evaluates
+    RETURN NULL;
+  END IF;
+  RETURN fence_internal.site();
+END $$;
+
 IF old_version < '{0,2,0}' THEN
 -- The database that may write. A schema-only copy has no row, and a data-only restore adds to those
 -- it finds.
@@ -738,20 +748,60 @@ WHERE l.generation = (SELECT max(generation) FROM fence_internal.lineage)
   AND l.home <> fence_internal.current_home()
 LIMIT 1;
 
--- The last timeline seen, and the Unix time in microseconds at which that promotion or an adoption
--- was seen. They are sequences because the first caller to notice is usually refused, and rolls
--- back.
+-- The last timeline seen, and the Unix time in microseconds of that promotion or of an adoption.
+-- They are sequences because the first caller to notice is usually refused, and rolls back.
+-- term_began is also the floor of epochs, so it only rises, and a wrong clock leaves it in the
+-- future.
 CREATE SEQUENCE fence_internal.timeline MINVALUE 0;
 CREATE SEQUENCE fence_internal.term_began MINVALUE 0;
 CREATE SEQUENCE fence_internal.wait_began MINVALUE 0;  -- the same, until fence_lineage_accept
 END IF;
 
+-- The earliest time at which this server is known to have been promoted. Its start, and whatever it
+-- replayed as a standby, can be long before that.
+CREATE OR REPLACE FUNCTION fence_internal.promoted_by() RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+  earliest pg_catalog.timestamptz := clock_timestamp();
+BEGIN
+  BEGIN
+    -- The control file has the time rounded down to a second.
+    earliest := least(earliest, (
+        SELECT c.checkpoint_time + interval '1 s' FROM pg_control_checkpoint() AS c
+        WHERE c.timeline_id = fence_internal.current_timeline()));
+  EXCEPTION WHEN OTHERS THEN  -- the provider refuses it
+  END;
+  -- A standby has no launcher. Only a member of pg_read_all_stats sees when it started.
+  RETURN least(earliest, (
+      SELECT min(a.backend_start) FROM pg_stat_activity AS a
+      WHERE a.backend_type = 'autovacuum launcher'));
+EXCEPTION WHEN OTHERS THEN
+  RETURN earliest;
+END $$;
+
+-- Restarts the leases and the wait as of that time. Several first callers can be here at once.
+CREATE OR REPLACE FUNCTION fence_internal.begin_term(began timestamptz) RETURNS void LANGUAGE
+  plpgsql AS $$
+DECLARE
+  began_us bigint := extract(epoch FROM began) * 1000000;
+  last_us bigint := coalesce(pg_sequence_last_value('fence_internal.term_began'), 0);
+  now_us bigint := extract(epoch FROM clock_timestamp()) * 1000000;
+  -- The step leaves room for the epochs of the last term, as in core/state/term.cc.
+  floor_us bigint := CASE
+    WHEN began_us >= last_us THEN began_us
+    WHEN now_us >= last_us THEN now_us
+    ELSE last_us + 1000000000 END;
+BEGIN
+  -- What not_in_future has noted is from an earlier term. A floor in the future stands for began.
+  PERFORM setval('fence_internal.future_time', 0),
+    setval('fence_internal.term_began', floor_us),
+    setval('fence_internal.wait_began', began_us),
+    fence_internal.not_in_future(to_timestamp(floor_us / 1e6), 0),
+    setval('fence_internal.future_time_seen', began_us),
+    setval('fence_internal.timeline', fence_internal.current_timeline());
+END $$;
+
 CREATE OR REPLACE FUNCTION fence_internal.begin_term() RETURNS void LANGUAGE sql AS $$
-  SELECT setval('fence_internal.wait_began',
-    setval('fence_internal.term_began',
-      greatest((extract(epoch FROM clock_timestamp()) * 1000000)::bigint, t.last_value + 1)))
-  FROM fence_internal.term_began AS t;
-  SELECT setval('fence_internal.timeline', fence_internal.current_timeline())
+  SELECT fence_internal.begin_term(clock_timestamp())
 $$;
 
 -- Why nothing may be written in this database before an adoption, or NULL.
@@ -787,7 +837,7 @@ BEGIN
   ELSIF pg_sequence_last_value('fence_internal.timeline')
     IS DISTINCT FROM fence_internal.current_timeline()
   THEN
-    PERFORM fence_internal.begin_term();
+    PERFORM fence_internal.begin_term(fence_internal.promoted_by());
   END IF;
 END $$;
 
@@ -815,6 +865,8 @@ BEGIN
       fence_internal.current_home() # (fence_internal.current_timeline() - 1));
   END IF;
   RETURN (SELECT coalesce(max(l.generation), 1) FROM fence_internal.lineage AS l);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_adopt() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS
@@ -835,8 +887,19 @@ CREATE OR REPLACE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY 
   plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_unrestricted(), fence_internal.check_home(NULL);
-  UPDATE fence_internal.record AS r SET site = fence_internal.site()
-  WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1);
+  -- A member's lease keeps only what the promotion gave it, so that fence_candidates omits the
+  -- member until it renews. Whoever has locked such a lease is taking its key.
+  WITH revived AS (
+    UPDATE fence_internal.record AS r SET site = fence_internal.site()
+    WHERE r.site = fence_internal.current_home() # (fence_internal.current_timeline() - 1)
+    RETURNING r.namespace, r.key, r.epoch, r.writer)
+  UPDATE fence_internal.lease AS l
+  SET renewed_at = least(l.renewed_at,
+    clock_timestamp() - least(l.length_ms, 86400000) * interval '1 ms')
+  WHERE l.ctid = ANY (ARRAY(
+      SELECT one.ctid FROM revived JOIN fence_internal.lease AS one USING (namespace, key, epoch)
+      WHERE revived.key ^@ 'member/' AND revived.writer IS NOT NULL
+      FOR NO KEY UPDATE OF one SKIP LOCKED));
   PERFORM setval('fence_internal.wait_began', 0);
   RETURN fence.fence_adopt();
 END $$;
@@ -955,7 +1018,8 @@ BEGIN
   ELSIF TG_TABLE_NAME = 'setting' THEN
     DELETE FROM fence_internal.setting AS s WHERE s.name = NEW.name;
   ELSE
-    DELETE FROM fence_internal.access AS a WHERE a IS NOT DISTINCT FROM NEW;
+    DELETE FROM fence_internal.access AS a WHERE (a.role, a.namespace, a.may_write)
+      IS NOT DISTINCT FROM (NEW.role, NEW.namespace, NEW.may_write);
   END IF;
   RETURN NEW;
 END $$;
@@ -982,9 +1046,27 @@ END IF;
 --   turn     shared     the same                      shows that no earlier campaign is left
 --   deadline shared     an acquire or depose          shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
---   lease    shared     the commit of a renewal       makes fence_renew_many leave the key out
+--   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
+--   lease    shared     the commit of a renewal, or   makes fence_renew_many leave the key out
+--                       a batch's first lease
 --   revoke   shared     a claim                       keeps the grant that it stores in the record
 --            exclusive  a revocation                  waits for those claims
+
+-- Takes a shared lock that a later call or the commit relies on. Returns true.
+--
+-- A lock that is taken while a cursor runs belongs to that cursor. If a later fetch fails, the
+-- server releases the lock, although ROLLBACK TO keeps the writes of the earlier fetches. But a
+-- block with an EXCEPTION clause is a subtransaction, which passes its locks to the transaction or
+-- savepoint that has those writes. So every lock that matters after its call is taken in such a
+-- block. A block that writes nothing takes no transaction ID.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.keep_lock(id bigint) RETURNS boolean STRICT LANGUAGE
+  plpgsql AS $$
+BEGIN
+  RETURN pg_advisory_xact_lock_shared(id) IS NOT NULL;
+EXCEPTION WHEN OTHERS THEN
+  RAISE;
+END $$;
 
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.key_lock(ns text,
@@ -1006,6 +1088,13 @@ RETURN key_lock # 3;
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended('fence renewing', 0);
+
+CREATE OR REPLACE FUNCTION fence_internal.renewer_lock(subtransaction xid) RETURNS bigint STABLE
+  LANGUAGE sql
+RETURN hashtextextended(subtransaction::text, fence_internal.renewing_lock());
+
+CREATE OR REPLACE FUNCTION fence_internal.revoke_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN hashtextextended('fence revoke', 0);
 
 -- The Unix time that many milliseconds from now, in units of 64 ms so that a loop of acquires
 -- shares a few locks.
@@ -1074,10 +1163,14 @@ CREATE OR REPLACE FUNCTION fence_internal.has_earlier_holders(id bigint) RETURNS
 RETURN NOT (id & 65532 = 0 AND fence_internal.is_free(id # 1) AND fence_internal.is_free(id # 2)
   AND fence_internal.is_free(id # 3));
 
-CREATE OR REPLACE FUNCTION fence_internal.lock_owner(me fence_internal.claimant) RETURNS void
-  LANGUAGE sql
-RETURN pg_advisory_xact_lock(
-  hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
+CREATE OR REPLACE FUNCTION fence_internal.lock_owner(me fence_internal.claimant)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_advisory_xact_lock(
+    hashtextextended(me.epoch::text, fence_internal.key_lock(me.ns, me.key)));
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
+END $$;
 
 -- A ticket is a lock with two 32-bit arguments, which are this queue and a number.
 -- [PUBLIC may execute]
@@ -1181,9 +1274,13 @@ DECLARE
   slice_ms bigint;
   pids integer[];
 BEGIN
-  IF fence_internal.try_lock_key(wanted, purpose <> 'commit') THEN
-    RETURN true;
-  END IF;
+  BEGIN
+    IF fence_internal.try_lock_key(wanted, purpose <> 'commit') THEN
+      RETURN true;
+    END IF;
+  EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+    RAISE;
+  END;
   callers_timeout := current_setting('lock_timeout');
   waited_ms := fence_internal.ms_since(began);
   slice_ms := coalesce(most_ms, fence_internal.lock_wait_ms()) - waited_ms;
@@ -1228,26 +1325,7 @@ BEGIN
     RETURN false;
   END;
 END $$;
--- Eviction. Any role may see and terminate its own sessions, and an old and a new owner usually log
--- in as the same role. So a call that evicts has a wrapper and a body, as callers.sql describes.
--- The body decides whom to evict, evicts those that the installer can, and returns the rest with
--- its result. The wrapper passes that to evict_as_caller.
---
--- A body that is blocked by such a session returns no result, and is called again.
-
-IF old_version < '{0,5,0}' THEN
--- What is left to evict. It needs no protection, because it is carried out with the privileges of
--- whoever presents it.
-CREATE TYPE fence_internal.eviction AS (
-  me fence_internal.claimant,  -- the key; the epoch only if the caller does not have the key's lock
-  pids integer[],              -- NULL means the key's holders, which are waited for
-  listed_at timestamptz,       -- a time before the pids were read
-  after_ms bigint,             -- evict_after
-  busy_ms bigint,              -- see end_holders
-  grace_ms bigint);            -- see warn_of; NULL means no warning
-
-CREATE TYPE fence_internal.outcome AS (result jsonb, evictions fence_internal.eviction[]);
-END IF;
+-- Which sessions are paused, and terminating them. eviction.sql decides which are in the way.
 
 -- Not a view, because Azure does not upgrade a server on which an object depends on
 -- pg_stat_activity.
@@ -1265,12 +1343,48 @@ EXCEPTION WHEN insufficient_privilege THEN
   RETURN;
 END $$;
 
--- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
--- run nothing since, so each still has the lock for which it was listed, in the same transaction.
--- A COPY never counts as idle, because nothing tells when its last row came.
+-- For a session that waits for its client in the middle of a statement, to send it a result or for
+-- the data of a COPY. Nothing tells when that wait began, so this watches it for after_ms, and
+-- returns false as soon as it makes progress. A superseded owner is not watched, because its
+-- transaction could not commit anyway. With an epoch in me, a holder may be the current owner.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.is_stalled(me fence_internal.claimant, process integer,
+  statement_began timestamptz, after_ms bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  superseded boolean := me.epoch IS NULL AND (
+    SELECT bool_or(l.held = fence_internal.holder_lock(me.ns, me.key, 0))
+      AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
+    FROM fence_internal.hold AS l WHERE l.pid = process);
+  first_bytes bigint;
+  bytes bigint;
+BEGIN
+  LOOP
+    PERFORM pg_stat_clear_snapshot();
+    -- A COPY that has left its view may be receiving rows.
+    SELECT coalesce(c.bytes_processed, 0) INTO bytes
+    FROM pg_stat_activity AS a LEFT JOIN pg_stat_progress_copy AS c USING (pid)
+    WHERE (a.pid, a.state_change) = (process, statement_began) AND a.xact_start <= began
+      AND (a.wait_event = 'ClientWrite'
+        OR a.wait_event = 'ClientRead' AND (superseded OR c.pid IS NOT NULL));
+    first_bytes := coalesce(first_bytes, bytes);
+    IF NOT FOUND OR bytes <> first_bytes THEN
+      RETURN false;
+    END IF;
+    EXIT WHEN superseded OR (fence_internal.ms_since(began) < after_ms) IS NOT TRUE;
+    PERFORM pg_sleep(0.01);
+  END LOOP;
+  RETURN true;
+END $$;
+
+-- Terminates those sessions that have waited for their client for after_ms. They have begun no
+-- statement since listed_at, so each still has the lock for which it was listed, in the same
+-- transaction.
 --
 -- spared are those that it could evict later, and due_ms is the time until the next of them is due,
--- or NULL. unreached are those that neither the current role nor the login role may see and signal.
+-- or NULL. unreached are those that a warning must name: neither the current role nor the login
+-- role may see and signal them, or they wait for their client but have not been found stalled.
 --
 -- The log gets a WARNING, which the client does not. With LOG it would also get the statement, and
 -- so the writer.
@@ -1291,26 +1405,35 @@ BEGIN
       PERFORM CASE attempt WHEN 2 THEN set_config('role', 'none', true) END,
         pg_stat_clear_snapshot();
       FOR one IN
-        SELECT a.pid, a.xact_start,
+        SELECT a.pid, a.xact_start, a.state_change,
           CASE
             -- The server wakes an idle session now and then, such as to update its caches.
-            WHEN (a.wait_event = 'ClientRead' OR a.state LIKE 'idle%')
-                AND a.pid NOT IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
-                -- A COPY leaves that view when a trigger rolls back a subtransaction.
-                AND NOT (a.state = 'active' AND a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s')
-              THEN fence_internal.ms_between(a.state_change, listed_at) END AS idle_ms
+            WHEN a.state LIKE 'idle%' AND a.state_change <= listed_at
+              THEN fence_internal.ms_since(a.state_change)
+            WHEN a.state LIKE 'idle%' OR a.wait_event IN ('ClientRead', 'ClientWrite')
+              THEN fence_internal.ms_between(greatest(a.state_change, a.xact_start), listed_at)
+          END AS idle_ms,
+          a.state NOT LIKE 'idle%' AND (a.wait_event = 'ClientWrite'
+            OR a.pid IN (SELECT c.pid FROM pg_stat_progress_copy AS c)
+            -- A COPY leaves that view when a trigger rolls back a subtransaction.
+            OR a.query ~* E'(^|;|\n|[*]/)\\s*copy\\s') AS in_statement
         FROM pg_stat_activity AS a JOIN pg_roles AS r ON r.oid = a.usesysid
         WHERE a.pid = ANY (unreached) AND a.state_change IS NOT NULL
           AND (pg_has_role(r.oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))
           AND r.rolsuper
             <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
           AND has_function_privilege('pg_terminate_backend(integer, bigint)', 'EXECUTE')
+        ORDER BY in_statement  -- the others' rows would be outdated after is_stalled
       LOOP
         IF one.xact_start IS NULL THEN
           NULL;  -- its transaction has ended
         ELSIF (one.idle_ms >= after_ms) IS NOT TRUE THEN
           spared := spared || one.pid;
           due_ms := least(due_ms, after_ms - one.idle_ms);
+        ELSIF one.in_statement
+          AND NOT fence_internal.is_stalled(me, one.pid, one.state_change, after_ms)
+        THEN
+          CONTINUE;
         ELSIF pg_terminate_backend(one.pid) THEN
           evicted := evicted || one.pid;
           RAISE WARNING 'fence terminated process %, which was idle in a transaction for % ms,'
@@ -1335,6 +1458,26 @@ BEGIN
   FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
     fence_internal.setting_ms('evict_after')) AS t;
 END $$;
+-- Eviction. Any role may see and terminate its own sessions, and an old and a new owner usually log
+-- in as the same role. So a call that evicts has a wrapper and a body, as callers.sql describes.
+-- The body decides whom to evict, evicts those that the installer can, and returns the rest with
+-- its result. The wrapper passes that to evict_as_caller.
+--
+-- A body that is blocked by such a session returns no result, and is called again.
+
+IF old_version < '{0,5,0}' THEN
+-- What is left to evict. It needs no protection, because it is carried out with the privileges of
+-- whoever presents it.
+CREATE TYPE fence_internal.eviction AS (
+  me fence_internal.claimant,  -- the key; the epoch only if the caller does not have the key's lock
+  pids integer[],              -- NULL means the key's holders, which are waited for
+  listed_at timestamptz,       -- a time before the pids were read
+  after_ms bigint,             -- evict_after; NULL means that the pids are only named
+  busy_ms bigint,              -- see end_holders; with pids, how long to wait until they are due
+  grace_ms bigint);            -- see warn_of; NULL means no warning
+
+CREATE TYPE fence_internal.outcome AS (result jsonb, evictions fence_internal.eviction[]);
+END IF;
 
 -- [PUBLIC may execute] It tells only what fence_evict would.
 CREATE OR REPLACE FUNCTION fence_internal.is_superseded(invoker fence_internal.invoker,
@@ -1445,6 +1588,7 @@ RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
 DECLARE
   listed_at pg_catalog.timestamptz := clock_timestamp();
   pids integer[];
+  is_known boolean := true;
 BEGIN
   BEGIN
     IF NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key)) THEN
@@ -1453,6 +1597,7 @@ BEGIN
       OR fence_internal.try_lock_lease(me, 1))
     THEN
       pids := ARRAY(SELECT fence_internal.renewers(me));
+      is_known := pids <> '{}';
     END IF;
     RAISE no_data_found;  -- only a rollback releases the locks
   EXCEPTION WHEN no_data_found THEN
@@ -1460,6 +1605,11 @@ BEGIN
   IF pids IS NULL OR of_lease AND fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0
   THEN
     RETURN NULL;
+  ELSIF NOT is_known THEN  -- any paused renewer may have the row, so they are only named
+    RETURN (SELECT ARRAY[ROW(ROW(me.ns, me.key, NULL, NULL), array_agg(l.pid), listed_at, NULL,
+        NULL, fence_internal.grace_ms())::fence_internal.eviction]
+      FROM unnest(fence_internal.paused_locks()) AS l WHERE l.id = fence_internal.renewing_lock()
+      HAVING count(*) > 0);
   END IF;
   RETURN fence_internal.begin_on_listed(me,
     ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured()), listed_at,
@@ -1545,7 +1695,7 @@ BEGIN
   UPDATE fence_internal.lease AS l SET renewed_at = clock_timestamp()
   WHERE (l.namespace, l.key, l.epoch) = (a.namespace, a.key, a.epoch) AND l.xmin = a.xmin
   RETURNING l.length_ms INTO lease_ms;
-  PERFORM pg_advisory_xact_lock_shared(fence_internal.deadline_lock(
+  PERFORM fence_internal.keep_lock(fence_internal.deadline_lock(
     CASE WHEN a.writer = '' THEN 30000 ELSE lease_ms END));
 END $$;
 
@@ -1566,8 +1716,14 @@ BEGIN
       IF e.pids IS NULL THEN
         round := fence_internal.end_holders(e.me, e.after_ms, e.busy_ms);
         evicted := evicted + round.evicted;
+      ELSIF e.after_ms IS NULL THEN
+        SELECT e.pids AS unreached INTO round;
       ELSE
-        round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+        LOOP
+          round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+          EXIT WHEN (fence_internal.ms_since(e.listed_at) + round.due_ms <= e.busy_ms) IS NOT TRUE;
+          PERFORM pg_sleep(0.02);
+        END LOOP;
         due_ms := least(due_ms, round.due_ms);
       END IF;
       IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN
@@ -1797,7 +1953,7 @@ BEGIN
   VALUES (r.namespace, r.key, r.epoch, r.writer, releases, renewed_ms) ON CONFLICT DO NOTHING;
   IF FOUND THEN
     -- Only is_free can delay it.
-    RETURN NOT findable OR pg_advisory_xact_lock_shared(r.holder) IS NOT NULL;
+    RETURN NOT findable OR fence_internal.keep_lock(r.holder);
   END IF;
   PERFORM fence_internal.refuse(ARRAY['ZF012',
     'configuration: cannot use epoch %3$s for %1$s because this transaction already used epoch'
@@ -1830,7 +1986,7 @@ BEGIN
     SELECT r.namespace, r.key, r.epoch, r.writer, releases FROM fence_internal.record AS r
     WHERE (r.namespace, r.key) = (ns COLLATE "C", key COLLATE "C")
       AND CASE WHEN fence_internal.repeats_claim(r, epoch, writer)
-        THEN pg_try_advisory_xact_lock_shared(r.holder) END;
+        THEN fence_internal.keep_lock(r.holder) END;
   END IF;
   RETURN FOUND;
 END $$;
@@ -1854,9 +2010,11 @@ SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   added boolean;
 BEGIN
-  added := fence_internal.assert_at_once(namespace, key, epoch, writer, false)
-    OR fence_internal.add_assertion(
+  -- In one expression, each transaction would also set up the two calls that it does not make.
+  IF NOT fence_internal.assert_at_once(namespace, key, epoch, writer, false) THEN
+    added := fence_internal.add_assertion(
       fence_internal.admit_owner(namespace, key, epoch, writer), true);
+  END IF;
 END $$;
 
 -- Only the first 64 keys can be found for eviction, to leave room in the lock table for the commit.
@@ -1902,7 +2060,7 @@ BEGIN
   WITH added AS (
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
     SELECT me.ns, unnest(names), me.epoch, me.writer ON CONFLICT DO NOTHING RETURNING key)
-  SELECT count(pg_advisory_xact_lock_shared(holders[array_position(findable, added.key)]))
+  SELECT count(fence_internal.keep_lock(holders[array_position(findable, added.key)]))
   INTO locked FROM added;
 END $$;
 
@@ -1998,6 +2156,37 @@ BEGIN
     AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
 END $$;
 
+-- Whether the client's message ends its first transaction with PREPARE TRANSACTION. Only the text
+-- tells that from a commit, so comments, constants and quoted names are removed from it first.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.is_prepare() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  IF (current_query() COLLATE "C" ILIKE '%prepare%transaction%') IS NOT TRUE THEN
+    RETURN false;
+  END IF;
+  RETURN (regexp_match(
+    regexp_replace(current_query() COLLATE "C", concat_ws('|',
+      E'--[^\n\r]*', '/[*]([^*]|[*]+[^*/])*[*]+/',
+      '''[^'']*''', E'\\m[eE]''([^''\\\\]|\\\\.|'''')*''', '"[^"]*"',
+      '[$][$]([$]{0,1}[^$])*[$][$]', E'[$]\\w+[$].*[$]\\w+[$]'), ' ', 'g'),
+    -- A nested comment has left its end.
+    E'(^|;|[*]/)\\s*(commit\\M|end\\M|prepare\\s+transaction\\s*(;|$))', 'i'))[2] ILIKE 'prepare%';
+END $$;
+
+-- For a call that holds locks until the commit, but asserts no key. Its row in the table assertion
+-- names no key, and only fires check_at_commit. Returns true.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.forbid_prepare() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO fence_internal.assertion(namespace, key, epoch, writer, claimed)
+  VALUES ('', '', 0, 'none', true) ON CONFLICT DO NOTHING;
+  RETURN true;
+END $$;
+
+-- Otherwise the server refuses PREPARE TRANSACTION itself, as it does by default.
+CREATE OR REPLACE FUNCTION fence_internal.allows_prepare() RETURNS boolean STABLE LANGUAGE sql
+RETURN current_setting('max_prepared_transactions') <> '0';
+
 -- The deciding check. Both triggers first try it in one statement, which is enough if the key's
 -- lock is free and the caller is the owner.
 -- [no search_path]
@@ -2060,12 +2249,12 @@ END IF;
 CREATE OR REPLACE FUNCTION fence_internal.check_at_commit()
 RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  confirmed boolean := NEW.claimed;
+  ignored boolean;  -- an assignment costs less than PERFORM
 BEGIN
   -- Fired early, the trigger defers itself again. It does so once for each statement, or a commit
   -- would loop.
   IF NOT fence_internal.is_commit() THEN
-    IF current_query() ~* E'^\\s*prepare\\s+transaction' THEN
+    IF fence_internal.is_prepare() THEN
       PERFORM fence_internal.refuse(ARRAY['ZF006',
         'cannot_prepare: cannot prepare a transaction that has fenced writes or assertions,'
         ' because ownership cannot be checked at COMMIT PREPARED',
@@ -2075,20 +2264,23 @@ BEGIN
       UPDATE fence_internal.assertion SET deferred_at = statement_timestamp() WHERE ctid = NEW.ctid;
       RETURN NULL;
     END IF;
+    -- The transaction may go on, so a cursor must not own the key's lock; see keep_lock.
+    PERFORM fence_internal.confirm(ROW(a.namespace, a.key, a.epoch, a.writer), a.released)
+    FROM fence_internal.assertion AS a WHERE a.ctid = NEW.ctid AND NOT a.claimed;
   END IF;
   DELETE FROM fence_internal.assertion WHERE ctid = NEW.ctid;
   IF NOT FOUND THEN  -- the row was updated, and its new version has its own event
     RETURN NULL;
-  END IF;
-  IF NOT confirmed AND fence_internal.reads_latest()
+  ELSIF NOT NEW.claimed AND fence_internal.reads_latest()
     AND fence_internal.try_lock_key(fence_internal.key_lock(NEW.namespace, NEW.key), NEW.released)
   THEN
     PERFORM FROM fence_internal.record AS r
     WHERE r.namespace = NEW.namespace AND r.key = NEW.key AND r.epoch = NEW.epoch
       AND r.writer = NEW.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site();
-    confirmed := FOUND;
+  ELSE
+    FOUND := NEW.claimed;  -- a claim has had the key's exclusive lock since it was checked
   END IF;
-  IF NOT confirmed THEN
+  IF NOT FOUND THEN
     PERFORM fence_internal.confirm(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
       NEW.released);
   END IF;
@@ -2109,12 +2301,12 @@ BEGIN
     THEN
       PERFORM fence_internal.await_renewer(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer));
     END IF;
-    PERFORM fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
-      NEW.lease_ms);
+    ignored := fence_internal.extend_lease(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
+      NEW.lease_ms) IS NULL;
   ELSIF NOT NEW.claimed THEN
     RETURN NULL;
   END IF;
-  confirmed := fence_internal.flush_at_commit();  -- an assignment costs less than PERFORM
+  ignored := fence_internal.flush_at_commit();
   RETURN NULL;
 END $$;
 IF old_version < '{0,2,0}' THEN
@@ -2192,6 +2384,17 @@ BEGIN
       THEN fence_internal.pending_trim(r.namespace, r.key) END);
 END $$;
 
+-- Makes a revocation and an adoption wait for this claim, whose record they would not see. Returns
+-- false if a revocation is under way; see forget_grantee.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.show_claim() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  LOCK fence_internal.record IN ROW EXCLUSIVE MODE;
+  RETURN pg_try_advisory_xact_lock_shared(fence_internal.revoke_lock());
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
+END $$;
+
 -- Under the exclusive lock, with r the key's record. Makes the caller the owner and returns the
 -- last idx, or NULL.
 -- [no search_path]
@@ -2202,11 +2405,7 @@ RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := CASE WHEN r.key IS NULL THEN -1 ELSE fence_internal.log_end(r) END;
   spelling pg_catalog.bytea := sha256(textsend(given_writer));
-  -- With this lock, a revocation is either visible already or waits for the commit; see
-  -- forget_grantee.
-  role pg_catalog.oid := CASE
-    WHEN pg_try_advisory_xact_lock_shared(hashtextextended('fence revoke', 0))
-      THEN fence_internal.grantee(me.ns, true) END;
+  role pg_catalog.oid := CASE WHEN fence_internal.show_claim() THEN fence_internal.grantee(me.ns, true) END;
   asserted boolean := fence_internal.replace_assertion(me) IS NULL;  -- costs less than PERFORM
 BEGIN
   IF role IS NULL THEN  -- see lock_if_idle
@@ -2230,11 +2429,13 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.forget_grantee() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_isolation(ROW(NULL, NULL, NULL, NULL), 'revoke a grant'),
-    pg_advisory_xact_lock(hashtextextended('fence revoke', 0));
+    pg_advisory_xact_lock(fence_internal.revoke_lock());
   UPDATE fence_internal.record AS r SET grantee = NULL
   WHERE r.grantee = OLD.role AND r.namespace = coalesce(OLD.namespace, r.namespace)
     AND r.writer IS NOT NULL AND r.deleted_at IS NULL;
   RETURN NULL;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 IF old_version < '{0,2,0}' THEN
 CREATE TRIGGER forget_grantee AFTER UPDATE OR DELETE ON fence_internal.access FOR EACH ROW
@@ -2501,7 +2702,8 @@ END $$;
 
 IF old_version < '{0,4,0}' THEN
 -- The latest time that was found far in the future, and when that was, in Unix microseconds. They
--- are sequences because the caller that notices is usually refused, and rolls back.
+-- are sequences because the caller that notices is usually refused, and rolls back. Each term
+-- notes them again.
 CREATE SEQUENCE fence_internal.future_time MINVALUE 0;
 CREATE SEQUENCE fence_internal.future_time_seen MINVALUE 0;
 END IF;
@@ -2638,19 +2840,21 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN false;
 END $$;
 
--- The session whose fence_renew_many has locked that row. An uncommitted insert or a released
--- savepoint does not tell which renewer has it, so then these are all of them.
+-- The session whose fence_renew_many has locked that row, if it is known. Any other renewer may be
+-- healthy, and must not be evicted in its place.
 CREATE OR REPLACE FUNCTION fence_internal.renewers(me fence_internal.claimant)
 RETURNS SETOF integer LANGUAGE plpgsql AS $$
+DECLARE
+  locker pg_catalog.xid := (SELECT l.xmax FROM fence_internal.lease AS l
+    WHERE (l.namespace, l.key) = (me.ns, me.key));
 BEGIN
   RETURN QUERY
-  SELECT l.pid FROM fence_internal.lock AS l
-  WHERE l.id = fence_internal.renewing_lock() AND l.pid <> pg_backend_pid()
-    AND l.pid = coalesce((
-      SELECT min(x.pid) FROM fence_internal.lease AS one
-      JOIN pg_locks AS x ON x.transactionid = one.xmax
-      WHERE (one.namespace, one.key) = (me.ns, me.key) AND x.granted
-        AND x.mode = 'ExclusiveLock'), l.pid);
+  SELECT l.pid FROM fence_internal.hold AS l WHERE l.pid <> pg_backend_pid() GROUP BY l.pid
+  HAVING bool_or(l.id = fence_internal.renewing_lock())
+    AND (bool_or(l.id = coalesce(fence_internal.renewer_lock(locker),
+        fence_internal.lease_lock(fence_internal.key_lock(me.ns, me.key))))
+      OR l.pid IN (SELECT x.pid FROM pg_locks AS x
+        WHERE x.transactionid = locker AND x.granted AND x.mode = 'ExclusiveLock'));
 END $$;
 
 -- Locks that row after a brief wait, or after evicting an idle renewer.
@@ -2730,6 +2934,26 @@ BEGIN
   RETURN FOUND;
 END $$;
 
+-- Once the lease has ended, a rival may have won the key and paused before its commit. The commit
+-- of a renewal waits for that claim, but can evict it only with the installer's privileges. If
+-- those are not enough, this returns the eviction for the wrapper, and otherwise NULL.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_rival(r fence_internal.record)
+RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(r.namespace, r.key, r.epoch, r.writer);
+  rest fence_internal.eviction;
+BEGIN
+  IF NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    RETURN NULL;
+  END IF;
+  -- fence_renew may have skipped admit, and may have a snapshot from before its successor.
+  PERFORM fence_internal.check_unrestricted(), fence_internal.check_snapshot(me);
+  rest := (fence_internal.begin_on_claimants(me, false))[1];
+  rest.busy_ms := fence_internal.lock_wait_ms();
+  RETURN CASE WHEN rest.pids IS NOT NULL THEN ARRAY[rest] END;
+END $$;
+
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
 -- successor needs.
 -- [PUBLIC may execute] It checks what its released function does.
@@ -2748,8 +2972,8 @@ BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_renew(text, text, bigint, text, bigint)')
   THEN
     PERFORM fence_internal.refuse_call('fence.fence_renew(text, text, bigint, text, bigint)');
-  -- Like assert_at_once, for a renewal that is at least as long as the stored lease, and has nobody
-  -- to evict.
+  -- Like assert_at_once, for a renewal that is at least as long as the stored lease, comes before
+  -- that ends, and has nobody to evict.
   ELSIF pg_current_xact_id_if_assigned() IS NULL
     AND current_setting('transaction_read_only') = 'off'
     AND lease_ms BETWEEN 100 AND 86400000
@@ -2759,9 +2983,10 @@ BEGIN
     WHERE (one.namespace, one.key) = (namespace COLLATE "C", key COLLATE "C")
       AND CASE WHEN fence_internal.repeats_claim(one, epoch, writer) AND lease_ms >= (
           SELECT l.length_ms FROM fence_internal.lease AS l
-          WHERE (l.namespace, l.key) = (namespace COLLATE "C", key COLLATE "C"))
+          WHERE (l.namespace, l.key) = (namespace COLLATE "C", key COLLATE "C")
+            AND clock_timestamp() < l.renewed_at + l.length_ms * interval '1 ms')
           AND NOT fence_internal.has_earlier_holders(one.holder)
-        THEN pg_try_advisory_xact_lock_shared(one.holder) END;
+        THEN fence_internal.keep_lock(one.holder) END;
   END IF;
   IF FOUND THEN
     RETURN ROW(jsonb_build_object('remaining_ms', lease_ms), rest);
@@ -2782,7 +3007,9 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  rest := CASE WHEN lease_ms > 0 THEN fence_internal.begin_on_predecessors(r, writer) END;
+  rest := CASE WHEN lease_ms > 0
+    THEN fence_internal.begin_on_predecessors(r, writer)
+      || CASE left_ms WHEN 0 THEN fence_internal.begin_on_rival(r) END END;
   RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
 END $$;
 
@@ -2850,7 +3077,7 @@ BEGIN
     -- An owner from before a failover may end its lease, but must not get an assertion.
     ELSIF locked THEN
       PERFORM fence_internal.record_end(r, 'release', 0),
-        fence_internal.end_ownership(me.ns, me.key);
+        fence_internal.end_ownership(me.ns, me.key), fence_internal.forbid_prepare();
       RETURN true;
     ELSE
       locked := fence_internal.lock_key(me, 'release', began);
@@ -3168,8 +3395,7 @@ BEGIN
   ON CONFLICT (namespace, key)
   DO UPDATE SET epoch = excluded.epoch, at = excluded.at, released = false, label = excluded.label;
   minted := CASE
-    WHEN pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL
-      THEN me.epoch END;
+    WHEN fence_internal.keep_lock(fence_internal.deadline_lock(lease_ms)) THEN me.epoch END;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence_internal.is_ownerless(r fence_internal.record) RETURNS boolean
@@ -3464,6 +3690,18 @@ BEGIN
     'remaining_ms', lease_ms);
 END $$;
 
+-- One brief attempt to lock the key, which evicts a claimant that is due. It keeps no lock.
+CREATE OR REPLACE FUNCTION fence_internal.outlasts_claim(me fence_internal.claimant)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.lock_key(me, 'take', clock_timestamp() - interval '20 ms', 40) THEN
+    RAISE no_data_found;  -- only a rollback releases the lock
+  END IF;
+  RETURN false;
+EXCEPTION WHEN no_data_found THEN
+  RETURN true;
+END $$;
+
 -- A campaign does not wait for a claim, so it returns one to the wrapper only at its first try.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.run_campaign(invoker fence_internal.invoker,
@@ -3498,6 +3736,16 @@ BEGIN
   END IF;
   PERFORM fence_internal.admit(me, 'own'),
     CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+  -- The claim of a rival that has paused before its commit would keep the owner from renewing.
+  IF r.writer = me.writer AND fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    IF NOT fence_internal.outlasts_claim(me) AND first_try THEN
+      rest := fence_internal.begin_on_claimants(me, false);
+      IF rest IS NOT NULL THEN
+        RETURN ROW(NULL::jsonb, rest);
+      END IF;
+    END IF;
+    r := fence_internal.read_record(me);
+  END IF;
   asserted := fence_internal.own_assertion(me);
   left_ms := fence_internal.lease_left_ms(r);
   IF r.site IS DISTINCT FROM fence_internal.site() THEN
@@ -3651,7 +3899,7 @@ BEGIN
       THEN fence_internal.record_end(r, 'depose', evicted, renewed_ms => asserted.lease_ms) END,
     CASE WHEN NOT owned THEN fence_internal.commit_like_a_write() END,
     fence_internal.end_ownership(me.ns, me.key),
-    pg_advisory_xact_lock_shared(fence_internal.deadline_lock(30000));
+    fence_internal.keep_lock(fence_internal.deadline_lock(30000));
   RAISE LOG '%',
     fence_internal.escaped(format(
       'role %s called fence_depose for key %s in namespace %s, which %s',
@@ -3685,6 +3933,24 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.may_renew(key_lock bigint) RETURNS boolean LANGUAGE sql
 RETURN NOT fence_internal.is_claimed(key_lock)
   AND fence_internal.is_free(fence_internal.lease_lock(key_lock));
+
+-- Takes the renewing lock as keep_lock would, and returns true. These renewals may leave no
+-- deferred trigger (see admit), so this is also the probe of is_restricted. It needs no rollback,
+-- as the transaction cannot be prepared.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.begin_renewing() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  UNLISTEN fence_is_restricted;
+  RETURN pg_advisory_xact_lock_shared(fence_internal.renewing_lock()) IS NOT NULL;
+EXCEPTION WHEN insufficient_privilege THEN
+  PERFORM fence_internal.check_unrestricted();  -- for its message
+  RAISE;
+END $$;
+
+-- A row names the subtransaction that has written or locked it, but pg_locks shows that ID only
+-- until its savepoint is released. So the renewer shows it by a lock; see renewers. Returns true.
+CREATE OR REPLACE FUNCTION fence_internal.show_renewer(id xid) RETURNS boolean LANGUAGE sql
+RETURN id = pg_current_xact_id()::xid OR fence_internal.keep_lock(fence_internal.renewer_lock(id));
 
 -- What is wrong with an element of owners, or NULL. These are the rules of take_owner in
 -- core/json/json_list.cc.
@@ -3738,7 +4004,8 @@ BEGIN
     SET renewed_at = clock_timestamp(),
       length_ms = greatest(lease_ms,
         CASE WHEN l.length_ms > lease_ms THEN fence_internal.ms_left(l, term_began_us) END)
-    WHERE l.ctid = ANY (ARRAY(SELECT due.ctid FROM due)) RETURNING true)
+    WHERE l.ctid = ANY (ARRAY(SELECT due.ctid FROM due))
+    RETURNING fence_internal.show_renewer(l.xmin))
   -- The UPDATE leaves out a locked row that is newer than the statement's snapshot.
   SELECT due.place FROM due
   WHERE (SELECT count(*) FROM renewed) = (SELECT count(*) FROM due)
@@ -3766,6 +4033,9 @@ BEGIN
   FOR NO KEY UPDATE SKIP LOCKED;
   IF FOUND THEN
     PERFORM fence_internal.extend_lease(me, lease_ms);
+    -- If a longer lease stays, the row is only locked.
+    PERFORM fence_internal.show_renewer(CASE WHEN l.xmax = 0 THEN l.xmin ELSE l.xmax END)
+    FROM fence_internal.lease AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
     RETURN NULL;
   END IF;
   RETURN CASE
@@ -3777,16 +4047,23 @@ END $$;
 -- Inserts first leases, and returns the owners that got one. An insert cannot skip another
 -- session's uncommitted one, so all of them are then left to the next call. A subtransaction for
 -- each would slow down the whole server.
+--
+-- Others cannot see whose insert they wait for, so it keeps the lease locks of the first 64 keys.
 CREATE OR REPLACE FUNCTION fence_internal.start_leases(owners fence_internal.claimant[],
   lease_ms bigint)
 RETURNS TABLE(ns text, key text) SET lock_timeout = 20 LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY
-  INSERT INTO fence_internal.lease AS l
-  SELECT r.namespace, r.key, r.epoch, clock_timestamp(), lease_ms FROM unnest(owners) AS o
-  JOIN fence_internal.record AS r
-    ON (r.namespace, r.key, r.epoch) = (o.ns, o.key, o.epoch) AND r.deleted_at IS NULL
-  ON CONFLICT DO NOTHING RETURNING l.namespace, l.key;
+  WITH started AS (
+    INSERT INTO fence_internal.lease AS l
+    SELECT r.namespace, r.key, r.epoch, clock_timestamp(), lease_ms FROM unnest(owners) AS o
+    JOIN fence_internal.record AS r
+      ON (r.namespace, r.key, r.epoch) = (o.ns, o.key, o.epoch) AND r.deleted_at IS NULL
+    ON CONFLICT DO NOTHING RETURNING l.namespace, l.key)
+  SELECT s.namespace, s.key FROM (SELECT *, row_number() OVER () AS place FROM started) AS s
+  WHERE CASE WHEN s.place > 64 THEN true ELSE
+    fence_internal.keep_lock(fence_internal.lease_lock(fence_internal.key_lock(s.namespace, s.key)))
+    END;
 EXCEPTION WHEN lock_not_available THEN
   RETURN;
 END $$;
@@ -3908,14 +4185,13 @@ BEGIN
       'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
       'pass the lease duration in milliseconds, or 0 to let the next caller take over'
       ' immediately']);
-  -- These renewals leave no deferred trigger; see admit.
-  ELSIF current_setting('transaction_read_only') = 'on' OR fence_internal.is_restricted() THEN
+  ELSIF current_setting('transaction_read_only') = 'on' THEN
     PERFORM fence_internal.admit(NULL, 'own');
   ELSIF NOT fence_internal.reads_latest() THEN
     PERFORM fence_internal.check_isolation(NULL, 'renew many leases');
   END IF;
-  PERFORM pg_advisory_xact_lock_shared(fence_internal.renewing_lock()),
-    fence_internal.flush_at_commit();
+  PERFORM fence_internal.begin_renewing(), fence_internal.flush_at_commit(),
+    CASE WHEN fence_internal.allows_prepare() THEN fence_internal.forbid_prepare() END;
   IF lease_ms > 0 THEN
     renewed := ARRAY(SELECT fence_internal.renew_plain(owners, lease_ms));
   END IF;
@@ -4088,18 +4364,21 @@ BEGIN
   FROM fence_internal.record AS r
   WHERE (r.namespace, r.key, r.epoch, r.spelled, r.site) = (namespace COLLATE "C", key COLLATE "C",
         epoch, sha256(textsend(writer)), fence_internal.site())
-    AND r.writer IS NOT NULL AND r.deleted_at IS NULL AND payload IS NOT NULL
+    AND r.writer IS NOT NULL AND r.deleted_at IS NULL
     AND idx > greatest(r.tail, r.trimmed,
         CASE WHEN NOT first_write THEN fence_internal.pending_trim(namespace, key) END)
     AND CASE
+      WHEN payload IS NULL THEN false  -- as a condition of its own, it would cost a plan node
       WHEN pg_has_role(fence_internal.caller(), r.grantee, 'USAGE')
           OR fence_internal.grantee(namespace, true) IS NOT NULL
-        THEN pg_try_advisory_xact_lock_shared(r.holder) END
+        THEN fence_internal.keep_lock(r.holder) END
   ON CONFLICT DO NOTHING;
-  IF NOT FOUND THEN
+  IF FOUND AND first_write THEN
+    RETURN idx;
+  ELSIF NOT FOUND THEN
     PERFORM fence_internal.append_one(fence_internal.arguments(namespace, key, epoch, writer), idx,
       payload);
-  ELSIF NOT first_write THEN
+  ELSE
     INSERT INTO fence_internal.assertion(namespace, key, epoch, writer)
       VALUES (namespace, key, epoch, fence_internal.writer_hash(writer)) ON CONFLICT DO NOTHING;
     -- If the key was asserted already, no new deferred trigger is left to refuse; see admit. This
@@ -5119,6 +5398,8 @@ BEGIN
   FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
   WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
     SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 -- Why rows of the table could change without a check or be lost, or NULL. A parsed body would list
@@ -5234,6 +5515,8 @@ BEGIN
     PERFORM fence_internal.declare_settings(relation, namespace, earlier.columns, earlier.inserts);
   END IF;
   PERFORM fence_internal.register(relation);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_unprotect(relation regclass) RETURNS void LANGUAGE plpgsql
@@ -5252,6 +5535,8 @@ BEGIN
         coalesce((SELECT c.relname::text FROM pg_class AS c WHERE c.oid = relation LIMIT 1),
           relation::text)));
   END IF;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 -- What becomes of a write to a protected table whose key is not asserted, and the calls that decide
 -- it.
@@ -5279,15 +5564,20 @@ BEGIN
 END $$;
 
 -- Rows are only added and removed, so no writer waits for another, and one that rolls back hides
--- nothing.
+-- nothing. The lock keeps the second writer of one microsecond from waiting at the primary key.
 CREATE OR REPLACE FUNCTION fence_internal.advance_warned_at(target regclass)
 RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  moment pg_catalog.timestamptz := clock_timestamp();
 BEGIN
   INSERT INTO fence_internal.warned
-  SELECT target, clock_timestamp()
-  WHERE NOT EXISTS (
-    SELECT FROM fence_internal.warned AS w
-    WHERE w.relation = target AND abs(fence_internal.ms_since(w.at)) < 1000);
+  SELECT target, moment
+  WHERE CASE WHEN NOT EXISTS (
+      SELECT FROM fence_internal.warned AS w
+      WHERE w.relation = target AND abs(fence_internal.ms_since(w.at)) < 1000)
+    THEN pg_try_advisory_xact_lock(timestamp_hash_extended(moment AT TIME ZONE 'UTC',
+      target::oid::bigint)) END
+  ON CONFLICT DO NOTHING;
   IF FOUND THEN
     BEGIN
       DELETE FROM fence_internal.warned
@@ -5462,6 +5752,8 @@ BEGIN
     fence_internal.require_protection(relation);
   EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);
   PERFORM fence_internal.store_mode(relation, mode);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_protect_columns(relation regclass, columns jsonb,
@@ -5502,6 +5794,8 @@ BEGIN
   p := fence_internal.require_protection(relation);
   PERFORM fence_internal.declare_settings(relation, p.namespace, names, inserts),
     fence_internal.register(relation);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_override(relation regclass)
@@ -5852,7 +6146,10 @@ WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);
 END IF;
 
-IF old_version < '{0,4,0}' THEN
+IF old_version < '{0,6,0}' THEN
+-- A new term restarts the leases of dead members too, and their fleet would leave shards to them.
+-- So a member needs a claim at this site, and a lease that runs without the restart. A live member
+-- that is not listed takes its key again.
 CREATE OR REPLACE VIEW fence.fence_candidates WITH (security_barrier) AS
 SELECT * FROM (
   SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch
@@ -5862,6 +6159,8 @@ SELECT * FROM (
     fence_internal.term_began AS t
   WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL
     AND fence_internal.ms_left(l, t.last_value) > 0
+    AND (r.key ^@ 'member/' AND (fence_internal.ms_since(l.renewed_at) >= l.length_ms
+      OR r.site <> (SELECT fence_internal.site_of_primary()))) IS NOT TRUE
   UNION ALL
   SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since),
     label, since, NULL
@@ -6019,6 +6318,8 @@ BEGIN
     setval('fence_internal.wait_began', 0),
     CASE WHEN NOT has_schema_privilege('public', 'fence_internal', 'USAGE')
       THEN fence_internal.set_privileges() END;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_config(name text, value bigint DEFAULT NULL)
@@ -6095,7 +6396,10 @@ BEGIN
   END LOOP;
   INSERT INTO fence_internal.namespace AS n SELECT ns, highest WHERE purged > 0
   ON CONFLICT ON CONSTRAINT namespace_pkey DO UPDATE SET floor = greatest(n.floor, excluded.floor);
+  PERFORM fence_internal.forbid_prepare() WHERE purged > 0;
   RETURN purged;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 -- For fence_grant_writer and its relatives. The lock makes them take turns.
@@ -6110,6 +6414,8 @@ BEGIN
   LOCK fence_internal.access IN SHARE ROW EXCLUSIVE MODE;
   PERFORM fence_internal.flush_at_commit();
   RETURN quote_ident(role)::regrole;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 -- Only functions of earlier releases use these. An upgrade cannot drop them, because a call that is
 -- in progress would fail with XX000. Nor can it replace a view that calls read, because they would
@@ -6456,6 +6762,55 @@ END IF;
 COMMENT ON VIEW fence.fence_grants IS
 'Roles that may read or write each namespace (NULL means all).'
 ' Superusers and the extension''s owner always may, and only they can read this view.';
+-- Replication tools such as pglogical need a primary key on every table. Before 0.6.0, the table
+-- access and the SQL edition's warned had none. An upgrade adds them only if that disturbs no
+-- session (migrations/pg/add-primary-keys.sql), so all other code must also work without them.
+
+CREATE OR REPLACE FUNCTION fence_internal.keyless_tables() RETURNS SETOF regclass STABLE LANGUAGE
+  sql
+SET search_path = pg_catalog, pg_temp AS $$
+  SELECT c.oid::regclass FROM pg_class AS c
+  WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relname IN ('access', 'warned')
+    AND NOT EXISTS (SELECT FROM pg_index AS i WHERE i.indrelid = c.oid AND i.indisprimary)
+  ORDER BY c.relname
+$$;
+
+-- Calls queue behind the wait for a lock. The timeout is below the default deadlock_timeout, so
+-- that in a deadlock this call fails, and not the writer.
+CREATE OR REPLACE FUNCTION fence_internal.add_primary_keys(wait boolean DEFAULT true)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '400ms' AS $$
+DECLARE
+  one pg_catalog.regclass;
+  -- The SQL edition's trigger would take the DELETE below for a revocation.
+  switch_trigger pg_catalog.text := (
+    SELECT 'ALTER TABLE fence_internal.access %s TRIGGER forget_grantee' FROM pg_trigger AS g
+    WHERE (g.tgrelid, g.tgname) = ('fence_internal.access'::regclass, 'forget_grantee'));
+BEGIN
+  FOR one IN SELECT fence_internal.keyless_tables() LOOP
+    EXECUTE format('LOCK %s IN ACCESS EXCLUSIVE MODE %s', one,
+      CASE WHEN NOT wait THEN 'NOWAIT' END);
+  END LOOP;
+  FOR one IN SELECT fence_internal.keyless_tables() LOOP
+    IF one = 'fence_internal.access'::regclass THEN
+      -- ADD COLUMN with this default would rewrite the table, which older snapshots then see
+      -- empty. The rows are inserted again, not updated, so that a subscriber gets the same ids.
+      EXECUTE concat_ws(';', format(switch_trigger, 'DISABLE'),
+        'ALTER TABLE fence_internal.access ADD COLUMN IF NOT EXISTS id uuid',
+        'ALTER TABLE fence_internal.access ALTER COLUMN id SET DEFAULT gen_random_uuid()',
+        'WITH gone AS (DELETE FROM fence_internal.access WHERE true RETURNING *)'
+        ' INSERT INTO fence_internal.access SELECT role, namespace, may_write FROM gone',
+        'ALTER TABLE fence_internal.access ADD PRIMARY KEY (id)',
+        format(switch_trigger, 'ENABLE ALWAYS'));
+    ELSE
+      EXECUTE format('DELETE FROM %s AS w USING %1$s AS same'
+          ' WHERE (w.relation, w.at) = (same.relation, same.at) AND w.ctid > same.ctid;'
+          ' ALTER TABLE %1$s ADD PRIMARY KEY (relation, at)',
+        one);
+    END IF;
+    EXECUTE format('ALTER TABLE %s REPLICA IDENTITY DEFAULT', one);
+  END LOOP;
+END
+$$;
 -- What Fence grants to PUBLIC, because views, triggers and fence_protect use it as their caller.
 -- fence_doctor reports anything more or less. The build makes these lists from the marks.
 CREATE OR REPLACE FUNCTION fence_internal.public_privileges()
@@ -6486,8 +6841,6 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.is_exempt_update(jsonb, anyelement, anyelement)',
     'fence_internal.key_expression(regclass, text, text[], text)',
     'fence_internal.conditions(regclass, text, text[], text)',
-    'fence_internal.sessions()',
-    'fence_internal.terminate_idle(fence_internal.claimant, integer[], timestamptz, bigint)',
     'fence_internal.is_superseded(fence_internal.invoker, text, text, bigint)',
     'fence_internal.end_holders(fence_internal.claimant, bigint, bigint)',
     'fence_internal.warn_of(fence_internal.claimant, integer[], bigint)',
@@ -6506,6 +6859,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.renew(fence_internal.invoker, text, text, bigint, text, bigint)',
     'fence_internal.place_counts(timestamptz, bigint)',
     'fence_internal.places()',
+    'fence_internal.site_of_primary()',
     'fence_internal.key_lock(text, text)',
     'fence_internal.renewing_lock()',
     'fence_internal.deadline_lock(bigint)',
@@ -6550,6 +6904,9 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.ms_since(timestamptz)',
     'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
       ' bigint)',
+    'fence_internal.sessions()',
+    'fence_internal.is_stalled(fence_internal.claimant, integer, timestamptz, bigint)',
+    'fence_internal.terminate_idle(fence_internal.claimant, integer[], timestamptz, bigint)',
     'fence_internal.passes(regclass, text, boolean, boolean)',
     'fence_internal.owned_columns(regclass)',
     'fence_internal.check_update(regclass, text, text[], text[], record, record)',
@@ -6598,9 +6955,12 @@ DECLARE
     'fence_internal.replace_assertion(fence_internal.claimant)',
     'fence_internal.last_idx(fence_internal.claimant)',
     'fence_internal.log_end(fence_internal.record)',
+    'fence_internal.show_claim()',
     'fence_internal.take_key(fence_internal.claimant, fence_internal.record, text)',
     'fence_internal.is_takeover(fence_internal.claimant, fence_internal.record)',
     'fence_internal.is_commit()',
+    'fence_internal.is_prepare()',
+    'fence_internal.forbid_prepare()',
     'fence_internal.confirm(fence_internal.claimant, boolean)',
     'fence_internal.asserted_keys(regclass, text)',
     'fence_internal.unlisted_columns(oid, text[])',
@@ -6619,11 +6979,13 @@ DECLARE
     'fence_internal.extend_lease(fence_internal.claimant, bigint)',
     'fence_internal.end_ownership(text, text)',
     'fence_internal.end_brief_hold(fence_internal.assertion)',
+    'fence_internal.begin_on_rival(fence_internal.record)',
     'fence.fence_renew(text, text, bigint, text, bigint)',
     'fence_internal.free_ms(fence_internal.record)',
     'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',
     'fence_internal.judge_home()',
     'fence_internal.check_home(text)',
+    'fence_internal.keep_lock(bigint)',
     'fence_internal.next_holder_lock(fence_internal.claimant, bigint)',
     'fence_internal.lock_key(fence_internal.claimant, text, timestamptz, bigint)',
     'fence_internal.is_run(bigint[], bytea[])',
@@ -6641,6 +7003,7 @@ DECLARE
     'fence_internal.checked(text, integer, text[], text, text)',
     'fence_internal.writer_hash(text)',
     'fence_internal.identify(text, text, bigint, text)',
+    'fence_internal.begin_renewing()',
     'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
     'fence_internal.begin_on_earlier_owners(jsonb)',
     'fence.fence_renew_many(jsonb, bigint)',
@@ -6685,6 +7048,8 @@ BEGIN
       fence_internal.escaped(stale)
       USING HINT = 'reconnect them, or their queries are slower and ON CONFLICT can raise 42P10';
   END IF;
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
 'Sets a search_path on every function of Fence, for linters, or with false undoes that.'
@@ -6846,7 +7211,7 @@ RETURN coalesce((SELECT e.extowner FROM pg_catalog.pg_extension AS e WHERE e.ext
   (SELECT p.proowner FROM pg_catalog.pg_proc AS p
     WHERE p.oid = 'fence.fence_version()'::regprocedure));
 
-IF old_version < '{0,5,0}' THEN
+IF old_version < '{0,6,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.weakness(kind, severity, problem) AS
 TABLE fence_internal.shared_weakness
 UNION ALL
@@ -6865,6 +7230,9 @@ VALUES ('impostor', 'error', 'table has taken the name of a protected table, but
     ' and functions, and disable the triggers of its own tables'),
   ('cannot_evict', 'warning',
     'Fence cannot evict paused sessions of this writer when another login role takes over'),
+  ('failover_wait', 'info',
+    'is %s ms although synchronous standbys are configured, so new leases wait that long after'
+    ' each promotion'),
   ('catalog_refused', 'warning', '%s'), ('detection_refused', 'warning', '%s'),
   ('checks_skipped', 'info', 'some checks were skipped: %s');
 END IF;
@@ -7901,6 +8269,17 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   WHERE fence.fence_capabilities()->'lacks' @> to_jsonb(u.name)
 $$;
 
+-- The repair is a comment, because only the administrator knows which standbys can be promoted.
+CREATE OR REPLACE FUNCTION fence_internal.failover_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
+  SELECT 'failover_wait', 'setting failover_wait', wait_ms::text,
+    '-- if only synchronous standbys are promoted,'
+    ' run SELECT fence.fence_config(''failover_wait'', 0)'
+  FROM fence_internal.setting_ms('failover_wait') AS wait_ms
+  WHERE wait_ms <> 0 AND fence_internal.server_setting('synchronous_standby_names') <> ''
+    AND NOT pg_is_in_recovery()
+$$;
+
 -- A waiter that has got its key keeps its ticket, and is then honoured.
 CREATE OR REPLACE FUNCTION fence_internal.long_waiters()
 RETURNS TABLE(pid integer, since timestamptz) LANGUAGE plpgsql AS $$
@@ -7972,7 +8351,7 @@ DECLARE
   finder pg_catalog.text;
 BEGIN
   FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting,'
-    ' replication, writer, privilege, role_setting, owner, grant}'::text[]
+    ' replication, failover, writer, privilege, role_setting, owner, grant}'::text[]
   LOOP
     BEGIN
       RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);
@@ -8545,6 +8924,33 @@ IF old_version < '{0,5,0}' THEN
       FROM pg_description AS d, pg_identify_object(d.classoid, d.objoid, 0) AS o
       WHERE o.schema = 'fence_internal' AND o.type IN ('function', 'view')),
     '');
+END IF;
+IF EXISTS (SELECT FROM fence_internal.keyless_tables()) THEN
+-- Adds the primary keys that releases before 0.6.0 lack. That blocks Fence's calls until the
+-- commit, so it comes last, and is left out in a transaction block if other sessions are connected.
+-- It is also left out under logical replication, whose two sides must agree on the keys.
+IF (statement_timestamp() = now() AND current_query() !~* '^[[:space:]]*(BEGIN|START)'
+    OR NOT EXISTS (SELECT FROM pg_stat_activity AS a
+      WHERE a.datname = current_database() AND a.pid <> pg_backend_pid()
+        AND a.usesysid IS NOT NULL))
+  AND NOT EXISTS (SELECT FROM pg_publication_tables AS p
+    WHERE (p.schemaname, p.tablename) = ('fence_internal', 'access'))
+  AND NOT EXISTS (
+    SELECT FROM pg_subscription_rel AS s WHERE s.srrelid = 'fence_internal.access'::regclass)
+THEN
+  -- It never joins the queue for a lock, so no call waits behind it and none can deadlock with it.
+  FOR attempt IN 1..50 LOOP
+    BEGIN
+      PERFORM fence_internal.add_primary_keys(wait => false);
+      EXIT;
+    EXCEPTION
+      WHEN lock_not_available THEN
+        PERFORM pg_sleep(0.004);
+      WHEN integrity_constraint_violation OR serialization_failure THEN  -- the snapshot is too old
+        EXIT;
+    END;
+  END LOOP;
+END IF;
 END IF;
 END;
   END IF;

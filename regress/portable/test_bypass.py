@@ -13,8 +13,8 @@ ASSERT = "SELECT fence.fence_assert({owner})"
 UPDATE = "UPDATE job SET v = 'late' WHERE id = {key}"
 INSERT = "INSERT INTO job VALUES ({key}, 2, 'late')"
 STALE = "SELECT fence.fenced_append({owner}, 2, 'late')"
-# Fence knows PREPARE TRANSACTION only at the start of a message.
-UNNOTICED_PREPARE = "SELECT; PREPARE TRANSACTION {key}"
+# In a message that has both, Fence cannot tell which of them runs its check.
+UNNOTICED_PREPARE = f"BEGIN; COMMIT; BEGIN; {STALE}; PREPARE TRANSACTION {{key}}"
 STORED = [("entry", "1", "new"), ("row", "1", "new")]
 
 # Objects of the role's own that have the names of what Fence uses, found first.
@@ -247,17 +247,31 @@ def test_a_key_column_with_a_nondeterministic_collation_is_refused(scene, server
 def test_a_claim_waits_for_a_prepared_transaction(scene, end, last):
     old, new = scene.connect(), scene.connect()
     scene.claim(1)
-    assert scene.run(old, "BEGIN", STALE, "PREPARE TRANSACTION {key}") == "ZF006"
-    assert scene.run(old, "BEGIN", STALE, UNNOTICED_PREPARE) is None
+    assert scene.run(old, UNNOTICED_PREPARE) is None
     claim = Background(scene.claim, 2, None, new)
     wait_until(scene.waiting)
     assert scene.run(old, end + " PREPARED {key}") is None
     assert claim.get() == last
 
 
-def test_a_superseded_transaction_cannot_be_prepared(scene):
+def test_prepare_is_refused_however_it_is_written(scene):
     old = scene.connect()
     scene.claim(1)
-    assert scene.run(old, "BEGIN", STALE) is None
-    scene.claim(2)
-    assert scene.run(old, UNNOTICED_PREPARE) == "ZF001"
+    batch = """SELECT fence.fence_renew_many(jsonb_build_array(jsonb_build_object(
+        'namespace', 'n', 'key', {key}, 'epoch', 1, 'writer', {writer})))"""
+    for call, prepare in itertools.product([STALE, ASSERT, batch], [
+            "PREPARE TRANSACTION {key}", "/* it's a comment */ PREPARE TRANSACTION {key};",
+            "-- commit;\nprepare/**/transaction\n$a$x$a$ -- ; end", "SELECT; PREPARE TRANSACTION''",
+            "/* a /* nested */ one */ PREPARE TRANSACTION {key}",
+            r"""SELECT '; commit', E'\'; end', $$; end$$ AS "; end"; PREPARE TRANSACTION {key}"""]):
+        assert scene.run(old, "BEGIN", call, prepare) == "ZF006", (call, prepare)
+
+
+def test_those_words_are_harmless_as_text(scene):
+    scene.claim(1)
+    words = "; PREPARE TRANSACTION 'x';"
+    quoted = words.replace("'", "''")
+    for text in (f"'{quoted}'", f"E'\\'{quoted}'", f"$${words}$$", f"$a$ $$ {words}$a$",
+                 f"1 /* {words} */", f"1 -- {words}", f'1 AS "{words}"',
+                 "1; PREPARE transaction AS SELECT"):
+        assert scene.run(scene.observer, f"{ASSERT}, {text}") is None, text

@@ -96,14 +96,18 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
     assert_fenced(old)
 
 
-def test_an_upgrade_from_0_4_0_waits_only_for_readers_of_the_history(sql_server):
-    with new_database(sql_server, version="0.4.0") as old, old.connect(INSTALLER) as reader:
+@pytest.mark.parametrize("version, replaced", [("0.4.0", ["fence_candidates", "fence_history"]),
+                                               ("0.5.0", ["fence_candidates"])])
+def test_an_upgrade_waits_only_for_readers_of_a_view_that_changes(sql_server, version, replaced):
+    with new_database(sql_server, version=version) as old, old.connect(INSTALLER) as reader:
         views = old.rows(INSTALLER, "SELECT viewname FROM pg_views WHERE schemaname = 'fence'")
         assert len(views) == 19
-        reader.execute("BEGIN; SELECT FROM fence_history")
-        assert "lock timeout" in install(old, PGOPTIONS="-c lock_timeout=100ms")
-        reader.execute("ROLLBACK; BEGIN;" + "".join(
-            f"SELECT FROM {name} LIMIT 0;" for name, in views if name != "fence_history"))
+        for name in replaced:
+            reader.execute(f"BEGIN; SELECT FROM {name}")
+            assert "lock timeout" in install(old, PGOPTIONS="-c lock_timeout=100ms")
+            reader.execute("ROLLBACK")
+        reader.execute("BEGIN;" + "".join(
+            f"SELECT FROM {name} LIMIT 0;" for name, in views if name not in replaced))
         assert install(old, PGOPTIONS="-c lock_timeout=5s") == ""
 
 

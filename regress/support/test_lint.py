@@ -95,7 +95,7 @@ def test_released_files_are_unchanged():
     listed = set((TOP / "migrations/released.sha256").read_text().split())
     version, = make_variable("VERSION")
     open_to_change = ("README.md", ".sha256", "from-sql-edition.sql", f"--{version}.sql",
-                      "before.sql", "after.sql")
+                      "before.sql", "after.sql", "add-primary-keys.sql")
     found = [*TOP.glob("migrations/**/*.*"), *TOP.glob("regress/*/fixtures/[0-9]*")]
     assert {str(path.relative_to(TOP)) for path in found
             if not path.name.endswith(open_to_change)} - listed == set()

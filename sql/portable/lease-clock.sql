@@ -2,7 +2,7 @@
 
 -- The latest time that was found far in the future, and when that was, in Unix microseconds. They
 -- are sequences because the caller that notices is usually refused, and rolls back. Each term
--- notes them anew.
+-- notes them again.
 CREATE SEQUENCE fence_internal.future_time MINVALUE 0;
 CREATE SEQUENCE fence_internal.future_time_seen MINVALUE 0;
 

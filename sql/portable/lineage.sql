@@ -170,6 +170,8 @@ BEGIN
       fence_internal.current_home() # (fence_internal.current_timeline() - 1));
   END IF;
   RETURN (SELECT coalesce(max(l.generation), 1) FROM fence_internal.lineage AS l);
+EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+  RAISE;
 END $$;
 
 CREATE FUNCTION fence.fence_adopt() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
