@@ -2405,7 +2405,8 @@ RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := CASE WHEN r.key IS NULL THEN -1 ELSE fence_internal.log_end(r) END;
   spelling pg_catalog.bytea := sha256(textsend(given_writer));
-  role pg_catalog.oid := CASE WHEN fence_internal.show_claim() THEN fence_internal.grantee(me.ns, true) END;
+  role pg_catalog.oid := CASE
+    WHEN fence_internal.show_claim() THEN fence_internal.grantee(me.ns, true) END;
   asserted boolean := fence_internal.replace_assertion(me) IS NULL;  -- costs less than PERFORM
 BEGIN
   IF role IS NULL THEN  -- see lock_if_idle
@@ -6795,7 +6796,7 @@ BEGIN
       -- ADD COLUMN with this default would rewrite the table, which older snapshots then see
       -- empty. The rows are inserted again, not updated, so that a subscriber gets the same ids.
       EXECUTE concat_ws(';', format(switch_trigger, 'DISABLE'),
-        'ALTER TABLE fence_internal.access ADD COLUMN IF NOT EXISTS id uuid',
+        'ALTER TABLE fence_internal.access ADD COLUMN id uuid',
         'ALTER TABLE fence_internal.access ALTER COLUMN id SET DEFAULT gen_random_uuid()',
         'WITH gone AS (DELETE FROM fence_internal.access WHERE true RETURNING *)'
         ' INSERT INTO fence_internal.access SELECT role, namespace, may_write FROM gone',
@@ -8929,7 +8930,7 @@ IF EXISTS (SELECT FROM fence_internal.keyless_tables()) THEN
 -- Adds the primary keys that releases before 0.6.0 lack. That blocks Fence's calls until the
 -- commit, so it comes last, and is left out in a transaction block if other sessions are connected.
 -- It is also left out under logical replication, whose two sides must agree on the keys.
-IF (statement_timestamp() = now() AND current_query() !~* '^[[:space:]]*(BEGIN|START)'
+IF (statement_timestamp() = now() AND current_query() !~* E'^\\s*(BEGIN|START)'
     OR NOT EXISTS (SELECT FROM pg_stat_activity AS a
       WHERE a.datname = current_database() AND a.pid <> pg_backend_pid()
         AND a.usesysid IS NOT NULL))

@@ -1,7 +1,7 @@
 -- Adds the primary keys that releases before 0.6.0 lack. That blocks Fence's calls until the
 -- commit, so it comes last, and is left out in a transaction block if other sessions are connected.
 -- It is also left out under logical replication, whose two sides must agree on the keys.
-IF (statement_timestamp() = now() AND current_query() !~* '^[[:space:]]*(BEGIN|START)'
+IF (statement_timestamp() = now() AND current_query() !~* E'^\\s*(BEGIN|START)'
     OR NOT EXISTS (SELECT FROM pg_stat_activity AS a
       WHERE a.datname = current_database() AND a.pid <> pg_backend_pid()
         AND a.usesysid IS NOT NULL))

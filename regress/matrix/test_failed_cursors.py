@@ -59,7 +59,8 @@ def check_call(name, call, number, session, rival):
         SELECT CASE i WHEN {number} THEN ({pg_contexts.value(call)})::text ELSE (i / 0)::text END
         FROM generate_series({number}, {number + 1}) AS i""")
     result, = session.execute("FETCH c").fetchone()
-    assert re.fullmatch(call.returns.replace("$1", str(number)), str(result).replace("None", "NULL"))
+    assert re.fullmatch(call.returns.replace("$1", str(number)),
+                        "NULL" if result is None else result)
     locks, outcomes = observe()
     with pytest.raises(psycopg.errors.DivisionByZero):
         session.execute("SAVEPOINT s; FETCH c")

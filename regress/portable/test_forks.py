@@ -44,7 +44,7 @@ def prepare(database):
 
 @pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
 @pytest.mark.parametrize("idx, epochs", [(1, [1, 2]), (2, [1])], ids=["same idx", "unseen entry"])
-def test_the_query_finds_a_fork_in_a_release_and_after_its_upgrade(sql_server, version, idx, epochs):
+def test_the_query_finds_a_fork_before_and_after_the_upgrade(sql_server, version, idx, epochs):
     with new_database(sql_server, version=version) as database:
         prepare(database)
         database.fill()

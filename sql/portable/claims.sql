@@ -88,7 +88,8 @@ RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   last bigint := CASE WHEN r.key IS NULL THEN -1 ELSE fence_internal.log_end(r) END;
   spelling bytea := sha256(textsend(given_writer));
-  role oid := CASE WHEN fence_internal.show_claim() THEN fence_internal.grantee(me.ns, true) END;
+  role oid := CASE
+    WHEN fence_internal.show_claim() THEN fence_internal.grantee(me.ns, true) END;
   asserted boolean := fence_internal.replace_assertion(me) IS NULL;  -- costs less than PERFORM
 BEGIN
   IF role IS NULL THEN  -- see lock_if_idle

@@ -32,7 +32,7 @@ BEGIN
       -- ADD COLUMN with this default would rewrite the table, which older snapshots then see
       -- empty. The rows are inserted again, not updated, so that a subscriber gets the same ids.
       EXECUTE concat_ws(';', format(switch_trigger, 'DISABLE'),
-        'ALTER TABLE fence_internal.access ADD COLUMN IF NOT EXISTS id uuid',
+        'ALTER TABLE fence_internal.access ADD COLUMN id uuid',
         'ALTER TABLE fence_internal.access ALTER COLUMN id SET DEFAULT gen_random_uuid()',
         'WITH gone AS (DELETE FROM fence_internal.access WHERE true RETURNING *)'
         ' INSERT INTO fence_internal.access SELECT role, namespace, may_write FROM gone',
