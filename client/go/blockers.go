@@ -103,7 +103,7 @@ func (o *Owner) logBlocker(pid int, installer string) {
 	if installer != "" {
 		remedy += "; to let Fence do that, have all owners log in as one role, or" +
 			" GRANT pg_signal_backend, pg_read_all_stats TO " + installer +
-			"; docs/operations/managed.md lists other causes"
+			"; docs/operations/managed.md lists other causes, such as a COPY that may be alive"
 	}
 	if isNew(message) {
 		o.name.session.log("fencedb: %s; %s", message, remedy)

@@ -1236,6 +1236,16 @@ BEGIN
   RETURN EXISTS (SELECT FROM fence_internal.honoured_claimants(me));
 END $$;
 
+-- For how much longer one of these sessions is honoured, rounded up, or NULL.
+CREATE OR REPLACE FUNCTION fence_internal.honoured_ms(pids integer[]) RETURNS bigint LANGUAGE
+  plpgsql AS $$
+BEGIN
+  RETURN (SELECT (max(l.id) - fence_internal.deadline_lock(0) + 1) * 64
+    FROM fence_internal.hold AS l
+    WHERE l.pid = ANY (pids) AND l.id >= fence_internal.deadline_lock(0)
+      AND l.id <= fence_internal.deadline_lock(86400000));
+END $$;
+
 -- Whether one of these sessions waits for this one, directly or behind others. The second waiter
 -- for a row waits for the first, and not for the row's holder.
 -- [PUBLIC may execute]
@@ -1373,14 +1383,15 @@ BEGIN
       RETURN false;
     END IF;
     EXIT WHEN superseded OR (fence_internal.ms_since(began) < after_ms) IS NOT TRUE;
-    PERFORM pg_sleep(0.01);
+    -- A session whose client reads all the time runs only for moments in between.
+    PERFORM pg_sleep(0.001);
   END LOOP;
   RETURN true;
 END $$;
 
--- Terminates those sessions that have waited for their client for after_ms. They have begun no
--- statement since listed_at, so each still has the lock for which it was listed, in the same
--- transaction.
+-- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
+-- begun no statement since, so each still has the lock for which it was listed, in the same
+-- transaction. With an after_ms of NULL, it only tells which it can reach.
 --
 -- spared are those that it could evict later, and due_ms is the time until the next of them is due,
 -- or NULL. unreached are those that a warning must name: neither the current role nor the login
@@ -1408,8 +1419,6 @@ BEGIN
         SELECT a.pid, a.xact_start, a.state_change,
           CASE
             -- The server wakes an idle session now and then, such as to update its caches.
-            WHEN a.state LIKE 'idle%' AND a.state_change <= listed_at
-              THEN fence_internal.ms_since(a.state_change)
             WHEN a.state LIKE 'idle%' OR a.wait_event IN ('ClientRead', 'ClientWrite')
               THEN fence_internal.ms_between(greatest(a.state_change, a.xact_start), listed_at)
           END AS idle_ms,
@@ -1473,7 +1482,7 @@ CREATE TYPE fence_internal.eviction AS (
   pids integer[],              -- NULL means the key's holders, which are waited for
   listed_at timestamptz,       -- a time before the pids were read
   after_ms bigint,             -- evict_after; NULL means that the pids are only named
-  busy_ms bigint,              -- see end_holders; with pids, how long to wait until they are due
+  busy_ms bigint,              -- see end_holders, and with pids begin_on_rival
   grace_ms bigint);            -- see warn_of; NULL means no warning
 
 CREATE TYPE fence_internal.outcome AS (result jsonb, evictions fence_internal.eviction[]);
@@ -1654,7 +1663,8 @@ BEGIN
       USING ERRCODE = '01Z01',
       HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
           ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
-          ' pg_read_all_stats TO %s; docs/operations/managed.md lists other causes',
+          ' pg_read_all_stats TO %s; docs/operations/managed.md lists other causes, such as a'
+          ' COPY that may be alive',
         pid,
         (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n
           WHERE n.nspname = 'fence_internal'));
@@ -1719,11 +1729,7 @@ BEGIN
       ELSIF e.after_ms IS NULL THEN
         SELECT e.pids AS unreached INTO round;
       ELSE
-        LOOP
-          round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
-          EXIT WHEN (fence_internal.ms_since(e.listed_at) + round.due_ms <= e.busy_ms) IS NOT TRUE;
-          PERFORM pg_sleep(0.02);
-        END LOOP;
+        round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
         due_ms := least(due_ms, round.due_ms);
       END IF;
       IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN
@@ -2935,24 +2941,29 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Once the lease has ended, a rival may have won the key and paused before its commit. The commit
--- of a renewal waits for that claim, but can evict it only with the installer's privileges. If
--- those are not enough, this returns the eviction for the wrapper, and otherwise NULL.
--- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.begin_on_rival(r fence_internal.record)
+-- A rival may have won the key and paused before its commit. The commit of a renewal waits for that
+-- claim, but can evict it only with the installer's privileges. If those are not enough, this
+-- returns the eviction for the wrapper, and otherwise NULL. Its busy_ms says how soon a paused
+-- rival is due, unless the commit would not wait that long either.
+CREATE OR REPLACE FUNCTION fence_internal.begin_on_rival(me fence_internal.claimant)
 RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := ROW(r.namespace, r.key, r.epoch, r.writer);
-  rest fence_internal.eviction;
+  listed_at pg_catalog.timestamptz := clock_timestamp();
+  after_ms bigint := fence_internal.setting_ms('evict_after');
+  pids integer[];
+  honoured_ms bigint;
+  due_ms bigint;
 BEGIN
-  IF NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
-    RETURN NULL;
-  END IF;
   -- fence_renew may have skipped admit, and may have a snapshot from before its successor.
   PERFORM fence_internal.check_unrestricted(), fence_internal.check_snapshot(me);
-  rest := (fence_internal.begin_on_claimants(me, false))[1];
-  rest.busy_ms := fence_internal.lock_wait_ms();
-  RETURN CASE WHEN rest.pids IS NOT NULL THEN ARRAY[rest] END;
+  pids := (fence_internal.terminate_idle(me, fence_internal.lockers(me), listed_at, NULL))
+    .unreached;
+  honoured_ms := fence_internal.honoured_ms(pids);
+  due_ms := coalesce(honoured_ms, 0) + after_ms + 300;
+  RETURN CASE WHEN pids <> '{}' THEN ARRAY[ROW(ROW(me.ns, me.key, NULL, NULL),
+    CASE WHEN honoured_ms IS NULL THEN pids ELSE '{}' END, listed_at, after_ms,
+    CASE WHEN due_ms <= fence_internal.lock_wait_ms() THEN due_ms END,
+    fence_internal.grace_ms())::fence_internal.eviction] END;
 END $$;
 
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
@@ -3008,10 +3019,33 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  rest := CASE WHEN lease_ms > 0
-    THEN fence_internal.begin_on_predecessors(r, writer)
-      || CASE left_ms WHEN 0 THEN fence_internal.begin_on_rival(r) END END;
+  IF lease_ms > 0 THEN
+    rest := CASE WHEN fence_internal.is_claimed(fence_internal.key_lock(r.namespace, r.key))
+        THEN fence_internal.begin_on_rival(ROW(r.namespace, r.key, r.epoch, r.writer)) END
+      || fence_internal.begin_on_predecessors(r, writer);
+  END IF;
   RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
+END $$;
+
+-- The wrapper's part. Behind a rival it repeats the renewal until that is due, so that each
+-- eviction follows a check of the owner. Returns the last result.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.finish_renewal(done fence_internal.outcome,
+  namespace text, key text,
+  epoch bigint, writer text, lease_ms bigint)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  due_ms bigint := done.evictions[1].busy_ms;
+BEGIN
+  LOOP
+    PERFORM fence_internal.evict_as_caller(done.evictions);
+    EXIT WHEN done.evictions[1].busy_ms IS NULL
+      OR (fence_internal.ms_since(began) < due_ms) IS NOT TRUE;
+    PERFORM pg_sleep(0.05);
+    done := fence_internal.renew(current_user, namespace, key, epoch, writer, lease_ms);
+  END LOOP;
+  RETURN done.result;
 END $$;
 
 -- [no search_path] It qualifies every name.
@@ -3023,7 +3057,7 @@ DECLARE
     fence_internal.renew(current_user, namespace, key, epoch, writer, lease_ms);
 BEGIN
   IF done.evictions IS NOT NULL THEN
-    PERFORM fence_internal.evict_as_caller(done.evictions);
+    RETURN fence_internal.finish_renewal(done, namespace, key, epoch, writer, lease_ms);
   END IF;
   RETURN done.result;
 END $$;
@@ -6858,6 +6892,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.lease_began(fence_internal.lease, bigint)',
     'fence_internal.ms_left(fence_internal.lease, bigint)',
     'fence_internal.renew(fence_internal.invoker, text, text, bigint, text, bigint)',
+    'fence_internal.finish_renewal(fence_internal.outcome, text, text, bigint, text, bigint)',
     'fence_internal.place_counts(timestamptz, bigint)',
     'fence_internal.places()',
     'fence_internal.site_of_primary()',
@@ -6980,7 +7015,6 @@ DECLARE
     'fence_internal.extend_lease(fence_internal.claimant, bigint)',
     'fence_internal.end_ownership(text, text)',
     'fence_internal.end_brief_hold(fence_internal.assertion)',
-    'fence_internal.begin_on_rival(fence_internal.record)',
     'fence.fence_renew(text, text, bigint, text, bigint)',
     'fence_internal.free_ms(fence_internal.record)',
     'fence_internal.places_ahead(fence_internal.claimant, timestamptz, bigint)',

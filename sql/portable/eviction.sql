@@ -12,7 +12,7 @@ CREATE TYPE fence_internal.eviction AS (
   pids integer[],              -- NULL means the key's holders, which are waited for
   listed_at timestamptz,       -- a time before the pids were read
   after_ms bigint,             -- evict_after; NULL means that the pids are only named
-  busy_ms bigint,              -- see end_holders; with pids, how long to wait until they are due
+  busy_ms bigint,              -- see end_holders, and with pids begin_on_rival
   grace_ms bigint);            -- see warn_of; NULL means no warning
 
 CREATE TYPE fence_internal.outcome AS (result jsonb, evictions fence_internal.eviction[]);
@@ -187,7 +187,8 @@ BEGIN
       USING ERRCODE = '01Z01',
       HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
           ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
-          ' pg_read_all_stats TO %s; docs/operations/managed.md lists other causes',
+          ' pg_read_all_stats TO %s; docs/operations/managed.md lists other causes, such as a'
+          ' COPY that may be alive',
         pid,
         (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n
           WHERE n.nspname = 'fence_internal'));
@@ -252,11 +253,7 @@ BEGIN
       ELSIF e.after_ms IS NULL THEN
         SELECT e.pids AS unreached INTO round;
       ELSE
-        LOOP
-          round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
-          EXIT WHEN (fence_internal.ms_since(e.listed_at) + round.due_ms <= e.busy_ms) IS NOT TRUE;
-          PERFORM pg_sleep(0.02);
-        END LOOP;
+        round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
         due_ms := least(due_ms, round.due_ms);
       END IF;
       IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN

@@ -156,24 +156,29 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Once the lease has ended, a rival may have won the key and paused before its commit. The commit
--- of a renewal waits for that claim, but can evict it only with the installer's privileges. If
--- those are not enough, this returns the eviction for the wrapper, and otherwise NULL.
--- [no search_path]
-CREATE FUNCTION fence_internal.begin_on_rival(r fence_internal.record)
+-- A rival may have won the key and paused before its commit. The commit of a renewal waits for that
+-- claim, but can evict it only with the installer's privileges. If those are not enough, this
+-- returns the eviction for the wrapper, and otherwise NULL. Its busy_ms says how soon a paused
+-- rival is due, unless the commit would not wait that long either.
+CREATE FUNCTION fence_internal.begin_on_rival(me fence_internal.claimant)
 RETURNS fence_internal.eviction[] LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := ROW(r.namespace, r.key, r.epoch, r.writer);
-  rest fence_internal.eviction;
+  listed_at timestamptz := clock_timestamp();
+  after_ms bigint := fence_internal.setting_ms('evict_after');
+  pids integer[];
+  honoured_ms bigint;
+  due_ms bigint;
 BEGIN
-  IF NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
-    RETURN NULL;
-  END IF;
   -- fence_renew may have skipped admit, and may have a snapshot from before its successor.
   PERFORM fence_internal.check_unrestricted(), fence_internal.check_snapshot(me);
-  rest := (fence_internal.begin_on_claimants(me, false))[1];
-  rest.busy_ms := fence_internal.lock_wait_ms();
-  RETURN CASE WHEN rest.pids IS NOT NULL THEN ARRAY[rest] END;
+  pids := (fence_internal.terminate_idle(me, fence_internal.lockers(me), listed_at, NULL))
+    .unreached;
+  honoured_ms := fence_internal.honoured_ms(pids);
+  due_ms := coalesce(honoured_ms, 0) + after_ms + 300;
+  RETURN CASE WHEN pids <> '{}' THEN ARRAY[ROW(ROW(me.ns, me.key, NULL, NULL),
+    CASE WHEN honoured_ms IS NULL THEN pids ELSE '{}' END, listed_at, after_ms,
+    CASE WHEN due_ms <= fence_internal.lock_wait_ms() THEN due_ms END,
+    fence_internal.grace_ms())::fence_internal.eviction] END;
 END $$;
 
 -- A renewal and a release are stored at commit, so that a paused transaction locks no row that its
@@ -223,10 +228,32 @@ BEGIN
   r := fence_internal.admit_owner(namespace, key, epoch, writer);
   left_ms := fence_internal.lease_left_ms(r);
   added := fence_internal.add_assertion(r, true, lease_ms);
-  rest := CASE WHEN lease_ms > 0
-    THEN fence_internal.begin_on_predecessors(r, writer)
-      || CASE left_ms WHEN 0 THEN fence_internal.begin_on_rival(r) END END;
+  IF lease_ms > 0 THEN
+    rest := CASE WHEN fence_internal.is_claimed(fence_internal.key_lock(r.namespace, r.key))
+        THEN fence_internal.begin_on_rival(ROW(r.namespace, r.key, r.epoch, r.writer)) END
+      || fence_internal.begin_on_predecessors(r, writer);
+  END IF;
   RETURN ROW(jsonb_build_object('remaining_ms', greatest(lease_ms, left_ms)), rest);
+END $$;
+
+-- The wrapper's part. Behind a rival it repeats the renewal until that is due, so that each
+-- eviction follows a check of the owner. Returns the last result.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.finish_renewal(done fence_internal.outcome, namespace text, key text,
+  epoch bigint, writer text, lease_ms bigint)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := clock_timestamp();
+  due_ms bigint := done.evictions[1].busy_ms;
+BEGIN
+  LOOP
+    PERFORM fence_internal.evict_as_caller(done.evictions);
+    EXIT WHEN done.evictions[1].busy_ms IS NULL
+      OR (fence_internal.ms_since(began) < due_ms) IS NOT TRUE;
+    PERFORM pg_sleep(0.05);
+    done := fence_internal.renew(current_user, namespace, key, epoch, writer, lease_ms);
+  END LOOP;
+  RETURN done.result;
 END $$;
 
 -- [no search_path] It qualifies every name.
@@ -238,7 +265,7 @@ DECLARE
     fence_internal.renew(current_user, namespace, key, epoch, writer, lease_ms);
 BEGIN
   IF done.evictions IS NOT NULL THEN
-    PERFORM fence_internal.evict_as_caller(done.evictions);
+    RETURN fence_internal.finish_renewal(done, namespace, key, epoch, writer, lease_ms);
   END IF;
   RETURN done.result;
 END $$;

@@ -188,6 +188,15 @@ BEGIN
   RETURN EXISTS (SELECT FROM fence_internal.honoured_claimants(me));
 END $$;
 
+-- For how much longer one of these sessions is honoured, rounded up, or NULL.
+CREATE FUNCTION fence_internal.honoured_ms(pids integer[]) RETURNS bigint LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT (max(l.id) - fence_internal.deadline_lock(0) + 1) * 64
+    FROM fence_internal.hold AS l
+    WHERE l.pid = ANY (pids) AND l.id >= fence_internal.deadline_lock(0)
+      AND l.id <= fence_internal.deadline_lock(@most_key_lease_ms));
+END $$;
+
 -- Whether one of these sessions waits for this one, directly or behind others. The second waiter
 -- for a row waits for the first, and not for the row's holder.
 -- [PUBLIC may execute]

@@ -46,14 +46,15 @@ BEGIN
       RETURN false;
     END IF;
     EXIT WHEN superseded OR (fence_internal.ms_since(began) < after_ms) IS NOT TRUE;
-    PERFORM pg_sleep(0.01);
+    -- A session whose client reads all the time runs only for moments in between.
+    PERFORM pg_sleep(0.001);
   END LOOP;
   RETURN true;
 END $$;
 
--- Terminates those sessions that have waited for their client for after_ms. They have begun no
--- statement since listed_at, so each still has the lock for which it was listed, in the same
--- transaction.
+-- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
+-- begun no statement since, so each still has the lock for which it was listed, in the same
+-- transaction. With an after_ms of NULL, it only tells which it can reach.
 --
 -- spared are those that it could evict later, and due_ms is the time until the next of them is due,
 -- or NULL. unreached are those that a warning must name: neither the current role nor the login
@@ -81,8 +82,6 @@ BEGIN
         SELECT a.pid, a.xact_start, a.state_change,
           CASE
             -- The server wakes an idle session now and then, such as to update its caches.
-            WHEN a.state LIKE 'idle%' AND a.state_change <= listed_at
-              THEN fence_internal.ms_since(a.state_change)
             WHEN a.state LIKE 'idle%' OR a.wait_event IN ('ClientRead', 'ClientWrite')
               THEN fence_internal.ms_between(greatest(a.state_change, a.xact_start), listed_at)
           END AS idle_ms,

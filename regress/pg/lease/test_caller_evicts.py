@@ -286,15 +286,15 @@ def test_the_session_of_another_login_role_is_named_once(scene, name):
     assert_named(new.warnings, old)
 
 
-@pytest.mark.parametrize("name", ["campaign", "try_acquire", "depose"])
+@pytest.mark.parametrize("name", ["campaign", "try_acquire", "depose", "renew"])
 def test_so_is_its_frozen_claim(scene, name):
     old, new = frozen_claimant(scene, "acquire", "other"), Session(scene)
     scene.configure(commit_wait=1500)
     wait_until(lambda: not scene.ask("SELECT count(*) FROM fence_internal.honoured()",
                                      by=scene.installer))
-    if name == "depose":
+    if name in ("depose", "renew"):
         with pytest.raises(psycopg.errors.LockNotAvailable, match=f"held by process {old.pid}\n"):
-            new.call(TAKEOVERS[name])
+            new.call(CALLS[name], epoch=1)
     else:
         assert new.call(TAKEOVERS[name])["owned"] is False
     assert_named(new.warnings, old)

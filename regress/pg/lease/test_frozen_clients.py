@@ -4,7 +4,7 @@ from app_scene import ALSO_WITHOUT_GRANT
 from pg.handovers import HOUR, TAKE, call, evicts, expire_lease, session
 from pgserver import USER
 from protected import assert_sql, make_table, rows, update_sql, write
-from scene import Background, owner, wait_until
+from scene import owner, wait_until
 from sql_edition import APP
 from wire import FLUSH, Wire, copy_data, extended, query
 
@@ -45,9 +45,9 @@ def stop(scene, client, freeze):
                                  " WHERE pid = %s", event, client.pid, by=scene.watcher))
 
 
-def acquire_without_commit(scene, client):
+def acquire_without_commit(scene, client, ms=100):
     expire_lease(scene)
-    run(client, f"SELECT fence.fence_acquire('n', '{scene.key}', 100)")
+    run(client, f"SELECT fence.fence_acquire('n', '{scene.key}', {ms})")
 
 
 @EACH_FREEZE
@@ -89,27 +89,18 @@ def test_an_uncommitted_acquire_is_evicted_after_its_lease(scene, client, freeze
                          ids=["campaign", "once", "renew"])
 @pytest.mark.parametrize("freeze", [None, "result"])
 def test_so_it_is_by_the_earlier_owner_with_its_old_writer(scene, client, text, freeze):
-    acquire_without_commit(scene, client)
+    """The first call comes while the rival's lease runs."""
+    acquire_without_commit(scene, client, ms=600)
     if freeze:
         stop(scene, client, freeze)
-    old = session(scene, evict_after=300, commit_wait=1000 if freeze else HOUR)
-
-    def goes_on():
-        result = Background(call, scene, old, text, HOUR, 1).get()
-        return result != "55P03" and result.get("owned", True)
-
-    # Until the rival's lease has ended. A commit that already waits lacks the caller's privileges.
-    wait_until(lambda: scene.ask(
-        "SELECT clock_timestamp() - state_change > '200 ms' FROM pg_stat_activity WHERE pid = %s",
-        client.pid, by=scene.watcher))
-    wait_until(goes_on)
+    old = session(scene, evict_after=300)
+    wait_until(lambda: call(scene, old, text, number=1).get("owned", True))
     scene.wait_for_exit(client.pid)
     assert scene.ask("SELECT fence.fence_check('n', %s, 1, %s)", scene.key, owner(1))
 
 
 def test_the_earlier_owner_spares_a_rival_whose_lease_runs(scene, client):
-    expire_lease(scene)
-    run(client, f"SELECT fence.fence_acquire('n', '{scene.key}', {HOUR})")
+    acquire_without_commit(scene, client, ms=HOUR)
     stop(scene, client, "result")
     old = session(scene, evict_after=100)
     while scene.ask("SELECT clock_timestamp() - state_change < '500 ms' FROM pg_stat_activity"
