@@ -32,7 +32,8 @@ DIFFERENCES = {
     "protect columns": {"keeps": 4 * ROW},  # it replaces a trigger
     "override": {"keeps": 8},  # the server's array of subtransaction ids, which doubles
     "purge": {"needs": ANYWHERE, "keeps": ROW},
-    **dict.fromkeys(("adopt", "declare restore", "accept lineage"), {"needs": ANYWHERE}),
+    **dict.fromkeys(("adopt", "accept lineage"), {"needs": ANYWHERE}),
+    "declare restore": {"needs": ANYWHERE, "keeps": 24},  # that array, and those of its savepoints
 }
 # Until a procedure ends, the server keeps 300 bytes whenever its COMMIT fires a deferred trigger
 # that is SECURITY DEFINER. PostgreSQL 17 and later keep 700.

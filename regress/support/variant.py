@@ -93,6 +93,8 @@ def pg_build(layers):
 def sql_build(layers):
     """The same for the SQL edition, which has no objects to share."""
     with locked(f"without/sql-{layers.replace(',', '-')}") as place:
+        if not (place / "pg").is_symlink():  # a test of both editions gets the intact extension
+            (place / "pg").symlink_to(TOP / "build/pg")
         return write_edition(place, layers)
 
 
