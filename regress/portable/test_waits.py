@@ -91,6 +91,27 @@ def test_an_acquire_notices_a_claim_between_its_read_and_its_lock(scene):
     assert call.get() == "ZF016"
 
 
+def test_a_waiter_whose_attempt_fails_under_the_keys_lock_keeps_its_place(scene):
+    """The first session has the locks of such an attempt, which lasts only a moment."""
+    first = session(scene, "BEGIN")
+    queue, key, waiting = scene.installer.execute(scene.fill("""SELECT fence_internal.queue('n', k),
+        fence_internal.key_lock('n', k), fence_internal.waiting_lock('n', k)
+        FROM (VALUES ({key})) AS one(k)""")).fetchone()
+    first.execute(f"SELECT pg_advisory_xact_lock_shared({waiting}),"
+                  f" pg_advisory_xact_lock_shared({queue}, 1);"
+                  f" SAVEPOINT attempt; SELECT pg_advisory_xact_lock({key})")
+    second = scene.connect()
+    call = Background(scene.run, second, "SELECT fence.fence_acquire('n', {key}, 0, 60000)")
+
+    def waits_in():
+        return scene.ask("SELECT wait_event FROM pg_stat_activity WHERE pid = %s",
+                         second.info.backend_pid)
+
+    assert wait_until(lambda: {waits_in()} & {"PgSleep", "advisory"}) == {"PgSleep"}
+    first.execute("ROLLBACK")
+    assert call.get() is None
+
+
 def test_rollback_to_before_a_claim_brings_back_the_check_of_the_old_epoch(scene):
     scene.claim(1)
     old = session(scene, "BEGIN", APPEND, "SAVEPOINT s")

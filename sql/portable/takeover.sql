@@ -114,7 +114,8 @@ EXCEPTION WHEN lock_not_available THEN
 END $$;
 
 -- Whether no earlier caller of fence_acquire is left. One that has the key keeps its ticket until
--- it commits, and counts as gone, so that the next one evicts it if it is paused.
+-- it commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
+-- tells it from one that has the key's lock only for an attempt.
 CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -123,7 +124,8 @@ BEGIN
       SELECT FROM fence_internal.lock AS l GROUP BY l.pid
       HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
           AND l.ticket < coalesce(own_ticket, 2147483647))
-        AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key)));
+        AND NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
+          AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40)));
 END $$;
 
 -- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
