@@ -3471,7 +3471,8 @@ EXCEPTION WHEN lock_not_available THEN
 END $$;
 
 -- Whether no earlier caller of fence_acquire is left. One that has the key keeps its ticket until
--- it commits, and counts as gone, so that the next one evicts it if it is paused.
+-- it commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
+-- tells it from one that has the key's lock only for an attempt.
 CREATE OR REPLACE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
@@ -3480,7 +3481,8 @@ BEGIN
       SELECT FROM fence_internal.lock AS l GROUP BY l.pid
       HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
           AND l.ticket < coalesce(own_ticket, 2147483647))
-        AND NOT bool_or(l.id = fence_internal.key_lock(me.ns, me.key)));
+        AND NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
+          AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40)));
 END $$;
 
 -- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
@@ -4083,7 +4085,7 @@ END $$;
 -- session's uncommitted one, so all of them are then left to the next call. A subtransaction for
 -- each would slow down the whole server.
 --
--- Others cannot see whose insert they wait for, so it keeps the lease locks of the first 64 keys.
+-- Others cannot see whose insert they wait for, so it keeps the lease locks of up to 64 keys.
 CREATE OR REPLACE FUNCTION fence_internal.start_leases(owners fence_internal.claimant[],
   lease_ms bigint)
 RETURNS TABLE(ns text, key text) SET lock_timeout = 20 LANGUAGE plpgsql AS $$

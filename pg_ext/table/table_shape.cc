@@ -112,9 +112,20 @@ Refusal not_as_made(const char* part, Relation table) {
 // on it. An updated database may lack them (sql/pg/admin/primary-keys.sql).
 bool is_filled_by_sql(const TableShape& shape) { return shape.columns == access_shape; }
 
+// A subscriber may have dropped that column, and a dropped column keeps only its length.
+int count_without_id(TupleDescData* have, const TableShape& shape) {
+  constexpr int16 uuid_bytes = 16;
+  int count = have->natts;
+  while (is_filled_by_sql(shape) && count > shape.count &&
+         TupleDescAttr(have, count - 1)->attlen == uuid_bytes) {
+    --count;
+  }
+  return count;
+}
+
 Refusal find_column_fault(Relation table, const TableShape& shape) {
   TupleDescData* have = RelationGetDescr(table);
-  if (have->natts < shape.count || (have->natts > shape.count && !is_filled_by_sql(shape))) {
+  if (count_without_id(have, shape) != shape.count) {
     return fault(versions_differ, "");
   }
   for (int i = 0; i < shape.count; ++i) {

@@ -55,7 +55,7 @@ GROWTH = [
     *((table, "key = 'short'", "'key', 'k' || i")
       for table in ("record", "entry", "value", "lease")),
     ("entry", "key = 'k' ORDER BY idx DESC", "'idx', seed.idx + i"),
-    ("access", "may_write", "'namespace', seed.namespace || i")]
+    ("access", "may_write", "'namespace', seed.namespace || i, 'id', gen_random_uuid()")]
 ASSERTIONS = f"""DO $$ DECLARE got jsonb := fence_acquire({N}, 'k', 0); BEGIN
   FOR i IN 1 .. {MANY} LOOP
     PERFORM fence_assert({N}, 'k', (got->>'epoch')::bigint, got->>'writer'); COMMIT;

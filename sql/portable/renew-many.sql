@@ -120,7 +120,7 @@ END $$;
 -- session's uncommitted one, so all of them are then left to the next call. A subtransaction for
 -- each would slow down the whole server.
 --
--- Others cannot see whose insert they wait for, so it keeps the lease locks of the first 64 keys.
+-- Others cannot see whose insert they wait for, so it keeps the lease locks of up to 64 keys.
 CREATE FUNCTION fence_internal.start_leases(owners fence_internal.claimant[], lease_ms bigint)
 RETURNS TABLE(ns text, key text) SET lock_timeout = 20 LANGUAGE plpgsql AS $$
 BEGIN

@@ -220,6 +220,9 @@ def test_only_the_renewer_that_has_the_row_is_evicted(scene, sql_server, request
     wait_until_idle_for(scene, old.db, 110)
     new = Session(scene)
     if row == "unknown":
+        scene.key = scene.ask("""SELECT key FROM unnest(%s::text[]) AS key WHERE
+            fence_internal.is_free(fence_internal.lease_lock(fence_internal.key_lock('n', key)))""",
+                              [key for _, key in keys], by=scene.installer)
         assert not new.call(TAKEOVERS["campaign"])["owned"]
         assert any(f"cannot evict process {old.pid}," in one for one in new.warnings)
         assert old.db.execute("COMMIT").statusmessage == "COMMIT"
