@@ -13,8 +13,6 @@ from matrix.pg_cell import SCHEMA, SETTINGS
 from pgserver import USER, Server
 from sql_edition import INSTALLER, LACKED, SqlServer
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts]
-
 # The server's own weaker locks on tables are lost in any cursor, whatever wrote the table.
 LOCKS = """SELECT coalesce(relation::regclass::text, concat_ws('/', classid, objid, objsubid)), mode
     FROM pg_locks WHERE pid = %s AND (locktype = 'advisory' OR mode IN ('ShareLock',
@@ -98,10 +96,22 @@ def run(host, user, table):
     return outcomes, failed
 
 
-def test_a_failed_cursor_changes_nothing_for_other_sessions():
+def run_on_extension():
     with Server(conf={**SETTINGS, "fence.evict_after": 3_600_000}) as host:
         host.sql("CREATE ROLE app")
-        extension, failed = run(host, USER, calls.table_of(calls.EXTENSION))
+        return run(host, USER, calls.table_of(calls.EXTENSION))
+
+
+@pytest.mark.asserts
+def test_the_extension_passes_the_servers_assertions():
+    """The SQL edition cannot: the server fails one of its own when any deferred trigger fires on a
+    table whose lock a cursor has lost."""
+    assert run_on_extension()[1] == []
+
+
+@pytest.mark.every_major
+def test_a_failed_cursor_changes_nothing_for_other_sessions():
+    extension, failed = run_on_extension()
     with SqlServer(conf=SETTINGS) as host:
         host.sql_as(INSTALLER, "SELECT fence_config('evict_after', 3600000)")
         edition, more = run(host, INSTALLER, {
