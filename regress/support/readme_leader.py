@@ -15,8 +15,10 @@ def save(name: str, folder: Path, page: Path = README) -> Path:
     """The block that begins with this file name in a comment."""
     source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
                if body.split()[:2] in (["#", name], ["//", name]))
-    (folder / name).write_text(source)
-    return folder / name
+    # A program that is just starting from this file must not find it empty.
+    written = folder / f"{name}.new"
+    written.write_text(source)
+    return written.replace(folder / name)
 
 
 def play(server: Any, start_leader: Callable[[], Any], **administrator: str) -> None:
