@@ -9,6 +9,7 @@ import variant
 PYTHON = "/usr/bin/python3"
 PROMPT = "-- Press Enter to continue"
 LONGEST = 60  # seconds that any of this may take
+START_TIME = 19  # among the fields of /proc/PID/stat that follow the name
 
 
 class Stage:
@@ -33,19 +34,20 @@ class Stage:
                                 stderr=subprocess.PIPE)
 
     def processes(self):
-        """{pid: state letter} of all that runs with this temporary folder."""
-        found = {}
+        """{pid: state letter} of all that runs with this temporary folder, oldest first.
+        That is not the order of the pids, which wrap around."""
+        found = []
         for pid in filter(str.isdigit, os.listdir("/proc")):
             try:
                 with open(f"/proc/{pid}/environ", "rb") as file:
                     ours = f"TMPDIR={self.folder}".encode() in file.read().split(b"\0")
                 with open(f"/proc/{pid}/stat", encoding="utf-8") as file:
-                    state = file.read().rpartition(")")[2].split()[0]
+                    fields = file.read().rpartition(")")[2].split()
             except OSError:
                 continue  # it has ended meanwhile, or is somebody else's
             if ours:
-                found[int(pid)] = state
-        return found
+                found.append((int(fields[START_TIME]), int(pid), fields[0]))
+        return {pid: state for _, pid, state in sorted(found)}
 
     def assert_empty(self):
         assert self.processes() == {}

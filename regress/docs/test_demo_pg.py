@@ -118,7 +118,7 @@ def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number
     demo = stage.start_stepping()
     go_to_prompt(demo, act)
     writers = {pid: state for pid, state in stage.processes().items() if pid != demo.pid}
-    assert [state == "T" for _, state in sorted(writers.items())] == frozen
+    assert [state == "T" for state in writers.values()] == frozen
 
     demo.send_signal(number)
     _, errors = demo.communicate(timeout=LONGEST)
