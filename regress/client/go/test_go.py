@@ -1,7 +1,6 @@
 """The Go client: its own tests, its lint, and the examples of its guide."""
+import functools
 import itertools
-import shutil
-import subprocess
 
 import pytest
 import readme_leader
@@ -11,22 +10,31 @@ import variant
 from client.scenes.scene_stage import Stage, holds_for, stage_of_release
 from commands import succeed
 from databases import one
-from go_programs import go, under_race_detector
+from go_programs import DEBIANS_GO, application, go, go_program, newest_go, newest_program
 from places import AND_SQL_EDITION
 from pooler import Pooler
 from program import LONGEST, wait_until
 
 GUIDE = variant.TOP / "docs/guide/go.md"
-MODULE = variant.TOP / "client/go"
 NUMBERS = itertools.count()
 # Some tests end a transaction with a statement, and some have it evicted.
 WARNS = pytest.mark.expects_in_log("there is no transaction in progress|fence terminated process")
 
 
 def test_gofmt_and_vet():
-    go("vet", "fencedb", "./regress/client/go/...", "./bench/go_append", "./bench/trips/go",
-       "./bench/recovery/go")
-    assert succeed("gofmt", "-l", *sources.files(".go")) == ""
+    shared = (f"./regress/client/go/{name}" for name in ("actor", "api", "drivers", "pgx/_debian"))
+    go("vet", "fencedb", *shared, "./bench/go_append", "./bench/trips/go", "./bench/recovery/go")
+    assert succeed(DEBIANS_GO / "gofmt", "-l", *sources.files(".go")) == ""
+
+
+def test_the_newest_vet():
+    newest_go("vet", "fencedb", "./...")
+
+
+def api_tests(libraries):
+    command = "test", "-c", "-vet=off"
+    return (newest_program("api", *command) if libraries == "newest" else
+            go_program("api", "api", *command))
 
 
 @pytest.fixture(name="run_tests")
@@ -47,36 +55,27 @@ def run_go_tests(place, database, request):
 
 
 @WARNS
-@pytest.mark.parametrize("engine, driver", [
-    ("sqlite", "sqlite"), ("postgresql", "pgx"), ("postgresql", "pq"), ("sql", "pgx")])
-def test_api(run_tests, driver):
-    assert run_tests(under_race_detector("api", "test", "-c"), driver).count("--- PASS") >= 10
+@pytest.mark.parametrize("libraries, engine, driver", [
+    ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"), ("newest", "sql", "pgxpool"),
+    ("debian", "postgresql", "pq"), ("debian", "sql", "pgx"),
+    pytest.param("newest", "sql", "pq", marks=pytest.mark.long),
+    pytest.param("debian", "sqlite", "sqlite", marks=pytest.mark.long)])
+def test_api(run_tests, libraries, driver):
+    assert run_tests(api_tests(libraries), driver).count("--- PASS") >= 10
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_no_claim_after_a_release_in_a_transaction(run_tests):
-    program = under_race_detector("api", "test", "-c")
+    program = api_tests("debian")  # whose client a mutant can replace
     assert "--- PASS: TestNoClaim" in run_tests(program, "pgx", "-test.run=TestNoClaim")
 
 
 @pytest.mark.parametrize("engine", ["postgresql", "sql"])
 @pytest.mark.parametrize("installed", ["0.3.0", "0.4.0", "0.5.0"])
 def test_a_program_for_a_release_on_its_server(run_tests, installed):
-    program = under_race_detector("api", "test", "-c")
+    program = api_tests("newest")
     test = f"TestWrittenFor{installed.replace('.', '')}"
     assert f"--- PASS: {test}" in run_tests(program, "pgx", f"-test.run={test}")
-
-
-@pytest.mark.long  # it compiles that Go's standard library
-@pytest.mark.parametrize("engine", ["postgresql"])
-def test_a_newer_go_has_the_cause_in_the_context(run_tests, tmp_path):
-    compiler = variant.built("go-newest/bin/go")
-    if not compiler.exists():
-        pytest.skip("needs a newer Go; scripts/deps ci installs one")
-    go("test", "-c", "-vet=off", "-o", tmp_path / "api", "./regress/client/go/api",
-       GO=str(compiler), CGO_ENABLED="0")
-
-    assert "--- PASS: TestARefusal" in run_tests(tmp_path / "api", "pq", "-test.run=ARefusal")
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
@@ -108,26 +107,16 @@ def test_a_poolers_refusal_is_final_and_its_outage_is_logged_once(place, databas
         assert (order.answer(), actor.said().count("tries again")) == ("ran", 1)
 
 
-@pytest.fixture(name="build_leader")
-def build_outside(tmp_path):
-    """In a module of its own, with a copy of the client. Debian's drivers are no modules, so the
-    program is built in two steps: without them as a module, and with them in GOPATH mode.
-    Debian has no pgx 5, so pgx 4 takes its place."""
+@pytest.fixture(name="build_leader", scope="module")
+def build_outside(tmp_path_factory):
+    @functools.cache
     def build(*replacements):
-        go("version")
-        source = readme_leader.save("leader.go", tmp_path, GUIDE)
-        text = source.read_text().replace("/pgx/v5/", "/pgx/v4/")
+        text = readme_leader.save("leader.go", tmp_path_factory.mktemp("guide"), GUIDE).read_text()
         assert text.partition("func main() {\n")[2].partition("\n}\n")[0].count("\n") < 20
-        shutil.copytree(MODULE, tmp_path / "fence/client/go")
-        source.write_text(text.replace('_ "github.com/jackc/pgx/v4/stdlib"', ""))
-        command, = (line for line in GUIDE.read_text().splitlines() if line.startswith("go mod"))
-        subprocess.run(["sh", "-ec", f"go mod init app; {command.replace('/path/to', '.')};"
-                        " GOPROXY=off go vet ."], cwd=tmp_path, check=True)
         for old, new in replacements:
+            assert old in text
             text = text.replace(old, new)
-        source.write_text(text)
-        go("build", "-o", tmp_path / "leader", source)
-        return tmp_path / "leader"
+        return application(tmp_path_factory.mktemp("app"), text)
 
     return build
 
@@ -141,7 +130,7 @@ def test_the_leader_of_the_guide(build_leader, engine, place, database, start, r
                            user="installer" if engine == "sql" else "postgres")
         return
     leader = build_leader(
-        ('_ "github.com/jackc/pgx/v4/stdlib"', '"github.com/mattn/go-sqlite3"'),
+        ('_ "github.com/jackc/pgx/v5/stdlib"', '"github.com/mattn/go-sqlite3"'),
         ('db, err := sql.Open("pgx", "")',
          f'sql.Register("f", &sqlite3.SQLiteDriver{{Extensions: []string{{"{place[2]}"}}}})\n'
          f'db, err := sql.Open("f", "{place[1]}?_txlock=immediate")'))
@@ -156,8 +145,9 @@ def test_the_leader_of_the_guide(build_leader, engine, place, database, start, r
 
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_the_job_and_the_fleet_of_the_guide(build_leader, place, database, place_server, start):
-    leader, job, fleet = (body for language, body in transcript.BLOCK.findall(GUIDE.read_text())
-                          if language == "go")
+    blocks = [body for _, body in transcript.BLOCK.findall(GUIDE.read_text())]
+    leader, job, fleet = (next(body for body in blocks if body.startswith(words))
+                          for words in ("// leader.go", "ran, err := session", "fleet, err :="))
     lead = leader[leader.index("\tcheck(session.Lead("):leader.index("}\n\nfunc check")]
     program = build_leader(
         (lead, f'due := time.Unix(86400, 0)\n{job}check(err)\nlog.Print("ran ", ran)\n{fleet}'),

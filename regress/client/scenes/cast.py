@@ -3,7 +3,7 @@ import sys
 
 import released_build
 import variant
-from go_programs import go_program, under_race_detector
+from go_programs import DEBIANS_GO, go_program, newest_program
 from node_modules import node_path
 
 CLIENTS = variant.TOP / "regress/client"
@@ -29,7 +29,7 @@ def command_of(client, sqlite=True):
         return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {
             "NODE_PATH": node_path(or_only_pg=True)}
     if client == "go":
-        return [under_race_detector("actor")], {"GO_DRIVER": "pgx", "GORACE": "halt_on_error=1"}
+        return [newest_program("actor")], {"GO_DRIVER": "pgx", "GORACE": "halt_on_error=1"}
     if client == "go_pq":
         return [go_program("actor", "pq_actor", "build", "-tags=only_pq")], {"GO_DRIVER": "pq"}
     if client == "cpp":
@@ -53,8 +53,8 @@ def released_command(client, version, sqlite):
     if client == "cpp":
         return [released_build.made(version, "build/regress/scene_actor")], {}
     if client.startswith("go"):
-        top = released_build.tree(version, "scripts/go", "build", "-o", "build/actor",
-                                  "./regress/client/go/actor")
+        top = released_build.tree(version, "env", f"GO={DEBIANS_GO}/go", "scripts/go", "build",
+                                  "-o", "build/actor", "./regress/client/go/actor")
         return [top / "build/actor"], {"GO_DRIVER": "pq" if client == "go_pq" else "pgx"}
     command, variables = command_of(client)
     package = released_package(client.removesuffix("_async"), version, sqlite)

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"../drivers"
 	"fencedb"
+	"fencetests/drivers"
 )
 
 var (

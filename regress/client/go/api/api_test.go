@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"../drivers"
 	"fencedb"
+	"fencetests/drivers"
 )
 
 var (

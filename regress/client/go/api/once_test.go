@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"fencedb"
-	"github.com/jackc/pgx/v4/pgxpool"
+	"fencetests/pgx"
 )
 
 func (s scene) once(tick int64, work fencedb.Work) error {
@@ -138,7 +138,7 @@ func TestAJobOnAPgxpool(t *testing.T) {
 		t.Skip("pgx is for PostgreSQL")
 	}
 	s := open(t)
-	pool, err := pgxpool.Connect(ctx, url)
+	pool, err := pgx.NewPool(ctx, url)
 	s.is(err, nil)
 	defer pool.Close()
 	job := func(finishOn string, commit bool) error {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"../drivers"
 	"fencedb"
+	"fencetests/drivers"
 )
 
 func TestWrittenFor030(t *testing.T) {

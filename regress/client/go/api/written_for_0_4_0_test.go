@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"../drivers"
 	"fencedb"
+	"fencetests/drivers"
 )
 
 func TestWrittenFor040(t *testing.T) {

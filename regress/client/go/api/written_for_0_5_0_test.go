@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"../drivers"
 	"fencedb"
+	"fencetests/drivers"
 )
 
 func TestWrittenFor050(t *testing.T) {

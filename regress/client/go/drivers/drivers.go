@@ -9,24 +9,28 @@ import (
 	_ "github.com/lib/pq"
 )
 
-// Open takes sqlite:PATH or a PostgreSQL URL with a query. The variable GO_DRIVER is pgx or pq,
-// and BUSY_MS is SQLite's busy timeout.
+var openPgx func(url string) (*sql.DB, error)
+
+// Open takes sqlite:PATH or a PostgreSQL URL with a query. The variable GO_DRIVER is pgx, pgxpool
+// or pq, and BUSY_MS is SQLite's busy timeout.
 func Open(url string) *sql.DB {
-	driver := "pgx"
+	db, err := open(url)
+	if err != nil {
+		panic(err)
+	}
+	return db
+}
+
+func open(url string) (*sql.DB, error) {
 	if path := strings.TrimPrefix(url, "sqlite:"); path != url {
 		busy := os.Getenv("BUSY_MS")
 		if busy == "" {
 			busy = "20000"
 		}
-		driver, url = "fenced_sqlite", path+"?_txlock=immediate&_busy_timeout="+busy
-	} else if os.Getenv("GO_DRIVER") == "pq" {
-		driver, url = "postgres", url+"&binary_parameters=yes&sslmode=disable"
-	} else {
-		url += "&statement_cache_mode=describe"
+		return sql.Open("fenced_sqlite", path+"?_txlock=immediate&_busy_timeout="+busy)
 	}
-	db, err := sql.Open(driver, url)
-	if err != nil {
-		panic(err)
+	if os.Getenv("GO_DRIVER") == "pq" {
+		return sql.Open("postgres", url+"&binary_parameters=yes&sslmode=disable")
 	}
-	return db
+	return openPgx(url)
 }

@@ -8,10 +8,11 @@ import (
 	"database/sql"
 	"os"
 
-	_ "github.com/jackc/pgx/v4/stdlib"
+	"fencetests/pgx"
 	"github.com/mattn/go-sqlite3"
 )
 
 func init() {
+	openPgx = pgx.Open
 	sql.Register("fenced_sqlite", &sqlite3.SQLiteDriver{Extensions: []string{os.Getenv("FENCE_EXTENSION")}})
 }

@@ -1,0 +1,28 @@
+// Package pgx opens a database with pgx 5. With Debian's libraries, scripts/go puts _debian in
+// its place. A build tag would not keep pgx 4 out of go.mod.
+package pgx
+
+import (
+	"context"
+	"database/sql"
+	"os"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+)
+
+// NewPool has another name in pgx 4.
+var NewPool = pgxpool.New
+
+// Open takes a URL with a query. If GO_DRIVER is pgxpool, the connections belong to such a pool.
+func Open(url string) (*sql.DB, error) {
+	url += "&default_query_exec_mode=cache_describe"
+	if os.Getenv("GO_DRIVER") != "pgxpool" {
+		return sql.Open("pgx", url)
+	}
+	pool, err := NewPool(context.Background(), url)
+	if err != nil {
+		return nil, err
+	}
+	return stdlib.OpenDBFromPool(pool), nil
+}
