@@ -27,7 +27,7 @@ const failed = "failed"
 // jobCalls are fence_once, fence_step and fence_finish, or what stands for them on an older Fence.
 type jobCalls interface {
 	once(ctx context.Context, r request, writer string, waited time.Duration) (standing, error)
-	step(ctx context.Context, o *Owner, tx *sql.Tx, steps string) (string, error)
+	step(ctx context.Context, o *Owner, tx transaction, steps string) (string, error)
 	finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error)
 	// mark returns the statement that finishes without steps.
 	mark(o *Owner) (query string, values []any)
@@ -46,9 +46,9 @@ func (currentCalls) once(ctx context.Context, r request, writer string,
 		waited.Milliseconds())
 }
 
-func (currentCalls) step(ctx context.Context, o *Owner, tx *sql.Tx, steps string) (string, error) {
-	return value[string](ctx, o.name.session, tx, "SELECT fence.fence_step($1, $2, $3, $4, $5)",
-		o.with(steps)...)
+func (currentCalls) step(ctx context.Context, o *Owner, tx transaction,
+	steps string) (string, error) {
+	return tx.text(ctx, "SELECT fence.fence_step($1, $2, $3, $4, $5)", o.with(steps)...)
 }
 
 func (currentCalls) finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error) {
@@ -104,9 +104,9 @@ func (j *job) attempt(tx *sql.Tx, assert func() error) error {
 }
 
 // step asserts the key in tx, and replaces the steps that it sent with the answer.
-func (j *job) step(ctx context.Context, o *Owner, tx *sql.Tx) error {
+func (j *job) step(ctx context.Context, o *Owner, tx transaction) error {
 	j.mu.Lock()
-	sent, theirs := j.list(), j.theirs(tx)
+	sent, theirs := j.list(), j.theirs(tx.standard())
 	j.mu.Unlock()
 	answer, err := j.calls.step(ctx, o, tx, sent)
 	if err != nil {

@@ -2,7 +2,6 @@ package fencedb
 
 import (
 	"context"
-	"database/sql"
 	"strconv"
 	"strings"
 	"time"
@@ -65,16 +64,17 @@ func (*olderCalls) readTick(ctx context.Context, r request) (found standing, err
 	return found, err
 }
 
-func (*olderCalls) step(ctx context.Context, o *Owner, tx *sql.Tx, steps string) (string, error) {
+func (*olderCalls) step(ctx context.Context, o *Owner, tx transaction,
+	steps string) (string, error) {
 	s := o.name.session
-	if _, err := value[any](ctx, s, tx, assert, o.with()...); err != nil {
+	if _, err := tx.text(ctx, assert, o.with()...); err != nil {
 		return "", err
 	} else if s.sqlite {
 		step := newWriter()
-		_, err = value[any](ctx, s, tx, put, o.with(stepName, step)...)
+		_, err = tx.text(ctx, put, o.with(stepName, step)...)
 		return step, err
 	}
-	return value[string](ctx, s, tx, s.onPrimary("SELECT concat_ws(' ', pg_current_xact_id(),"+
+	return tx.text(ctx, s.onPrimary("SELECT concat_ws(' ', pg_current_xact_id(),"+
 		" string_agg(step, ' '))"+otherSteps+" AND status = 'in progress'"), steps)
 }
 

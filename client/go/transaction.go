@@ -11,6 +11,37 @@ const (
 	check  = "SELECT fence.fence_check($1, $2, $3, $4)"
 )
 
+// transaction is what this package needs of a transaction of database/sql or of pgx. A call may
+// overlap the next one, because a caller does not wait for a driver that is late.
+type transaction interface {
+	// text returns the one value that a statement selects, or "" for NULL.
+	text(ctx context.Context, query string, values ...any) (string, error)
+	exec(ctx context.Context, query string) error
+	commit(ctx context.Context) error
+	rollback() error
+	// standard returns nil unless the transaction is one of database/sql.
+	standard() *sql.Tx
+}
+
+type standardTx struct {
+	session *Session
+	tx      *sql.Tx
+}
+
+func (t standardTx) text(ctx context.Context, query string, values ...any) (string, error) {
+	found, err := value[sql.NullString](ctx, t.session, t.tx, query, values...)
+	return found.String, err
+}
+
+func (t standardTx) exec(ctx context.Context, query string) error {
+	_, err := t.tx.ExecContext(ctx, query)
+	return err
+}
+
+func (t standardTx) commit(context.Context) error { return t.tx.Commit() }
+func (t standardTx) rollback() error              { return t.tx.Rollback() }
+func (t standardTx) standard() *sql.Tx            { return t.tx }
+
 // runIn runs a statement in the application's transaction.
 func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...any) error {
 	s := o.name.session
@@ -20,11 +51,15 @@ func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...a
 	return o.noted(err)
 }
 
-func (o *Owner) assert(ctx context.Context, tx *sql.Tx) (err error) {
+func (o *Owner) assert(ctx context.Context, tx *sql.Tx) error {
+	return o.assertIn(ctx, standardTx{o.name.session, tx})
+}
+
+func (o *Owner) assertIn(ctx context.Context, tx transaction) (err error) {
 	if o.job != nil {
 		err = o.job.step(ctx, o, tx)
 	} else {
-		_, err = value[any](ctx, o.name.session, tx, assert, o.with()...)
+		_, err = tx.text(ctx, assert, o.with()...)
 	}
 	if err == nil {
 		o.Progress()
@@ -89,45 +124,67 @@ func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 
 // transact also gives work the context with which the transaction ends.
 func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
+	s := o.name.session
+	return asOwner(ctx, o, func(life, _ context.Context) (standardTx, error) {
+		tx, err := begin(life, s.db, nil) // database/sql rolls back when life ends
+		if err == nil && o.job != nil {
+			o.job.own.Store(tx, true)
+		}
+		return standardTx{s, tx}, err
+	}, func(life context.Context, t standardTx) error {
+		if o.job != nil {
+			defer o.job.own.Delete(t.tx)
+		}
+		return work(life, t.tx)
+	})
+}
+
+// opener begins a transaction. life ends with the key or the call of Transact, and attempt also
+// when the transaction has asserted the key or has taken too long for that. Whoever supplies an
+// opener rolls back what is left open, as after a panic.
+type opener[T transaction] func(life, attempt context.Context) (T, error)
+
+// asOwner is every Transact.
+func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
+	work func(life context.Context, tx T) error) error {
 	ctx, done := o.inTurn(ctx)
 	defer done()
 	s, lost := o.name.session, o.calls.Done()
-	life, rollBack := until(ctx, lost) // database/sql rolls back when this ends
-	defer rollBack()
-	var tx *sql.Tx
+	life, cancel := until(ctx, lost)
+	defer cancel()
+	var tx T
 	if err := o.job.attempt(nil, func() (err error) {
 		if err = o.Err(); err == nil {
-			tx, err = o.beginAsserted(life)
+			tx, err = beginAsserted(life, o, open)
 		}
 		return err
 	}); err != nil {
 		return o.explained(ctx, err)
 	}
-	defer o.watch(tx)()
-	if o.job != nil {
-		defer o.job.own.Delete(tx)
-	}
-	end := func(how func() error) error {
-		_, err := bounded(detached{ctx}, s, s.timeout(), lost, func(context.Context) (any, error) {
-			return nil, how()
+	defer o.watch(tx.standard())()
+	send := func(ctx context.Context, call func(context.Context) error) error {
+		_, err := bounded(ctx, s, s.timeout(), lost, func(ctx context.Context) (any, error) {
+			return nil, call(ctx)
 		})
 		return err
 	}
 
 	err := work(life, tx)
+	if err == nil {
+		err = o.Err()
+	}
 	if err == nil && !s.sqlite {
 		// This fails after an ignored error, an eviction or a ROLLBACK statement, so that no
 		// driver can take the COMMIT that follows for a success.
-		err = end(func() error {
-			_, err := tx.ExecContext(life, "SAVEPOINT fence_is_open")
-			return err
+		err = send(life, func(ctx context.Context) error {
+			return tx.exec(ctx, "SAVEPOINT fence_is_open")
 		})
 	}
 	if err != nil {
-		_ = end(tx.Rollback)
+		_ = send(detached{ctx}, func(context.Context) error { return tx.rollback() })
 		return o.explained(ctx, err)
 	}
-	if err = end(tx.Commit); err == nil {
+	if err = send(detached{ctx}, tx.commit); err == nil {
 		o.Progress()
 	} else if !s.sqlite && is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
 		return failure(ErrUnknownOutcome,
@@ -136,23 +193,19 @@ func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx
 	return o.explained(ctx, err)
 }
 
-// beginAsserted returns a transaction that is rolled back when life ends.
-func (o *Owner) beginAsserted(life context.Context) (*sql.Tx, error) {
+func beginAsserted[T transaction](life context.Context, o *Owner, open opener[T]) (T, error) {
 	s := o.name.session
-	return repeated(life, s, o.calls.Done(), func(ctx context.Context) (*sql.Tx, error) {
+	return repeated(life, s, o.calls.Done(), func(ctx context.Context) (T, error) {
 		s.letKeeperFirst()
-		tx, err := begin(life, s.db, nil)
+		tx, err := open(life, ctx)
 		if err != nil {
-			return nil, err
+			return tx, err
 		}
-		if o.job != nil {
-			o.job.own.Store(tx, true)
-		}
-		if err = o.assert(ctx, tx); err == nil {
+		if err = o.assertIn(ctx, tx); err == nil {
 			err = ctx.Err() // the caller has stopped waiting for this attempt
 		}
 		if err != nil {
-			_ = tx.Rollback()
+			_ = tx.rollback()
 		}
 		return tx, err
 	})
