@@ -8,10 +8,10 @@
   <packaging>pom</packaging>
 
   <properties>
-    <flyway.version>13.13.0</flyway.version>
+    <flyway.version>13.15.0</flyway.version>
     <liquibase.version>4.33.0</liquibase.version>
     <pgjdbc.version>42.7.15</pgjdbc.version>
-    <sqlite-jdbc.version>3.54.1.0</sqlite-jdbc.version>
+    <sqlite-jdbc.version>3.55.0.0</sqlite-jdbc.version>
   </properties>
 
   <dependencies>
