@@ -17,6 +17,7 @@ PAGE = (transcript.TOP / "docs/operations/schema-tools.md").read_text(encoding="
 PRINTED = {re.match(r"# ([^,\n]+)", body)[1]: body
            for language, body in transcript.BLOCK.findall(PAGE) if language in ("python", "ruby")}
 INSTALLS = re.compile(r'fencedb\.sql_edition\(\)|Rails\.root\.join\("db/fence.sql"\)\.read')
+CREATES = re.search(r"`(CREATE EXTENSION .*?)`", PAGE)[1]
 EXTENSION = pytest.param("extension", marks=pytest.mark.long)
 
 
@@ -25,7 +26,7 @@ class Project:
 
     def __init__(self, folder, kind, variables, place):
         self.folder, self.kind, self.place = folder, kind, place
-        self.variables = {**variables, **transcript.packages(), "PYTHONDONTWRITEBYTECODE": "1"}
+        self.variables = {**variables, **transcript.packages()}
 
     def write(self, name, text):
         (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -33,7 +34,7 @@ class Project:
 
     def copy(self, *names):
         for name in names:
-            self.write(name, INSTALLS.sub('"CREATE EXTENSION fence"', PRINTED[name])
+            self.write(name, INSTALLS.sub(f'"{CREATES}"', PRINTED[name])
                        if self.kind == "extension" else PRINTED[name])
 
     def run(self, *command):
