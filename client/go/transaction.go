@@ -87,8 +87,11 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 }
 
 // Assertion returns the SQL and the parameters that assert the key, for a transaction that is not a
-// *sql.Tx, such as one of a pgxpool. The values hold the writer, so do not log them. The error is
+// *sql.Tx. With pgx, use the function Transact instead, and with GORM, Owner.Transact. The error is
 // that of Owner.Err.
+//
+// Run the statement in the transaction that writes: on a pool it fences nothing, and may not fail.
+// The values hold the writer, so keep them from a library that logs parameters.
 //
 // Commit before the key is released. A job of Once that uses Assertion must also call FinishWith or
 // Finish.

@@ -1,16 +1,20 @@
 """examples/recipes: a frozen worker overwrites what was stored meanwhile, unless Fence is on."""
 import contextlib
+import functools
 import importlib.util
 import os
+import random
 import re
 import sqlite3
 import sys
+import time
 
 import fenced_file
 import psycopg
 import pytest
 import transcript
 import variant
+from go_programs import application
 from node_modules import node_path
 from program import LONGEST, wait_until
 
@@ -29,12 +33,20 @@ def connection(page_server):
         yield db
 
 
+@pytest.fixture(name="built", scope="module")
+def go_builder(tmp_path_factory):
+    return functools.cache(
+        lambda name: application(tmp_path_factory.mktemp("recipe"), (RECIPES / name).read_text()))
+
+
 @pytest.fixture(name="run")
-def runner(page_server, start, fence):
+def runner(page_server, start, fence, built):
     """Starts a program of the recipes with FENCE set, and LangGraph's tracing off."""
     def run(name, *words, **options):
         variables = {**page_server.variables(), **transcript.packages(), "FENCE": fence,
                      "LANGSMITH_TRACING": "false", "LANGCHAIN_TRACING_V2": "false"}
+        if name.endswith(".go"):
+            return start(built(name), *words, environment=variables, **options)
         if name.endswith(".js"):
             command, variables["NODE_PATH"] = ["node"], node_path()
         elif name.endswith(".sql"):
@@ -133,9 +145,62 @@ def test_pg_boss_repeats_a_job_whose_worker_was_refused(db, run):
     assert db.execute("SELECT cents FROM invoice").fetchall() == [(150,)]
 
 
-def bill_beside_a_frozen_run(db, bill, fence):
+def depose_at_random(db):
+    """Does what an operator and River's rescuer would, and skips River's pauses before a retry."""
+    running = db.execute("SELECT key FROM fence.fence_leases JOIN river_job ON key = id::text"
+                         " WHERE state = 'running' AND attempt < 4").fetchall()
+    for key, in random.sample(running, min(len(running), 2)):
+        if random.random() < 0.8:
+            db.execute("SELECT fence.fence_depose('charges', %s::text)", [key])
+        if random.random() < 0.8:
+            db.execute("UPDATE river_job SET state = 'retryable'"
+                       " WHERE id = %s AND state = 'running'", [key])
+    db.execute("UPDATE river_job SET state = 'available', scheduled_at = now() WHERE id IN ("
+               " SELECT id FROM river_job WHERE state = 'retryable' OR scheduled_at > now()"
+               " FOR UPDATE SKIP LOCKED)")
+    db.execute("""SELECT pg_notify('public.river_insert', '{"queue": "default"}')""")
+    time.sleep(0.05)
+
+
+@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.parametrize("fence", ["off", "on"])
+def test_river_stores_each_row_once_among_deposals(db, run, fence):
+    def count(rows):
+        return db.execute(f"SELECT count(*) FROM {rows}").fetchone()[0]
+
+    def add_jobs(number):
+        db.execute("INSERT INTO river_job(kind, args, max_attempts) SELECT kind, args, max_attempts"
+                   f" FROM river_job, generate_series(1, {number}) WHERE id = 1")
+
+    def has_seen_enough():
+        if count(unfinished) < 12:  # so that a second attempt finds a worker while the first runs
+            add_jobs(4)
+        depose_at_random(db)
+        if fence == "off":
+            return count(wrong + " > 1")
+        # ZF001 means that a later attempt had the key when the deposed one came to write.
+        refusals = re.findall(r"job \d+ failed: .*(ZF00[13])", worker.said())
+        return len(refusals) >= 25 and refusals.count("ZF001") >= 5
+
+    unfinished = "river_job WHERE state <> 'completed'"
+    wrong = "river_job WHERE (SELECT count(*) FROM charge WHERE job_id = id)"
+    finish(run("river/setup.sql"))
+    # So that some deposals meet an open transaction.
+    db.execute("CREATE RULE slow AS ON INSERT TO charge DO ALSO SELECT pg_sleep(0.02)")
+    worker = run("river/worker.go", "ada")
+    worker.wait_until_it_says("working")
+    add_jobs(40)
+    wait_until(has_seen_enough, 3 * LONGEST)
+    wait_until(lambda: depose_at_random(db) or not count(unfinished), 3 * LONGEST)
+    worker.process.terminate()
+
+    finish(worker)
+    assert (count(wrong + " = 0"), count(wrong + " > 1") > 0) == (0, fence == "off")
+
+
+def bill_beside_a_frozen_run(db, bill, fence, table="purchase"):
     """Returns the invoices after a run that has read 100 cents resumes behind one that read 150."""
-    first = freeze_after_its_read(db, bill)
+    first = freeze_after_its_read(db, bill, table)
     db.execute(SPEND_50)
     second = bill()
     end_the_lease(db)
@@ -143,7 +208,7 @@ def bill_beside_a_frozen_run(db, bill, fence):
     first.thaw()
 
     if fence == "on":
-        assert re.fullmatch("failed: ZF00[13]", finish(first, status=1))
+        assert re.match(r"failed: (fencedb: .*)?ZF00[13]", finish(first, status=1))
         with pytest.raises(psycopg.Error, match="not_asserted"):
             db.execute("DELETE FROM invoice")
     else:
@@ -155,6 +220,19 @@ def bill_beside_a_frozen_run(db, bill, fence):
 def test_drizzle(db, run, fence, cents):
     finish(run("drizzle/setup.sql"))
     assert bill_beside_a_frozen_run(db, lambda: run("drizzle/bill.js", 7), fence) == [(7, cents)]
+
+
+@both_ways
+def test_gorm(db, run, built, fence, cents):
+    built("gorm/bill.go")
+    finish(run("gorm/setup.sql"))
+    # A lock on purchase would stop pgx when it prepares the statement, and so before its read.
+    db.execute("CREATE TABLE gate(); ALTER TABLE purchase RENAME TO bought;"
+               " CREATE FUNCTION pass() RETURNS boolean LANGUAGE plpgsql"
+               " AS 'BEGIN PERFORM FROM gate; RETURN true; END';"
+               " CREATE VIEW purchase AS SELECT * FROM bought WHERE pass()")
+    assert bill_beside_a_frozen_run(
+        db, lambda: run("gorm/bill.go", 7), fence, "gate") == [(7, cents)]
 
 
 @both_ways

@@ -28,7 +28,7 @@ FIRST = {
         shardOf""",
     "go": """Session NewSession Session.Lead Session.Acquire Session.Once Session.OncePer
         Session.Join SessionOption WithLease Option WithWait Work Owner Owner.Transact
-        Owner.Assert Owner.Finish Fleet JoinOption ShardWork Shard Error""",
+        Owner.Assert Owner.Finish Transact NativeTx Fleet JoinOption ShardWork Shard Error""",
     "cpp": """Session SessionOptions AcquireOptions Schedule Owner OwnerOptions Database Options
         Transaction Error ErrorKind Detail Cancellation Cancelled Waiting Log""",
 }

@@ -67,9 +67,9 @@ func addValues(groups []*doc.Value, parent string) {
 }
 
 func addType(t *doc.Type) {
-	kind := t.Decl.Specs[0].(*ast.TypeSpec).Type
-	self := entry{Name: t.Name, Signature: "type " + t.Name + " " + source(kind), Text: markdown(t.Doc)}
-	if structure, ok := kind.(*ast.StructType); ok {
+	spec := t.Decl.Specs[0].(*ast.TypeSpec)
+	self := entry{Name: t.Name, Signature: "type " + source(spec), Text: markdown(t.Doc)}
+	if structure, ok := spec.Type.(*ast.StructType); ok {
 		self.Signature = "type " + t.Name + " struct"
 		for _, field := range structure.Fields.List {
 			if field.Names == nil {
