@@ -6,13 +6,14 @@
 #   an owner     _job _before_once _ownership _campaign _transaction _values _block _wrap
 #   a fleet      _roster _tenure _member _work _drainer _balancer
 #   a leader     _overseer
-#   the API      _owner _fleet _session _lead
+#   the API      _owner _async_owner _fleet _session _lead
+from ._async_owner import AsyncOwner
 from ._errors import (Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError,
                       UnknownOutcome)
 from ._extension import load, loadable_path, sql_edition
 from ._fleet import AsyncFleet, AsyncShard, Fleet, Shard
 from ._lead import lead, lead_async
-from ._owner import AsyncOwner, Entry, Owner
+from ._owner import Entry, Owner
 from ._roster import shard_of
 from ._session import AsyncSession, Session
 

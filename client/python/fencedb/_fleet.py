@@ -6,10 +6,11 @@ from functools import partial
 from typing import Any, Callable, ContextManager, Generator, Generic, TypeVar
 
 from ._arguments import Duration, Key
+from ._async_owner import AsyncOwner
 from ._balancer import Balancer
 from ._drainer import Drainer
 from ._member import Member
-from ._owner import AsyncOwner, Base, Connection, Owner, owner_of
+from ._owner import Base, Connection, Owner, owner_of
 from ._roster import shard_of
 from ._runtime import finish
 from ._signals import on_sigterm

@@ -5,6 +5,7 @@ its errors."""
 from __future__ import annotations
 
 import inspect
+import sys
 import threading
 from contextlib import closing, suppress
 from typing import Any, Callable
@@ -51,8 +52,7 @@ class Joined:
             return first(rows)
         text = query.marked.replace("?", "%s")
         if not hasattr(db, "pgconn"):
-            import psycopg2.extensions  # type: ignore[import]
-            with db.cursor(cursor_factory=psycopg2.extensions.cursor) as cursor:
+            with db.cursor(cursor_factory=sys.modules["psycopg2.extensions"].cursor) as cursor:
                 cursor.execute(text, values)
                 return first(cursor.fetchall())
         import psycopg  # plain cursors, whatever factories the connection has

@@ -6,9 +6,10 @@ import inspect
 import math
 from contextlib import suppress
 from functools import partial
-from typing import Any, Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Awaitable, Callable, overload
 
 from ._arguments import Duration, Key
+from ._async_owner import AsyncOwner
 from ._block import leave
 from ._campaign import acquire
 from ._core import Core
@@ -16,10 +17,13 @@ from ._errors import Conflict, Refused, UnknownOutcome, is_misconfigured, passes
 from ._lease import State
 from ._log import describe, summary, warn
 from ._overseer import Overseer, Stuck
-from ._owner import AsyncOwner, Base, Connection, Owner, owner_of
+from ._owner import Base, Connection, Owner, owner_of
 from ._ownership import Ownership
 from ._runtime import Result, Tasks, Threads, finish, now
 from ._signals import Interrupter, on_sigterm
+
+if TYPE_CHECKING:
+    from ._connection import AsyncPsycopg, Psycopg
 
 AGAIN = object()  # the result of a term after which the leader campaigns again
 
@@ -93,6 +97,20 @@ async def reign(core: Core, kind: type[Base], namespace: str, key: Key, work: Ca
         await core.close()
 
 
+@overload
+def lead(connect: Callable[[], Connection], namespace: str, key: Key,
+         work: Callable[[Owner[Connection]], Result], *, lease: Duration = ...,
+         label: str | None = ..., max_hold: Duration | None = ...,
+         max_stall: Duration | None = ..., handle_signals: bool = ...) -> Result | None: ...
+
+
+@overload
+def lead(connect: Callable[[], Psycopg], namespace: str, key: Key,
+         work: Callable[[Owner[Psycopg]], Result], *, lease: Duration = ...,
+         label: str | None = ..., max_hold: Duration | None = ...,
+         max_stall: Duration | None = ..., handle_signals: bool = ...) -> Result | None: ...
+
+
 def lead(connect: Callable[[], Connection], namespace: str, key: Key,
          work: Callable[[Owner[Connection]], Result], *, lease: Duration = 30,
          label: str | None = None, max_hold: Duration | None = None,
@@ -132,6 +150,22 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
             result: Result = finish(reign(core, Owner, namespace, key, work, max_hold, interrupter))
             return result
     return None
+
+
+@overload
+async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
+                     work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *,
+                     lease: Duration = ..., label: str | None = ...,
+                     max_hold: Duration | None = ..., max_stall: Duration | None = ...,
+                     handle_signals: bool = ...) -> Result | None: ...
+
+
+@overload
+async def lead_async(connect: Callable[[], Awaitable[AsyncPsycopg]], namespace: str, key: Key,
+                     work: Callable[[AsyncOwner[AsyncPsycopg]], Awaitable[Result]], *,
+                     lease: Duration = ..., label: str | None = ...,
+                     max_hold: Duration | None = ..., max_stall: Duration | None = ...,
+                     handle_signals: bool = ...) -> Result | None: ...
 
 
 async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,

@@ -3,8 +3,9 @@ from __future__ import annotations
 
 import math
 import threading
-from contextlib import asynccontextmanager, contextmanager
-from typing import Any, AsyncIterator, Awaitable, Callable, Generic, Iterator, NamedTuple, TypeVar
+from contextlib import contextmanager
+from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Generic, Iterator, NamedTuple, TypeVar,
+                    overload)
 
 from . import _sql as sql
 from . import _values
@@ -16,9 +17,12 @@ from ._errors import FenceError, refusal_in
 from ._lease import State
 from ._log import escape
 from ._ownership import Ownership
-from ._runtime import Tasks, Threads, Turn, finish, now
+from ._runtime import Threads, Turn, finish, now
 from ._transaction import Transaction
 from ._wrap import wrap
+
+if TYPE_CHECKING:
+    from ._connection import Psycopg
 
 Connection = TypeVar("Connection")
 Pool = TypeVar("Pool")
@@ -166,8 +170,20 @@ class Owner(Base, Generic[Connection]):
         key (str): The key, as text.
     """
 
+    @overload
     def __init__(self, connect: Callable[[], Connection], namespace: str, key: Key, *,
-                 lease: Duration = 30, wait: Duration | None = None,
+                 lease: Duration = ..., wait: Duration | None = ...,
+                 max_hold: Duration | None = ..., label: str | None = ...,
+                 max_stall: Duration | None = ...) -> None: ...
+
+    @overload
+    def __init__(self: Owner[Psycopg], connect: Callable[[], Psycopg], namespace: str, key: Key, *,
+                 lease: Duration = ..., wait: Duration | None = ...,
+                 max_hold: Duration | None = ..., label: str | None = ...,
+                 max_stall: Duration | None = ...) -> None: ...
+
+    def __init__(self, connect: Callable[[], Connection],  # type: ignore[misc]
+                 namespace: str, key: Key, *, lease: Duration = 30, wait: Duration | None = None,
                  max_hold: Duration | None = None, label: str | None = None,
                  max_stall: Duration | None = None) -> None:
         core = Core(connect, Threads, lease, label, max_stall, single=True)
@@ -335,100 +351,3 @@ class Owner(Base, Generic[Connection]):
             except BaseException as error:
                 raise finish(transaction.abort(error))
             finish(transaction.commit())
-
-
-class AsyncOwner(Base, Generic[Connection]):
-    """`Owner` for asyncio.
-
-    Args:
-        connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
-    """
-
-    def __init__(self, connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key, *,
-                 lease: Duration = 30, wait: Duration | None = None,
-                 max_hold: Duration | None = None, label: str | None = None,
-                 max_stall: Duration | None = None) -> None:
-        core = Core(connect, Tasks, lease, label, max_stall, single=True)
-        self._adopt(Ownership(core, namespace, key, max_hold))
-        self._wait = seconds("wait", wait)
-
-    async def __aenter__(self) -> AsyncOwner[Connection]:
-        await self._enter()
-        return self
-
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._end(self._in_turn(lambda: leave(self._ownership, error), releasing=False))
-
-    async def release(self) -> None:
-        """`Owner.release` for asyncio. It first waits for this owner's call in another task."""
-        await self._end(self._in_turn(self._ownership.give_up, releasing=True))
-
-    async def _in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
-        try:
-            async with self._turn.within(self._patience(releasing)) as in_turn:
-                if not in_turn:
-                    await self._ownership.give_up_in_use()
-                await ending()
-        finally:  # cancelled while it waited for its turn
-            await self._ownership.give_up(at_once=False)
-
-    async def wait_for_loss(self, timeout: Duration | None = None) -> FenceError | None:
-        """`Owner.wait_for_loss` for asyncio."""
-        return await self._ownership.wait_for_loss(timeout)
-
-    async def check(self) -> None:
-        """`Owner.check` for asyncio."""
-        async with self._turn.lock():
-            await self._ownership.check()
-
-    async def assert_on(self, connection: object) -> None:
-        """`Owner.assert_on` for asyncio. It also takes connections of asyncpg, and those of psycopg
-        and SQLAlchemy for asyncio."""
-        await assert_on(self._ownership, connection)
-
-    async def finish(self, connection: object) -> None:
-        """`Owner.finish` for asyncio."""
-        await finish_on(self._ownership, connection)
-
-    async def append(self, payload: bytes | str) -> int:
-        """`Owner.append` for asyncio."""
-        async with self._turn.lock():
-            return await self._ownership.append(as_bytes(payload))
-
-    async def read(self, from_idx: int = 0) -> AsyncIterator[Entry]:
-        """`Owner.read` for asyncio."""
-        while True:
-            async with self._turn.lock():
-                page = await self._page(from_idx)
-            if not page:
-                return
-            for entry in page:
-                yield entry
-            from_idx = page[-1].idx + 1
-
-    async def put(self, name: str, value: bytes | str) -> None:
-        """`Owner.put` for asyncio."""
-        async with self._turn.lock():
-            await _values.put(self._ownership, name, as_bytes(value, "value"))
-
-    async def get(self, name: str) -> bytes | None:
-        """`Owner.get` for asyncio."""
-        async with self._turn.lock():
-            return await _values.get(self._ownership, name)
-
-    async def trim(self, through_idx: int) -> int:
-        """`Owner.trim` for asyncio."""
-        async with self._turn.lock():
-            return await _values.trim(self._ownership, through_idx)
-
-    @asynccontextmanager
-    async def transaction(self) -> AsyncIterator[Connection]:
-        """`Owner.transaction` for asyncio."""
-        async with self._turn.hold():
-            transaction = Transaction(self._ownership)
-            db = (await transaction.begin()).db
-            try:
-                yield db
-            except BaseException as error:
-                raise await transaction.abort(error)
-            await transaction.commit()

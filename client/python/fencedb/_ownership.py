@@ -1,4 +1,4 @@
-"""Calls as the owner of one key. _owner.py offers them with and without asyncio."""
+"""Calls as the owner of one key. _owner.py and _async_owner.py offer them."""
 from __future__ import annotations
 
 import math

@@ -4,20 +4,25 @@ from __future__ import annotations
 import inspect
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
-from typing import Any, AsyncIterator, Awaitable, Callable, Generator, Generic, Iterator
+from typing import (TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Generator, Generic,
+                    Iterator, overload)
 from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
+from ._async_owner import AsyncOwner
 from ._campaign import acquire, claim
 from ._core import Core
 from ._fleet import AsyncShard, Fleet, Joining, Shard, shard_for, start
 from ._job import Calls, Job
 from ._log import describe, warn
 from ._member import Member
-from ._owner import AsyncOwner, Connection, Owner, owner_of
+from ._owner import Connection, Owner, owner_of
 from ._ownership import Ownership
 from ._roster import locate
 from ._runtime import Tasks, Threads, finish
+
+if TYPE_CHECKING:
+    from ._connection import AsyncPsycopg, Psycopg
 
 OnOvertaken = Callable[[int], object]
 """Gets the later tick that made `Session.once` skip a job."""
@@ -59,8 +64,17 @@ class Session(Generic[Connection]):
             without that warning.
     """
 
-    def __init__(self, connect: Callable[[], Connection], lease: Duration = 30,
-                 label: str | None = None, *, max_stall: Duration | None = None) -> None:
+    @overload
+    def __init__(self, connect: Callable[[], Connection], lease: Duration = ...,
+                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
+
+    @overload
+    def __init__(self: Session[Psycopg], connect: Callable[[], Psycopg], lease: Duration = ...,
+                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
+
+    def __init__(self, connect: Callable[[], Connection],  # type: ignore[misc]
+                 lease: Duration = 30, label: str | None = None, *,
+                 max_stall: Duration | None = None) -> None:
         self._core = Core(connect, Threads, lease, label, max_stall)
 
     def __enter__(self) -> Session[Connection]:
@@ -231,8 +245,18 @@ class AsyncSession(Generic[Connection]):
         connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
     """
 
-    def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = 30,
-                 label: str | None = None, *, max_stall: Duration | None = None) -> None:
+    @overload
+    def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = ...,
+                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
+
+    @overload
+    def __init__(self: AsyncSession[AsyncPsycopg], connect: Callable[[], Awaitable[AsyncPsycopg]],
+                 lease: Duration = ..., label: str | None = ..., *,
+                 max_stall: Duration | None = ...) -> None: ...
+
+    def __init__(self, connect: Callable[[], Awaitable[Connection]],  # type: ignore[misc]
+                 lease: Duration = 30, label: str | None = None, *,
+                 max_stall: Duration | None = None) -> None:
         self._core = Core(connect, Tasks, lease, label, max_stall)
 
     async def __aenter__(self) -> AsyncSession[Connection]:

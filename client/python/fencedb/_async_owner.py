@@ -1,0 +1,127 @@
+"""An owner for asyncio."""
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, AsyncIterator, Awaitable, Callable, Generic, overload
+
+from . import _values
+from ._arguments import Duration, Key, seconds
+from ._block import assert_on, finish_on, leave
+from ._core import Core
+from ._errors import FenceError
+from ._owner import Base, Connection, Entry, as_bytes
+from ._ownership import Ownership
+from ._runtime import Tasks
+from ._transaction import Transaction
+
+if TYPE_CHECKING:
+    from ._connection import AsyncPsycopg
+
+
+class AsyncOwner(Base, Generic[Connection]):
+    """`Owner` for asyncio.
+
+    Args:
+        connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
+    """
+
+    @overload
+    def __init__(self, connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key, *,
+                 lease: Duration = ..., wait: Duration | None = ...,
+                 max_hold: Duration | None = ..., label: str | None = ...,
+                 max_stall: Duration | None = ...) -> None: ...
+
+    @overload
+    def __init__(self: AsyncOwner[AsyncPsycopg], connect: Callable[[], Awaitable[AsyncPsycopg]],
+                 namespace: str, key: Key, *, lease: Duration = ..., wait: Duration | None = ...,
+                 max_hold: Duration | None = ..., label: str | None = ...,
+                 max_stall: Duration | None = ...) -> None: ...
+
+    def __init__(self, connect: Callable[[], Awaitable[Connection]],  # type: ignore[misc]
+                 namespace: str, key: Key, *, lease: Duration = 30, wait: Duration | None = None,
+                 max_hold: Duration | None = None, label: str | None = None,
+                 max_stall: Duration | None = None) -> None:
+        core = Core(connect, Tasks, lease, label, max_stall, single=True)
+        self._adopt(Ownership(core, namespace, key, max_hold))
+        self._wait = seconds("wait", wait)
+
+    async def __aenter__(self) -> AsyncOwner[Connection]:
+        await self._enter()
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._end(self._in_turn(lambda: leave(self._ownership, error), releasing=False))
+
+    async def release(self) -> None:
+        """`Owner.release` for asyncio. It first waits for this owner's call in another task."""
+        await self._end(self._in_turn(self._ownership.give_up, releasing=True))
+
+    async def _in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
+        try:
+            async with self._turn.within(self._patience(releasing)) as in_turn:
+                if not in_turn:
+                    await self._ownership.give_up_in_use()
+                await ending()
+        finally:  # cancelled while it waited for its turn
+            await self._ownership.give_up(at_once=False)
+
+    async def wait_for_loss(self, timeout: Duration | None = None) -> FenceError | None:
+        """`Owner.wait_for_loss` for asyncio."""
+        return await self._ownership.wait_for_loss(timeout)
+
+    async def check(self) -> None:
+        """`Owner.check` for asyncio."""
+        async with self._turn.lock():
+            await self._ownership.check()
+
+    async def assert_on(self, connection: object) -> None:
+        """`Owner.assert_on` for asyncio. It also takes connections of asyncpg, and those of psycopg
+        and SQLAlchemy for asyncio."""
+        await assert_on(self._ownership, connection)
+
+    async def finish(self, connection: object) -> None:
+        """`Owner.finish` for asyncio."""
+        await finish_on(self._ownership, connection)
+
+    async def append(self, payload: bytes | str) -> int:
+        """`Owner.append` for asyncio."""
+        async with self._turn.lock():
+            return await self._ownership.append(as_bytes(payload))
+
+    async def read(self, from_idx: int = 0) -> AsyncIterator[Entry]:
+        """`Owner.read` for asyncio."""
+        while True:
+            async with self._turn.lock():
+                page = await self._page(from_idx)
+            if not page:
+                return
+            for entry in page:
+                yield entry
+            from_idx = page[-1].idx + 1
+
+    async def put(self, name: str, value: bytes | str) -> None:
+        """`Owner.put` for asyncio."""
+        async with self._turn.lock():
+            await _values.put(self._ownership, name, as_bytes(value, "value"))
+
+    async def get(self, name: str) -> bytes | None:
+        """`Owner.get` for asyncio."""
+        async with self._turn.lock():
+            return await _values.get(self._ownership, name)
+
+    async def trim(self, through_idx: int) -> int:
+        """`Owner.trim` for asyncio."""
+        async with self._turn.lock():
+            return await _values.trim(self._ownership, through_idx)
+
+    @asynccontextmanager
+    async def transaction(self) -> AsyncIterator[Connection]:
+        """`Owner.transaction` for asyncio."""
+        async with self._turn.hold():
+            transaction = Transaction(self._ownership)
+            db = (await transaction.begin()).db
+            try:
+                yield db
+            except BaseException as error:
+                raise await transaction.abort(error)
+            await transaction.commit()
