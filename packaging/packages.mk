@@ -17,8 +17,9 @@ DEB_MAJORS = $(patsubst /usr/include/postgresql/%/server/postgres.h,%, \
 stage = rm -rf $(1) && mkdir -p $(1) $(PACKAGES) && \
   tar -c --mode=u+w,go=rX --exclude=node_modules --exclude=__pycache__ --exclude='*.egg-info' \
     $(addprefix --exclude=fence.,so dylib dll) $(SOURCE_TREE) | tar -xp -C $(1)
-SOURCE_TREE := CHANGELOG.md CONTRIBUTING.md LICENSE Makefile README.md SECURITY.md package.json pyproject.toml \
-  setup.py fence.sql bench client core docs examples migrations packaging pg_ext regress scripts sql sqlite_ext
+SOURCE_TREE := CHANGELOG.md CONTRIBUTING.md LICENSE MANIFEST.in Makefile README.md SECURITY.md package.json \
+  pyproject.toml setup.py fence.sql bench client core docs examples migrations packaging pg_ext regress scripts \
+  sql sqlite_ext
 describe = sed -e 's|@VERSION@|$(VERSION)|; s|@MAINTAINER@|$(MAINTAINER)|' \
   -e "s|@DATE@|$$(date -uR -r $(CURDIR)/CHANGELOG.md)|"
 # The tools run make themselves, which must not inherit this one's variables.

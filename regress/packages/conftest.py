@@ -5,6 +5,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
+import sources
 from commands import BUILD
 from packages.installers import PG_CONFIG, VERSION, run
 from pgserver import TOP, Server
@@ -32,12 +33,7 @@ def folder(outside):
 
 @pytest.fixture(scope="session")
 def repository(outside):
-    """The working tree as it is now, committed."""
-    copy = shutil.copytree(TOP, outside / "repository", symlinks=True,
-                           ignore=lambda at, _: [".git", "build"] if Path(at) == TOP else [])
-    run("sh", "-ec", "git init -q; git add .; git -c user.name=test -c user.email=test@test.invalid"
-        " commit -qm copy", cwd=copy)
-    return copy
+    return sources.commit_copy(outside / "repository")
 
 
 @pytest.fixture(scope="session")

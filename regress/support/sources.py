@@ -1,5 +1,6 @@
 """Finds the project's files, without git, so that the checks also work in the source archive."""
 import os
+import subprocess
 from pathlib import Path
 
 from pgserver import TOP
@@ -32,3 +33,13 @@ def released() -> set[str]:
 def new(*suffixes: str) -> list[str]:
     """Those of files() that are not exempt."""
     return sorted(set(files(*suffixes)) - released())
+
+
+def commit_copy(folder: Path) -> Path:
+    """Makes the folder a git repository whose one commit has the working tree as it is now."""
+    folder.mkdir(exist_ok=True)
+    for command in (["init", "-q"], [f"--work-tree={TOP}", "add", "--all"],
+                    ["commit", "-qm", "copy"], ["reset", "-q", "--hard"]):
+        subprocess.run(["git", "-C", folder, "-c", "user.name=test", "-c",
+                        "user.email=test@test.invalid", *command], check=True)
+    return folder

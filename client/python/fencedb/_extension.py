@@ -28,7 +28,9 @@ def loadable_path() -> str:
     if not path.exists():
         raise SetupError("fencedb was installed without its SQLite extension; reinstall fencedb"
                          " from the wheel for this platform, or from source with a C++ compiler,"
-                         " make and SQLite's headers")
+                         " make and SQLite's headers, and without FENCE_SQLITE=no. uv and pip can"
+                         " reuse the earlier build from their cache, so give them"
+                         " --force-reinstall --no-cache-dir")
     return str(path)
 
 
