@@ -34,12 +34,11 @@ class Pip:
     on_sqlite = {"psycopg.connect": "lambda: __import__('sqlite3').connect('app.db')", "%s": "?"}
 
     def __init__(self, folder, inside=()):
-        # The system's packages supply pip and the driver; Debian's wheels stand in for PyPI.
-        run(*inside, "/usr/bin/python3", "-m", "venv", "--system-site-packages", "--without-pip",
-            "venv", cwd=folder)
         python = folder / "venv/bin/python"
-        self.install = [*inside, python, "-m", "pip", "install", "--no-index", "--no-cache-dir",
-                        "--find-links=/usr/share/python-wheels"]
+        # A bare root has the same Python, but no way to PyPI.
+        run("/usr/bin/python3", "-m", "venv", "venv", cwd=folder)
+        run(python, "-m", "pip", "install", "psycopg[binary]", cwd=folder)
+        self.install = [*inside, python, "-m", "pip", "install", "--no-cache-dir"]
         self.run = [*inside, python]
         self.programs = python.parent
         self.job = [*self.run, shutil.copy(HERE / "job.py", folder)]
