@@ -13,6 +13,7 @@ import re
 import select
 import shlex
 import subprocess
+import sys
 import termios
 import time
 from collections import namedtuple
@@ -21,7 +22,6 @@ from pathlib import Path
 import transcript
 
 TOP = Path(__file__).resolve().parents[2]
-PYTHON = "/usr/bin/python3"
 LONGEST = 60  # seconds that one block may take
 
 Session = namedtuple("Session", "language line text printed")  # printed: of python only
@@ -110,7 +110,7 @@ def squeeze(transcript):
 
 def run_python(session, server, folder):
     """What the program prints, errors included."""
-    done = subprocess.run([PYTHON, "-c", session.text], cwd=folder,
+    done = subprocess.run([sys.executable, "-c", session.text], cwd=folder,
                           env={**server.environment(), **transcript.packages()},
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, timeout=LONGEST, check=False)

@@ -222,6 +222,7 @@ def test_drizzle(db, run, fence, cents):
     assert bill_beside_a_frozen_run(db, lambda: run("drizzle/bill.js", 7), fence) == [(7, cents)]
 
 
+@pytest.mark.with_newest
 @both_ways
 def test_gorm(db, run, built, fence, cents):
     built("gorm/bill.go")
@@ -251,7 +252,8 @@ def test_sqlalchemy_and_alembic(db, run, fence, cents):
         db, lambda: run("sqlalchemy_alembic/bill.py", 7), fence) == [(7, cents)]
 
 
-@pytest.mark.parametrize("fence, fees", [("off", 2), ("on", 1)])
+@pytest.mark.parametrize("fence, fees", [
+    ("off", 2), pytest.param("on", 1, marks=pytest.mark.with_newest)])
 def test_a_scheduled_job_on_three_hosts(db, run, fees):
     def host(day="2030-01-01"):
         return run("scheduled_job/charge.py", day)
@@ -319,6 +321,7 @@ def django_project(request, start, tmp_path):
         server.sql(f"DROP DATABASE {name} WITH (FORCE)")
 
 
+@pytest.mark.with_newest
 def test_djangos_own_suite_passes(project):
     for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
         finish(suite := project.manage("runs_owner", "test", "runs", *options))
@@ -348,6 +351,7 @@ def cancel_the_run_of_a_frozen_worker(project, document, in_a_request=False):
     return finish(worker), project.runs()[-1]
 
 
+@pytest.mark.with_newest
 def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, tmp_path):
     finish(project.manage("runs_owner", "migrate", "runs", "0002"))
     # Negative IDs leave 1 for the next rows, with or without a sequence.
@@ -374,7 +378,8 @@ def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
 
 @pytest.mark.parametrize("project, fence, outcome", [
     ("extension", "off", ('{"state": "done"}', ("done", 3))),
-    ("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0))),
+    pytest.param("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0)),
+                 marks=pytest.mark.with_newest),
     ("SQL edition", "on", ('{"refused": "ZF003"}', ("cancelled", 0)))], indirect=["project"])
 def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcome):
     project.variables["FENCE"] = fence

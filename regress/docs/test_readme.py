@@ -65,6 +65,7 @@ def test_the_first_screen_has_the_commands_and_a_short_example():
     assert len(blocks["python"].splitlines()) <= 16 and "refused" in blocks["text"]
 
 
+@pytest.mark.with_newest
 @pytest.mark.slow
 def test_the_first_program_is_refused_and_releases_its_key(set_up, run):
     shown, = re.findall(r"```text\n(.*?)```", README.read_text(encoding="utf-8"), re.S)

@@ -135,8 +135,8 @@ def has_succeeded(host):
 
 @pytest.mark.parametrize("make, fault", [
     pytest.param(make, fault, id=f"{make.__name__}-{fault}",
-                 marks=[] if (make, fault) in {(crontab, "hangs"), (apscheduler, "fails")}
-                 else pytest.mark.long)
+                 marks={(crontab, "hangs"): [], (apscheduler, "fails"): pytest.mark.with_newest}
+                 .get((make, fault), pytest.mark.long))
     for make in (crontab, program, apscheduler, readme, billing)
     for fault in ("hangs", "fails", "is killed")])
 def test_one_of_two_other_hosts_repeats_the_run(page_server, deploy, make, fault):

@@ -7,7 +7,6 @@ import importlib.util
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -16,6 +15,7 @@ import pytest
 import variant
 from commands import succeed
 from databases import answer, code_of, open_database
+from drivers.jars import jar
 from log_file import new_writer
 from node_modules import node_path
 from pghost import LOOPBACK, free_port
@@ -24,7 +24,6 @@ from program import LONGEST, wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
 HERE = Path(__file__).resolve().parent
-JDBC = Path("/usr/share/java/postgresql.jar")
 # Read as bytea, \\ would become one backslash and \" would be a syntax error.
 TEXT = r'{"path": "C:\\café", "quote": "\"it' "'" r's\"\n"}'
 
@@ -37,9 +36,7 @@ def python(module, *more, program=None):
 
 
 def jdbc(program="programs/WithJdbc.java"):
-    if not (shutil.which("javac") and JDBC.exists()):
-        pytest.skip("a JDK or the JDBC driver is not installed; run `scripts/deps drivers`")
-    return ["java", "-cp", JDBC, HERE / program]
+    return ["java", "-cp", jar("postgresql"), HERE / program]
 
 
 def node(program):
@@ -52,6 +49,13 @@ POSTGRESQL = {"psycopg3": lambda: python("psycopg"), "psycopg2": lambda: python(
               "node-postgres": lambda: node("with_node_postgres.js")}
 SQLITE = {"python": lambda: python("sqlite3"),
           "better-sqlite3": lambda: node("with_better_sqlite3.js")}
+
+
+def each(drivers):
+    """Node's drivers come from npm, so they have no second set."""
+    return pytest.mark.parametrize("driver", [
+        name if name in ("node-postgres", "better-sqlite3")
+        else pytest.param(name, marks=pytest.mark.with_newest) for name in drivers])
 
 
 def make_accounts(database):
@@ -83,7 +87,7 @@ def server_with_a_port():
         yield server
 
 
-@pytest.mark.parametrize("driver", POSTGRESQL)
+@each(POSTGRESQL)
 def test_postgresql(tcp_server, driver):
     command = POSTGRESQL[driver]()
     tcp_server.sql("DROP DATABASE fence WITH (FORCE)", database="postgres")
@@ -112,7 +116,7 @@ def migration(driver):
     return [*python(*modules, program="edition/migrate.py"), modules[0]]
 
 
-@pytest.mark.parametrize("driver", POSTGRESQL)
+@each(POSTGRESQL)
 def test_sql_edition(managed_server, driver, start):
     """A program in edition/ installs it in a transaction that it rolls back, and in one that it
     commits. Then it appends in autocommit, and loses the key between the row and the commit."""
@@ -168,7 +172,7 @@ def test_the_script_has_nothing_that_a_migration_tool_would_replace():
 
 # In WAL mode better-sqlite3 defaults to synchronous = NORMAL, where a commit is not flushed.
 @pytest.mark.parametrize("journal", ["DELETE", "WAL"])
-@pytest.mark.parametrize("driver", SQLITE)
+@each(SQLITE)
 @pytest.mark.parametrize("engine", ["sqlite"])
 def test_sqlite(place, database, driver, journal):
     command = SQLITE[driver]()
@@ -189,7 +193,7 @@ def test_the_guide_finds_the_code_as_the_programs_do():
 
 def test_the_java_leader(tcp_server, start, tmp_path):
     folder, server = variant.TOP / "examples/postgresql/leader", tcp_server
-    java = jdbc()[:2]
+    driver = jar("postgresql")
     succeed("javac", "-Xlint:all", "-Werror", "-d", tmp_path, folder / "Scheduler.java")
     server.sql("DROP DATABASE fence WITH (FORCE)", database="postgres")
     server.create_database()
@@ -197,7 +201,7 @@ def test_the_java_leader(tcp_server, start, tmp_path):
     server.set_password("scheduler")
 
     def scheduler(name, lease):
-        return start(*java, f"{JDBC}:{tmp_path}", "Scheduler", name,
+        return start("java", "-cp", f"{driver}:{tmp_path}", "Scheduler", name,
                      server.tcp_variables("scheduler")["JDBC_URL"], lease)
 
     def terms():

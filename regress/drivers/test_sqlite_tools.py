@@ -1,14 +1,14 @@
 """APSW, sqlite-jdbc and Drizzle on a file with Fence, used as docs/guide/drivers.md says."""
 import contextlib
-import shutil
+import sys
 from pathlib import Path
 
 import pytest
 from commands import run, succeed
+from drivers.jars import jar
 from fenced_file import EXTENSION, OWNER, connect
 from node_modules import link_modules
 
-JDBC = Path("/usr/share/java/sqlite-jdbc.jar")
 REFUSED = f"SELECT fence_assert('jobs', 7, 1, '{OWNER}')"
 
 
@@ -19,25 +19,19 @@ def fenced(tmp_path):
         yield db
 
 
-@pytest.mark.parametrize("swallowed", [False, True])
-def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path, swallowed):
-    apsw = pytest.importorskip("apsw", reason="apsw is not installed; run `scripts/deps drivers`")
-    with contextlib.closing(apsw.Connection(str(tmp_path / "app.db"))) as connection:
-        connection.enableloadextension(True)
-        connection.loadextension(EXTENSION)
-        with pytest.raises(apsw.AuthError, match="ZF009" if swallowed else "ZF003"), connection:
-            connection.execute("INSERT INTO note VALUES ('refused')")
-            with contextlib.suppress(*[apsw.AuthError] * swallowed):
-                connection.execute(REFUSED)
-        with connection:
-            connection.execute("INSERT INTO note VALUES ('later')")
-    assert db.execute("SELECT * FROM note").fetchall() == [("later",)]
+@pytest.mark.with_newest
+def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path):
+    """In its own process, because the APSW of PyPI has another copy of SQLite than this one."""
+    pytest.importorskip("apsw", reason="apsw is not installed; run `scripts/deps drivers`")
+    output = succeed(sys.executable, Path(__file__).with_name("with_apsw.py"),
+                     tmp_path / "app.db", EXTENSION, REFUSED)
+    assert output.split() == ["ZF003", "ZF009"]
+    assert db.execute("SELECT * FROM note").fetchall() == [("later",)] * 2
 
 
+@pytest.mark.with_newest
 def test_jdbc_lists_columns_once_fence_is_loaded_and_needs_begin_after_zf009(db, tmp_path):
-    if not (shutil.which("javac") and JDBC.exists()):
-        pytest.skip("a JDK or sqlite-jdbc is not installed; run `scripts/deps drivers`")
-    output = succeed("java", "-cp", JDBC, Path(__file__).with_name("SqliteJdbc.java"),
+    output = succeed("java", "-cp", jar("sqlite-jdbc"), Path(__file__).with_name("SqliteJdbc.java"),
                      tmp_path / "app.db", EXTENSION, REFUSED)
     assert output.splitlines() == ["false true ZF003 false", "false true ZF003 true"]
     assert db.execute("SELECT * FROM note").fetchall() == [("false",)]

@@ -84,6 +84,7 @@ def test_an_upgrade_is_enough_for_a_table_that_0_4_0_has_protected(sql_server):
         assert after(database, f"{FIRST}; {REPLACE_STATE['swap']}", STEAL) == "ZF005"
 
 
+@pytest.mark.with_newest
 def test_a_django_migration_that_alters_three_fields(database):
     pytest.importorskip("django")
     database.execute(INSTALLER, FIRST)

@@ -1,5 +1,8 @@
 """SQLite if SQLITE names a file, and otherwise the PostgreSQL of the PG variables."""
+# mypy: disable-error-code=import
 import os
+
+import django
 
 database: dict[str, object]
 if "SQLITE" in os.environ:
@@ -7,6 +10,9 @@ if "SQLITE" in os.environ:
     # the session's connections cannot see a database in memory.
     database = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SQLITE"],
                 "TEST": {"NAME": os.environ["SQLITE"] + ".test"}}
+    # After a plain BEGIN, the write that follows an assertion can fail with SQLITE_BUSY.
+    if django.VERSION >= (5, 1):
+        database["OPTIONS"] = {"transaction_mode": "IMMEDIATE"}
 else:
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"],
                 "ATOMIC_REQUESTS": True,

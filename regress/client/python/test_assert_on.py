@@ -9,7 +9,7 @@ import pytest
 from client.python.applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE, django_on
 from client.python.either import do, fencedb, in_loop, inside, leases, stored, tick
 
-pytestmark = pytest.mark.expects_in_log("fence terminated process")
+pytestmark = [pytest.mark.with_newest, pytest.mark.expects_in_log("fence terminated process")]
 
 SOME = [("sqlite", "django"), ("postgresql", "django"), ("sql", "asyncpg")]
 DEPOSIT = "INSERT INTO account VALUES (7, 100)"

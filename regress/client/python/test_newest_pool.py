@@ -1,8 +1,8 @@
 """psycopg_pool 3.3, where close() can return a connection to its pool. Debian's is older."""
 import subprocess
+import sys
 
 import pytest
-import variant
 from client.python.either import PACKAGE
 from program import LONGEST
 
@@ -31,10 +31,8 @@ asyncio.run(main(pools.AsyncConnectionPool, fencedb.AsyncSession))
 """
 
 
+@pytest.mark.newest
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_the_pool_gets_no_connection_back_that_fence_has_changed(place):
-    python = variant.built("python/bin/python3")
-    if not list(variant.built("python/conda-meta").glob("psycopg-pool-*")):
-        pytest.skip(f"{python} lacks psycopg_pool 3.3; run `scripts/deps ci`")
-    assert subprocess.check_output([python, "-B", "-c", PROGRAM, place[1]], env=PACKAGE, text=True,
-                                   timeout=LONGEST) == "False 5\n" * 6
+    assert subprocess.check_output([sys.executable, "-B", "-c", PROGRAM, place[1]], env=PACKAGE,
+                                   text=True, timeout=LONGEST) == "False 5\n" * 6

@@ -65,8 +65,9 @@ sys.exit(os.wait()[1])""", takes_orders=True)
 def test_a_child_takes_its_own_locks_on_a_sqlite_file(start, tmp_path):
     """Without them, the parent's last close would delete the write-ahead log under the child."""
     program = start(sys.executable, "-c", """
-import gc, os, sqlite3, sys, fencedb
+import gc, os, sqlite3, sys, warnings, fencedb
 from concurrent.futures import ThreadPoolExecutor
+warnings.filterwarnings("ignore", ".* use of fork")
 fencedb.load(db := sqlite3.connect(sys.argv[1]))
 db.executescript("PRAGMA journal_mode = WAL; SELECT fence_install()").connection.close()
 session = fencedb.Session(lambda: sqlite3.connect(sys.argv[1]))

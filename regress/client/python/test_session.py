@@ -103,7 +103,7 @@ def test_a_later_transaction_waits_for_the_busy_timeout(place, database, joins):
     """The thread's first transaction has ended, so it is not what locks the file."""
     db, other = (sqlite3.connect(place[1], isolation_level=None, check_same_thread=False)
                  for _ in range(2))
-    with fencedb.Owner(lambda: sqlite3.connect(place[1], LONGEST), "bank", 7) as owner:
+    with fencedb.Owner(lambda: sqlite3.connect(place[1], timeout=LONGEST), "bank", 7) as owner:
         with owner.transaction():
             pass
         if joins:

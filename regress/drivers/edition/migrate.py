@@ -64,7 +64,7 @@ def with_alembic():
     try:
         db.scalar(text(APPEND.replace("?", ":payload")), {"payload": "late"})
     except exc.DBAPIError as error:
-        print(error.orig.pgcode)
+        print(error.orig.diag.sqlstate)
 
 
 if sys.argv[1] == "alembic":

@@ -20,5 +20,5 @@ with Session(create_engine("postgresql://")) as db:
     try:
         db.execute(select(fence.fence_check(*owner)))
     except DBAPIError as error:
-        print(error.orig.pgcode, error.orig.diag.message_detail, flush=True)
+        print(error.orig.diag.sqlstate, error.orig.diag.message_detail, flush=True)
 sys.stdout.buffer.write(payload)

@@ -5,6 +5,7 @@ import os
 import sqlite3
 from typing import Any
 
+import django
 import fencedb
 from django.db import connection
 from django.db.backends.signals import connection_created
@@ -41,7 +42,6 @@ def call(function: str, *arguments: object) -> None:
 def prepare_sqlite(connection: Any, **_: object) -> None:
     if connection.vendor == "sqlite":
         fencedb.load(connection.connection)
-        # After a plain BEGIN, the write that follows an assertion can fail with SQLITE_BUSY.
-        # From Django 5.1, set the option "transaction_mode" instead.
-        connection._start_transaction_under_autocommit = (
-            lambda: connection.cursor().execute("BEGIN IMMEDIATE"))
+        if django.VERSION < (5, 1):  # it lacks the option "transaction_mode" of settings.py
+            connection._start_transaction_under_autocommit = (
+                lambda: connection.cursor().execute("BEGIN IMMEDIATE"))
