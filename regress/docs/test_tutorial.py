@@ -1,4 +1,6 @@
 """docs/tutorial.md prints what it shows, for a reader who is no superuser."""
+import sys
+
 import readme_leader
 import transcript
 from program import LONGEST
@@ -48,7 +50,7 @@ def test_the_tutorial(start, tmp_path):
         server.sql(ADMIN)
         reader = Reader(start, tmp_path, {
             **server.variables(), **transcript.packages(), "PGUSER": "admin", "PSQLRC": "/dev/null",
-            "PATH": f"{server.bindir}:/usr/bin:/bin"})
+            "PATH": f"{server.bindir}:{sys.prefix}/bin:/usr/bin:/bin"})
         reader.run_until_a_worker()
 
         a = reader.start_worker()

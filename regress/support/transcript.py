@@ -12,12 +12,12 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 from collections import namedtuple
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 PAGES = [TOP / "README.md", *sorted((TOP / "docs").rglob("*.md"))]
-PYTHON = "/usr/bin/python3"
 LONGEST = 60  # seconds that one session may take
 
 Session = namedtuple("Session", "language line text printed")  # printed: of js only
@@ -100,7 +100,7 @@ def run_python(document, folder):
     source = Path(folder, "session.txt")
     texts = [s.text for s in sessions(document) if s.language == "pycon"]
     source.write_text("\n\n".join(texts), encoding="utf-8")
-    done = subprocess.run([PYTHON, "-m", "doctest", source.name], cwd=folder,
+    done = subprocess.run([sys.executable, "-m", "doctest", source.name], cwd=folder,
                           env=environment(folder), capture_output=True, text=True, timeout=LONGEST,
                           check=False)
     return done.stdout + done.stderr

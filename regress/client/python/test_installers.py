@@ -60,11 +60,11 @@ def test_the_source_archive_installs_without_sqlite_and_then_as_the_error_says(r
                                                                                tmp_path):
     succeed(UV, "venv", "--python=/usr/bin/python3", shell["VIRTUAL_ENV"], env=shell)
     without = {**shell, "FENCE_SQLITE": "no"}
-    succeed(UV, "build", repository, "--python=/usr/bin/python3", "--out-dir", tmp_path, env=without)
+    succeed(UV, "build", repository, "--out-dir", tmp_path, env=without)
     archive, = tmp_path.glob("*.tar.gz")
     install = UV, "pip", "install", archive
     succeed(*install, env=without)
-    shell["CXXFLAGS"] = "-O0"  # compiles in less than half the time
+    shell["CXXFLAGS"] = "-O0"  # which compiles faster
     succeed(*install, "--reinstall", env=shell)
 
     status, error = run("python3", "-c", LOAD, env=shell)

@@ -49,7 +49,8 @@ def test_it_campaigns_again_after_errors_that_a_library_has_wrapped(place, datab
             database.rows("SELECT fence_depose('bank', '7')")
             raise OrmError
         if owner.epoch == 2 and engine == "sqlite":
-            with contextlib.closing(sqlite3.connect(place[1], timeout=0, isolation_level=None)) as db:
+            with contextlib.closing(sqlite3.connect(place[1], timeout=0,
+                                                    isolation_level=None)) as db:
                 fencedb.load(db)
                 db.execute("BEGIN")
                 database.rows("BEGIN IMMEDIATE")

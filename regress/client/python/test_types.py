@@ -72,7 +72,8 @@ def test_right_uses_pass_and_wrong_ones_do_not(tmp_path):
 
 @pytest.mark.parametrize("function", [
     fencedb.Session.__init__, fencedb.AsyncSession.__init__, fencedb.Owner.__init__,
-    fencedb.AsyncOwner.__init__, fencedb.lead, fencedb.lead_async], ids=lambda one: one.__qualname__)
+    fencedb.AsyncOwner.__init__, fencedb.lead, fencedb.lead_async],
+    ids=lambda one: one.__qualname__)
 def test_both_overloads_have_every_parameter(function):
     """mypy would not notice one that only the implementation has."""
     def parameters(one):
