@@ -96,6 +96,7 @@ def upgrade():
 """
 
 
+@pytest.mark.with_newest
 @on("SQLite", "SQL edition", EXTENSION)
 def test_alembics_autogenerate_finds_only_the_users_change(project):
     def alembic(*words):
@@ -141,6 +142,7 @@ class Protection(TestCase):
 """
 
 
+@pytest.mark.with_newest
 @on("SQL edition", EXTENSION)
 def test_djangos_migration_protects_the_database_and_the_test_database(project):
     def manage(*words):
