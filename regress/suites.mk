@@ -51,7 +51,7 @@ $(BUILD)/regress/stress/fuzz/error_fuzz: $(patsubst %,$(BUILD)/obj/client/client
 # ---- running them ----------------------------------------------------------
 
 export FENCE_EXTENSION = $(abspath $(BUILD))/sqlite/fence.so
-export FENCE_FUZZ_STEPS ?= 8000
+export FENCE_FUZZ_STEPS ?= $(or $(call with_cuts,4000),8000)
 # Tests start Python thousands of times, so it keeps what it compiles, outside the sources.
 export PYTHONPYCACHEPREFIX ?= $(CURDIR)/build/pycache
 unexport PYTHONDONTWRITEBYTECODE
@@ -60,7 +60,7 @@ QUIETLY = $(MAKE) --no-print-directory -s -j$(JOBS)
 # Many tests wait for a lease or a process, so there are more workers than cores. The tests of a
 # file stay with one worker (support/schedule.py), and each worker has one server that they share.
 WORKERS := $(if $(filter 1,$(JOBS)),2,3)
-WAITING_WORKERS := $(if $(filter 1,$(JOBS)),2,4)
+WAITING_WORKERS := $(if $(filter 1,$(JOBS)),3,6)
 # .ci/run sets CUTS=yes, to leave out what support/cuts.py names and what another target repeats.
 with_cuts = $(if $(filter yes,$(CUTS)),$(1))
 # $(call pytest,NAME): its results count as NAME of the target that runs it.
@@ -88,7 +88,7 @@ EVERY_SUITE := $(SUITES:%=regress/%)
 check: built  ## while you work: every feature, each client, lint; 5 min
 	@$(call pytest,quick) -m quick $(EVERY_SUITE)
 
-## .ci/run: for a pull request: adds slow tests and sanitizers; 70 min
+## .ci/run: for a pull request: adds slow tests and sanitizers; 50 min
 CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major
 
 ## check-SUITE: the quick and slow tests in regress/SUITE, or GROUP=long
@@ -101,8 +101,9 @@ lint: built
 
 # The slow GoogleTest cases run in check-sanitize.
 UNDER_ASSERTS := with_asserts and not sql_edition
-SLOW = slow and (plain_build or not gtest) $(call with_cuts,and not with_asan and not ($(UNDER_ASSERTS)))
-STRESS_SECONDS ?= 8
+ON_ANOTHER_BUILD := with_asan or every_major or $(UNDER_ASSERTS)
+SLOW = slow and (plain_build or not gtest) $(call with_cuts,and not ($(ON_ANOTHER_BUILD)))
+STRESS_SECONDS ?= $(or $(call with_cuts,5),8)
 check-slow: export STRESS_SECONDS := $(STRESS_SECONDS)
 check-slow: all-built
 	@$(call pytest,slow) -n $(WAITING_WORKERS) -m '$(SLOW) or examples' $(EVERY_SUITE)
@@ -130,7 +131,8 @@ check-majors check-newest-major: built
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
 	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg sql-edition && \
-	  $(call pytest,pg$$major) -m 'majors or every_major and ($(GROUP))' $(EVERY_SUITE) || status=1; \
+	  $(call pytest,pg$$major) -n $(WAITING_WORKERS) -m 'majors or every_major and ($(GROUP))' \
+	    $(EVERY_SUITE) || status=1; \
 	done; exit $$status
 
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.
@@ -193,8 +195,8 @@ check-sanitize check-long-sanitize: all-built
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
 	  $(addprefix $(BUILD)/asan/,client/fence regress/core regress/sqlite regress/client) sqlite
 	@export FENCE_COMMAND=$(ASAN)/client/fence; \
-	  $(call pytest,asan) --programs=$(ASAN) -m '(gtest and not plain_build or with_asan) and ($(GROUP))' \
-	    regress/client regress/sqlite regress/core
+	  $(call pytest,asan) -n $(WAITING_WORKERS) --programs=$(ASAN) \
+	    -m '(gtest and not plain_build or with_asan) and ($(GROUP))' regress/client regress/sqlite regress/core
 
 # Its run time is linked into the program and serves the library that this loads: clang 14's
 # does not start as a library.

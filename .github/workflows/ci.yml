@@ -18,17 +18,18 @@ env:
 
 jobs:
   check:
-    name: ${{ matrix.part || '.ci/run' }}
+    name: ${{ matrix.part }}
     strategy:
       fail-fast: false
       matrix:
-        # The empty part is .ci/run itself. Weekly and on a tag, the others make up `make check-all`.
+        # The first three make up .ci/run. Weekly and on a tag, all make up `make check-all`.
         part: >-
-          ${{ fromJSON((github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
-          '["", "check-mutations", "check-long-tidy", "check-long-scenes", "check-ha", "check-long",
+          ${{ fromJSON(format('["check check-tidy check-sanitize", "check-slow",
+          "check-asserts check-newest-major check-newest-libraries"{0}]',
+          (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
+          ', "check-mutations", "check-long-tidy", "check-long-scenes", "check-ha", "check-long",
           "check-long-sanitize", "check-majors", "check-platforms", "check-threads", "check-model",
-          "check-fuzz", "check-packages"]'
-          || '[""]') }}
+          "check-fuzz", "check-packages"' || '')) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
@@ -37,7 +38,9 @@ jobs:
       # PostgreSQL and the differential test use /dev/shm, which has 64 MB by default.
       # Tests read /proc of servers that run as another user, which takes SYS_PTRACE.
       # The soak and the empty Debian for the packages need namespaces of their own.
-      options: --init --shm-size=1g --cap-add=SYS_PTRACE ${{ matrix.part && '--privileged' }}
+      options: >-
+        --init --shm-size=1g --cap-add=SYS_PTRACE
+        ${{ (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) && '--privileged' || '' }}
     steps:
       # Without git, the checkout is an archive with no history. It belongs to the runner's user.
       - name: Install git
@@ -49,7 +52,7 @@ jobs:
         with:
           fetch-depth: 0  # tests build earlier releases from the history
           persist-credentials: false
-      # Debian has no micromamba. scripts/deps needs it for other PostgreSQL majors and Pythons.
+      # Debian has no micromamba. scripts/deps needs it for other PostgreSQL majors, Pythons and Go.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

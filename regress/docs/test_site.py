@@ -152,6 +152,7 @@ def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_
     assert query.lower() in browser.find_element("tag name", "article").text.lower()
 
 
+@pytest.mark.long
 def test_no_page_is_wider_than_a_phone(browser, site):
     """Each page is shown in a frame without its scripts, which would double the time."""
     index = json.loads((SITE / "search/search_index.json").read_text())

@@ -1,12 +1,14 @@
 """The tests that `.ci/run` leaves to `make check-all`. See "Cuts" in ../README.md."""
 import collections
 import hashlib
+import re
 import shlex
 from fnmatch import fnmatch
 from typing import Any, Generator, NamedTuple, Optional
 
 import changes
 import pytest
+import release
 from pgserver import TOP
 
 
@@ -35,6 +37,8 @@ FEATURES = RECORD_LOCKS, SHARD_SPACES
 SCENES_OF_ASYNCIO = ("test_stalls.py", "test_fleet_shards.py", "test_ownership.py",
                      "test_errors.py")
 MOST_UNSAMPLED, SAMPLE = 6, 3
+OLDER_RELEASE = re.compile("|".join(one.replace(".", "[._]") for one in release.VERSIONS[:-1]))
+NEVER_CUT = "conformance/test_conformance.py"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -63,13 +67,33 @@ def repeats_a_scene(item: pytest.Item) -> bool:
             and hasattr(item, "callspec") and item.callspec.params.get("client") == "python_async")
 
 
+def turn(commit: str, name: str) -> bytes:
+    return hashlib.sha256(f"{commit}{name}".encode()).digest()
+
+
 def outside_the_sample(names: list[str], commit: str) -> set[str]:
     """Of the IDs of tests with parameters, those that this commit does not run."""
     by_function = collections.defaultdict(list)
-    for name in sorted(names, key=lambda one: hashlib.sha256(f"{commit}{one}".encode()).digest()):
+    for name in sorted(names, key=lambda one: turn(commit, one)):
         by_function[name.partition("[")[0]].append(name)
     return {name for cases in by_function.values() if len(cases) > MOST_UNSAMPLED
             for name in cases[SAMPLE:]}
+
+
+def older_release(name: str) -> Optional[str]:
+    """The release before the last one that the parameters of this test name."""
+    found = OLDER_RELEASE.search(name.partition("[")[2])
+    return found[0].replace("_", ".") if found else None
+
+
+def of_other_releases(names: list[str], commit: str) -> set[str]:
+    """Each test keeps one of its older releases. Tests that have the same ones keep the same, so
+    that they still share its fixtures."""
+    releases = {name: version for name in names if (version := older_release(name))}
+    kept: dict[str, str] = {}
+    for name in sorted(releases, key=lambda one: turn(commit, releases[one])):
+        kept.setdefault(name.partition("[")[0], releases[name])
+    return {name for name in releases if releases[name] != kept[name.partition("[")[0]]}
 
 
 @pytest.hookimpl(trylast=True)  # type: ignore[misc]  # Debian's pluggy has no types
@@ -77,12 +101,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """After -m has made its choice. A quick test is never cut."""
     if not config.getoption("cuts"):
         return
-    slow = [item for item in items if any(map(item.get_closest_marker, ("slow", "examples")))]
+    slow = [item for item in items if not item.nodeid.startswith(NEVER_CUT)
+            and any(map(item.get_closest_marker, ("slow", "examples", "majors")))]
     changed = changes.changed_files()
     unchanged = {path for path in {item.path for item in slow}
                  if tests_unchanged_code(str(path.relative_to(TOP)), changed)}
     cut = {item.nodeid for item in slow if item.path in unchanged or repeats_a_scene(item)}
     if head := changes.git("rev-parse", "HEAD"):
+        cut |= of_other_releases([item.nodeid for item in slow if item.nodeid not in cut], head[0])
         cut |= outside_the_sample([item.nodeid for item in slow if item.nodeid not in cut
                                    and item.get_closest_marker("sampled")], head[0])
     config.hook.pytest_deselected(items=[item for item in items if item.nodeid in cut])
@@ -92,7 +118,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 @pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
-    if report.failed and item.get_closest_marker("sampled"):
+    if report.failed and (item.get_closest_marker("sampled") or older_release(item.nodeid)):
         report.sections.append((
             "the next commit may not sample this case; to repeat it",
             f"/usr/bin/python3 -m pytest {shlex.quote(f'regress/{item.nodeid}')}"))

@@ -99,7 +99,8 @@ def each(cases, group=pytest.mark.long, sql=()):
         return pytest.mark.parametrize("edition, case", [
             pytest.param(edition, case, id=f"{edition}-{label(case)}",
                          marks=group if case is first[edition, case.kind] else pytest.mark.long)
-            for edition, case in runs], indirect=["edition"], scope="module")(test)
+            for edition, case in runs], indirect=["edition"], scope="module")(
+                pytest.mark.sampled(test))
     return decorate
 
 

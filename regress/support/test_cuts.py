@@ -1,10 +1,12 @@
 """What `.ci/run` leaves out, and that it does not leave out more."""
 import os
+import re
 import sys
 
 import changes
 import cuts
 import pytest
+import release
 import released_build
 import sources
 from commands import run
@@ -43,14 +45,25 @@ def test_a_sample_is_fixed_by_the_commit_and_every_case_has_its_turn():
     assert cuts.outside_the_sample(many, "1") == cuts.outside_the_sample(many[::-1], "1")
 
 
+def test_one_older_release_runs_beside_the_last_and_each_has_its_turn():
+    always = {"a[None]", f"a[{release.VERSIONS[-1]}]", "only[0.2.0]", "of_0_1_0[sql]"}
+    older = [{f"a[sql-{one}]", f"a[sqlite-{one}]", f"b[{one.replace('.', '_')}]"}
+             for one in release.VERSIONS[:-1]]
+    names = always.union(*older)
+    kept = [names - cuts.of_other_releases(sorted(names), str(n)) for n in range(50)]
+    assert set(map(frozenset, kept)) == {frozenset(always | one) for one in older}
+
+
 @pytest.mark.slow
 def test_a_sampled_failure_says_how_to_repeat_it(tmp_path):
     (tmp_path / "test_probe.py").write_text(
-        "import pytest\n@pytest.mark.sampled\n@pytest.mark.parametrize('n', ['a b'])\n"
+        "import pytest\n@pytest.mark.parametrize(\n"
+        "    'n', [pytest.param('a b', marks=pytest.mark.sampled), '0.2.0', 'c'])\n"
         "def test_it(n):\n    assert not n\n")
     _, printed = run(sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-p", "cuts",
                      "--rootdir", tmp_path, tmp_path / "test_probe.py")
-    assert "-m pytest 'regress/test_probe.py::test_it[a b]'\n" in printed
+    assert re.findall(r"-m pytest 'regress/test_probe.py::test_it\[(.*)]'\n", printed) == [
+        "a b", "0.2.0"]
 
 
 def test_a_changed_header_brings_the_files_that_include_it(tmp_path):

@@ -66,7 +66,9 @@ def test_a_test_imports_only_from_support_and_its_own_suite():
 
 def test_the_workflow_runs_every_part_of_check_all():
     workflow = (TOP / ".github/workflows/ci.yml").read_text()
-    assert re.findall(r'"(check-[\w-]+)"', workflow) == make_variable("PARTS_AFTER_CI")
+    parts = [part.split() for part in re.findall(r'"(check[\w -]*)"', workflow)]
+    assert sorted(sum(parts[:3], [])) == sorted(make_variable("CI_TARGETS"))
+    assert sum(parts[3:], []) == make_variable("PARTS_AFTER_CI")
 
 
 def test_a_target_that_runs_tests_makes_the_ordinary_build():

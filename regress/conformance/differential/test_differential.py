@@ -293,6 +293,7 @@ def test_the_fuzzer_notices_a_wrong_rule(rule):
     assert first_difference(wrong_model(*WRONG[rule]), rounds) is not None
 
 
+@pytest.mark.mutations
 def test_and_none_where_no_rule_is_wrong():
     assert first_difference(wrong_model("ZF004", "ZF004"), rounds=10) is None
 

@@ -60,7 +60,8 @@ def server():
         yield running
 
 
-@pytest.fixture(name="fence", params=["extension", "sql"])
+@pytest.fixture(name="fence",
+                params=["extension", pytest.param("sql", marks=pytest.mark.sql_edition)])
 def empty_database(server, request):
     with server.database(install=False) as database:
         server.sql(f"GRANT CREATE ON DATABASE {database} TO tenant")

@@ -131,6 +131,7 @@ CHANGES = {
 @BOTH
 @pytest.mark.every_major
 @pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.sampled
 def test_the_repair_completes_the_migration(job, change):
     before, after = CHANGES[change]
     job.protect(**before)

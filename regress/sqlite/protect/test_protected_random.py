@@ -108,6 +108,7 @@ def owned(left):
 
 @pytest.mark.parametrize("inserts", [None, "owner", "anyone"])
 @pytest.mark.parametrize("seed", range(12))
+@pytest.mark.sampled
 def test_random_statements_change_rows_of_asserted_keys_only(path, seed, inserts):
     rng = random.Random(seed)
     guarded = connect(path, isolation_level=None)
