@@ -89,7 +89,7 @@ check: built  ## while you work: every feature, each client, lint; 5 min
 	@$(call pytest,quick) -m quick $(EVERY_SUITE)
 
 ## .ci/run: for a pull request: adds slow tests and sanitizers; 50 min
-CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major
+CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major check-newest-libraries
 
 ## check-SUITE: the quick and slow tests in regress/SUITE, or GROUP=long
 GROUP := quick or slow
@@ -134,6 +134,18 @@ check-majors check-newest-major: built
 	  $(call pytest,pg$$major) -n $(WAITING_WORKERS) -m 'majors or every_major and ($(GROUP))' \
 	    $(EVERY_SUITE) || status=1; \
 	done; exit $$status
+
+# The Python and JDBC libraries of regress/newest, instead of Debian's.
+check-newest-libraries check-long-libraries: private PYTHON := $(BUILD)/python/bin/python3
+check-newest-libraries: built
+	@scripts/deps newest-python && scripts/deps newest-java
+	@$(call pytest,libraries) -m 'newest or with_newest and ($(GROUP) or examples)' $(EVERY_SUITE)
+
+check-long-libraries: all-built
+	@scripts/deps newest-python && scripts/deps newest-java
+	@$(call pytest,libraries) -m '$(GROUP) or examples' regress/client/python $(patsubst %,regress/docs/test_%.py, \
+	  readme guides tutorial sqlite_documents examples_actors examples_outside_store)
+	@$(call pytest,scenes) -m '$(GROUP)' -k python regress/client/scenes
 
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.
 check-asserts: built
@@ -245,8 +257,8 @@ check-fuzz:
 	@$(call pytest,fuzz) --timeout=0 --dist load regress/stress/fuzz
 
 # Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
-PARTS_AFTER_CI := $(addprefix check-,mutations long-tidy long-scenes ha long long-sanitize majors platforms \
-  threads model fuzz packages)
+PARTS_AFTER_CI := $(addprefix check-,mutations long-tidy long-scenes ha long long-sanitize long-libraries majors \
+  platforms threads model fuzz packages)
 check-all:  ## for a release: adds mutants, long tests, platforms, packages
 	@.ci/run $(CI_TARGETS) $(PARTS_AFTER_CI)
 

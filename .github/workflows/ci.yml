@@ -28,8 +28,8 @@ jobs:
           "check-asserts check-newest-major check-newest-libraries"{0}]',
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
           ', "check-mutations", "check-long-tidy", "check-long-scenes", "check-ha", "check-long",
-          "check-long-sanitize", "check-majors", "check-platforms", "check-threads", "check-model",
-          "check-fuzz", "check-packages"' || '')) }}
+          "check-long-sanitize", "check-long-libraries", "check-majors", "check-platforms",
+          "check-threads", "check-model", "check-fuzz", "check-packages"' || '')) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
