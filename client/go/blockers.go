@@ -156,16 +156,22 @@ func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, e
 		done <- err
 		return err
 	}
-	if pool := s.db.Stats(); ctx.Err() != nil {
+	if ctx.Err() != nil {
 		return nil, ctx.Err()
-	} else if pool.MaxOpenConnections == 0 || pool.InUse < pool.MaxOpenConnections {
-		_ = run(s.db, s.timeout())
-	} else {
-		select {
-		case s.errands <- run:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+	}
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	free, failed := s.borrow(waiting)
+	select {
+	case conn := <-free:
+		_ = run(conn, s.timeout())
+		go conn.Close() // lib/pq may stay blocked
+	case s.errands <- run:
+		stop()
+	case err = <-failed:
+		return nil, FromDriver(err)
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
 	if err = <-done; err != nil {
 		return nil, err

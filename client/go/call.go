@@ -79,6 +79,24 @@ func begin(ctx context.Context, on runner, options *sql.TxOptions) (*sql.Tx, err
 	return tx, err
 }
 
+// beginFor begins a transaction that lasts until life ends, unless attempt ends before it has
+// begun. A silent connection would otherwise keep its place in the pool for all of life.
+func beginFor(life, attempt context.Context, db *sql.DB) (*sql.Tx, error) {
+	life, abandon := context.WithCancel(life)
+	begun := make(chan struct{})
+	defer close(begun)
+	go func() {
+		select {
+		case <-attempt.Done():
+		case <-begun:
+		}
+		if !isClosed(begun) {
+			abandon()
+		}
+	}()
+	return begin(life, db, nil)
+}
+
 // committed runs statements apart from any other transaction, at READ COMMITTED, which a takeover
 // needs.
 func committed[T any](ctx context.Context, s *Session, on runner,
@@ -151,7 +169,7 @@ func bounded[T any](ctx context.Context, s *Session, timeout time.Duration, lost
 func repeated[T any](ctx context.Context, s *Session, lost <-chan struct{},
 	call func(context.Context) (T, error)) (result T, err error) {
 	end := time.Now().Add(2 * s.timeout())
-	for left := s.db.Stats().Idle + 1; ; left-- {
+	for left := s.idle() + 1; ; left-- {
 		if err = s.reach(ctx, lost); err != nil {
 			return result, err
 		}

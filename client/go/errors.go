@@ -44,6 +44,9 @@ func failure(kind error, format string, values ...any) error {
 
 var (
 	errSilent   = failure(ErrConnectionLost, "the database did not answer in time")
+	errNoneFree = failure(ErrConnectionLost, "the database did not answer in time, or the pool has"+
+		" no free connection; a session reserves one, so pool_max_conns or SetMaxOpenConns must"+
+		" allow at least two, and more than your transactions use")
 	errReadOnly = failure(ErrSetup, "the connection is read-only; connect to the primary")
 )
 

@@ -3,7 +3,6 @@ package fencedb
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"encoding/json"
 	"errors"
 	"time"
@@ -51,7 +50,7 @@ func (s *Session) keep(conn *sql.Conn) {
 				continue
 			}
 			s.suspect(err)
-			go discard(conn) // it may lead to a former primary
+			go s.discard(conn, !s.sqlite && !isBroken(err)) // it may lead to a former primary
 		}
 		if conn, _ = s.reserve(s.ctx, s.lease/5); conn != nil && isBroken(err) {
 			s.hurry()
@@ -87,41 +86,6 @@ func renewable(owners []*Owner) (due []*Owner) {
 		}
 	}
 	return due
-}
-
-// discard closes the connection instead of returning it to the pool.
-func discard(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
-
-// reserve takes a connection from the pool.
-func (s *Session) reserve(ctx context.Context, timeout time.Duration) (*sql.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	found, err := make(chan *sql.Conn), s.reach(ctx, nil)
-	if err == nil {
-		failed := make(chan error, 1)
-		go func() { // lib/pq may stay blocked
-			conn, err := s.db.Conn(ctx)
-			if err != nil {
-				failed <- err
-				return
-			}
-			select {
-			case found <- conn:
-			case <-ctx.Done():
-				conn.Close()
-			}
-		}()
-		select {
-		case conn := <-found:
-			return conn, nil
-		case err = <-failed:
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-	}
-	err = failure(ErrConnectionLost, "the pool gave no connection within %v: %v", timeout, err)
-	s.suspect(err)
-	return nil, err
 }
 
 // letKeeperFirst waits for a renewal in progress on SQLite. The file's lock has no queue, so a

@@ -2,7 +2,6 @@ package fencedb
 
 import (
 	"context"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,54 +113,4 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 	}
 	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
 	close(a.done)
-}
-
-// findPrimary checks one idle connection of the pool, then all the others, and then a new one. The
-// idle ones may all be silent, so it does not wait for them to fail.
-func (s *Session) findPrimary() (server, error) {
-	for _, count := range []int{1, math.MaxInt} {
-		if idle := s.db.Stats().Idle; idle < count {
-			count = idle
-		}
-		answers := make(chan *server, count)
-		for i := 0; i < count; i++ {
-			go func() {
-				if found, err := s.checkConnection(); err == nil {
-					answers <- &found
-				} else {
-					answers <- nil
-				}
-			}()
-		}
-		for patience := time.After(s.lease / 40); count > 0; count-- {
-			select {
-			case found := <-answers:
-				if found != nil {
-					return *found, nil
-				}
-			case <-patience:
-				count = 0
-			}
-		}
-	}
-	return s.checkConnection()
-}
-
-// checkConnection takes a connection out of the pool for good if it does not lead to a primary.
-func (s *Session) checkConnection() (server, error) {
-	check := func(ctx context.Context) (server, error) {
-		conn, err := s.db.Conn(ctx)
-		if isReadOnly(err) { // found by target_session_attrs
-			return server{}, errReadOnly
-		} else if err != nil {
-			return server{}, err
-		}
-		defer conn.Close()
-		found, err := askServer(ctx, conn)
-		if isBroken(err) || isReadOnly(err) {
-			discard(conn)
-		}
-		return found, err
-	}
-	return timed(context.Background(), s.timeout(), nil, check)
 }

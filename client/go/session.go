@@ -43,6 +43,8 @@ type Session struct {
 	jobs      atomic.Bool   // false before Fence 0.4.0
 	outage    outage
 
+	idleAreHidden atomic.Bool // see pool.go
+
 	ctx      context.Context // ends with Close
 	stop     context.CancelFunc
 	stopped  chan struct{} // closed when the keeper has returned its connection

@@ -56,7 +56,7 @@ def run_go_tests(place, database, request):
 
 @WARNS
 @pytest.mark.parametrize("libraries, engine, driver", [
-    ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"), ("newest", "sql", "pgxpool"),
+    ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"), ("newest", "sql", "pgx"),
     ("debian", "postgresql", "pq"), ("debian", "sql", "pgx"),
     pytest.param("newest", "sql", "pq", marks=pytest.mark.long),
     pytest.param("debian", "sqlite", "sqlite", marks=pytest.mark.long)])

@@ -8,16 +8,17 @@ from node_modules import node_path
 
 CLIENTS = variant.TOP / "regress/client"
 # Those with SQLite come first, so that a rotation over them meets all three engines.
-NAMES = ["python", "node", "cpp", "go", "python_async", "go_pq"]
-SECOND_DRIVERS = {"go_pq"}  # left out of the rotation
+NAMES = ["python", "node", "cpp", "go", "python_async", "go_pq", "go_pgx4", "go_pool"]
+SECOND_DRIVERS = {"go_pq", "go_pgx4", "go_pool"}  # left out of the rotation
 # For `make check`, which builds neither better-sqlite3 nor Go's race detector.
 QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
          "go_pq": "sql"}
-WITHOUT_SQLITE = {"python_async", "go_pq"}
+WITHOUT_SQLITE = {"python_async", "go_pq", "go_pool"}
 # A thread of Python cannot be interrupted by another one.
 WITHOUT_CANCEL = {"python"}
-# These reserve one connection of the application's pool, which keeps up to two more.
-POOLED = {"go", "go_pq"}
+# `go` has the newest drivers, `go_pool` pgx 5's OpenDBFromPool, and the others Debian's drivers.
+PGX = {"go", "go_pgx4", "go_pool"}
+GO = {*PGX, "go_pq"}
 
 
 def command_of(client, sqlite=True):
@@ -28,8 +29,11 @@ def command_of(client, sqlite=True):
     if client == "node":
         return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {
             "NODE_PATH": node_path(or_only_pg=True)}
-    if client == "go":
-        return [newest_program("actor")], {"GO_DRIVER": "pgx", "GORACE": "halt_on_error=1"}
+    if client in ("go", "go_pool"):
+        return [newest_program("actor")], {"GO_DRIVER": "pgx" if client == "go" else "pgxpool",
+                                           "GORACE": "halt_on_error=1"}
+    if client == "go_pgx4":
+        return [go_program("actor", "actor", "build")], {"GO_DRIVER": "pgx"}
     if client == "go_pq":
         return [go_program("actor", "pq_actor", "build", "-tags=only_pq")], {"GO_DRIVER": "pq"}
     if client == "cpp":

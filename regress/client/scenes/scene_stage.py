@@ -23,10 +23,11 @@ ORDERS = itertools.count(1)
 EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
 
 
-def plays(*engines, group=pytest.mark.slow, without=(), first=None):
+def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
     """Runs a scene with every client on these engines. The engines rotate among the clients, so
     that `group` has each client once and meets every engine. The other pairs are in the group
-    release. first: a mark for the pairs of cast.QUICK."""
+    release. first: a mark for the pairs of cast.QUICK. also: second drivers that join the
+    rotation."""
     def decorate(scene):
         clients = [client for client in cast.NAMES if client not in without]
         turns, cases = itertools.count(zlib.crc32(scene.__name__.encode())), []
@@ -34,7 +35,8 @@ def plays(*engines, group=pytest.mark.slow, without=(), first=None):
             own = [one for one in engines if one != "sqlite" or client not in cast.WITHOUT_SQLITE]
             turn = next(turns)
             for engine in own:
-                chosen = engine == own[turn % len(own)] and client not in cast.SECOND_DRIVERS
+                chosen = engine == own[turn % len(own)] and (
+                    client in also or client not in cast.SECOND_DRIVERS)
                 mark = (first if first and cast.QUICK.get(client) == engine else
                         group if chosen else pytest.mark.release)
                 cases.append(pytest.param(client, engine, marks=[mark, EVICTS]))
@@ -119,6 +121,7 @@ class Stage:
     def __init__(self, client, place, database, start):
         self.client, self.place, self.database, self.start = client, place, database, start
         self.sqlite, self.actors = place[0] == "sqlite", []
+        self.commit = "commit" if client in cast.PGX else "COMMIT"  # as its driver spells it
         self.address = {} if self.sqlite else conninfo_to_dict(place[1])
         database.rows("CREATE TABLE work(key text NOT NULL, epoch bigint, note text)")
         database.rows("""SELECT fence_protect('work', 'scene', '["key"]')""")
@@ -194,7 +197,8 @@ class Stage:
         return self.one("SELECT count(*) FROM fence_leases WHERE namespace = 'scene'")
 
     def has_two_connections(self):
-        return self.sqlite or 2 <= len(self.backends()) <= (3 if self.client in cast.POOLED else 2)
+        """Go reserves one of the application's pool, which keeps up to two more."""
+        return self.sqlite or 2 <= len(self.backends()) <= (3 if self.client in cast.GO else 2)
 
     def backends(self):
         return {pid for pid, in self.database.rows(

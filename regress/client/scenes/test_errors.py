@@ -104,7 +104,7 @@ def test_the_codes_of_fence_and_an_unknown_outcome(client, stage, place_server):
     case, = (case for case in CASES if case.kind == "unknown")
     assert actor.ask("acquire k 0") == "1"
     write = actor.send("write k note pause").paused()
-    order(f"fatal {case.state} {case.message} at {'commit' if client == 'go' else 'COMMIT'}")
+    order(f"fatal {case.state} {case.message} at {stage.commit}")
     assert write.go() == "unknown_outcome"
 
     plan = raising(stage, place_server, "work")

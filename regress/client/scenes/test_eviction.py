@@ -128,7 +128,7 @@ def test_a_successor_names_the_session_of_another_role_once_for_each_key(stage, 
 @WARNS
 @EVICTS
 @pytest.mark.parametrize("client, engine, installed", [
-    ("go", "postgresql", None), ("go_pq", "sql", "0.4.0"),
+    ("go_pool", "postgresql", None), ("go_pq", "sql", "0.4.0"),
     pytest.param("go_pq", "postgresql", "0.4.0", marks=pytest.mark.release),
     pytest.param("go", "sql", None, marks=pytest.mark.release)])
 def test_go_names_it_although_the_blocked_write_has_exhausted_the_pool(stage, roles, engine,

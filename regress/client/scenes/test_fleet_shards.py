@@ -3,6 +3,7 @@ import itertools
 import re
 import time
 
+from client.scenes import cast
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, printed,
                                        wait_for_signal)
 from client.scenes.scene_stage import holds_for, plays
@@ -149,7 +150,7 @@ def test_a_member_that_froze_inside_an_open_does_not_keep_the_key(stage):
     port, proxy = stage.proxy()
     a = fleet.alone(port=port)
     b = fleet.join("b")
-    proxy(f"hold {'commit' if stage.client == 'go' else 'COMMIT'}")  # as pgx spells it
+    proxy(f"hold {stage.commit}")
     a.send("open 0 k")
     wait_until(lambda: proxy("unspent") == 0)
     a.program.freeze()
@@ -158,7 +159,7 @@ def test_a_member_that_froze_inside_an_open_does_not_keep_the_key(stage):
     assert b.ask("open 0 k").isdigit() and b.ask("append k x") == "1"
 
 
-@plays("postgresql", without={"cpp", "go", "go_pq"})  # Go has its pool's limit
+@plays("postgresql", without={"cpp", *cast.GO})  # Go has its pool's limit
 def test_hundreds_of_writing_shards_share_four_connections(stage):
     a, most = Fleet(stage, 256).join("a", "write", lease=NEVER), 0
 

@@ -1,6 +1,8 @@
 """Connections that end, fall silent, lose a reply, or pass through a full pool."""
+import re
 import time
 
+import pytest
 from client.scenes import cast
 from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
 from pooler import Pooler
@@ -33,6 +35,30 @@ def test_silent_connections_are_replaced_by_an_owner_and_by_a_waiter(stage):
     assert [waiting.answer(60), b.ask("append k y")] == ["2", "2"]
 
 
+@pytest.mark.parametrize("client, engine", [("go_pool", "postgresql")])
+def test_an_owner_keeps_its_key_when_a_full_pgxpool_falls_silent(stage, monkeypatch):
+    monkeypatch.setenv("MOST_CONNECTIONS", "13")
+    port, proxy = stage.proxy()
+    a = stage.actor(lease=12000, port=port)
+    assert a.ask("hold k 12") == "ok"
+    writes = [a.send(f"write k{n} x pause").paused() for n in range(12)]
+    assert [write.go() for write in writes] == ["ok"] * 12 and len(stage.backends()) == 13
+    proxy("silence")
+    later = stage.one("SELECT clock_timestamp() + interval '13 s'")  # than any renewal sent so far
+
+    wait_until(lambda: a.losses() or stage.one(
+        "SELECT bool_and(now() + remaining_ms * interval '1 ms' > ?) FROM fence_leases", later))
+    assert (a.losses(), stage.leases()) == ([], 12)
+
+
+@pytest.mark.parametrize("client, engine", [("go_pool", "postgresql")])
+def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
+    monkeypatch.setenv("MOST_CONNECTIONS", "1")
+    a = stage.actor()
+    a.send("lead k")
+    assert "pool_max_conns" in wait_until(lambda: re.search("tries again: .*\n", a.said()))[0]
+
+
 @ON_POSTGRESQL
 def test_without_a_server_the_key_is_lost_and_no_call_hangs(stage):
     port, proxy = stage.proxy()
@@ -63,7 +89,7 @@ def test_a_lost_reply_repeats_no_effect_and_is_not_taken_for_a_failure(stage):
     for fate, key in ("before", "i"), ("after", "j"):
         assert a.ask(f"acquire {key} 0") == "1"
         write = a.send(f"write {key} {fate} pause").paused()
-        proxy(f"cut-{fate} {'commit' if stage.client == 'go' else 'COMMIT'}")  # as pgx spells it
+        proxy(f"cut-{fate} {stage.commit}")
         assert write.go() == "unknown_outcome"
     assert (stage.notes(), proxy("unspent")) == (["after"], 0)
 

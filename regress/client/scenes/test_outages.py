@@ -38,7 +38,7 @@ def both_lead_again(stage, actors):
     wait_until(lambda: next_writer() != first)
 
 
-@ON_POSTGRESQL
+@plays("postgresql", "sql", also={"go_pool"})
 def test_leaders_come_through_a_second_on_a_standby(client, own, start):
     address = own.folder / ".s.PGSQL.5430"
 

@@ -40,7 +40,7 @@ def test_a_handler_opens_no_connection_for_each_job(stage):
     assert len(seen) <= 3  # the session's two, and one for the transactions
 
 
-@plays("postgresql", without={"cpp"})  # whose Database has a limit of its own
+@plays("postgresql", without={"cpp", "go_pool"})  # whose pools have limits of their own
 def test_a_burst_of_transactions_leaves_few_connections(stage):
     a = stage.actor(lease=30000)
     assert a.ask("hold k 10") == "ok"

@@ -2,6 +2,7 @@
 import re
 
 import pytest
+from client.scenes import cast
 from client.scenes.fleet_stage import Fleet, held_by, printed
 from client.scenes.scene_stage import ENGINES, ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
 from program import wait_until
@@ -149,7 +150,7 @@ def test_a_stall_ends_a_hung_transaction_and_a_long_statement_without_a_successo
     assert [write.go(), job.answer(), stage.notes()] == ["refused", "refused", []]
 
 
-@plays("postgresql", "sql", without={"go"})  # pgx needs the key's context on the statement
+@plays("postgresql", "sql", without=cast.PGX)  # pgx needs the key's context on the statement
 def test_the_end_of_max_hold_cancels_a_statement_too(stage):
     def waiting():
         return stage.one("SELECT count(*) FROM pg_locks WHERE relation = 'work'::regclass AND NOT"
@@ -207,7 +208,7 @@ def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stag
 
 
 # database/sql ends such a transaction with the work's context.
-@plays("postgresql", "sql", without={"cpp", "go", "go_pq"}, group=pytest.mark.long)
+@plays("postgresql", "sql", without={"cpp", *cast.GO}, group=pytest.mark.long)
 def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transaction(stage):
     a, b = stalling(stage), stage.actor("b")
     for key, step in ("idle", "pause"), ("busy", "slow:a"):

@@ -26,8 +26,8 @@ def values(stage):
 
 
 def commit_of(stage):
-    """As pgx or the others spell it. The end of the string tells it from READ COMMITTED."""
-    return "commit\0" if stage.client == "go" else "COMMIT\0"
+    """The end of the string tells it from READ COMMITTED."""
+    return f"{stage.commit}\0"
 
 
 def keep_a_checkpoint(stage, **address):

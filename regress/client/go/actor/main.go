@@ -216,10 +216,7 @@ func main() {
 	} else if stall != "" {
 		options = append(options, fencedb.WithMaxStall(milliseconds(stall)))
 	}
-	if db = drivers.Open(os.Args[1]); os.Args[3] == "joined" {
-		db = sql.OpenDB(joining{db.Driver(), os.Args[1]})
-	}
-	db.SetMaxOpenConns(int(number(os.Getenv("MOST_CONNECTIONS"))))
+	db = drivers.Open(os.Args[1])
 	if session, err = fencedb.NewSession(context.Background(), db, options...); err != nil {
 		log.Fatal(err)
 	}

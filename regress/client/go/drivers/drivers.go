@@ -4,6 +4,7 @@ package drivers
 import (
 	"database/sql"
 	"os"
+	"strconv"
 	"strings"
 
 	_ "github.com/lib/pq"
@@ -12,11 +13,14 @@ import (
 var openPgx func(url string) (*sql.DB, error)
 
 // Open takes sqlite:PATH or a PostgreSQL URL with a query. The variable GO_DRIVER is pgx, pgxpool
-// or pq, and BUSY_MS is SQLite's busy timeout.
+// or pq, MOST_CONNECTIONS limits the pool, and BUSY_MS is SQLite's busy timeout.
 func Open(url string) *sql.DB {
 	db, err := open(url)
 	if err != nil {
 		panic(err)
+	}
+	if most, _ := strconv.Atoi(os.Getenv("MOST_CONNECTIONS")); os.Getenv("GO_DRIVER") != "pgxpool" {
+		db.SetMaxOpenConns(most)
 	}
 	return db
 }

@@ -3,6 +3,7 @@
 package pgx
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"os"
@@ -20,7 +21,8 @@ func Open(url string) (*sql.DB, error) {
 	if os.Getenv("GO_DRIVER") != "pgxpool" {
 		return sql.Open("pgx", url)
 	}
-	pool, err := NewPool(context.Background(), url)
+	pool, err := NewPool(context.Background(),
+		url+"&pool_max_conns="+cmp.Or(os.Getenv("MOST_CONNECTIONS"), "20"))
 	if err != nil {
 		return nil, err
 	}
