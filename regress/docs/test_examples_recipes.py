@@ -222,7 +222,6 @@ def test_drizzle(db, run, fence, cents):
     assert bill_beside_a_frozen_run(db, lambda: run("drizzle/bill.js", 7), fence) == [(7, cents)]
 
 
-@pytest.mark.with_newest
 @both_ways
 def test_gorm(db, run, built, fence, cents):
     built("gorm/bill.go")
@@ -236,6 +235,7 @@ def test_gorm(db, run, built, fence, cents):
         db, lambda: run("gorm/bill.go", 7), fence, "gate") == [(7, cents)]
 
 
+@pytest.mark.with_newest
 @both_ways
 def test_sqlalchemy_and_alembic(db, run, fence, cents):
     if not all(map(importlib.util.find_spec, ("alembic", "psycopg2"))):
