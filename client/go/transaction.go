@@ -128,8 +128,8 @@ func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 // transact also gives work the context with which the transaction ends.
 func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
 	s := o.name.session
-	return asOwner(ctx, o, func(life, _ context.Context) (standardTx, error) {
-		tx, err := begin(life, s.db, nil) // database/sql rolls back when life ends
+	return asOwner(ctx, o, func(life, attempt context.Context) (standardTx, error) {
+		tx, err := beginFor(life, attempt, s.db) // database/sql rolls back when life ends
 		if err == nil && o.job != nil {
 			o.job.own.Store(tx, true)
 		}
