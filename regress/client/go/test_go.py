@@ -56,10 +56,10 @@ def run_go_tests(place, database, request):
 
 @WARNS
 @pytest.mark.parametrize("libraries, engine, driver", [
-    ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"), ("newest", "sql", "pgx"),
+    ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"),
     ("debian", "postgresql", "pq"), ("debian", "sql", "pgx"),
-    pytest.param("newest", "sql", "pq", marks=pytest.mark.long),
-    pytest.param("debian", "sqlite", "sqlite", marks=pytest.mark.long)])
+    *(pytest.param(*case, marks=pytest.mark.long) for case in [
+        ("newest", "sql", "pgx"), ("newest", "sql", "pq"), ("debian", "sqlite", "sqlite")])])
 def test_api(run_tests, libraries, driver):
     assert run_tests(api_tests(libraries), driver).count("--- PASS") >= 10
 

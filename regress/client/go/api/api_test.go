@@ -169,6 +169,7 @@ func TestTransactSucceedsOnlyIfItCommitted(t *testing.T) {
 }
 
 func TestAContextEndsTheWaitForAFullPool(t *testing.T) {
+	t.Parallel()
 	s := open(t)
 	s.db.SetMaxOpenConns(2)
 	last, err := s.db.Conn(ctx)

@@ -27,6 +27,7 @@ func (s scene) isDone(tick int64) {
 }
 
 func TestTheContextsEndAfterATransactionThatOutlastsTheJob(t *testing.T) {
+	t.Parallel()
 	s := open(t, fencedb.WithLease(2*time.Second))
 	var outer *sql.Tx
 	var contexts []context.Context

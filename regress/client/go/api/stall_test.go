@@ -26,6 +26,7 @@ func TestMaxStallIsAtLeastTheLease(t *testing.T) {
 }
 
 func TestSleepEndsWithItsTimeItsContextOrTheKey(t *testing.T) {
+	t.Parallel()
 	s := open(t)
 	owner := s.acquire()
 	s.is(owner.Sleep(ctx, time.Millisecond), nil)
