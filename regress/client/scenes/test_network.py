@@ -51,6 +51,16 @@ def test_an_owner_keeps_its_key_when_a_full_pgxpool_falls_silent(stage, monkeypa
     assert (a.losses(), stage.leases()) == ([], 12)
 
 
+@pytest.mark.parametrize("client, engine", [("go", "postgresql")])
+def test_a_transaction_that_begins_on_a_silent_connection_frees_its_place(stage, monkeypatch):
+    monkeypatch.setenv("MOST_CONNECTIONS", "2")
+    port, proxy = stage.proxy()
+    a = stage.actor(lease=60000, port=port)
+    assert a.ask("acquire k 0") == "1"
+    proxy("silence")
+    assert "ok" in (a.ask("write k x") for _ in range(2))
+
+
 @pytest.mark.parametrize("client, engine", [("go_pool", "postgresql")])
 def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
     monkeypatch.setenv("MOST_CONNECTIONS", "1")
