@@ -240,7 +240,7 @@ CXX_FOLDERS := core sqlite_ext pg_ext client examples bench regress
 format: $(BUILD)/fence.sql
 	cp $< fence.sql
 	cp $< client/go/fence.sql
-	! command -v gofmt >/dev/null || gofmt -w $(call under,client bench regress,*.go)
+	! command -v gofmt >/dev/null || gofmt -w $(call under,client bench examples regress,*.go)
 	clang-format -i $(sort $(realpath $(foreach ending,cc h,$(call under,$(CXX_FOLDERS),*.$(ending)))))
 
 dist:
