@@ -12,10 +12,10 @@ import runpy
 import signal
 import sys
 
-import psycopg
-
 
 def stop_at(when, number, text):
+    os.environ["PSYCOPG_IMPL"] = "python"  # the methods of psycopg[binary] cannot be replaced
+    import psycopg
     when, _, send = when.partition("-")
     kind, name, text = ((psycopg.pq.PGconn, "send_query_params", text.encode()) if send else
                         (psycopg.Cursor, "execute", text))
