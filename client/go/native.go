@@ -131,10 +131,16 @@ func (t nativeTx[Tag, Row]) text(ctx context.Context, query string, values ...an
 	return found.String, err
 }
 
-func (t nativeTx[Tag, Row]) exec(ctx context.Context, query string) error {
+var errNotOpen = failure(nil, "work must leave its transaction open, with no error ignored and no"+
+	" rows unread; if it has committed, its writes are stored")
+
+func (t nativeTx[Tag, Row]) checkOpen(ctx context.Context) error {
 	t.call.mu.Lock()
 	defer t.call.mu.Unlock()
-	_, err := t.tx.Exec(ctx, query)
+	_, err := t.tx.Exec(ctx, isOpen)
+	if err != nil && !isBroken(err) && ctx.Err() == nil { // pgx's own words do not name the mistake
+		return join(errNotOpen, err, t.call.owner.writer())
+	}
 	return err
 }
 

@@ -84,7 +84,8 @@ func WithLogger(logf func(format string, values ...any)) SessionOption {
 func WithLazyConnect() SessionOption { return func(s *Session) { s.lazy = true } }
 
 // NewSession connects, and starts renewing in the background. ctx limits only this call. The error
-// is ErrSetup if the database has no Fence or is read-only, or the pool has only one connection.
+// is ErrSetup if the database has no Fence or is read-only, or after SetMaxOpenConns(1). It cannot
+// see the size of a pgxpool, so with one that is too small, a later call times out and names it.
 func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Session, error) {
 	host, _ := os.Hostname()
 	s := &Session{db: db, lease: 30 * time.Second, label: fmt.Sprintf("%s:%d", host, os.Getpid()),

@@ -9,6 +9,9 @@ import (
 const (
 	assert = "SELECT fence.fence_assert($1, $2, $3, $4)"
 	check  = "SELECT fence.fence_check($1, $2, $3, $4)"
+	// This fails after an ignored error, an eviction or a ROLLBACK statement, so that no driver can
+	// take the COMMIT that follows for a success.
+	isOpen = "SAVEPOINT fence_is_open"
 )
 
 // transaction is what this package needs of a transaction of database/sql or of pgx. A call may
@@ -16,7 +19,8 @@ const (
 type transaction interface {
 	// text returns the one value that a statement selects, or "" for NULL.
 	text(ctx context.Context, query string, values ...any) (string, error)
-	exec(ctx context.Context, query string) error
+	// checkOpen runs isOpen.
+	checkOpen(ctx context.Context) error
 	commit(ctx context.Context) error
 	rollback() error
 	// standard returns nil unless the transaction is one of database/sql.
@@ -33,8 +37,8 @@ func (t standardTx) text(ctx context.Context, query string, values ...any) (stri
 	return found.String, err
 }
 
-func (t standardTx) exec(ctx context.Context, query string) error {
-	_, err := t.tx.ExecContext(ctx, query)
+func (t standardTx) checkOpen(ctx context.Context) error {
+	_, err := t.tx.ExecContext(ctx, isOpen)
 	return err
 }
 
@@ -177,11 +181,7 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		err = o.Err()
 	}
 	if err == nil && !s.sqlite {
-		// This fails after an ignored error, an eviction or a ROLLBACK statement, so that no
-		// driver can take the COMMIT that follows for a success.
-		err = send(life, func(ctx context.Context) error {
-			return tx.exec(ctx, "SAVEPOINT fence_is_open")
-		})
+		err = send(life, tx.checkOpen)
 	}
 	if err != nil {
 		_ = send(detached{ctx}, func(context.Context) error { return tx.rollback() })

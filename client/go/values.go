@@ -9,7 +9,8 @@ import (
 )
 
 // Put stores value under name, which has 1 to 255 bytes, and replaces any earlier one. The values
-// belong to the key, so its next owner gets them. A nil value is stored as an empty one.
+// belong to the key, so its next owner gets them. A nil value is stored as an empty one. It commits
+// by itself, so inside a transaction call PutTx.
 //
 // After a lost reply it tries again. If that fails too, the error is ErrUnknownOutcome, and it is
 // safe to call Put again. The error is ErrRefused if the key is lost.

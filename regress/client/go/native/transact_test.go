@@ -89,8 +89,8 @@ func TestItSucceedsOnlyIfItCommitted(t *testing.T) {
 		ending work
 	}{
 		{"file already closed", func(context.Context, pgx.Tx) error { return os.ErrClosed }},
-		{"tx is closed", func(ctx context.Context, tx pgx.Tx) error { return tx.Rollback(ctx) }},
-		{"25P01", ignoring("ROLLBACK")},
+		{"stored: tx is closed", func(ctx context.Context, tx pgx.Tx) error { return tx.Rollback(ctx) }},
+		{"work must leave its transaction open", ignoring("ROLLBACK")},
 		{"25P02", ignoring("SELECT 1/0")},
 		{"context canceled", func(context.Context, pgx.Tx) error { cancel(); return nil }},
 	} {
