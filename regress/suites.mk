@@ -148,12 +148,14 @@ check-long-libraries: all-built
 	@$(call pytest,scenes) -m '$(GROUP)' -k python regress/client/scenes
 
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.
+# The matrix comes last, because the workers share its cases and so end together.
 check-asserts: built
 	@scripts/deps asserts
 	@export PG_CONFIG=$$(scripts/pg-asserts); \
 	  $(call clang_variant,asserts,$(UBSAN),$(SANITIZER_RUNTIME)) PG_CONFIG=$$PG_CONFIG pg sql-edition
 	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); \
-	  $(call pytest,asserts) -m 'asserts or $(UNDER_ASSERTS) and ($(GROUP))' $(EVERY_SUITE)
+	  $(call pytest,asserts) -m 'asserts or $(UNDER_ASSERTS) and ($(GROUP))' \
+	    $(filter-out %/matrix,$(EVERY_SUITE)) regress/matrix
 
 # Without spin, the searches are skipped and the other tests still run.
 check-model:
@@ -198,7 +200,8 @@ clang_variant = $(QUIETLY) BUILD=$(BUILD)/$(1) CC=clang CXX=clang++ CXXFLAGS='-O
 # type of a function called by pointer: telling it takes the C++ run time.
 SANITIZER_RUNTIME = -shared-libsan -Wl,-rpath,$(dir $(shell clang -print-file-name=libclang_rt.asan-x86_64.so))
 UBSAN := -U_FORTIFY_SOURCE -fno-omit-frame-pointer -fsanitize=undefined -fno-sanitize=function -fno-sanitize-recover=all
-SANITIZE := $(UBSAN) -fsanitize=address
+# -O0 halves the time of the build. The tests spend theirs in SQLite and in the allocator.
+SANITIZE := $(UBSAN) -fsanitize=address -O0
 ASAN := $(abspath $(BUILD))/asan
 # The product is instrumented, and so are the tests of core/, whose buffers it writes to. The other
 # tests are linked from their ordinary objects.

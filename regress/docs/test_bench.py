@@ -170,6 +170,7 @@ def test_a_run_of_scaling_has_every_public_name(server, engine):
     assert public_names(server, engine) - called == set(UNMEASURED[engine])
 
 
+@pytest.mark.long
 def test_a_run_of_scaling_makes_every_call(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "scaling"],
                           capture_output=True, text=True, check=False, timeout=300)

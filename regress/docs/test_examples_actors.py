@@ -96,6 +96,7 @@ def test_every_request_completes_and_is_stored_once(kind, actors, start):
         assert [post(last.address, path)[0] for path in ("/", "//r/1", "/a/r/x")] == [400] * 3
 
 
+@pytest.mark.mutations
 def test_without_fence_a_request_is_stored_twice(page_server, start):
     page_server.sql((RECIPE / "unfenced.sql").read_text())
     stored, _ = play(page_server, start, "off", 150, page_server.variables())

@@ -24,7 +24,9 @@ RECIPES = variant.TOP / "examples/recipes"
 DJANGO = RECIPES / "django_runs"
 SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
 LOGGED = re.compile(r"FenceWarning|--trace-warnings|(lost|waiting for) key ")
-both_ways = pytest.mark.parametrize("fence, cents", [("off", 100), ("on", 150)])
+# With FENCE=off, a case proves that the one with Fence can fail.
+off = functools.partial(pytest.param, "off", marks=pytest.mark.mutations)
+both_ways = pytest.mark.parametrize("fence, cents", [off(100), ("on", 150)])
 
 
 @pytest.fixture(name="db")
@@ -86,7 +88,7 @@ def end_the_lease(db, waiters=1):
     db.execute("SELECT fence.fence_depose(namespace, key) FROM fence.fence_leases")
 
 
-@pytest.mark.parametrize("fence", ["off", "on"])
+@pytest.mark.parametrize("fence", [off(), "on"])
 def test_langgraph(db, run, fence):
     def ask(message):
         agent = run("langgraph/agent.js", "trip", message, takes_orders=True)
@@ -163,7 +165,7 @@ def depose_at_random(db):
 
 
 @pytest.mark.expects_in_log("fence terminated process")
-@pytest.mark.parametrize("fence", ["off", "on"])
+@pytest.mark.parametrize("fence", [off(), "on"])
 def test_river_stores_each_row_once_among_deposals(db, run, fence):
     def count(rows):
         return db.execute(f"SELECT count(*) FROM {rows}").fetchone()[0]
@@ -253,7 +255,7 @@ def test_sqlalchemy_and_alembic(db, run, fence, cents):
 
 
 @pytest.mark.parametrize("fence, fees", [
-    ("off", 2), pytest.param("on", 1, marks=pytest.mark.with_newest)])
+    off(2), pytest.param("on", 1, marks=pytest.mark.with_newest)])
 def test_a_scheduled_job_on_three_hosts(db, run, fees):
     def host(day="2030-01-01"):
         return run("scheduled_job/charge.py", day)
@@ -369,6 +371,7 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
 
 
 @pytest.mark.parametrize("project", ["SQLite"], indirect=True)
+@pytest.mark.mutations
 def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
     project.variables["FENCE"] = "off"
     finish(project.manage("runs_owner", "migrate"))
@@ -377,7 +380,8 @@ def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
 
 
 @pytest.mark.parametrize("project, fence, outcome", [
-    ("extension", "off", ('{"state": "done"}', ("done", 3))),
+    pytest.param("extension", "off", ('{"state": "done"}', ("done", 3)),
+                 marks=pytest.mark.mutations),
     pytest.param("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0)),
                  marks=pytest.mark.with_newest),
     ("SQL edition", "on", ('{"refused": "ZF003"}', ("cancelled", 0)))], indirect=["project"])

@@ -185,6 +185,7 @@ def by_upgrade(old, new):
 @pytest.mark.majors
 @pytest.mark.parametrize("version", RELEASES)
 @pytest.mark.parametrize("move", [by_upgrade, copy, by_subscription])
+@pytest.mark.sampled
 def test_an_upgraded_release_moves_to_a_later_major(version, move):
     """`make check-majors` names the server of 15; PG_CONFIG is the later one."""
     with empty_database(pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, \

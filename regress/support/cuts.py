@@ -71,11 +71,16 @@ def turn(commit: str, name: str) -> bytes:
     return hashlib.sha256(f"{commit}{name}".encode()).digest()
 
 
+def function_of(name: str) -> str:
+    """A test's ID without its parameters, as pytest or GoogleTest writes them."""
+    return re.sub(r"\[.*|/\w+$", "", name)
+
+
 def outside_the_sample(names: list[str], commit: str) -> set[str]:
     """Of the IDs of tests with parameters, those that this commit does not run."""
     by_function = collections.defaultdict(list)
     for name in sorted(names, key=lambda one: turn(commit, one)):
-        by_function[name.partition("[")[0]].append(name)
+        by_function[function_of(name)].append(name)
     return {name for cases in by_function.values() if len(cases) > MOST_UNSAMPLED
             for name in cases[SAMPLE:]}
 
@@ -92,8 +97,8 @@ def of_other_releases(names: list[str], commit: str) -> set[str]:
     releases = {name: version for name in names if (version := older_release(name))}
     kept: dict[str, str] = {}
     for name in sorted(releases, key=lambda one: turn(commit, releases[one])):
-        kept.setdefault(name.partition("[")[0], releases[name])
-    return {name for name in releases if releases[name] != kept[name.partition("[")[0]]}
+        kept.setdefault(function_of(name), releases[name])
+    return {name for name in releases if releases[name] != kept[function_of(name)]}
 
 
 @pytest.hookimpl(trylast=True)  # type: ignore[misc]  # Debian's pluggy has no types
@@ -108,9 +113,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                  if tests_unchanged_code(str(path.relative_to(TOP)), changed)}
     cut = {item.nodeid for item in slow if item.path in unchanged or repeats_a_scene(item)}
     if head := changes.git("rev-parse", "HEAD"):
-        cut |= of_other_releases([item.nodeid for item in slow if item.nodeid not in cut], head[0])
-        cut |= outside_the_sample([item.nodeid for item in slow if item.nodeid not in cut
-                                   and item.get_closest_marker("sampled")], head[0])
+        sampled = {item.nodeid for item in slow if item.get_closest_marker("sampled")} - cut
+        others = {item.nodeid for item in slow} - sampled - cut
+        cut |= outside_the_sample(list(sampled), head[0]) | of_other_releases(list(others), head[0])
     config.hook.pytest_deselected(items=[item for item in items if item.nodeid in cut])
     items[:] = [item for item in items if item.nodeid not in cut]
 

@@ -37,8 +37,9 @@ def test_the_mark_with_asan_is_only_where_check_sanitize_looks():
     assert marked and marked <= {"client", "sqlite", "core"}
 
 
-def test_a_sample_is_fixed_by_the_commit_and_every_case_has_its_turn():
-    many, few = [f"a[{n}]" for n in range(7)], [f"b[{n}]" for n in range(6)]
+@pytest.mark.parametrize("form", ["x/y.py::%s[%d]", "x/y.cc::Case/Suite.%s/case_%d"])
+def test_a_sample_is_fixed_by_the_commit_and_every_case_has_its_turn(form):
+    many, few = [form % ("a", n) for n in range(7)], [form % ("b", n) for n in range(6)]
     samples = [set(many + few) - cuts.outside_the_sample(many + few, str(n)) for n in range(20)]
     assert all(set(few) < sample and len(sample) == 6 + 3 for sample in samples)
     assert set().union(*samples) == set(many + few)

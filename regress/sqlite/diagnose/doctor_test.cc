@@ -58,6 +58,7 @@ void repair(Patient& patient, const Rows& rows, const Treatment& heal) {
 
 class Doctor : public ::testing::TestWithParam<DoctorCase> {};
 
+// group: slow sampled
 TEST_P(Doctor, names_the_weakness_and_its_repair_takes_it_away) {
   const DoctorCase& one = GetParam();
   Patient patient;

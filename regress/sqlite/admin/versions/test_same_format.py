@@ -18,6 +18,7 @@ def log_of(path):
 
 
 @pytest.mark.parametrize("form", ["append", "insert"])
+@pytest.mark.sampled
 def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versions, path, form, fixture):
     old, new = versions.both()
     owner, zombie, epoch, idx, by = old, new, EPOCH, 1, OTHER
