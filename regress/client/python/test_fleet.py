@@ -32,6 +32,13 @@ async def until(condition):
     return value
 
 
+async def collected(is_alive):
+    """A background thread may refer to the object until it has sent the release."""
+    while is_alive():
+        await asyncio.sleep(0.01)
+        gc.collect()
+
+
 async def alone(session, shards=1, work=None, **options):
     fleet = await do(session.join("bank", shards, work, **options))
     await until(lambda: len(fleet.shards) == shards)
@@ -198,8 +205,8 @@ async def test_an_opened_key_gets_no_lease_and_is_forgotten_at_its_end(open_sess
             await do(refused.append("late"))
         gone = weakref.WeakSet([released, refused])
         del released, refused
-        gc.collect()
-        assert not gone and await do(shard.open("actors", "c")) is kept
+        await collected(lambda: gone)
+        assert await do(shard.open("actors", "c")) is kept
 
         async with inside(kept.transaction()) as db:
             await do(kept.assert_on(db))
