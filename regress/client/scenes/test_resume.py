@@ -262,6 +262,9 @@ def test_no_claim_after_a_release_that_went_unanswered(stage):
     wait_until(lambda: proxy("barred"))
     holds_for(1, lambda: not has_no_owner(stage))  # until the attempts are in the background
     restore(stage)
+    # An attempt may repeat its statement, so only a later one would ask about the failover.
+    barred = proxy("barred")
+    wait_until(lambda: proxy("barred") > barred + 3 or stage.epoch("k") > 1)
     proxy("admit")
 
     assert is_released(stage) and failover_wait_runs(stage, "k")
