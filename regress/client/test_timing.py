@@ -1,0 +1,68 @@
+"""Every client computes its timers as the shared vectors say. The scenes show that it uses them."""
+import importlib
+import json
+import re
+
+import pytest
+import variant
+from client.python.either import fencedb
+from commands import succeed
+from go_programs import go
+
+VECTORS = json.loads((variant.TOP / "regress/conformance/vectors/timing.json").read_bytes())
+LEASES, FIXED, FORMULAS = VECTORS["leases"], VECTORS["fixed"], VECTORS["for_each_lease"]
+PAUSES = VECTORS["connect_pauses"]
+# A name, its argument if it is a function, and its value. The first pause follows one of 0.
+TIMERS = [*((name, None, ms) for name, ms in FIXED.items()),
+          *(("connect_pause", *pair) for pair in zip([0, *PAUSES], PAUSES)),
+          *((name, *pair) for name in FORMULAS for pair in zip(LEASES, FORMULAS[name]))]
+CLIENT = variant.TOP / "client"
+
+
+def camel(name):
+    return re.sub("_(.)", lambda found: found[1].upper(), name)
+
+
+# Each of these returns the size of a batch, and then the milliseconds of each timer.
+def python(timers, _):
+    timing = importlib.import_module(f"{fencedb.__name__}._timing")
+    return [timing.RENEWAL_BATCH, *(
+        1000 * (getattr(timing, name.upper()) if ms is None else getattr(timing, name)(ms / 1000))
+        for name, ms in timers)]
+
+
+def node(timers, _):
+    values = [name.upper() if ms is None else f"{camel(name)}({ms})" for name, ms in timers]
+    return json.loads(succeed("node", "-p", "with (require(process.argv[1]))"
+                              f" JSON.stringify([RENEWAL_BATCH, {', '.join(values)}])",
+                              CLIENT / "node/timing.js"))
+
+
+def golang(timers, folder):
+    values = [camel(name) + ("" if ms is None else f"({ms} * time.Millisecond)")
+              for name, ms in timers]
+    source = (CLIENT / "go/timing.go").read_text().replace("package fencedb", "package main")
+    lines = "".join(f"println({value}.Milliseconds())\n" for value in values)
+    (folder / "main.go").write_text(f"{source}\nfunc main() {{\nprintln(renewalBatch)\n{lines}}}")
+    return list(map(int, go("run", folder / "main.go").split()))
+
+
+def cpp(timers, folder):
+    values = [name + ("" if ms is None else f"(std::chrono::milliseconds({ms}))")
+              for name, ms in timers]
+    lines = "".join(f"std::cout << ' ' << {value}.count();\n" for value in values)
+    (folder / "main.cc").write_text(
+        '#include <iostream>\n#include "client/src/lease/timing.h"\nusing namespace fence;\n'
+        f"int main() {{\nstd::cout << renewal_batch;\n{lines}}}")
+    succeed("c++", "-std=c++17", "-I", variant.TOP, "-o", folder / "main", folder / "main.cc")
+    return list(map(int, succeed(folder / "main").split()))
+
+
+@pytest.mark.parametrize("client, lacks", [
+    (python, []), (node, []), (golang, []), (cpp, ["fleet_interval"])])
+def test_the_vectors(client, lacks, tmp_path):
+    expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
+    batch, *values = client(list(expected), tmp_path)
+
+    assert batch == VECTORS["renewal_batch"]
+    assert dict(zip(expected, values)) == pytest.approx(expected)
