@@ -94,10 +94,16 @@ uninstall-client:
 
 # The Python and Node packages as they are once installed, for the tests and the benchmark.
 clients: $(BUILD)/python-package/fencedb $(if $(wildcard client/node),$(BUILD)/node-package/fencedb)
-$(BUILD)/python-package/fencedb: $(wildcard client/python/fencedb/*.*)
+# $(call package_parts,FOLDER): its files, and its folders, whose times change when a file is removed.
+package_parts = $(shell find $(1) \( -name __pycache__ -o -name node_modules -o -name 'fence.*' \) -prune -o -print 2>/dev/null)
+$(BUILD)/python-package/fencedb: SOURCE := client/python/fencedb
+$(BUILD)/python-package/fencedb: $(call package_parts,client/python/fencedb)
 # Node's reads the SQL edition two folders up, which is $(BUILD)/fence.sql here.
-$(BUILD)/node-package/fencedb: $(wildcard client/node/*.*)
+$(BUILD)/node-package/fencedb: SOURCE := client/node
+$(BUILD)/node-package/fencedb: $(call package_parts,client/node)
 $(BUILD)/python-package/fencedb $(BUILD)/node-package/fencedb: $(BUILD)/sqlite/fence.so $(BUILD)/fence.sql
-	rm -rf $@ && mkdir -p $@ && cp $(filter-out client/%/fence.so client/%/fence.sql,$^) $@
+	rm -rf $@ && mkdir -p $@
+	tar -C $(SOURCE) -cf - --exclude=__pycache__ --exclude=node_modules --exclude='fence.*' . | tar -C $@ -xmf -
+	cp $(BUILD)/sqlite/fence.so $(BUILD)/fence.sql $@
 
 .PHONY: client client-built clients examples install-client uninstall-client

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import Union
 from uuid import UUID
 
-from ._log import logger, warn_once
+from ._logger import logger, warn_once
 
 Duration = Union[float, str, timedelta]
 """Seconds, a timedelta, or text with the units ms, s, m, h and d, such as `"1h30m"`."""

@@ -4,18 +4,18 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, AsyncIterator, Awaitable, Callable, Generic, overload
 
-from . import _values
 from ._arguments import Duration, Key, seconds
-from ._block import assert_on, finish_on, leave
-from ._core import Core
 from ._errors import FenceError
+from ._lease.session_state import Core
 from ._owner import Base, Connection, Entry, as_bytes
-from ._ownership import Ownership
 from ._runtime import Tasks
-from ._transaction import Transaction
+from ._transaction import values
+from ._transaction.application import assert_on, finish_on, leave
+from ._transaction.own import Transaction
+from ._transaction.owner_calls import Ownership
 
 if TYPE_CHECKING:
-    from ._connection import AsyncPsycopg
+    from ._connection.connection import AsyncPsycopg
 
 
 class AsyncOwner(Base, Generic[Connection]):
@@ -102,17 +102,17 @@ class AsyncOwner(Base, Generic[Connection]):
     async def put(self, name: str, value: bytes | str) -> None:
         """`Owner.put` for asyncio."""
         async with self._turn.lock():
-            await _values.put(self._ownership, name, as_bytes(value, "value"))
+            await values.put(self._ownership, name, as_bytes(value, "value"))
 
     async def get(self, name: str) -> bytes | None:
         """`Owner.get` for asyncio."""
         async with self._turn.lock():
-            return await _values.get(self._ownership, name)
+            return await values.get(self._ownership, name)
 
     async def trim(self, through_idx: int) -> int:
         """`Owner.trim` for asyncio."""
         async with self._turn.lock():
-            return await _values.trim(self._ownership, through_idx)
+            return await values.trim(self._ownership, through_idx)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[Connection]:

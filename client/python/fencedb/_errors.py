@@ -5,7 +5,7 @@ import json
 import re
 from typing import Any
 
-from ._log import escape
+from ._logger import escape
 
 
 class FenceError(Exception):

@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any, Awaitable, Callable, overload
 
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
-from ._block import leave
-from ._campaign import acquire
-from ._core import Core
 from ._errors import Conflict, Refused, UnknownOutcome, is_misconfigured, passes
-from ._lease import State
-from ._log import describe, summary, warn
-from ._overseer import Overseer, Stuck
+from ._lease.campaign import acquire
+from ._lease.session_state import Core
+from ._lease.states import State
+from ._lease.stuck_work import Overseer, Stuck
+from ._logger import describe, summary, warn
 from ._owner import Base, Connection, Owner, owner_of
-from ._ownership import Ownership
 from ._runtime import Result, Tasks, Threads, finish, now
 from ._signals import Interrupter, on_sigterm
+from ._transaction.application import leave
+from ._transaction.owner_calls import Ownership
 
 if TYPE_CHECKING:
-    from ._connection import AsyncPsycopg, Psycopg
+    from ._connection.connection import AsyncPsycopg, Psycopg
 
 AGAIN = object()  # the result of a term after which the leader campaigns again
 

@@ -7,22 +7,22 @@ from contextlib import contextmanager
 from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Generic, Iterator, NamedTuple, TypeVar,
                     overload)
 
-from . import _sql as sql
-from . import _values
 from ._arguments import Duration, Key, seconds
-from ._block import assert_on, finish_on, leave
-from ._campaign import acquire
-from ._core import Core
+from ._connection import statements as sql
 from ._errors import FenceError, refusal_in
-from ._lease import State
-from ._log import escape
-from ._ownership import Ownership
+from ._lease.campaign import acquire
+from ._lease.session_state import Core
+from ._lease.states import State
+from ._logger import escape
 from ._runtime import Threads, Turn, finish, now
-from ._transaction import Transaction
-from ._wrap import wrap
+from ._transaction import values
+from ._transaction.application import assert_on, finish_on, leave
+from ._transaction.own import Transaction
+from ._transaction.owner_calls import Ownership
+from ._transaction.wrapped_pool import wrap
 
 if TYPE_CHECKING:
-    from ._connection import Psycopg
+    from ._connection.connection import Psycopg
 
 Connection = TypeVar("Connection")
 Pool = TypeVar("Pool")
@@ -313,7 +313,7 @@ class Owner(Base, Generic[Connection]):
             value: The content. A str is stored as UTF-8.
         """
         with self._turn:
-            finish(_values.put(self._ownership, name, as_bytes(value, "value")))
+            finish(values.put(self._ownership, name, as_bytes(value, "value")))
 
     def get(self, name: str) -> bytes | None:
         """Returns a named value, or None if there is none. It reads from the primary, or inside
@@ -323,7 +323,7 @@ class Owner(Base, Generic[Connection]):
             name: The name that was given to `Owner.put`.
         """
         with self._turn:
-            return finish(_values.get(self._ownership, name))
+            return finish(values.get(self._ownership, name))
 
     def trim(self, through_idx: int) -> int:
         """Removes the start of the log for good, and returns the number of entries removed. It
@@ -334,7 +334,7 @@ class Owner(Base, Generic[Connection]):
                 idx, even if no entry is left.
         """
         with self._turn:
-            return finish(_values.trim(self._ownership, through_idx))
+            return finish(values.trim(self._ownership, through_idx))
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:

@@ -10,19 +10,19 @@ from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
 from ._async_owner import AsyncOwner
-from ._campaign import acquire, claim
-from ._core import Core
-from ._fleet import AsyncShard, Fleet, Joining, Shard, shard_for, start
-from ._job import Calls, Job
-from ._log import describe, warn
-from ._member import Member
+from ._fleet.member import Member
+from ._fleet.roster import locate
+from ._join import AsyncShard, Fleet, Joining, Shard, shard_for, start
+from ._lease.campaign import acquire, claim
+from ._lease.job import Calls, Job
+from ._lease.session_state import Core
+from ._logger import describe, warn
 from ._owner import Connection, Owner, owner_of
-from ._ownership import Ownership
-from ._roster import locate
 from ._runtime import Tasks, Threads, finish
+from ._transaction.owner_calls import Ownership
 
 if TYPE_CHECKING:
-    from ._connection import AsyncPsycopg, Psycopg
+    from ._connection.connection import AsyncPsycopg, Psycopg
 
 OnOvertaken = Callable[[int], object]
 """Gets the later tick that made `Session.once` skip a job."""

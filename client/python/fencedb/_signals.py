@@ -6,7 +6,7 @@ import threading
 from contextlib import contextmanager
 from typing import Any, Callable, Iterator
 
-from ._log import warn
+from ._logger import warn
 
 LINGER = 5  # seconds after SIGTERM until a process that still runs is told why it does no work
 

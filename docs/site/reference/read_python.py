@@ -7,7 +7,7 @@ from entry import Entry, call
 
 # Users meet these in signatures, although the package does not export them.
 UNEXPORTED = ["_arguments.Duration", "_arguments.Key", "_arguments.Tick", "_session.OnOvertaken",
-              "_fleet.Admission", "_session.Acquiring", "_fleet.Joining"]
+              "_join.Admission", "_session.Acquiring", "_join.Joining"]
 
 
 def sections(thing: Any, kind: str) -> list[Any]:

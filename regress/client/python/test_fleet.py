@@ -22,7 +22,7 @@ NEVER = 600  # seconds of a drain that does not end during a test
 @pytest.fixture(autouse=True)
 def poll_often(monkeypatch):
     """Unlike a short lease, this is safe on a busy machine."""
-    monkeypatch.setattr(fencedb._member, "LONGEST_INTERVAL", 0.05)
+    monkeypatch.setattr(fencedb._fleet.member, "LONGEST_INTERVAL", 0.05)
 
 
 async def until(condition):
@@ -284,7 +284,7 @@ async def test_a_long_line_for_a_turn_is_logged_once(open_session, caplog, monke
 
     async with open_session() as session:
         fleet = await alone(session, 4)
-        monkeypatch.setattr(fencedb._turns, "LONG_WAIT", 0)
+        monkeypatch.setattr(fencedb._fleet.connection_limit, "LONG_WAIT", 0)
         for count in 1, 2:
             go = asyncio.Event()
             writes = asyncio.gather(*(write(shard_of(fleet, next(keys_of(number, 4))), go)
@@ -346,7 +346,7 @@ async def test_a_second_member_in_the_process_waits_for_the_drain_of_a_lost_shar
         await until(lambda: second.shards == [0])
 
 
-POLL_OFTEN = "fencedb._member.LONGEST_INTERVAL = 0.05"
+POLL_OFTEN = "fencedb._fleet.member.LONGEST_INTERVAL = 0.05"
 MEMBERS = {False: """
 def work(shard):
     say("serving")

@@ -153,7 +153,7 @@ def test_waiters_share_their_attempts_to_connect_and_log_the_outage_once(tmp_pat
 
 
 def test_a_long_wait_says_once_whom_it_waits_for(place, database, caplog, monkeypatch):
-    monkeypatch.setattr(fencedb._campaign, "LONG_WAIT", 0.05)
+    monkeypatch.setattr(fencedb._lease.campaign, "LONG_WAIT", 0.05)
     database.rows("SELECT fence_campaign('bank', '7', ?, 60000, 'web-1:4711')", OTHER)
     with fencedb.Session(lambda: connector(place, False)(place[1])) as session:
         with pytest.raises(fencedb.Contended, match="web-1:4711"):

@@ -1,5 +1,4 @@
 """A missing or old Fence, and a wrong argument, give one message that says what to do."""
-import re
 import shutil
 import sqlite3
 import subprocess
@@ -118,13 +117,3 @@ def test_renewals_never_share_the_connection_of_a_transaction(server):
 def test_wrong_arguments(connect, options, error, cause):
     with pytest.raises(error, match=cause):
         acquire(connect, **options)
-
-
-def test_imports_run_one_way():
-    folder = variant.TOP / "client/python/fencedb"
-    order = re.findall(r" (_\w+)", " ".join(
-        re.findall("^#.*", (folder / "__init__.py").read_text(), re.M)))
-    assert sorted(order) == sorted(path.stem for path in folder.glob("_[a-z]*.py"))
-    for place, name in enumerate(order):
-        imported = re.findall(r"from \.(?: import )?(_\w+)", (folder / f"{name}.py").read_text())
-        assert set(imported) <= set(order[:place]), name

@@ -1,0 +1,1 @@
+"""Drivers, dialing, the pool, statements and the table of errors."""

@@ -1,0 +1,76 @@
+"""One connection of the session's own. _sqlite.py and _postgresql.py have the two kinds."""
+from __future__ import annotations
+
+import sys
+from contextlib import nullcontext
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Sequence
+
+from .statements import Sql
+
+if TYPE_CHECKING:
+    import psycopg
+
+    # psycopg's connect is generic in its rows, and mypy infers no type for them if the function is
+    # passed without being called. So whatever takes a `connect` has a second overload for these.
+    # A class's own type variable cannot stand for them, which its __init__ has to ignore.
+    Psycopg = psycopg.Connection[tuple[Any, ...]]
+    AsyncPsycopg = psycopg.AsyncConnection[tuple[Any, ...]]
+
+GiveUp = Callable[[], object]
+ENDED = "the transaction has already ended; do not commit it, roll it back or ignore its errors"
+
+
+def never() -> bool:
+    return False
+
+
+def is_a(db: object, module: str, *names: str) -> bool:
+    """isinstance for a driver that need not be installed."""
+    return module in sys.modules and isinstance(
+        db, tuple(getattr(sys.modules[module], name) for name in names))
+
+
+def first(rows: Any) -> Any:
+    return rows[0] if rows else None
+
+
+class Connection:
+    db: Any = None  # the driver's connection, while there is one
+    has_line = True  # Fence 0.2 has no campaigns and no fence_renew_many
+    has_once = True  # Fence 0.3 has no fence_once
+    busy = False  # taken for a call or a transaction
+    lent = False  # in a transaction whose connection the application has too
+    place = ""  # equal for connections to the same database
+
+    async def attach(self, db: Any, limit: float) -> None:
+        raise NotImplementedError
+
+    async def run(self, query: Sql, values: Sequence[object], limit: float,
+                  give_up: GiveUp = never) -> Any:
+        """Returns the rows. Raises ConnectionLost after `limit` seconds of silence, or earlier if
+        `give_up()` holds during a silence."""
+        raise NotImplementedError
+
+    async def commit(self, limit: float, give_up: GiveUp, txid: int | None = None) -> bool:
+        """False if PostgreSQL rolled back instead, which it reports as a success. With `txid`, it
+        raises instead of committing any other transaction."""
+        raise NotImplementedError
+
+    def in_transaction(self) -> bool:
+        raise NotImplementedError
+
+    def is_broken(self) -> bool:
+        return self.db is None or getattr(self.db, "closed", False)
+
+    def waiting_at_most(self, seconds: float | None) -> ContextManager[object]:
+        """Shortens SQLite's busy timeout, unless `seconds` is None."""
+        return nullcontext()
+
+    def cut(self) -> None:
+        """Ends any statement that waits for the server. Any thread may call it."""
+
+    def interrupt(self) -> None:
+        """Ends any statement that runs in this process. Any thread may call it."""
+
+    async def close(self) -> None:
+        raise NotImplementedError

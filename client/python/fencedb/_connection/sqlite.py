@@ -1,0 +1,115 @@
+"""A session's connection to SQLite."""
+from __future__ import annotations
+
+import threading
+from contextlib import closing, contextmanager, suppress
+from typing import Any, Iterator, Sequence
+
+from .._errors import SetupError, refusal_in
+from .._extension import load
+from . import statements as sql
+from .connection import Connection, GiveUp, never
+from .statements import Sql
+
+unlockable: set[str] = set()  # files on which this process has inherited a connection in use
+
+
+def has_once(db: Any) -> bool:
+    """`connect` or the application may have loaded an older library than the package's."""
+    try:
+        db.execute(f"EXPLAIN {sql.ONCE.sqlite}", [None] * 8).close()
+    except db.OperationalError as error:
+        if "no such function" not in str(error):
+            raise
+        return False
+    return True
+
+
+class SqliteConnection(Connection):
+    """SQLite's busy timeout is its deadline."""
+
+    def __init__(self) -> None:
+        self.closing = threading.RLock()  # SQLite must not be interrupted while it closes
+
+    async def attach(self, db: Any, limit: float) -> None:
+        self.db = db
+        db.commit()  # keeps what connect has set
+        db.isolation_level = None
+        if getattr(db, "autocommit", True) is False:  # Python 3.12
+            db.autocommit = True
+        self.cursor = db.cursor()
+        self.cursor.row_factory = None
+        self.place = self.cursor.execute("PRAGMA database_list").fetchall()[0][2]
+        if not self.place:
+            raise SetupError("leases are renewed on a second connection, so an in-memory database"
+                             " cannot be used; connect to a file")
+        if self.place in unlockable:
+            raise SetupError("this process was forked during a call or a transaction on the SQLite"
+                             " file, so it cannot lock the file; fork before the session is used")
+        load(db)
+        self.has_once = has_once(db)
+        self.has_line = not self.cursor.execute(  # the file may be older than the library
+            "SELECT json_extract(fence_capabilities(), '$.format') + 0 < 6").fetchall()[0][0]
+        (self.timeout_ms,), = self.cursor.execute("PRAGMA busy_timeout").fetchall()
+
+    @contextmanager
+    def waiting_at_most(self, seconds: float | None) -> Iterator[None]:
+        if seconds is None or seconds * 1000 >= self.timeout_ms:
+            yield
+            return
+        self.db.execute(f"PRAGMA busy_timeout = {round(seconds * 1000)}").fetchall()
+        try:
+            yield
+        finally:
+            if self.db:
+                self.db.execute(f"PRAGMA busy_timeout = {self.timeout_ms}").fetchall()
+
+    async def run(self, query: Sql, values: Sequence[object], limit: float,
+                  give_up: GiveUp = never) -> Any:
+        rows, total = [], 0
+        try:
+            with closing(self.db.cursor()) as cursor:  # or a cut page would keep its snapshot
+                cursor.row_factory = None
+                for row in cursor.execute(query.sqlite, values):
+                    rows.append(row)
+                    if query is sql.READ and (total := total + len(row[2])) >= sql.PAGE_BYTES:
+                        break
+            return rows
+        except Exception as error:
+            converted = refusal_in(error)
+            if "readonly database" in str(error):
+                converted = SetupError("the SQLite file or its connection is read-only")
+            if not converted:
+                raise
+        raise converted
+
+    async def commit(self, limit: float, give_up: GiveUp, txid: int | None = None) -> bool:
+        await self.run(sql.COMMIT, (), limit)
+        return True
+
+    def in_transaction(self) -> bool:
+        return bool(self.db.in_transaction)
+
+    def interrupt(self) -> None:
+        with self.closing:
+            if db := self.db:
+                with suppress(db.ProgrammingError):  # the application has closed it
+                    db.interrupt()
+
+    async def close(self) -> None:
+        with self.closing:
+            db, self.db = self.db, None
+        if db:
+            db.close()
+
+    def leave_to_parent(self) -> None:
+        """After a fork. While an inherited connection is open, SQLite takes the parent's locks for
+        the child's, and the child's commits can be lost. Call gc.collect() afterwards."""
+        if self.busy and self.db:
+            import ctypes  # closing it, even at exit, would roll the parent's transaction back
+            ctypes.pythonapi.Py_IncRef(ctypes.py_object(self.db))
+            unlockable.add(self.place)
+        elif self.db:
+            with suppress(self.db.ProgrammingError):  # that of another thread can only be collected
+                self.db.close()
+            self.db = self.cursor = None

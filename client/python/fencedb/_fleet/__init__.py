@@ -1,0 +1,1 @@
+"""Members, balancing, draining and a shard's work."""

@@ -1,0 +1,161 @@
+"""Polls a fleet's members, and takes or stops shards until this member holds its quota."""
+from __future__ import annotations
+
+import math
+import random
+from typing import AsyncIterator
+
+from .._connection import statements as sql
+from .._errors import Locked, is_locked, is_misconfigured, is_passing
+from .._lease.campaign import try_once
+from .._lease.session_state import all_sessions
+from .._lease.states import State
+from .._runtime import now
+from .._transaction.owner_calls import Ownership
+from .drain import Drainer
+from .member import Member, MemberState
+from .roster import Roster, read
+from .shard import Tenure
+from .shard_work import Workers
+
+
+class Balancer:
+    def __init__(self, member: Member, drainer: Drainer) -> None:
+        self.member, self.drainer, self.workers = member, drainer, Workers(member)
+        self.polled_on: object = None  # the driver's connection, on PostgreSQL
+
+    async def run(self, first: Roster | None) -> None:
+        member = self.member
+        try:
+            if first := first or await self.await_database():
+                await self.keep_polling(first)
+        finally:
+            member.start_leaving()
+            await self.drainer.settle()  # a poll may have won a key since the drainer last did
+            member.advance(MemberState.POLLS_ENDED)
+
+    async def await_database(self) -> Roster | None:
+        """Repeats the first poll until it is answered, or the member must leave."""
+        member = self.member
+        while True:
+            await member.runtime.sleep(member.interval / 2, member.sleepers, member.must_leave)
+            if member.must_leave():
+                return None
+            try:
+                return await member.read_first()
+            except Exception as error:
+                self.outlast(error)
+
+    async def keep_polling(self, first: Roster) -> None:
+        member = self.member
+        roster: Roster | None = first
+        warming, warm_at, before = True, now() + member.warmup, set(first.members)
+        while not member.must_leave():
+            pause = member.interval / 2 if warming else member.interval
+            try:
+                roster = roster or await self.read(sql.OWNERS if warming else sql.MEMBERS)
+                due = now() + pause
+                self.notice_new_connection()
+                if warming and (now() >= warm_at or before.difference(roster.members)
+                                or len(roster.free(member.shards)) == member.shards):
+                    warming = False
+                before = set(roster.members)
+                if not warming:
+                    await self.follow(roster, due)
+                member.pool.outage.end()
+            except Exception as error:
+                due = now() + pause
+                self.outlast(error)
+            roster = None
+            while now() < due and not member.must_leave():
+                await member.runtime.sleep(due - now(), member.sleepers, member.must_leave)
+
+    def notice_new_connection(self) -> None:
+        """It may lead to a new primary, of which idle shards hear only by a renewal."""
+        member = self.member
+        before, self.polled_on = self.polled_on, member.pool.main.db
+        if member.key and self.polled_on is not before:
+            shards = [one.lease for one in list(member.held.values())]
+            member.core.keeper.hurry([member.key, *shards])
+
+    def outlast(self, error: Exception) -> None:
+        member = self.member
+        if member.must_leave() or isinstance(error, Locked) or is_locked(error):
+            return
+        if is_passing(error) or member.key and is_misconfigured(error):
+            member.pool.outage.report(f"poll {member.name}", error)
+        else:
+            member.fail(error)
+
+    async def read(self, query: sql.Sql) -> Roster:
+        member = self.member
+        return await read(member.pool, query, member.namespace, member.shards,
+                          give_up=member.must_leave)
+
+    async def follow(self, roster: Roster, due: float) -> None:
+        """Acts on one poll, until the next one is `due`."""
+        member, members, key = self.member, roster.members, self.member.key
+        if not key or key.loss() or (me := (key.me[1], key.me[2])) not in members:
+            return await self.enter(roster, due)
+        quota = math.ceil((member.shards - members.index(me)) / len(members))
+        before, member.quota = member.quota, quota
+        if before is None:  # two polls must agree
+            return
+        least, most = sorted((quota, before))
+        active = member.active()
+        for tenure in active[most:]:
+            tenure.stop()
+        if (count := least - len(active) - self.awaiting_release()) > 0:
+            await self.take(count, due)
+
+    def awaiting_release(self) -> int:
+        """Former shards keep their places until they are free, or members would swap shards."""
+        pending = self.member.core.keeper.resigner.pending
+        return sum(one.state is not State.RELEASED or one.me in pending
+                   for one in self.member.former())
+
+    async def enter(self, roster: Roster, due: float) -> None:
+        """Takes a member key."""
+        member = self.member
+        member.quota = None
+        slots = set(roster.free(2 * len(roster.members) + 16, f"member/{member.shards}/"))
+        former = set()
+        if key := member.key:
+            # On SQLite, a transaction could hold the release up.
+            await member.core.keeper.give_up(key, at_once=not member.pool.sqlite)
+            if key.name[1] not in roster.labels or key.me[1:3] in roster.members:
+                former.add(key.name[1])
+        async for ownership in self.win(slots | former, former, 1, due):
+            member.key = ownership.lease
+
+    async def take(self, count: int, due: float) -> None:
+        """Takes up to `count` free shards."""
+        member = self.member
+        free = set((await self.read(sql.OWNERS)).free(member.shards))
+        keys = free - self.held_in_process() - self.workers.paused()
+        async for ownership in self.win(keys, {one.name[1] for one in member.former()}, count, due):
+            self.workers.begin(Tenure(ownership, member.shards, member.turns, member.watchers))
+
+    def held_in_process(self) -> set[str]:
+        """A lost shard is free at once, but its work may still run."""
+        place, namespace = self.member.pool.place, self.member.namespace
+        return {str(number) for core in all_sessions() if core.pool.place == place
+                for member in list(core.members) if member.namespace == namespace
+                for number in list(member.held)}
+
+    async def win(self, keys: set[str], former: set[str], count: int,
+                  due: float) -> AsyncIterator[Ownership]:
+        """Yields up to `count` of these keys, former ones first. It tries one even when late."""
+        # Not the module's generator, which the application may seed alike in each process.
+        generator = random.Random()
+        for key in sorted(keys, key=lambda key: (key not in former, generator.random())):
+            if self.member.must_leave():
+                return
+            ownership = Ownership(self.member.core, self.member.namespace, key)
+            ownership.lease.standing = True
+            ownership.lease.clock.is_idle = lambda: True  # a member key has no work
+            if await try_once(ownership, self.member.must_leave):
+                count -= 1
+                yield ownership
+            if not count or now() >= due:
+                return

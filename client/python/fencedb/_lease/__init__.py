@@ -1,0 +1,1 @@
+"""Campaigns, renewal, release, stalls and the claim after a failover."""

@@ -1,0 +1,123 @@
+"""What the owners of a session share. _session.py offers it with and without asyncio."""
+from __future__ import annotations
+
+import math
+import os
+import weakref
+from functools import partial
+from typing import Any, Callable
+
+from .._arguments import Duration, label_text, lease_seconds, stall_seconds
+from .._connection.connection import GiveUp, never
+from .._connection.pool import Pool
+from .._errors import ReadOnly, SetupError
+from .._runtime import Runtime, now, wake
+from .renewal import Keeper
+from .stall_watch import Watch
+from .states import Terms
+
+sessions: dict[int, weakref.ref[Core]] = {}
+# The latest keys that were released inside a transaction of the application, which may still be
+# open or roll back. Maps database, namespace and key to the holder, transaction ID and owner.
+left_open: dict[tuple[Any, ...], tuple[object, int, tuple[Any, ...]]] = {}
+
+
+def all_sessions() -> list[Core]:
+    return [core for one in list(sessions.values()) if (core := one())]
+
+
+def forget(number: int, keeper: Keeper, _: object) -> None:
+    """A session that was dropped without keys must not leave its thread behind."""
+    sessions.pop(number, None)
+    keeper.dismiss()
+
+
+def forget_parent() -> None:
+    """After a fork, keys and connections remain the parent's, and each session starts afresh."""
+    left_open.clear()
+    for core in all_sessions():
+        for lease in core.keeper.leases:
+            lease.leave_to_parent()
+        core.pool.leave_to_parent()
+        if not core.closed:
+            core.start_afresh()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=forget_parent)
+
+
+class Core:
+    def __init__(self, connect: Callable[[], Any], runtime: Runtime, lease: Duration,
+                 label: str | None, max_stall: Duration | None, single: bool = False) -> None:
+        self.runtime, self.seconds, self.given_label = runtime, lease_seconds(lease), label
+        self.given_max_stall = stall_seconds(max_stall, self.seconds)
+        self.max_stall = self.given_max_stall or math.inf
+        # With the defaults, this is just above the server's own limit, commit_wait.
+        patience = min(max(self.seconds * 0.4, 5), 30)
+        self.create_pool = partial(Pool, connect, runtime, single, patience)
+        self.start_afresh()
+
+    def start_afresh(self) -> None:
+        self.label = label_text(self.given_label)
+        self.pool = self.create_pool()
+        self.keeper = Keeper(self.pool, self.seconds,
+                             Watch(self.label, self.seconds, self.given_max_stall))
+        self.opening = self.runtime.Gate()
+        self.terms: Terms | None = None  # known once it has connected
+        self.closed = False
+        self.sleepers: list[Callable[[], object]] = []  # the campaigns
+        self.members: set[Any] = set()  # of fleets, until they have left
+        sessions[id(self)] = weakref.ref(self, partial(forget, id(self), self.keeper))
+
+    def require_open(self) -> None:
+        if self.closed:
+            raise RuntimeError("the session is closed")
+
+    async def connect(self, give_up: GiveUp = never) -> Terms:
+        self.require_open()
+        self.keeper.follow_loop()
+        asked_at = now()
+        while not await self.opening.enter(1):
+            pass
+        try:
+            if not self.terms:
+                await self.pool.open(asked_at, give_up)
+                self.terms = Terms(self.seconds, self.label, self.pool.sqlite)
+                self.keeper.start()
+            return self.terms
+        finally:
+            self.opening.leave()
+
+    def final(self, error: Exception) -> Exception:
+        """What a caller gets for an error that is not tried again."""
+        return SetupError(str(error)) if isinstance(error, ReadOnly) and not self.terms else error
+
+    async def open(self) -> Terms:
+        try:
+            return await self.connect()
+        except ReadOnly as error:
+            raise self.final(error) from None
+
+    async def leave_fleets(self) -> None:
+        members = list(self.members)
+        for member in members:  # they drain side by side
+            member.start_leaving()
+        for member in members:
+            await member.leave()
+
+    async def close(self) -> None:
+        self.closed, reachable = True, True
+        wake(self.sleepers)
+        try:
+            self.keeper.follow_loop()
+            try:
+                await self.leave_fleets()
+            finally:
+                for lease in list(self.keeper.leases):
+                    reachable &= await self.keeper.give_up(lease, at_once=reachable)
+        finally:
+            try:
+                await self.keeper.stop()
+            finally:
+                await self.pool.close()

@@ -1,0 +1,153 @@
+"""What this process knows about its lease on one key. Nothing here asks the database."""
+from __future__ import annotations
+
+import math
+import threading
+from contextlib import nullcontext
+from enum import Enum, auto
+from typing import Any, Callable, NamedTuple
+
+from .._errors import FenceError, Refused
+from .._logger import describe, warn
+from .._runtime import Runtime, now, wake
+from .stall_watch import Clock
+
+SUPERSEDED = "ZF001", "ZF003"  # the database has ended the ownership, so no release is needed
+EARLY = "; the lease had not expired, so the owner was deposed or superseded"
+
+
+class State(Enum):
+    NEW = auto()
+    HELD = auto()
+    LOST = auto()  # the database may still count this owner, so a release must follow
+    RELEASED = auto()
+    INHERITED = auto()  # a forked child's copy, which sends nothing
+
+
+class Terms(NamedTuple):
+    """What the leases of one session share."""
+
+    seconds: float
+    label: str
+    sqlite: bool
+
+
+class Lease:
+    terms: Terms
+    # A key that was opened under a shard has no lease of its own, and ends with that of the shard.
+    shard: Lease | None = None
+    owner: Any = None  # what every `open` of such a key returns
+    standing = False  # a leader's key, a shard or a member key, which is wanted again at once
+    lost = False  # it has ended other than by a release
+    superseded = False  # some call was refused with one of those codes, even after a loss
+    release_sent = False  # even without an answer, or in the application's transaction
+
+    def __init__(self, namespace: str, key: str) -> None:
+        self.name = namespace, key
+        self.state = State.NEW
+        self.me: tuple[Any, ...] = ()  # namespace, key, epoch and writer, once it is acquired
+        self.holder: object = None  # the thread or task that acquired it
+        self.renew_at = self.lost_at = self.held_until = math.inf
+        self.clock = Clock()
+        self.claim_ticket = threading.Lock()  # taken for good by the claim after a failover
+        self.error: FenceError | None = None  # the first reason why it is no longer held
+        self.on_cut: Callable[[], object] = bool
+        self.sleepers: list[Callable[[], object]] = []
+        self.opened: dict[tuple[str, str], Lease] = {}  # under this shard, and still held
+
+    def begin(self, me: tuple[Any, ...], terms: Terms, holder: object, max_hold: float,
+              sent: float) -> None:
+        self.me, self.terms, self.holder, self.state = me, terms, holder, State.HELD
+        self.held_until = now() + max_hold
+        self.clock.restart()
+        self.count_from(sent)
+
+    def begin_under(self, shard: Lease, epoch: int, writer: str, owner: object) -> None:
+        self.clock = shard.clock
+        self.begin((*self.name, epoch, writer), shard.terms, None, math.inf, sent=math.inf)
+        self.shard, self.owner, shard.opened[self.name] = shard, owner, self
+        self.loss()  # the shard may have ended just now
+
+    def shortest_ms(self) -> int:
+        """For a renewal that is only a check. On an opened key, it must not start a lease."""
+        return 0 if self.shard else 100
+
+    def count_from(self, sent: float) -> None:
+        # Two renewals can overlap, and the one that was sent first can return last.
+        seconds = self.terms.seconds
+        if self.lost_at == math.inf or sent + seconds * 3 / 4 > self.lost_at:
+            self.renew_at, self.lost_at = sent + seconds / 3, sent + seconds * 3 / 4
+
+    def may_renew(self) -> bool:
+        if self.clock.stalled or now() >= self.held_until:
+            self.renew_at = math.inf
+        return self.renew_at < math.inf
+
+    def loss(self) -> FenceError | None:
+        if self.shard and (cause := self.shard.loss()) and self.error is None:
+            self.error, self.state = Refused(f"the key's shard has ended: {cause}"), State.LOST
+            self.announce_end()
+        elif self.error is None and now() >= self.lost_at:
+            reason = "the lease was not renewed in time and may expire"
+            if self.clock.stalled:
+                reason = "the work stalled for longer than max_stall"
+            elif self.renew_at == math.inf:
+                reason = "the key was held for longer than max_hold"
+            elif self.terms.sqlite:
+                reason += "; a long write transaction may have locked the SQLite file"
+            self.lose(Refused(reason), cut=True)
+        return self.error
+
+    def require(self) -> None:
+        if loss := self.loss():
+            raise loss.with_traceback(None)
+        if self.state is State.NEW:
+            raise RuntimeError("the key is not acquired yet; use the owner in a with statement")
+
+    def note_refusal(self, code: str | None) -> None:
+        if code in SUPERSEDED:
+            self.superseded = True
+
+    def lose(self, error: FenceError, cut: bool = False) -> FenceError:
+        """`cut` also ends the owner's transaction, in which a statement may hang."""
+        self.note_refusal(error.code)
+        if self.error is None:
+            self.lost, self.error, self.state = True, error, State.LOST
+            # Once there is a successor, the refusal no longer mentions a depose.
+            early = error.code == "ZF001" and now() < self.lost_at < math.inf
+            warn("%s lost %s: %s%s", self.terms.label, describe(*self.name), error,
+                 EARLY if early else "")
+            if cut:
+                self.on_cut()
+            self.announce_end()
+        return error
+
+    def announce_end(self) -> None:
+        if self.shard and self.shard.opened.get(self.name) is self:
+            self.shard.opened.pop(self.name, None)
+        for lease in list(self.opened.values()):
+            lease.loss()
+        wake(self.sleepers)
+
+    def release(self) -> bool:
+        """Returns whether the database must be told."""
+        if (before := self.state) is State.INHERITED:
+            return False
+        error = self.error = self.error or Refused("the key was released")
+        self.state, self.on_cut = State.RELEASED, bool
+        self.announce_end()
+        return before in (State.HELD, State.LOST) and error.code not in SUPERSEDED
+
+    def leave_to_parent(self) -> None:
+        self.error, self.state = Refused("the key belongs to the parent process"), State.INHERITED
+        for lease in self.opened.values():
+            lease.leave_to_parent()
+
+    async def wait(self, runtime: Runtime, seconds: float, done: Callable[[], object]) -> None:
+        """Until `done()`, which a loss must make true. An endless wait may only be watching work
+        that hangs elsewhere, so it is no progress."""
+        end = now() + seconds
+        with self.clock.waiting() if seconds < math.inf else nullcontext():
+            while not done() and now() < end:
+                # At most a second, because timers stand still while the machine is suspended.
+                await runtime.sleep(min(min(end, self.lost_at) - now(), 1), self.sleepers, done)

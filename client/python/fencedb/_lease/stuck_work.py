@@ -1,0 +1,120 @@
+"""Calls a leader's work, and under max_stall ends it if it outlasts the loss of its key."""
+from __future__ import annotations
+
+import asyncio
+import inspect
+import math
+import threading
+from typing import Any, Callable
+
+from .._logger import describe, logger
+from .._runtime import Tasks, now, wake
+from .._signals import Interrupter
+from .._transaction.owner_calls import Ownership
+
+
+class Stuck(BaseException):
+    """Leaves work that does not end. Its traceback says where, and `lead` raises the loss."""
+
+
+class Overseer:
+    """For one term. It watches from a thread or task of its own."""
+
+    def __init__(self, ownership: Ownership, interrupter: Interrupter) -> None:
+        self.core, self.lease = ownership.core, ownership.lease
+        self.runtime, self.interrupter = ownership.core.runtime, interrupter
+        self.ended = self.abandoned = self.cancelled = False
+        self.task: asyncio.Task[Any] | None = None  # of the work
+        self.ending = threading.Lock()  # so that no signal is sent after the work has ended
+
+    async def run(self, work: Callable[[], Any]) -> Any:
+        if self.core.max_stall == math.inf:
+            return await self.call(work)
+        try:
+            self.runtime.spawn(self.watch)
+            return await (self.call_in_task(work) if self.runtime.awaits else self.call(work))
+        finally:
+            with self.ending:
+                self.ended = True
+            wake(self.lease.sleepers)
+
+    async def call(self, work: Callable[[], Any]) -> Any:
+        self.lease.holder = self.lease.clock.worker = self.runtime.me()
+        result = work()
+        if inspect.isawaitable(result) != self.runtime.awaits:
+            if inspect.iscoroutine(result):
+                result.close()
+            raise TypeError("use lead_async if work is an async function, and lead otherwise")
+        return await self.runtime.result(result)
+
+    async def call_in_task(self, work: Callable[[], Any]) -> Any:
+        """Like `call`, but it can leave the work behind."""
+        outcome: list[Any] = [None, asyncio.CancelledError()]  # if it never starts
+
+        async def call() -> None:
+            try:
+                outcome[:] = await self.call(work), None
+            except BaseException as error:  # SystemExit would end the loop before the release
+                outcome[1] = error
+
+        task = self.task = Tasks.spawn(call)
+        task.add_done_callback(lambda _: wake(self.lease.sleepers))
+        forwarded = False
+        while not task.done():
+            if self.abandoned:
+                raise Stuck
+            try:
+                await Tasks.sleep(1, self.lease.sleepers, task.done)
+            except asyncio.CancelledError:
+                if not (forwarded := task.cancel()):
+                    raise
+        result, error = outcome
+        if isinstance(error, asyncio.CancelledError) and self.cancelled and not forwarded:
+            self.lease.require()
+        if error is not None:
+            raise error
+        return result
+
+    async def watch(self) -> None:
+        if not await self.becomes_stuck():
+            return
+        if self.task:
+            self.cancelled = self.task.cancel()
+        if not await self.outlasts(self.core.seconds):
+            return
+        logger.error("the work for %s has not ended since the key was lost, so this process cannot"
+                     " lead again; restart it", describe(*self.lease.name))
+        self.abandoned = True
+        wake(self.lease.sleepers)
+        # Python misses a signal that comes just before a blocking call, so it is repeated.
+        while self.interrupt() and await self.outlasts(self.core.seconds):
+            pass
+
+    async def becomes_stuck(self) -> bool:
+        core, lease = self.core, self.lease
+        await lease.wait(self.runtime, math.inf, lambda: self.ended or lease.loss())
+        # Work may go on after its own release. After a loss, it has until the lease can expire.
+        if not lease.lost or not await self.outlasts(core.seconds / 4):
+            return False
+        if not lease.superseded:
+            await core.keeper.resigner.release(lease, at_once=False)
+            # Work that waits for the database is not at fault, and a restart would not help it.
+            # On SQLite, the work itself may hold the lock that the release needs.
+            while lease.me in core.keeper.resigner.pending and not core.pool.sqlite:
+                if not await self.outlasts(core.keeper.pause):
+                    return False
+        return await self.outlasts(0 if lease.clock.stalled else core.max_stall)
+
+    async def outlasts(self, seconds: float) -> bool:
+        """Whether the work still runs after that time."""
+        end = now() + seconds
+        while not self.ended and now() < end:
+            await self.runtime.sleep(min(end - now(), 1), self.lease.sleepers, lambda: self.ended)
+        return not self.ended
+
+    def interrupt(self) -> bool:
+        def leave_work() -> None:
+            if not self.ended:
+                raise Stuck
+        with self.ending:
+            return not self.ended and self.interrupter.interrupt(leave_work)

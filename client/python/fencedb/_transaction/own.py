@@ -1,0 +1,154 @@
+"""An owner's own transaction, on a connection of its session."""
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from .._connection import statements as sql
+from .._connection.connection import ENDED, Connection, first
+from .._connection.pool import twice
+from .._connection.postgresql import PostgresConnection
+from .._errors import ConnectionLost, FenceError, is_disconnect, is_interrupted, sqlstate
+from .._lease.release_queue import Cancel
+from .._lease.states import State
+from .owner_calls import Ownership, require_transaction
+
+IGNORED = "the transaction was rolled back after an ignored error"
+
+
+class Transaction:
+    connection: Connection
+
+    def __init__(self, ownership: Ownership, opening: sql.Sql | None = None) -> None:
+        self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.core.pool
+        self.opening, self.last_at_begin = opening, ownership.last
+        # How the commit tells that the application has ended this transaction and begun another.
+        # A job's steps tell that already.
+        self.checked = not opening and not ownership.job
+        self.txid: int | None = None
+
+    async def begin(self) -> Connection:
+        ownership = self.ownership
+        if ownership.connection:
+            raise RuntimeError("transactions of one owner cannot be nested; use a savepoint")
+        ownership.attempt()
+        try:
+            if ownership.turns:
+                await ownership.turns.take(ownership)
+            await ownership.core.keeper.make_way()
+            await twice(self.borrow)
+        except BaseException as error:
+            if ownership.connection:
+                raise await self.abort(error)
+            ownership.end_turn()
+            raise (self.lease.error or error) if isinstance(error, ConnectionLost) else error
+        return self.connection
+
+    async def borrow(self) -> None:
+        """Takes a connection, begins and asserts. After ConnectionLost it can be repeated."""
+        ownership = self.ownership
+        ownership.require_key()
+        self.connection = ownership.connection = await self.pool.take(0, self.lease.loss, lend=True)
+        try:
+            if ownership.may_cancel():
+                pid, txid = await self.begin_with_backend()
+                ownership.cancel = Cancel(*self.lease.name, pid, txid)
+                self.txid = txid if self.checked else None
+            elif self.checked and not self.pool.sqlite:
+                _, self.txid = await self.begin_with(sql.ASSERT_WITH_ID, *self.lease.me)
+            else:
+                await ownership.assert_with(self.begin_with)
+                if self.checked:
+                    await self.connection.run(sql.SAVEPOINT, (), 0)
+        except ConnectionLost:
+            ownership.connection = None
+            await self.pool.give(self.connection)
+            raise
+        self.lease.clock.restart()
+
+    async def begin_with_backend(self) -> Any:
+        """Begins and asserts, and returns the IDs of the server's process and the transaction."""
+        if not self.ownership.job:
+            return (await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me))[:2]
+        await self.ownership.assert_with(self.begin_with)
+        return first(await self.connection.run(sql.BACKEND, (), self.pool.patience,
+                                               self.lease.loss))
+
+    async def begin_with(self, query: sql.Sql, *values: object) -> Any:
+        """Returns the first row of the transaction's first statement."""
+        ownership, connection = self.ownership, self.connection
+        begin = self.opening or sql.begin(connection.db)
+        if not isinstance(connection, PostgresConnection):
+            await self.pool.run(connection, begin, (), 0, self.lease.loss)
+            self.pool.note_writing(lambda: connection.lent and connection.in_transaction())
+            return await ownership.ask(query, *values)
+        ownership.require_key()
+        try:
+            return first(await connection.run(query, values, self.pool.patience, self.lease.loss,
+                                              (begin, ())))
+        except FenceError as error:
+            raise ownership.noted(error)
+
+    async def give_back(self, close: bool = False) -> None:
+        try:
+            if close:
+                await self.connection.close()
+            await self.pool.give(self.connection)
+        finally:
+            self.ownership.end_turn()
+
+    async def commit(self) -> None:
+        connection, patience, sent = self.connection, self.pool.patience, False
+        try:
+            self.ownership.require_key()
+            require_transaction(connection)
+            if self.checked and self.pool.sqlite:
+                await self.release_savepoint()
+            sent = True
+            if not await connection.commit(max(patience, self.lease.terms.seconds),
+                                           self.lease.loss, self.txid):
+                sent = False
+                await connection.run(sql.CHECK, self.lease.me, patience)
+                raise FenceError(IGNORED)
+        except BaseException as error:
+            raise await self.abort(error, sent)
+        self.ownership.connection = None
+        self.lease.clock.restart()
+        await self.give_back()
+
+    async def release_savepoint(self) -> None:
+        try:
+            await self.connection.run(sql.RELEASE_SAVEPOINT, (), 0)
+        except Exception as error:
+            if "no such savepoint" in str(error):
+                raise FenceError(ENDED) from None
+            raise
+
+    async def abort(self, error: BaseException, committing: bool = False) -> BaseException:
+        """Rolls the transaction back, and returns what to raise for the error that ended it."""
+        ownership, connection = self.ownership, self.connection
+        if self.lease.state is State.INHERITED:
+            return error
+        appended = ownership.last != self.last_at_begin
+        ownership.connection, ownership.last = None, self.last_at_begin
+        broke = connection.is_broken() and is_disconnect(error)
+        if ownership.cancel and not committing and not isinstance(error, Exception):
+            # After SIGTERM or a cancellation, its statement would run on with its locks.
+            ownership.core.keeper.resigner.queue(ownership.cancel)
+        try:
+            # After a refused COMMIT there is none, and the server would log a warning.
+            if (isinstance(error, Exception) and not connection.is_broken()
+                    and connection.in_transaction()):
+                with suppress(Exception):
+                    await connection.run(sql.ROLLBACK, (), self.pool.patience, self.lease.loss)
+        finally:
+            await self.give_back(close=connection.is_broken() or connection.in_transaction()
+                                 or sqlstate(error) == "25006")
+        if not isinstance(error, Exception):
+            return ownership.in_doubt(error, appended) if committing else error
+        if self.lease.error and is_interrupted(error):
+            return self.lease.error
+        if broke and not isinstance(error, FenceError):
+            error = ConnectionLost(f"no connection to the database: {error}")
+        error = await ownership.explain(error)
+        return ownership.in_doubt(error, appended) if committing and broke else error
