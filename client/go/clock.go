@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Which clocks are read.
 
 import (
 	"context"
@@ -18,25 +18,6 @@ func now() instant { return instant{time.Now(), clockWithSleep()} }
 
 func (i instant) elapsed() time.Duration {
 	return longer(time.Since(i.awake), clockWithSleep()-i.total)
-}
-
-func shorter(a, b time.Duration) time.Duration {
-	if a < b {
-		return a
-	}
-	return b
-}
-
-func longer(a, b time.Duration) time.Duration {
-	if a > b {
-		return a
-	}
-	return b
-}
-
-// grown returns the pause that follows this one, after another failure.
-func grown(pause time.Duration) time.Duration {
-	return shorter(longer(2*pause, 50*time.Millisecond), time.Second)
 }
 
 // sleep returns false if ctx ended first.

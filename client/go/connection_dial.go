@@ -1,11 +1,150 @@
-package fencedb
+package fencedb // Finding the primary, and which Fence it has.
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
 	"strings"
+	"sync/atomic"
+	"time"
 )
+
+type attempt struct {
+	done chan struct{}
+	err  error
+}
+
+// reach returns nil at once unless there is an outage. Then it waits for the next attempt's result.
+func (s *Session) reach(ctx context.Context, lost <-chan struct{}) error {
+	s.outage.mu.Lock()
+	if s.outage.begun && s.outage.attempt == nil {
+		s.outage.attempt = &attempt{done: make(chan struct{})}
+		go s.try(s.outage.attempt, s.outage.notBefore)
+	}
+	next := s.outage.attempt
+	s.outage.mu.Unlock()
+	if next == nil {
+		return nil
+	}
+	select {
+	case <-next.done:
+		return next.err
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-lost:
+		return errSilent
+	}
+}
+
+func (s *Session) try(a *attempt, notBefore time.Time) {
+	time.Sleep(time.Until(notBefore))
+	found, err := s.findPrimary()
+	if err == nil && !isClosed(s.connected) {
+		err = s.inspect(found)
+	}
+	pressed := s.isPressed()
+	s.outage.mu.Lock()
+	defer s.outage.mu.Unlock()
+	if s.outage.begun = err != nil; err == nil {
+		s.outage.pause = 0
+		s.outage.ended.Add(1)
+	} else if s.outage.pause = grown(s.outage.pause); pressed { // a short lease cannot wait long
+		s.outage.pause = shorter(s.outage.pause, s.lease/20)
+	}
+	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
+	close(a.done)
+}
+
+// isPressed tells whether a lease depends on reaching the database soon.
+func (s *Session) isPressed() bool {
+	s.mu.Lock()
+	pressed, pending := len(s.owners) > 0, append([]notice(nil), s.pending...)
+	s.mu.Unlock()
+	for _, n := range pending {
+		pressed = pressed || n.owner != nil && n.owner.mayClaim()
+	}
+	return pressed
+}
+
+// checked is the result of checkConnection.
+type checked struct {
+	found server
+	err   error
+	taken bool // the pool gave a connection
+}
+
+// findPrimary checks one idle connection of the pool, then all the others, and then a new one. The
+// idle ones may all be silent, so it does not wait for them to fail.
+func (s *Session) findPrimary() (server, error) {
+	results, done := make(chan checked), make(chan struct{})
+	defer close(done)
+	for round, pending := 0, 0; ; round++ {
+		count := s.toCheck(round, pending)
+		if count == 0 {
+			last := s.checkConnection()
+			return last.found, last.err
+		}
+		for pending += count; count > 0; count-- {
+			go func() {
+				select {
+				case results <- s.checkConnection():
+				case <-done:
+				}
+			}()
+		}
+		for patience, waits := time.After(s.lease/40), true; waits && pending > 0; {
+			select {
+			case one := <-results:
+				// Another pool fails only after it has tried a new connection.
+				if pending--; one.err == nil || !one.taken && s.idleAreHidden.Load() {
+					return one.found, one.err
+				}
+			case <-patience:
+				waits = false
+			}
+		}
+	}
+}
+
+// toCheck is the number of idle connections for that round of findPrimary, in which `pending` have
+// not answered yet. Hidden ones are counted by trying: up to 63, while some are silent.
+func (s *Session) toCheck(round, pending int) int {
+	hidden, idle := s.idleAreHidden.Load(), s.idle()
+	switch {
+	case hidden && (1<<round <= idle || pending > 0 && round < 6):
+		return 1 << round
+	case round == 0 && idle > 0:
+		return 1
+	case round == 1:
+		return idle
+	}
+	return 0
+}
+
+// checkConnection discards a connection that does not lead to a primary.
+func (s *Session) checkConnection() checked {
+	var taken atomic.Bool
+	check := func(ctx context.Context) (server, error) {
+		conn, err := s.db.Conn(ctx)
+		if isReadOnly(err) { // found by target_session_attrs
+			return server{}, errReadOnly
+		} else if err != nil {
+			return server{}, err
+		}
+		taken.Store(true)
+		defer s.giveBack(conn)
+		found, err := askServer(ctx, conn)
+		if isBroken(err) || isReadOnly(err) || err != nil && ctx.Err() != nil {
+			s.discard(conn, isReadOnly(err))
+		}
+		return found, err
+	}
+	found, err := timed(context.Background(), s.timeout(), nil, check)
+	if err == errSilent && !taken.Load() {
+		err = errNoneFree
+	}
+	return checked{found, err, taken.Load()}
+}
 
 // server is what a connection leads to.
 type server struct {

@@ -1,7 +1,6 @@
-package fencedb
+package fencedb // When an outage begins, what is logged of it, and who outlasts it.
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,11 +17,6 @@ type outage struct {
 	waitEnd   time.Time    // of the wait after a failover, if that was logged
 	logged    atomic.Bool  // since the last call that succeeded
 	ended     atomic.Int64 // counts the outages that are over
-}
-
-type attempt struct {
-	done chan struct{}
-	err  error
 }
 
 // suspect begins an outage if err says that the pool may not lead to the primary, and returns
@@ -72,45 +66,4 @@ func (s *Session) outlasts(what string, err error, start *goodStart) bool {
 		return true
 	}
 	return false
-}
-
-// reach returns nil at once unless there is an outage. Then it waits for the next attempt's result.
-func (s *Session) reach(ctx context.Context, lost <-chan struct{}) error {
-	s.outage.mu.Lock()
-	if s.outage.begun && s.outage.attempt == nil {
-		s.outage.attempt = &attempt{done: make(chan struct{})}
-		go s.try(s.outage.attempt, s.outage.notBefore)
-	}
-	next := s.outage.attempt
-	s.outage.mu.Unlock()
-	if next == nil {
-		return nil
-	}
-	select {
-	case <-next.done:
-		return next.err
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-lost:
-		return errSilent
-	}
-}
-
-func (s *Session) try(a *attempt, notBefore time.Time) {
-	time.Sleep(time.Until(notBefore))
-	found, err := s.findPrimary()
-	if err == nil && !isClosed(s.connected) {
-		err = s.inspect(found)
-	}
-	pressed := s.isPressed()
-	s.outage.mu.Lock()
-	defer s.outage.mu.Unlock()
-	if s.outage.begun = err != nil; err == nil {
-		s.outage.pause = 0
-		s.outage.ended.Add(1)
-	} else if s.outage.pause = grown(s.outage.pause); pressed { // a short lease cannot wait long
-		s.outage.pause = shorter(s.outage.pause, s.lease/20)
-	}
-	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
-	close(a.done)
 }

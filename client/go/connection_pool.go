@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Taking, discarding and retrying the pool's connections.
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"net"
 	"reflect"
-	"sync/atomic"
 	"time"
 )
 
@@ -104,82 +103,34 @@ func (s *Session) idle() int {
 	return s.db.Stats().Idle
 }
 
-// checked is the result of checkConnection.
-type checked struct {
-	found server
-	err   error
-	taken bool // the pool gave a connection
-}
-
-// findPrimary checks one idle connection of the pool, then all the others, and then a new one. The
-// idle ones may all be silent, so it does not wait for them to fail.
-func (s *Session) findPrimary() (server, error) {
-	results, done := make(chan checked), make(chan struct{})
-	defer close(done)
-	for round, pending := 0, 0; ; round++ {
-		count := s.toCheck(round, pending)
-		if count == 0 {
-			last := s.checkConnection()
-			return last.found, last.err
+// repeated is bounded for a call on the pool that may be sent twice. Every idle connection may be
+// unusable unnoticed, so it tries until a new one has had its chance.
+func repeated[T any](ctx context.Context, s *Session, lost <-chan struct{},
+	call func(context.Context) (T, error)) (result T, err error) {
+	end := time.Now().Add(2 * s.timeout())
+	for left := s.idle() + 1; ; left-- {
+		if err = s.reach(ctx, lost); err != nil {
+			return result, err
 		}
-		for pending += count; count > 0; count-- {
-			go func() {
-				select {
-				case results <- s.checkConnection():
-				case <-done:
-				}
-			}()
+		if result, err = bounded(ctx, s, s.timeout(), lost, call); err == nil {
+			s.outage.logged.Store(false)
 		}
-		for patience, waits := time.After(s.lease/40), true; waits && pending > 0; {
-			select {
-			case one := <-results:
-				// Another pool fails only after it has tried a new connection.
-				if pending--; one.err == nil || !one.taken && s.idleAreHidden.Load() {
-					return one.found, one.err
-				}
-			case <-patience:
-				waits = false
-			}
+		if isClosed(lost) || !s.suspect(err) || left == 0 || time.Now().After(end) {
+			return result, err
 		}
 	}
 }
 
-// toCheck is the number of idle connections for that round of findPrimary, in which `pending` have
-// not answered yet. Hidden ones are counted by trying: up to 63, while some are silent.
-func (s *Session) toCheck(round, pending int) int {
-	hidden, idle := s.idleAreHidden.Load(), s.idle()
-	switch {
-	case hidden && (1<<round <= idle || pending > 0 && round < 6):
-		return 1 << round
-	case round == 0 && idle > 0:
-		return 1
-	case round == 1:
-		return idle
-	}
-	return 0
-}
-
-// checkConnection discards a connection that does not lead to a primary.
-func (s *Session) checkConnection() checked {
-	var taken atomic.Bool
-	check := func(ctx context.Context) (server, error) {
+// onOneConnection is repeated for statements that must see their connection break. On the pool,
+// database/sql would hide that, and send them again.
+func onOneConnection[T any](ctx context.Context, s *Session,
+	statements func(context.Context, *sql.Conn) (T, error)) (T, error) {
+	return repeated(ctx, s, nil, func(ctx context.Context) (none T, _ error) {
 		conn, err := s.db.Conn(ctx)
-		if isReadOnly(err) { // found by target_session_attrs
-			return server{}, errReadOnly
-		} else if err != nil {
-			return server{}, err
+		if err != nil {
+			return none, err
 		}
-		taken.Store(true)
-		defer s.giveBack(conn)
-		found, err := askServer(ctx, conn)
-		if isBroken(err) || isReadOnly(err) || err != nil && ctx.Err() != nil {
-			s.discard(conn, isReadOnly(err))
-		}
-		return found, err
-	}
-	found, err := timed(context.Background(), s.timeout(), nil, check)
-	if err == errSilent && !taken.Load() {
-		err = errNoneFree
-	}
-	return checked{found, err, taken.Load()}
+		defer conn.Close()
+		return statements(ctx, conn)
+	})
 }

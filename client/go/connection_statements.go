@@ -1,11 +1,21 @@
-package fencedb
+package fencedb // Statements, and how one is sent.
 
 import (
 	"context"
 	"database/sql"
-	"io"
 	"strings"
-	"time"
+)
+
+const (
+	assert  = "SELECT fence.fence_assert($1, $2, $3, $4)"
+	check   = "SELECT fence.fence_check($1, $2, $3, $4)"
+	claim   = "SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)"
+	renew   = "SELECT fence.fence_renew($1, $2, $3, $4, $5)"
+	release = "SELECT fence.fence_release($1, $2, $3, $4)"
+	resign  = "SELECT fence.fence_resign($1, $2, $3)"
+	// This fails after an ignored error, an eviction or a ROLLBACK statement, so that no driver can
+	// take the COMMIT that follows for a success.
+	isOpen = "SAVEPOINT fence_is_open"
 )
 
 // runner is a *sql.DB or a *sql.Conn.
@@ -17,14 +27,6 @@ type runner interface {
 // querier is a runner or a *sql.Tx.
 type querier interface {
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-}
-
-// timeout limits each statement of this package, except renewals.
-func (s *Session) timeout() time.Duration {
-	if s.lease < 15*time.Second {
-		return 5 * time.Second
-	}
-	return 10 * time.Second
 }
 
 // dialect adapts a statement that is written for PostgreSQL.
@@ -79,24 +81,6 @@ func begin(ctx context.Context, on runner, options *sql.TxOptions) (*sql.Tx, err
 	return tx, err
 }
 
-// beginFor begins a transaction that lasts until life ends, unless attempt ends before it has
-// begun. A silent connection would otherwise keep its place in the pool for all of life.
-func beginFor(life, attempt context.Context, db *sql.DB) (*sql.Tx, error) {
-	life, abandon := context.WithCancel(life)
-	begun := make(chan struct{})
-	defer close(begun)
-	go func() {
-		select {
-		case <-attempt.Done():
-		case <-begun:
-		}
-		if !isClosed(begun) {
-			abandon()
-		}
-	}()
-	return begin(life, db, nil)
-}
-
 // committed runs statements apart from any other transaction, at READ COMMITTED, which a takeover
 // needs.
 func committed[T any](ctx context.Context, s *Session, on runner,
@@ -123,79 +107,6 @@ func commit[T any](ctx context.Context, s *Session, on runner, query string,
 	})
 }
 
-// timed returns what call returns, or an error as soon as ctx ends, the timeout passes or lost is
-// closed. It does not rely on the driver for that: lib/pq stays blocked on a silent connection.
-func timed[T any](ctx context.Context, timeout time.Duration, lost <-chan struct{},
-	call func(context.Context) (T, error)) (none T, _ error) {
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var result T
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		result, err = call(limited)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		broken := isBroken(err) ||
-			is(err, io.EOF, context.DeadlineExceeded) && !isRejected(err) // connect_timeout
-		if err == nil || limited.Err() == nil && !broken {
-			return result, FromDriver(err)
-		} else if limited.Err() == nil {
-			return none, failure(ErrConnectionLost, "no connection to the database: %v", err)
-		}
-	case <-limited.Done():
-	case <-lost:
-	}
-	if ctx.Err() != nil {
-		return none, ctx.Err()
-	}
-	return none, errSilent
-}
-
-// bounded is timed, except on SQLite, whose busy timeout is the limit.
-func bounded[T any](ctx context.Context, s *Session, timeout time.Duration, lost <-chan struct{},
-	call func(context.Context) (T, error)) (T, error) {
-	if s.sqlite {
-		result, err := call(ctx)
-		return result, FromDriver(err)
-	}
-	return timed(ctx, timeout, lost, call)
-}
-
-// repeated is bounded for a call on the pool that may be sent twice. Every idle connection may be
-// unusable unnoticed, so it tries until a new one has had its chance.
-func repeated[T any](ctx context.Context, s *Session, lost <-chan struct{},
-	call func(context.Context) (T, error)) (result T, err error) {
-	end := time.Now().Add(2 * s.timeout())
-	for left := s.idle() + 1; ; left-- {
-		if err = s.reach(ctx, lost); err != nil {
-			return result, err
-		}
-		if result, err = bounded(ctx, s, s.timeout(), lost, call); err == nil {
-			s.outage.logged.Store(false)
-		}
-		if isClosed(lost) || !s.suspect(err) || left == 0 || time.Now().After(end) {
-			return result, err
-		}
-	}
-}
-
-// onOneConnection is repeated for statements that must see their connection break. On the pool,
-// database/sql would hide that, and send them again.
-func onOneConnection[T any](ctx context.Context, s *Session,
-	statements func(context.Context, *sql.Conn) (T, error)) (T, error) {
-	return repeated(ctx, s, nil, func(ctx context.Context) (none T, _ error) {
-		conn, err := s.db.Conn(ctx)
-		if err != nil {
-			return none, err
-		}
-		defer conn.Close()
-		return statements(ctx, conn)
-	})
-}
-
 // ask runs a statement that may be sent twice on the pool, and returns the value that it selects.
 func ask[T any](ctx context.Context, s *Session, lost <-chan struct{}, query string,
 	values ...any) (T, error) {
@@ -203,26 +114,4 @@ func ask[T any](ctx context.Context, s *Session, lost <-chan struct{}, query str
 		s.letKeeperFirst()
 		return commit[T](ctx, s, s.db, query, values...)
 	})
-}
-
-func isClosed(channel <-chan struct{}) bool {
-	select {
-	case <-channel:
-		return true
-	default:
-		return false
-	}
-}
-
-// until returns a context that ends with ctx, or when done is closed.
-func until(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		select {
-		case <-done:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
 }

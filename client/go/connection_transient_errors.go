@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // The table of errors: which ones are transient.
 
 import (
 	"context"

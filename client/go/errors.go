@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // The public errors, and their conversion from a driver's.
 
 import (
 	"encoding/json"

@@ -1,8 +1,7 @@
-package fencedb
+package fencedb // A member's quota, and the two polls that must agree.
 
 import (
 	"errors"
-	"fmt"
 	"hash/maphash"
 	"math/rand"
 	"sort"
@@ -151,33 +150,6 @@ func (b *balancer) try(key string, shard *Shard) (*Owner, error) {
 		return nil, nil
 	}
 	return owner, err
-}
-
-// enter takes a member key, if it can the former one, which need not wait after a failover. There
-// are few slots, because expired keys are never purged.
-func (b *balancer) enter(poll census) (err error) {
-	if b.member != nil {
-		b.handOn(b.member)
-	}
-	b.quota, b.ranked = 0, false
-	if b.memberKey != "" {
-		if b.member, err = b.try(b.memberKey, nil); b.member != nil || err != nil {
-			return err
-		}
-	}
-	used := map[string]bool{}
-	for _, one := range poll.members {
-		used[one.key] = true
-	}
-	for {
-		key := fmt.Sprintf("member/%d/%d", b.shards, b.random.Intn(2*len(poll.members)+16))
-		if !used[key] {
-			if b.member, err = b.try(key, nil); b.member != nil {
-				b.memberKey, b.start.made = key, true
-			}
-			return err
-		}
-	}
 }
 
 // take campaigns for free shards, the former ones first, until it has gained so many, or the next

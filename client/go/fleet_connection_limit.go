@@ -1,36 +1,18 @@
-package fencedb
+package fencedb // How many writes of a fleet run at once.
 
 import (
 	"context"
 	"time"
 )
 
-var errStopped = failure(nil, "the shard's stop has cancelled a statement;"+
-	" pass it the owner's Context(), which lasts while the shard drains")
-
-// pastStop returns a context that ends as ctx does, except by the stop of the owner's shard. After
-// the stop, a cancellation cannot be told from it, so only the deadline is left.
-func (o *Owner) pastStop(ctx context.Context) (context.Context, context.CancelFunc) {
-	sh := o.shard
-	if sh == nil || ctx.Value(sh) == nil || ctx.Err() != nil && sh.stopping.Err() == nil {
-		return ctx, func() {}
+func (s *Session) writesAtOnce() int {
+	limit := s.db.Stats().MaxOpenConnections
+	if s.sqlite || limit == 2 { // SQLite's lock has no queue, and would starve the renewals
+		return 1
+	} else if limit > 2 {
+		return limit - 2
 	}
-	lasting, cancel := context.WithCancel(detached{ctx})
-	go func() {
-		select {
-		case <-ctx.Done():
-			if ctx.Err() == context.Canceled && sh.stopping.Err() == nil {
-				cancel()
-			}
-		case <-lasting.Done():
-		}
-	}()
-	deadline, limited := ctx.Deadline()
-	if inherited, _ := sh.stopping.Deadline(); !limited || deadline.Equal(inherited) {
-		return lasting, cancel // the deadline of Join's context is a stop too
-	}
-	timed, stopTimer := context.WithDeadline(lasting, deadline)
-	return timed, func() { stopTimer(); cancel() }
+	return 2
 }
 
 // inTurn is pastStop for a write. It also waits for one of the fleet's turns, which is free again

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // The keys that a shard opens.
 
 import (
 	"context"

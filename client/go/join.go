@@ -1,7 +1,8 @@
-package fencedb
+package fencedb // The public Fleet and Shard.
 
 import (
 	"context"
+	"database/sql"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -33,12 +34,6 @@ type Fleet struct {
 	stuck   error               // see leaveIfStuck
 	failing map[int]setback
 	running sync.WaitGroup // counts held
-}
-
-// setback keeps a shard whose work fails again and again from being taken at every poll.
-type setback struct {
-	intervals time.Duration // of the pause, which doubles with each failure in a row
-	until     time.Time
 }
 
 // interval is the time between two polls.
@@ -97,104 +92,6 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 	f.ctx, f.leave = context.WithCancel(ctx)
 	go f.run(first, err)
 	return f, nil
-}
-
-// readFirst is the first poll. It also finds out whether the database can have a fleet, and how
-// many writes it takes at once.
-func (f *Fleet) readFirst(ctx context.Context) (census, error) {
-	if err := f.check(ctx); err != nil {
-		return census{}, err
-	} else if err := f.session.refuseCitus(ctx); err != nil {
-		return census{}, err
-	}
-	f.turns = make(chan struct{}, f.session.writesAtOnce())
-	return f.read(ctx, everyKey)
-}
-
-func (s *Session) writesAtOnce() int {
-	limit := s.db.Stats().MaxOpenConnections
-	if s.sqlite || limit == 2 { // SQLite's lock has no queue, and would starve the renewals
-		return 1
-	} else if limit > 2 {
-		return limit - 2
-	}
-	return 2
-}
-
-func (s *Session) refuseCitus(ctx context.Context) error {
-	if s.sqlite {
-		return nil
-	}
-	distributed, err := ask[bool](ctx, s, nil, s.onPrimary("SELECT count(*) > 0 FROM pg_class"+
-		" WHERE relname = 'distributed' AND relnamespace = to_regnamespace('fence_internal')"))
-	if distributed {
-		return failure(ErrSetup, "Citus distributes this database; use shard spaces, not a fleet")
-	}
-	return err
-}
-
-// run takes the result of readFirst.
-func (f *Fleet) run(first census, err error) {
-	for isPassing(err) && sleep(f.ctx, f.interval()/2) {
-		first, err = f.readFirst(f.ctx)
-	}
-	b := newBalancer(f) // the warmup begins
-	f.err = b.run(first, err)
-	f.leave()
-	if b.member != nil { // first, or the others would leave its shards to it
-		f.handOn(b.member)
-	}
-	close(f.resigned)
-	if f.running.Wait(); f.err == nil {
-		f.err = f.stuck
-	}
-	f.session.mu.Lock()
-	delete(f.session.fleets, f)
-	f.session.mu.Unlock()
-	close(f.left)
-}
-
-// leaveIfStuck is for a shard that was lost by a stall. The quotas give it back to this member
-// again and again, so one in which hung work piles up must leave.
-func (f *Fleet) leaveIfStuck(stalled *Shard) {
-	const why = "the work of %v has stalled while its earlier work still runs, so %s leaves the" +
-		" fleet; restart the process"
-	stuck := false
-	f.mu.Lock()
-	for other := range f.works {
-		if other.number == stalled.number && other != stalled && f.ctx.Err() == nil {
-			stuck, f.stuck = true, failure(ErrRefused, why, stalled, f.session.label)
-			f.leave()
-		}
-	}
-	f.mu.Unlock()
-	if stuck {
-		f.session.log("fencedb: "+why, stalled, f.session.label)
-	}
-}
-
-// handOn releases a key apart from any transaction of the application. After five seconds it
-// leaves that to the background, so that a silent server cannot keep the process from exiting.
-func (f *Fleet) handOn(key *Owner) {
-	_, err := bounded(context.Background(), f.session, 5*time.Second, nil,
-		func(context.Context) (any, error) { return nil, key.release(false) })
-	if f.silent.Store(err != nil); err != nil {
-		f.session.warn("could not release "+key.String(), err)
-	}
-}
-
-// release hands on a shard that has ended.
-func (f *Fleet) release(shard *Shard) {
-	if f.ctx.Err() != nil {
-		<-f.resigned
-	}
-	f.releasing.Lock()
-	defer f.releasing.Unlock()
-	if f.silent.Load() {
-		go shard.release(false)
-	} else {
-		f.handOn(shard.Owner)
-	}
 }
 
 // Wait returns when the member has left. It returns nil after Leave, the end of Join's context or
@@ -259,4 +156,42 @@ func (f *Fleet) Admit(key string, serve func(*Shard) error) (bool, error) {
 		return false, nil
 	}
 	return true, serve(shard)
+}
+
+// ShardWork runs as the owner of a shard. ctx ends when the shard is to stop or is lost. A stopping
+// shard drains: it stays owned until the work has returned, or the time of WithDrain has passed.
+//
+// The methods of the shard, and of the keys that it has opened, still accept ctx after the stop has
+// ended it. So keep passing ctx to them, and test ctx.Err() in your loop. A deadline that you add
+// still applies, and Sleep does end at the stop. To any other call that must go on after the stop,
+// pass shard.Context(), which ends at the release.
+//
+// Work that returns nil keeps its shard. An error or a panic is logged and stops only this shard,
+// which is taken again after a pause. The pause grows to 32 polls if the work keeps failing. A
+// member polls every second, or ten times per lease if that is more often.
+type ShardWork func(ctx context.Context, shard *Shard) error
+
+// Shard is the owner of one shard of a fleet. The fleet releases it.
+type Shard struct {
+	*Owner
+	fleet    *Fleet
+	number   int
+	stopping context.Context // the work's
+	stop     func(cause error)
+	users    sync.WaitGroup // the work and the admissions
+	busy     atomic.Int32   // the same count, which a WaitGroup does not tell
+	failed   atomic.Bool    // its work has
+
+	openedMu sync.Mutex
+	opened   map[name]*opening // nil after the release
+}
+
+// Number returns the shard's number, counted from 0.
+func (sh *Shard) Number() int { return sh.number }
+
+// Transact is like Owner.Transact, and also gives work a context for its statements. That context
+// goes on while the shard drains, unlike the one that ShardWork gets. Name the parameter ctx, so
+// that it hides the outer context.
+func (sh *Shard) Transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
+	return sh.transact(ctx, work)
 }

@@ -1,10 +1,8 @@
-package fencedb
+package fencedb // A leader's terms.
 
 import (
 	"context"
 	"errors"
-	"runtime"
-	"runtime/debug"
 	"time"
 )
 
@@ -61,66 +59,4 @@ func (o *Owner) serve(ctx context.Context, work Work) (again bool, _ error) {
 		s.warn("could not go on leading", err)
 	}
 	return again, err
-}
-
-// oversee calls run on another goroutine, and ends as that does. It returns false if run is stuck.
-func (o *Owner) oversee(run func()) bool {
-	running, end := context.WithCancel(context.Background())
-	abandoned, endings := make(chan struct{}), make(chan func())
-	go func() {
-		ending := runtime.Goexit // unless run returns or panics
-		defer func() {
-			end()
-			select {
-			case endings <- ending:
-			case <-abandoned:
-				ending()
-			}
-		}()
-		ending = o.name.session.caught(run)
-	}()
-	if o.staysStuck(running) {
-		close(abandoned)
-		return false
-	}
-	(<-endings)()
-	return true
-}
-
-// caught calls run, and returns a function that repeats its panic, if there was one.
-func (s *Session) caught(run func()) (ending func()) {
-	defer func() {
-		if ending == nil {
-			cause, stack := recover(), debug.Stack()
-			ending = func() {
-				s.logf("fencedb: the leader's work has panicked in %s", stack) // the repeat has another
-				panic(cause)
-			}
-		}
-	}()
-	run()
-	return func() {}
-}
-
-// staysStuck returns false when running ends, or true when the work has outlasted its key for long.
-func (o *Owner) staysStuck(running context.Context) bool {
-	s := o.name.session
-	awaits := func(event <-chan struct{}) bool {
-		select {
-		case <-event:
-			return true
-		case <-running.Done():
-			return false
-		}
-	}
-	if !awaits(o.ctx.Done()) || !o.isLost() || !sleep(running, s.lease/4) {
-		return false
-	}
-	go o.release(false)
-	// Work that waits for the database is not at fault, and a restart would not help it. But on
-	// SQLite the work itself may have the write lock.
-	if !s.sqlite && !o.superseded.Load() && !awaits(o.answered) {
-		return false
-	}
-	return (o.Err() == errStalled || sleep(running, s.maxStall)) && sleep(running, s.lease)
 }

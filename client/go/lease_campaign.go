@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Waiting in line for a key, and claims at a given epoch.
 
 import (
 	"context"
@@ -271,7 +271,7 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 		return nil, err
 	}
 	sent := now()
-	if _, err = ask[any](ctx, s, nil, "SELECT fence.fence_renew($1, $2, $3, $4, $5)",
+	if _, err = ask[any](ctx, s, nil, renew,
 		namespace, key, epoch, writer, s.lease.Milliseconds()); err != nil {
 		return nil, err
 	}
@@ -285,10 +285,3 @@ func newWriter() string {
 	}
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
-
-// detached has the values of a context, and never ends.
-type detached struct{ context.Context }
-
-func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
-func (detached) Done() <-chan struct{}       { return nil }
-func (detached) Err() error                  { return nil }

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // A scheduled job, from fence_once to fence_finish.
 
 import (
 	"context"
@@ -138,23 +138,6 @@ func (o *Owner) notDone(explicit bool, errs ...error) error {
 	return failure(nil, "the job %v is not done, because %s", o.name, reason)
 }
 
-// outlast makes the release a part of tx, and keeps the contexts alive, because database/sql rolls
-// a transaction back when its context ends.
-func (o *Owner) outlast(tx *sql.Tx) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.asserted, o.outlasted = tx, true
-	go func() {
-		for !hasEnded(tx) {
-			time.Sleep(100 * time.Millisecond)
-		}
-		// It has ended as soon as its commit begins, and pgx commits with its context.
-		time.Sleep(o.name.session.lease)
-		o.cancel(o.Err())
-		o.stopWork(o.Err())
-	}()
-}
-
 // Finish asserts the key and marks the run of Once as done, in the job's last transaction. So the
 // job's rows and the mark are stored together or not at all. Its errors are those of Assert. Once
 // then fails unless such a transaction commits, so a retry must call Finish again.
@@ -195,4 +178,57 @@ func (o *Owner) FinishWith(exec func(query string, values ...any) error) error {
 		err = exec(o.name.session.dialect(query), values...)
 	}
 	return o.noted(FromDriver(err))
+}
+
+// jobCalls are fence_once, fence_step and fence_finish, or what stands for them on an older Fence.
+type jobCalls interface {
+	once(ctx context.Context, r request, writer string, waited time.Duration) (standing, error)
+	step(ctx context.Context, o *Owner, tx transaction, steps string) (string, error)
+	finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error)
+	// mark returns the statement that finishes without steps.
+	mark(o *Owner) (query string, values []any)
+}
+
+type currentCalls struct{}
+
+func (currentCalls) once(ctx context.Context, r request, writer string,
+	waited time.Duration) (standing, error) {
+	s, interval := r.session, r.interval.Milliseconds()
+	if interval == 0 && r.interval > 0 {
+		interval = 1
+	}
+	return s.askStanding(ctx, writer, "SELECT fence.fence_once($1, $2, $3, $4, $5, $6, $7, $8)",
+		r.namespace, r.key, writer, r.job.tick, interval, s.lease.Milliseconds(), s.label,
+		waited.Milliseconds())
+}
+
+func (currentCalls) step(ctx context.Context, o *Owner, tx transaction,
+	steps string) (string, error) {
+	return tx.text(ctx, "SELECT fence.fence_step($1, $2, $3, $4, $5)", o.with(steps)...)
+}
+
+func (currentCalls) finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error) {
+	return value[bool](ctx, o.name.session, on, "SELECT fence.fence_finish($1, $2, $3, $4, $5, $6)",
+		o.with(o.job.last.Run, steps)...)
+}
+
+func (currentCalls) mark(o *Owner) (string, []any) {
+	return "SELECT fence.fence_finish($1, $2, $3, $4, $5)", o.with(o.job.last.Run)
+}
+
+func (j *job) poll(ctx context.Context, r request, writer string,
+	waited time.Duration) (_ standing, err error) {
+	if s := r.session; j.calls == nil {
+		if !s.jobs.Load() || !s.campaigns.Load() { // it may have been upgraded since
+			if err = s.findCalls(); err != nil {
+				s.suspect(err)
+				return standing{}, err
+			}
+		}
+		if j.calls = (currentCalls{}); !s.jobs.Load() {
+			j.calls = &olderCalls{}
+		}
+	}
+	j.last, err = j.calls.once(ctx, r, writer, waited)
+	return j.last, err
 }

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Jobs on a server without fence_once.
 
 import (
 	"context"

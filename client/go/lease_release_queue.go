@@ -1,23 +1,9 @@
-package fencedb
+package fencedb // Releases and resignations, and their repetition.
 
 import (
 	"context"
-	"database/sql"
 	"time"
 )
-
-const (
-	resign  = "SELECT fence.fence_resign($1, $2, $3)"
-	release = "SELECT fence.fence_release($1, $2, $3, $4)"
-	claim   = "SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)"
-)
-
-// releaseIn chooses the transaction of Release, which may be nil.
-func (o *Owner) releaseIn(tx *sql.Tx) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.asserted = tx
-}
 
 // Release stops renewing and gives the key up. Call it after a loss too. After a transient error,
 // the session keeps trying until Close.
@@ -50,34 +36,6 @@ func (o *Owner) sendRelease() error {
 	}
 	o.releaseSent.Store(true)
 	_, err := ask[any](context.Background(), o.name.session, nil, release, o.with()...)
-	return err
-}
-
-// mayClaim tells whether the former primary of a failover cannot have leased the key to another.
-func (o *Owner) mayClaim() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.resumes &&
-		o.left() > 0 &&
-		!o.releaseSent.Load() && // a successor may have followed
-		!o.superseded.Load() // the failover may have lost that successor or depose
-}
-
-// endFailoverWait asks whether there was a failover, and then claims the key without a lease, so
-// that the next owner need not wait for failover_wait. The error is that of the question.
-func (o *Owner) endFailoverWait() error {
-	s := o.name.session
-	if s.sqlite || !o.mayClaim() {
-		return nil
-	}
-	ctx := context.Background()
-	_, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (any, error) {
-		_, err := commit[any](ctx, s, conn, check, o.with()...)
-		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
-			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())
-		}
-		return nil, err
-	})
 	return err
 }
 
@@ -135,15 +93,4 @@ func (s *Session) redeliver(first notice) {
 		first = s.pending[0]
 		s.mu.Unlock()
 	}
-}
-
-// isPressed tells whether a lease depends on reaching the database soon.
-func (s *Session) isPressed() bool {
-	s.mu.Lock()
-	pressed, pending := len(s.owners) > 0, append([]notice(nil), s.pending...)
-	s.mu.Unlock()
-	for _, n := range pending {
-		pressed = pressed || n.owner != nil && n.owner.mayClaim()
-	}
-	return pressed
 }

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Renewing a session's leases, in batches.
 
 import (
 	"context"
@@ -136,7 +136,7 @@ func (s *Session) renew(conn *sql.Conn, due []*Owner) (rest []*Owner, err error)
 	for index, o := range due {
 		var refusal error
 		if code := codes[index]; !together || code == "ZF012" { // under Citus, another node's key
-			_, refusal = call("SELECT fence.fence_renew($1, $2, $3, $4, $5)", o.with()...)
+			_, refusal = call(renew, o.with()...)
 		} else if code != "" {
 			message := code + " the renewal was refused"
 			if code == "ZF003" {

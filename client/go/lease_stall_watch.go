@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Progress, and the end of renewals after a stall.
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // Logging, and the escaping of names in messages.
 
 import (
 	"fmt"

@@ -1,9 +1,8 @@
-package fencedb
+package fencedb // Naming the sessions that block an owner's transaction.
 
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -50,9 +49,6 @@ func isNew(message string) bool {
 	told.messages[message] = true
 	return true
 }
-
-// hasEnded sends nothing, because Stmt rejects a foreign statement first.
-func hasEnded(tx *sql.Tx) bool { return errors.Is(tx.Stmt(new(sql.Stmt)).Close(), sql.ErrTxDone) }
 
 // watch calls nameBlockers if tx stays open for long, or is nil and so may. Once is enough for an
 // owner, because no former owner can assert the key any more.

@@ -1,11 +1,10 @@
-package fencedb
+package fencedb // The steps that tell whether a job's transactions have committed.
 
 import (
 	"context"
 	"database/sql"
 	"strings"
 	"sync"
-	"time"
 )
 
 // job is one call of Once. It collects the steps from which the database decides whether the run
@@ -23,59 +22,6 @@ type job struct {
 
 // failed is the step of an attempt that has not asserted the key. It never counts.
 const failed = "failed"
-
-// jobCalls are fence_once, fence_step and fence_finish, or what stands for them on an older Fence.
-type jobCalls interface {
-	once(ctx context.Context, r request, writer string, waited time.Duration) (standing, error)
-	step(ctx context.Context, o *Owner, tx transaction, steps string) (string, error)
-	finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error)
-	// mark returns the statement that finishes without steps.
-	mark(o *Owner) (query string, values []any)
-}
-
-type currentCalls struct{}
-
-func (currentCalls) once(ctx context.Context, r request, writer string,
-	waited time.Duration) (standing, error) {
-	s, interval := r.session, r.interval.Milliseconds()
-	if interval == 0 && r.interval > 0 {
-		interval = 1
-	}
-	return s.askStanding(ctx, writer, "SELECT fence.fence_once($1, $2, $3, $4, $5, $6, $7, $8)",
-		r.namespace, r.key, writer, r.job.tick, interval, s.lease.Milliseconds(), s.label,
-		waited.Milliseconds())
-}
-
-func (currentCalls) step(ctx context.Context, o *Owner, tx transaction,
-	steps string) (string, error) {
-	return tx.text(ctx, "SELECT fence.fence_step($1, $2, $3, $4, $5)", o.with(steps)...)
-}
-
-func (currentCalls) finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error) {
-	return value[bool](ctx, o.name.session, on, "SELECT fence.fence_finish($1, $2, $3, $4, $5, $6)",
-		o.with(o.job.last.Run, steps)...)
-}
-
-func (currentCalls) mark(o *Owner) (string, []any) {
-	return "SELECT fence.fence_finish($1, $2, $3, $4, $5)", o.with(o.job.last.Run)
-}
-
-func (j *job) poll(ctx context.Context, r request, writer string,
-	waited time.Duration) (_ standing, err error) {
-	if s := r.session; j.calls == nil {
-		if !s.jobs.Load() || !s.campaigns.Load() { // it may have been upgraded since
-			if err = s.findCalls(); err != nil {
-				s.suspect(err)
-				return standing{}, err
-			}
-		}
-		if j.calls = (currentCalls{}); !s.jobs.Load() {
-			j.calls = &olderCalls{}
-		}
-	}
-	j.last, err = j.calls.once(ctx, r, writer, waited)
-	return j.last, err
-}
 
 // theirs returns tx if it is the application's, and otherwise nil.
 func (j *job) theirs(tx *sql.Tx) *sql.Tx {

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // A key's log.
 
 import (
 	"context"
@@ -109,4 +109,40 @@ func (o *Owner) requireTrimmed(ctx context.Context, idx int64) error {
 	}
 	return failure(nil, "the log of %v was not read up to idx %d, which was stored; send reads to"+
 		" the primary, and run fence_doctor there", o.name, idx)
+}
+
+// Trim removes the log's entries up to and including the idx through, for good, and returns their
+// number. The next Append continues after the last idx, even if no entry is left. The errors are
+// those of Put.
+func (o *Owner) Trim(ctx context.Context, through int64) (int64, error) {
+	o.appending.Lock() // an entry that is trimmed cannot be sent again
+	defer o.appending.Unlock()
+	return o.trim(ctx, nil, through)
+}
+
+// TrimTx is Trim as a part of tx, which comes from Transact or was given to Assert. Do not trim
+// the idx of an Append that has not returned yet.
+func (o *Owner) TrimTx(ctx context.Context, tx *sql.Tx, through int64) (int64, error) {
+	if tx == nil {
+		return 0, errNoTx
+	}
+	return o.trim(ctx, tx, through)
+}
+
+func (o *Owner) trim(ctx context.Context, tx *sql.Tx, through int64) (int64, error) {
+	if through < 0 {
+		return 0, failure(nil, "through must be at least 0, not %d", through)
+	}
+	var removed atomic.Int64
+	if err := o.change(ctx, tx, func(ctx context.Context, on querier) error {
+		count, err := value[int64](ctx, o.name.session, on,
+			"SELECT fence.fenced_drop_prefix($1, $2, $3, $4, $5)", o.with(through)...)
+		if count > 0 { // a repeat finds nothing to do if the first attempt was stored
+			removed.Store(count)
+		}
+		return err
+	}); err != nil {
+		return 0, err
+	}
+	return removed.Load(), nil
 }

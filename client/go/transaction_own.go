@@ -1,17 +1,9 @@
-package fencedb
+package fencedb // An owner's own transaction: silent rollbacks and unknown outcomes.
 
 import (
 	"context"
 	"database/sql"
 	"errors"
-)
-
-const (
-	assert = "SELECT fence.fence_assert($1, $2, $3, $4)"
-	check  = "SELECT fence.fence_check($1, $2, $3, $4)"
-	// This fails after an ignored error, an eviction or a ROLLBACK statement, so that no driver can
-	// take the COMMIT that follows for a success.
-	isOpen = "SAVEPOINT fence_is_open"
 )
 
 // transaction is what this package needs of a transaction of database/sql or of pgx. A call may
@@ -46,15 +38,6 @@ func (t standardTx) commit(context.Context) error { return t.tx.Commit() }
 func (t standardTx) rollback() error              { return t.tx.Rollback() }
 func (t standardTx) standard() *sql.Tx            { return t.tx }
 
-// runIn runs a statement in the application's transaction.
-func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...any) error {
-	s := o.name.session
-	_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
-		return value[any](ctx, s, tx, query, values...)
-	})
-	return o.noted(err)
-}
-
 func (o *Owner) assert(ctx context.Context, tx *sql.Tx) error {
 	return o.assertIn(ctx, standardTx{o.name.session, tx})
 }
@@ -69,46 +52,6 @@ func (o *Owner) assertIn(ctx context.Context, tx transaction) (err error) {
 		o.Progress()
 	}
 	return err
-}
-
-// Assert lets tx write the key's protected rows, and makes its Commit fail if the key has been
-// taken over by then. The error is ErrRefused if the key is lost already.
-func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
-	ctx, cancel := o.pastStop(ctx)
-	defer cancel()
-	return o.job.attempt(tx, func() error {
-		s := o.name.session
-		if loss := o.Err(); loss != nil {
-			return loss
-		}
-		o.releaseIn(tx)
-		o.watch(tx)
-		_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
-			return nil, o.assert(ctx, tx)
-		})
-		return o.explained(ctx, err)
-	})
-}
-
-// Assertion returns the SQL and the parameters that assert the key, for a transaction that is not a
-// *sql.Tx. With pgx, use the function Transact instead, and with GORM, Owner.Transact. The error is
-// that of Owner.Err.
-//
-// Run the statement in the transaction that writes: on a pool it fences nothing, and may not fail.
-// The values hold the writer, so keep them from a library that logs parameters.
-//
-// Commit before the key is released. A job of Once that uses Assertion must also call FinishWith or
-// Finish.
-func (o *Owner) Assertion() (query string, values []any, err error) {
-	if o.job != nil {
-		o.job.requireFinish()
-	}
-	if loss := o.Err(); loss != nil {
-		return "", nil, loss
-	}
-	o.watch(nil)
-	o.Progress()
-	return o.name.session.dialect(assert), o.with(), nil
 }
 
 // Transact calls work in a transaction that has asserted the key. It commits if work returns nil,
@@ -231,32 +174,6 @@ func (o *Owner) explained(ctx context.Context, err error) error {
 	}
 	if is(err, ErrConnectionLost, context.Canceled, sql.ErrTxDone) {
 		return o.Explain(ctx, err) // the usual cause is eviction by a successor
-	}
-	return err
-}
-
-// Explain converts an error of your own transaction or its Commit as FromDriver does, and also asks
-// the database whether the key is lost. If it is, the result is ErrRefused, even if err only says
-// that a successor has ended the connection, or a library has hidden the refusal. A Commit whose
-// connection broke may still have been stored before the loss. Lead and Once call Explain on the
-// error of their work.
-func (o *Owner) Explain(ctx context.Context, err error) error {
-	if err = o.noted(FromDriver(err)); err == nil {
-		return nil
-	}
-	ctx, cancel := o.pastStop(ctx)
-	defer cancel()
-	if s := o.name.session; o.Err() == nil && ctx.Err() == nil {
-		s.suspect(err)
-		_, refusal := ask[any](ctx, s, o.ctx.Done(), check, o.with()...)
-		_ = o.noted(refusal)
-	}
-	var own *Error
-	switch loss := o.Err(); {
-	case loss != nil && is(err, ErrConnectionLost, context.Canceled, sql.ErrTxDone):
-		return loss
-	case loss != nil && loss != errReleased && !errors.As(err, &own):
-		return join(loss, err, o.writer())
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package fencedb
+package fencedb // An owner's own transaction on pgx, without database/sql.
 
 import (
 	"context"

@@ -1,10 +1,9 @@
-package fencedb
+package fencedb // A key's values.
 
 import (
 	"context"
 	"database/sql"
 	"strings"
-	"sync/atomic"
 	"unicode/utf8"
 )
 
@@ -42,26 +41,6 @@ func (o *Owner) GetTx(ctx context.Context, tx *sql.Tx, name string) (value []byt
 	return o.get(ctx, tx, name)
 }
 
-// Trim removes the log's entries up to and including the idx through, for good, and returns their
-// number. The next Append continues after the last idx, even if no entry is left. The errors are
-// those of Put.
-func (o *Owner) Trim(ctx context.Context, through int64) (int64, error) {
-	o.appending.Lock() // an entry that is trimmed cannot be sent again
-	defer o.appending.Unlock()
-	return o.trim(ctx, nil, through)
-}
-
-// TrimTx is Trim as a part of tx, which comes from Transact or was given to Assert. Do not trim
-// the idx of an Append that has not returned yet.
-func (o *Owner) TrimTx(ctx context.Context, tx *sql.Tx, through int64) (int64, error) {
-	if tx == nil {
-		return 0, errNoTx
-	}
-	return o.trim(ctx, tx, through)
-}
-
-var errNoTx = failure(nil, "tx must not be nil")
-
 // checkValueName is needed because the view would take a bad name for that of a missing value.
 func checkValueName(name string) error {
 	if len(name) < 1 || len(name) > 255 || !utf8.ValidString(name) || strings.Contains(name, "\x00") {
@@ -81,24 +60,6 @@ func (o *Owner) put(ctx context.Context, tx *sql.Tx, name string, bytes []byte) 
 			"SELECT fence.fenced_put($1, $2, $3, $4, $5, $6)", o.with(name, bytes)...)
 		return err
 	})
-}
-
-func (o *Owner) trim(ctx context.Context, tx *sql.Tx, through int64) (int64, error) {
-	if through < 0 {
-		return 0, failure(nil, "through must be at least 0, not %d", through)
-	}
-	var removed atomic.Int64
-	if err := o.change(ctx, tx, func(ctx context.Context, on querier) error {
-		count, err := value[int64](ctx, o.name.session, on,
-			"SELECT fence.fenced_drop_prefix($1, $2, $3, $4, $5)", o.with(through)...)
-		if count > 0 { // a repeat finds nothing to do if the first attempt was stored
-			removed.Store(count)
-		}
-		return err
-	}); err != nil {
-		return 0, err
-	}
-	return removed.Load(), nil
 }
 
 func (o *Owner) get(ctx context.Context, tx *sql.Tx, name string) ([]byte, bool, error) {
@@ -123,66 +84,4 @@ func (o *Owner) get(ctx context.Context, tx *sql.Tx, name string) ([]byte, bool,
 		return nil, false, err
 	}
 	return *found, true, nil
-}
-
-// callAsOwner runs statements in tx. If that is nil, they run on the pool and may be repeated.
-func callAsOwner[T any](ctx context.Context, o *Owner, tx *sql.Tx,
-	statements func(context.Context, querier) (T, error)) (result T, err error) {
-	ctx, cancel := o.pastStop(ctx)
-	defer cancel()
-	s, lost := o.name.session, o.calls.Done()
-	if err = o.Err(); err != nil {
-		return result, err
-	} else if tx != nil {
-		result, err = bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (T, error) {
-			return statements(ctx, tx)
-		})
-		return result, o.explained(ctx, err)
-	}
-	result, err = repeated(ctx, s, lost, func(ctx context.Context) (T, error) {
-		return statements(ctx, s.db)
-	})
-	if o.noted(err) != nil && o.Err() != nil {
-		err = o.Err()
-	}
-	return result, err
-}
-
-// change runs a statement in tx, or else in a transaction of its own. In autocommit, a call that is
-// stuck in the network could undo a later one. A stuck COMMIT cannot, because the later change
-// waits for its transaction.
-func (o *Owner) change(ctx context.Context, tx *sql.Tx,
-	statement func(context.Context, querier) error) error {
-	if tx == nil {
-		var done context.CancelFunc
-		ctx, done = o.inTurn(ctx)
-		defer done()
-	}
-	s := o.name.session
-	var unanswered atomic.Int32 // commits
-	_, err := callAsOwner(ctx, o, tx, func(ctx context.Context, on querier) (any, error) {
-		if tx != nil {
-			return nil, statement(ctx, on)
-		} else if s.letKeeperFirst(); s.sqlite {
-			return nil, statement(ctx, on)
-		}
-		own, err := begin(ctx, s.db, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-		if err != nil {
-			return nil, err
-		}
-		defer own.Rollback()
-		if err = statement(ctx, own); err != nil {
-			return nil, err
-		}
-		unanswered.Add(1)
-		if err = own.Commit(); stateIn(err) != "" && !isBroken(err) {
-			unanswered.Add(-1)
-		}
-		return nil, err
-	})
-	if err != nil && unanswered.Load() > 0 {
-		return failure(ErrUnknownOutcome,
-			"the commit was not confirmed, so it may or may not have happened: %v", err)
-	}
-	return err
 }

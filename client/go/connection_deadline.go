@@ -1,0 +1,104 @@
+package fencedb // The deadline of a call, and other ends of a context.
+
+import (
+	"context"
+	"database/sql"
+	"io"
+	"time"
+)
+
+// timeout limits each statement of this package, except renewals.
+func (s *Session) timeout() time.Duration {
+	if s.lease < 15*time.Second {
+		return 5 * time.Second
+	}
+	return 10 * time.Second
+}
+
+// timed returns what call returns, or an error as soon as ctx ends, the timeout passes or lost is
+// closed. It does not rely on the driver for that: lib/pq stays blocked on a silent connection.
+func timed[T any](ctx context.Context, timeout time.Duration, lost <-chan struct{},
+	call func(context.Context) (T, error)) (none T, _ error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = call(limited)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		broken := isBroken(err) ||
+			is(err, io.EOF, context.DeadlineExceeded) && !isRejected(err) // connect_timeout
+		if err == nil || limited.Err() == nil && !broken {
+			return result, FromDriver(err)
+		} else if limited.Err() == nil {
+			return none, failure(ErrConnectionLost, "no connection to the database: %v", err)
+		}
+	case <-limited.Done():
+	case <-lost:
+	}
+	if ctx.Err() != nil {
+		return none, ctx.Err()
+	}
+	return none, errSilent
+}
+
+// bounded is timed, except on SQLite, whose busy timeout is the limit.
+func bounded[T any](ctx context.Context, s *Session, timeout time.Duration, lost <-chan struct{},
+	call func(context.Context) (T, error)) (T, error) {
+	if s.sqlite {
+		result, err := call(ctx)
+		return result, FromDriver(err)
+	}
+	return timed(ctx, timeout, lost, call)
+}
+
+// beginFor begins a transaction that lasts until life ends, unless attempt ends before it has
+// begun. A silent connection would otherwise keep its place in the pool for all of life.
+func beginFor(life, attempt context.Context, db *sql.DB) (*sql.Tx, error) {
+	life, abandon := context.WithCancel(life)
+	begun := make(chan struct{})
+	defer close(begun)
+	go func() {
+		select {
+		case <-attempt.Done():
+		case <-begun:
+		}
+		if !isClosed(begun) {
+			abandon()
+		}
+	}()
+	return begin(life, db, nil)
+}
+
+func isClosed(channel <-chan struct{}) bool {
+	select {
+	case <-channel:
+		return true
+	default:
+		return false
+	}
+}
+
+// until returns a context that ends with ctx, or when done is closed.
+func until(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// detached has the values of a context, and never ends.
+type detached struct{ context.Context }
+
+func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (detached) Done() <-chan struct{}       { return nil }
+func (detached) Err() error                  { return nil }

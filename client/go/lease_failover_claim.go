@@ -1,0 +1,34 @@
+package fencedb // The claim that ends the wait after a failover, and when not to send it.
+
+import (
+	"context"
+	"database/sql"
+)
+
+// mayClaim tells whether the former primary of a failover cannot have leased the key to another.
+func (o *Owner) mayClaim() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.resumes &&
+		o.left() > 0 &&
+		!o.releaseSent.Load() && // a successor may have followed
+		!o.superseded.Load() // the failover may have lost that successor or depose
+}
+
+// endFailoverWait asks whether there was a failover, and then claims the key without a lease, so
+// that the next owner need not wait for failover_wait. The error is that of the question.
+func (o *Owner) endFailoverWait() error {
+	s := o.name.session
+	if s.sqlite || !o.mayClaim() {
+		return nil
+	}
+	ctx := context.Background()
+	_, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (any, error) {
+		_, err := commit[any](ctx, s, conn, check, o.with()...)
+		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
+			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())
+		}
+		return nil, err
+	})
+	return err
+}

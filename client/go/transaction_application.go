@@ -1,0 +1,110 @@
+package fencedb // Asserting a key in the application's transaction.
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"time"
+)
+
+// Assert lets tx write the key's protected rows, and makes its Commit fail if the key has been
+// taken over by then. The error is ErrRefused if the key is lost already.
+func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
+	ctx, cancel := o.pastStop(ctx)
+	defer cancel()
+	return o.job.attempt(tx, func() error {
+		s := o.name.session
+		if loss := o.Err(); loss != nil {
+			return loss
+		}
+		o.releaseIn(tx)
+		o.watch(tx)
+		_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
+			return nil, o.assert(ctx, tx)
+		})
+		return o.explained(ctx, err)
+	})
+}
+
+// Assertion returns the SQL and the parameters that assert the key, for a transaction that is not a
+// *sql.Tx. With pgx, use the function Transact instead, and with GORM, Owner.Transact. The error is
+// that of Owner.Err.
+//
+// Run the statement in the transaction that writes: on a pool it fences nothing, and may not fail.
+// The values hold the writer, so keep them from a library that logs parameters.
+//
+// Commit before the key is released. A job of Once that uses Assertion must also call FinishWith or
+// Finish.
+func (o *Owner) Assertion() (query string, values []any, err error) {
+	if o.job != nil {
+		o.job.requireFinish()
+	}
+	if loss := o.Err(); loss != nil {
+		return "", nil, loss
+	}
+	o.watch(nil)
+	o.Progress()
+	return o.name.session.dialect(assert), o.with(), nil
+}
+
+// runIn runs a statement in the application's transaction.
+func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...any) error {
+	s := o.name.session
+	_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
+		return value[any](ctx, s, tx, query, values...)
+	})
+	return o.noted(err)
+}
+
+// releaseIn chooses the transaction of Release, which may be nil.
+func (o *Owner) releaseIn(tx *sql.Tx) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.asserted = tx
+}
+
+// outlast makes the release a part of tx, and keeps the contexts alive, because database/sql rolls
+// a transaction back when its context ends.
+func (o *Owner) outlast(tx *sql.Tx) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.asserted, o.outlasted = tx, true
+	go func() {
+		for !hasEnded(tx) {
+			time.Sleep(100 * time.Millisecond)
+		}
+		// It has ended as soon as its commit begins, and pgx commits with its context.
+		time.Sleep(o.name.session.lease)
+		o.cancel(o.Err())
+		o.stopWork(o.Err())
+	}()
+}
+
+// hasEnded sends nothing, because Stmt rejects a foreign statement first.
+func hasEnded(tx *sql.Tx) bool { return errors.Is(tx.Stmt(new(sql.Stmt)).Close(), sql.ErrTxDone) }
+
+// Explain converts an error of your own transaction or its Commit as FromDriver does, and also asks
+// the database whether the key is lost. If it is, the result is ErrRefused, even if err only says
+// that a successor has ended the connection, or a library has hidden the refusal. A Commit whose
+// connection broke may still have been stored before the loss. Lead and Once call Explain on the
+// error of their work.
+func (o *Owner) Explain(ctx context.Context, err error) error {
+	if err = o.noted(FromDriver(err)); err == nil {
+		return nil
+	}
+	ctx, cancel := o.pastStop(ctx)
+	defer cancel()
+	if s := o.name.session; o.Err() == nil && ctx.Err() == nil {
+		s.suspect(err)
+		_, refusal := ask[any](ctx, s, o.ctx.Done(), check, o.with()...)
+		_ = o.noted(refusal)
+	}
+	var own *Error
+	switch loss := o.Err(); {
+	case loss != nil && is(err, ErrConnectionLost, context.Canceled, sql.ErrTxDone):
+		return loss
+	case loss != nil && loss != errReleased && !errors.As(err, &own):
+		return join(loss, err, o.writer())
+	}
+	return err
+}
