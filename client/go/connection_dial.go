@@ -42,28 +42,28 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 	if err == nil && !isClosed(s.connected) {
 		err = s.inspect(found)
 	}
-	pressed := s.isPressed()
+	urgent := s.isUrgent()
 	s.outage.mu.Lock()
 	defer s.outage.mu.Unlock()
 	if s.outage.begun = err != nil; err == nil {
 		s.outage.pause = 0
 		s.outage.ended.Add(1)
-	} else if s.outage.pause = grown(s.outage.pause); pressed { // a short lease cannot wait long
+	} else if s.outage.pause = connectPause(s.outage.pause); urgent { // a short lease cannot wait long
 		s.outage.pause = shorter(s.outage.pause, s.lease/20)
 	}
 	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
 	close(a.done)
 }
 
-// isPressed tells whether a lease depends on reaching the database soon.
-func (s *Session) isPressed() bool {
+// isUrgent tells whether a lease depends on reaching the database soon.
+func (s *Session) isUrgent() bool {
 	s.mu.Lock()
-	pressed, pending := len(s.owners) > 0, append([]notice(nil), s.pending...)
+	urgent, pending := len(s.owners) > 0, append([]queuedRelease(nil), s.releases...)
 	s.mu.Unlock()
 	for _, n := range pending {
-		pressed = pressed || n.owner != nil && n.owner.mayClaim()
+		urgent = urgent || n.owner != nil && n.owner.mayClaim()
 	}
-	return pressed
+	return urgent
 }
 
 // checked is the result of checkConnection.
@@ -92,14 +92,14 @@ func (s *Session) findPrimary() (server, error) {
 				}
 			}()
 		}
-		for patience, waits := time.After(s.lease/40), true; waits && pending > 0; {
+		for roundEnd, waits := time.After(s.lease/40), true; waits && pending > 0; {
 			select {
 			case one := <-results:
 				// Another pool fails only after it has tried a new connection.
 				if pending--; one.err == nil || !one.taken && s.idleAreHidden.Load() {
 					return one.found, one.err
 				}
-			case <-patience:
+			case <-roundEnd:
 				waits = false
 			}
 		}
@@ -132,7 +132,7 @@ func (s *Session) checkConnection() checked {
 			return server{}, err
 		}
 		taken.Store(true)
-		defer s.giveBack(conn)
+		defer s.putBack(conn)
 		found, err := askServer(ctx, conn)
 		if isBroken(err) || isReadOnly(err) || err != nil && ctx.Err() != nil {
 			s.discard(conn, isReadOnly(err))

@@ -50,7 +50,7 @@ func (o *outage) isNewWait(remainingMs int64) bool {
 }
 
 // goodStart is made when a leader has led, or a member has held its member key. ZF012 then is no
-// mistake in its setup, but passes, as when the policy quorum has no standby for a while.
+// mistake in its setup, but transient, as when the policy quorum has no standby for a while.
 type goodStart struct{ made, logged bool }
 
 // outlasts returns whether a campaign or a poll is tried again after err. start may be nil.
@@ -61,7 +61,7 @@ func (s *Session) outlasts(what string, err error, start *goodStart) bool {
 		}
 		start.logged = true
 		return true
-	} else if isPassing(err) {
+	} else if isTransient(err) {
 		s.warn(what, err)
 		return true
 	}

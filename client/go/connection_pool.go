@@ -86,8 +86,8 @@ func closeAbandoned(raw any) {
 	}
 }
 
-// giveBack also finds out whether database/sql keeps idle connections itself.
-func (s *Session) giveBack(conn *sql.Conn) {
+// putBack also finds out whether database/sql keeps idle connections itself.
+func (s *Session) putBack(conn *sql.Conn) {
 	before := s.db.Stats()
 	if conn.Close() == nil {
 		after := s.db.Stats()

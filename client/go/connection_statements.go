@@ -111,7 +111,7 @@ func commit[T any](ctx context.Context, s *Session, on runner, query string,
 func ask[T any](ctx context.Context, s *Session, lost <-chan struct{}, query string,
 	values ...any) (T, error) {
 	return repeated(ctx, s, lost, func(ctx context.Context) (T, error) {
-		s.letKeeperFirst()
+		s.letRenewalFirst()
 		return commit[T](ctx, s, s.db, query, values...)
 	})
 }

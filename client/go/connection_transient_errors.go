@@ -120,8 +120,8 @@ func isCancelled(err error) bool {
 
 func isLocked(err error) bool { return err != nil && lockedFile.MatchString(err.Error()) }
 
-// isPassing tells whether the same call may succeed in a moment; see docs/reference/errors.md.
-func isPassing(err error) bool {
+// isTransient tells whether the same call may succeed in a moment; see docs/reference/errors.md.
+func isTransient(err error) bool {
 	return contention[stateIn(err)] || isBroken(err) || isReadOnly(err) || isLocked(err)
 }
 

@@ -23,7 +23,7 @@ type balancer struct {
 	random   *rand.Rand
 	began    instant
 	warm     bool
-	previous census // the last poll of the warmup
+	previous roster // the last poll of the warmup
 	member   *Owner
 	quota    int  // at the last poll
 	ranked   bool // that poll showed this member; otherwise the quota is 0, and stops no shard
@@ -43,7 +43,7 @@ func newBalancer(f *Fleet) *balancer {
 }
 
 // untilNext returns the time until the poll after this one is due.
-func (b *balancer) untilNext(poll census) time.Duration {
+func (b *balancer) untilNext(poll roster) time.Duration {
 	interval := b.interval()
 	if !b.warm { // it must fill a gap before the others have seen that twice
 		interval /= 2
@@ -51,8 +51,8 @@ func (b *balancer) untilNext(poll census) time.Duration {
 	return interval - poll.at.elapsed()
 }
 
-// run returns nil when the member is to leave, or an error that does not pass.
-func (b *balancer) run(poll census, err error) error {
+// run returns nil when the member is to leave, or an error that is not transient.
+func (b *balancer) run(poll roster, err error) error {
 	for {
 		if err == nil {
 			b.silent.Store(false)
@@ -79,7 +79,7 @@ func (b *balancer) run(poll census, err error) error {
 
 // noticeReconnect renews at once after what may have been a failover, so that idle shards hear of
 // it. A driver or a pooler can reconnect without an error, and then only the poll's answer tells.
-func (b *balancer) noticeReconnect(poll census) {
+func (b *balancer) noticeReconnect(poll roster) {
 	outages := b.session.outage.ended.Load()
 	if b.start.made && (outages != b.outages || poll.server != b.server) {
 		b.session.hurry()
@@ -87,7 +87,7 @@ func (b *balancer) noticeReconnect(poll census) {
 	b.outages, b.server = outages, poll.server
 }
 
-func (b *balancer) follow(poll census) error {
+func (b *balancer) follow(poll roster) error {
 	if !b.warm {
 		b.warm = b.began.elapsed() >= b.warmup || len(poll.labels) == 0
 		for _, one := range b.previous.members {
@@ -154,7 +154,7 @@ func (b *balancer) try(key string, shard *Shard) (*Owner, error) {
 
 // take campaigns for free shards, the former ones first, until it has gained so many, or the next
 // poll is due.
-func (b *balancer) take(wanted int, poll census) error {
+func (b *balancer) take(wanted int, poll roster) error {
 	taken, err := b.read(b.ctx, shardKeys)
 	if err != nil {
 		return err

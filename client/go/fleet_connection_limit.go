@@ -36,7 +36,7 @@ func (o *Owner) inTurn(ctx context.Context) (context.Context, context.CancelFunc
 
 // awaitTurn counts as progress, because it is another shard that is slow.
 func (f *Fleet) awaitTurn(turn context.Context, o *Owner) {
-	defer o.clock.excuse()()
+	defer o.clock.hold()()
 	f.waiting.Add(1)
 	slow := time.AfterFunc(5*time.Second, func() {
 		if !f.toldOfWait.Swap(true) {

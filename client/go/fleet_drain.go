@@ -40,7 +40,7 @@ func (sh *Shard) drain() {
 	delete(f.held, sh.number)
 }
 
-// release hands on a shard that has ended.
+// release releases a shard that has ended.
 func (f *Fleet) release(shard *Shard) {
 	if f.ctx.Err() != nil {
 		<-f.resigned
@@ -50,7 +50,7 @@ func (f *Fleet) release(shard *Shard) {
 	if f.silent.Load() {
 		go shard.release(false)
 	} else {
-		f.handOn(shard.Owner)
+		f.releaseKey(shard.Owner)
 	}
 }
 

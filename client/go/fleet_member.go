@@ -8,11 +8,11 @@ import (
 
 // readFirst is the first poll. It also finds out whether the database can have a fleet, and how
 // many writes it takes at once.
-func (f *Fleet) readFirst(ctx context.Context) (census, error) {
+func (f *Fleet) readFirst(ctx context.Context) (roster, error) {
 	if err := f.check(ctx); err != nil {
-		return census{}, err
+		return roster{}, err
 	} else if err := f.session.refuseCitus(ctx); err != nil {
-		return census{}, err
+		return roster{}, err
 	}
 	f.turns = make(chan struct{}, f.session.writesAtOnce())
 	return f.read(ctx, everyKey)
@@ -31,15 +31,15 @@ func (s *Session) refuseCitus(ctx context.Context) error {
 }
 
 // run takes the result of readFirst.
-func (f *Fleet) run(first census, err error) {
-	for isPassing(err) && sleep(f.ctx, f.interval()/2) {
+func (f *Fleet) run(first roster, err error) {
+	for isTransient(err) && sleep(f.ctx, f.interval()/2) {
 		first, err = f.readFirst(f.ctx)
 	}
 	b := newBalancer(f) // the warmup begins
 	f.err = b.run(first, err)
 	f.leave()
 	if b.member != nil { // first, or the others would leave its shards to it
-		f.handOn(b.member)
+		f.releaseKey(b.member)
 	}
 	close(f.resigned)
 	if f.running.Wait(); f.err == nil {
@@ -53,9 +53,9 @@ func (f *Fleet) run(first census, err error) {
 
 // enter takes a member key, if it can the former one, which need not wait after a failover. There
 // are few slots, because expired keys are never purged.
-func (b *balancer) enter(poll census) (err error) {
+func (b *balancer) enter(poll roster) (err error) {
 	if b.member != nil {
-		b.handOn(b.member)
+		b.releaseKey(b.member)
 	}
 	b.quota, b.ranked = 0, false
 	if b.memberKey != "" {
@@ -78,9 +78,9 @@ func (b *balancer) enter(poll census) (err error) {
 	}
 }
 
-// handOn releases a key apart from any transaction of the application. After five seconds it
+// releaseKey releases a key apart from any transaction of the application. After five seconds it
 // leaves that to the background, so that a silent server cannot keep the process from exiting.
-func (f *Fleet) handOn(key *Owner) {
+func (f *Fleet) releaseKey(key *Owner) {
 	_, err := bounded(context.Background(), f.session, 5*time.Second, nil,
 		func(context.Context) (any, error) { return nil, key.release(false) })
 	if f.silent.Store(err != nil); err != nil {

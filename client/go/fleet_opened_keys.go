@@ -81,8 +81,8 @@ func (sh *Shard) open(outer context.Context, r request) (*Owner, error) {
 			r.shard, r.parent = sh, sh.Owner
 			return newOwner(sh.ctx, sh.calls, r, found.Epoch, found.Writer, found.Last), nil
 		}
-		passing := errors.Is(err, ErrContended) || isPassing(err) && !isBroken(err)
-		if pause = grown(pause); !passing || began.elapsed() > s.timeout() {
+		transient := errors.Is(err, ErrContended) || isTransient(err) && !isBroken(err)
+		if pause = connectPause(pause); !transient || began.elapsed() > s.timeout() {
 			return nil, sh.explained(outer, withGrantAdvice(err, r.namespace))
 		} else if !sleep(ctx, pause) {
 			return nil, sh.explained(outer, ctx.Err())
@@ -96,7 +96,7 @@ func (sh *Shard) acquire(ctx context.Context, key name) (found standing, err err
 	if !s.sqlite {
 		options.Isolation = sql.LevelReadCommitted
 	}
-	s.letKeeperFirst()
+	s.letRenewalFirst()
 	tx, err := begin(ctx, s.db, options)
 	if err != nil {
 		return found, err

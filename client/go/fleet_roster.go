@@ -36,8 +36,8 @@ type member struct {
 	epoch int64
 }
 
-// census is what a query has read of a fleet.
-type census struct {
+// roster is what a query has read of a fleet.
+type roster struct {
 	members []member       // the oldest first
 	labels  map[int]string // of each taken shard's owner
 	at      instant        // when the answer came
@@ -66,7 +66,7 @@ var memberKey = regexp.MustCompile(`^member/([1-9][0-9]*)/[0-9]+$`)
 
 // read counts the leased keys that meet a condition, whose parameters begin with $2. The error is
 // ErrSetup if the oldest member has another number of shards.
-func (p space) read(ctx context.Context, condition string, values ...any) (census, error) {
+func (p space) read(ctx context.Context, condition string, values ...any) (roster, error) {
 	s, size := p.session, strconv.Itoa(p.shards)
 	server := "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text"
 	if s.sqlite {
@@ -74,8 +74,8 @@ func (p space) read(ctx context.Context, condition string, values ...any) (censu
 	}
 	query := "SELECT key, epoch, coalesce(label, ''), " + server + " FROM fence.fence_candidates" +
 		" WHERE namespace = $1 AND position = 0 AND " + condition + " ORDER BY since, key"
-	found, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (census, error) {
-		found := census{labels: map[int]string{}}
+	found, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (roster, error) {
+		found := roster{labels: map[int]string{}}
 		err := s.rows(ctx, conn, func(rows *sql.Rows) error {
 			var one member
 			var label string
@@ -101,7 +101,7 @@ func (p space) read(ctx context.Context, condition string, values ...any) (censu
 }
 
 // rank returns the member's place, counted from 0, or -1.
-func (c census) rank(wanted member) int {
+func (c roster) rank(wanted member) int {
 	for rank, one := range c.members {
 		if one == wanted {
 			return rank

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// setback keeps a shard whose work fails again and again from being taken at every poll.
-type setback struct {
+// workPause keeps a shard whose work fails again and again from being taken at every poll.
+type workPause struct {
 	intervals time.Duration // of the pause, which doubles with each failure in a row
 	until     time.Time
 }
@@ -78,9 +78,9 @@ func (sh *Shard) ended(cause any) {
 	if cause == nil || sh.began.elapsed() >= 32*f.interval() {
 		delete(f.failing, sh.number)
 	}
-	if cause != nil && !isPassing(err) && !errors.Is(err, ErrUnknownOutcome) {
+	if cause != nil && !isTransient(err) && !errors.Is(err, ErrUnknownOutcome) {
 		intervals := shorter(longer(2*f.failing[sh.number].intervals, 2), 32)
-		f.failing[sh.number] = setback{intervals, time.Now().Add(intervals * f.interval())}
+		f.failing[sh.number] = workPause{intervals, time.Now().Add(intervals * f.interval())}
 	}
 	f.mu.Unlock()
 	if cause == nil {

@@ -32,7 +32,7 @@ type Fleet struct {
 	held    map[int]*Shard      // also those that are stopping
 	works   map[*Shard]struct{} // whose work runs, even long after the drain
 	stuck   error               // see leaveIfStuck
-	failing map[int]setback
+	failing map[int]workPause
 	running sync.WaitGroup // counts held
 }
 
@@ -70,7 +70,7 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 	options ...JoinOption) (*Fleet, error) {
 	f := &Fleet{space: space{s, namespace, shards}, work: work, drain: 10 * time.Second,
 		warmup: 10 * time.Second, resigned: make(chan struct{}), left: make(chan struct{}),
-		held: map[int]*Shard{}, works: map[*Shard]struct{}{}, failing: map[int]setback{}}
+		held: map[int]*Shard{}, works: map[*Shard]struct{}{}, failing: map[int]workPause{}}
 	for _, option := range options {
 		option(f)
 	}
@@ -78,7 +78,7 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 		return nil, failure(nil, "WithDrain and WithWarmup cannot be negative")
 	}
 	first, err := f.readFirst(ctx)
-	if isPassing(err) {
+	if isTransient(err) {
 		s.warn("could not join the fleet "+quoted(namespace), err)
 	} else if err != nil {
 		return nil, err

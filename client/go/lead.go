@@ -20,7 +20,7 @@ import (
 func (s *Session) Lead(ctx context.Context, namespace, key string, work Work,
 	options ...Option) error {
 	var start goodStart
-	leading := func(r *request) { r.patient, r.resumes, r.start = true, true, &start }
+	leading := func(r *request) { r.awaitsServer, r.resumes, r.start = true, true, &start }
 	options = append([]Option{leading}, options...)
 	for pause := 50 * time.Millisecond; ; {
 		owner, err := s.Acquire(ctx, namespace, key, options...)
@@ -28,7 +28,7 @@ func (s *Session) Lead(ctx context.Context, namespace, key string, work Work,
 		if err == nil {
 			start = goodStart{made: true}
 			again, err = owner.serve(ctx, work)
-			if pause = grown(pause); owner.began.elapsed() > time.Second {
+			if pause = connectPause(pause); owner.began.elapsed() > time.Second {
 				pause = 100 * time.Millisecond
 			}
 		}
@@ -48,14 +48,14 @@ func (o *Owner) serve(ctx context.Context, work Work) (again bool, _ error) {
 	var err error
 	if run := func() { err = o.run(ctx, work) }; !s.limitsStalls() {
 		run()
-	} else if !o.oversee(run) {
+	} else if !o.runUnlessStuck(run) {
 		s.log("fencedb: the work of %v has not ended since its loss, so %s cannot lead again;"+
 			" restart the process", o, s.label)
 		return false, o.Err()
 	}
 	if o.isLost() {
 		return true, err
-	} else if again = isPassing(err) || errors.Is(err, ErrUnknownOutcome); again {
+	} else if again = isTransient(err) || errors.Is(err, ErrUnknownOutcome); again {
 		s.warn("could not go on leading", err)
 	}
 	return again, err

@@ -41,7 +41,7 @@ type request struct {
 	name
 	wait, maxHold time.Duration
 	writer        string
-	patient       bool       // it waits for the first connection too
+	awaitsServer  bool       // it waits for the first connection too
 	resumes       bool       // see Owner
 	idle          bool       // it has no work yet that could stall
 	start         *goodStart // nil except in Lead
@@ -61,7 +61,7 @@ func (s *Session) request(ctx context.Context, namespace, key string,
 		option(&r)
 	}
 	if _, limited := ctx.Deadline(); limited || r.wait != math.MaxInt64 {
-		r.patient = true
+		r.awaitsServer = true
 	}
 	switch outer, _ := ctx.Value(r.name).(*Owner); {
 	case !utf8.ValidString(namespace) || !utf8.ValidString(key) ||
@@ -180,11 +180,11 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 		case over && isLocked(err):
 			return nil, join(r.contended("", "is in a file that is locked"), err, writer)
 		case err != nil:
-			if over || !r.patient && !isClosed(s.connected) ||
+			if over || !r.awaitsServer && !isClosed(s.connected) ||
 				!s.outlasts("could not campaign for "+r.name.String(), err, r.start) {
 				return nil, err
 			}
-			retry = grown(retry)
+			retry = connectPause(retry)
 			sleep(ctx, shorter(retry-sent.elapsed(), r.wait-began.elapsed()))
 			continue
 		case last.skipped():

@@ -111,7 +111,7 @@ func (o *Owner) conclude(ctx context.Context) error {
 	o.stopWork(nil)
 	o.releaseIn(nil)
 	done, err := repeated(ctx, s, nil, func(ctx context.Context) (bool, error) {
-		s.letKeeperFirst()
+		s.letRenewalFirst()
 		return committed(ctx, s, s.db, func(on querier) (bool, error) {
 			return o.job.calls.finish(ctx, o, on, steps)
 		})

@@ -27,7 +27,7 @@ func (o *Owner) release(mayJoin bool) error {
 			return nil
 		}
 	}
-	return o.name.session.deliver(notice{o.sendRelease, o})
+	return o.name.session.sendOrQueue(queuedRelease{o.sendRelease, o})
 }
 
 func (o *Owner) sendRelease() error {
@@ -39,16 +39,16 @@ func (o *Owner) sendRelease() error {
 	return err
 }
 
-// notice is a release or a resignation.
-type notice struct {
+// queuedRelease is a release or a resignation.
+type queuedRelease struct {
 	send  func() error
 	owner *Owner // nil if the campaign has returned none
 }
 
-// try returns whether the notice must be sent again.
-func (n notice) try() (again bool, err error) {
+// try returns whether it must be sent again.
+func (n queuedRelease) try() (again bool, err error) {
 	err = n.send()
-	if again = isPassing(err) || n.owner != nil && codeOf(err) == "ZF012"; !again && n.owner != nil {
+	if again = isTransient(err) || n.owner != nil && codeOf(err) == "ZF012"; !again && n.owner != nil {
 		close(n.owner.answered)
 	}
 	return again, err
@@ -56,41 +56,41 @@ func (n notice) try() (again bool, err error) {
 
 // undo ends a campaign that returns no owner.
 func (s *Session) undo(query string, values ...any) error {
-	return s.deliver(notice{send: func() error {
+	return s.sendOrQueue(queuedRelease{send: func() error {
 		_, err := ask[any](context.Background(), s, nil, query, values...)
 		return err
 	}})
 }
 
-// deliver returns the error of the first attempt. It goes on trying in the background, or this
+// sendOrQueue returns the error of the first attempt. It goes on trying in the background, or this
 // process would have to wait for its own lease.
-func (s *Session) deliver(n notice) error {
+func (s *Session) sendOrQueue(n queuedRelease) error {
 	again, err := n.try()
 	if again {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.pending = append(s.pending, n); len(s.pending) == 1 {
-			go s.redeliver(n)
+		if s.releases = append(s.releases, n); len(s.releases) == 1 {
+			go s.repeatReleases(n)
 		}
 	}
 	return err
 }
 
-// redeliver sends one notice at a time, or each would open a connection. One that fails goes
+// repeatReleases sends one at a time, or each would open a connection. One that fails goes
 // behind the others.
-func (s *Session) redeliver(first notice) {
+func (s *Session) repeatReleases(first queuedRelease) {
 	for again := true; !again || sleep(s.ctx, shorter(s.lease/10, 250*time.Millisecond)); {
 		again, _ = first.try()
 		s.mu.Lock()
-		if s.pending = s.pending[1:]; again {
-			s.pending = append(s.pending, first)
+		if s.releases = s.releases[1:]; again {
+			s.releases = append(s.releases, first)
 		}
-		if len(s.pending) == 0 || s.ctx.Err() != nil {
-			s.pending = nil
+		if len(s.releases) == 0 || s.ctx.Err() != nil {
+			s.releases = nil
 			s.mu.Unlock()
 			return
 		}
-		first = s.pending[0]
+		first = s.releases[0]
 		s.mu.Unlock()
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// keep renews every key after each third of the lease, and tries the rest again in between.
-func (s *Session) keep(conn *sql.Conn) {
+// renewUntilClose renews every key after each third of the lease, and tries the rest again in between.
+func (s *Session) renewUntilClose(conn *sql.Conn) {
 	defer close(s.stopped)
 	if conn == nil {
 		select {
@@ -41,12 +41,12 @@ func (s *Session) keep(conn *sql.Conn) {
 		var err error
 		if conn != nil {
 			if rest, err = s.renew(conn, rest); err == nil && len(rest) == 0 {
-				err = s.runErrand(conn, round)
+				err = s.runDiagnosis(conn, round)
 			}
 			if err == nil {
 				continue
 			}
-			if s.warn("could not renew its leases", err); s.sqlite && isPassing(err) {
+			if s.warn("could not renew its leases", err); s.sqlite && isTransient(err) {
 				continue
 			}
 			s.suspect(err)
@@ -61,7 +61,7 @@ func (s *Session) keep(conn *sql.Conn) {
 	}
 }
 
-// hurry makes the keeper renew every key at once.
+// hurry has every key renewed at once.
 func (s *Session) hurry() {
 	select {
 	case s.hurried <- struct{}{}:
@@ -88,9 +88,9 @@ func renewable(owners []*Owner) (due []*Owner) {
 	return due
 }
 
-// letKeeperFirst waits for a renewal in progress on SQLite. The file's lock has no queue, so a
+// letRenewalFirst waits for a renewal in progress on SQLite. The file's lock has no queue, so a
 // busy writer would otherwise lock its own renewals out.
-func (s *Session) letKeeperFirst() {
+func (s *Session) letRenewalFirst() {
 	if s.sqlite {
 		s.renewing.Lock()
 		defer s.renewing.Unlock()

@@ -24,20 +24,20 @@ var errStalled = failure(ErrRefused, "the work has stalled for longer than WithM
 
 // stallClock measures for how long the work of a leased key has shown no progress.
 type stallClock struct {
-	mu      sync.Mutex
-	last    instant
-	excuses int // while there is one, such as a wait or having no work, time is progress
+	mu    sync.Mutex
+	last  instant
+	holds int // while there is one, such as a wait or having no work, time is progress
 }
 
-// restart also changes the number of excuses.
-func (c *stallClock) restart(excuses int) {
+// restart also changes the number of holds.
+func (c *stallClock) restart(holds int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last, c.excuses = now(), c.excuses+excuses
+	c.last, c.holds = now(), c.holds+holds
 }
 
-// excuse counts the time until its result is called as progress.
-func (c *stallClock) excuse() (end func()) {
+// hold counts the time until its result is called as progress.
+func (c *stallClock) hold() (end func()) {
 	c.restart(1)
 	return func() { c.restart(-1) }
 }
@@ -45,7 +45,7 @@ func (c *stallClock) excuse() (end func()) {
 func (c *stallClock) gap() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.excuses > 0 {
+	if c.holds > 0 {
 		return 0
 	}
 	return c.last.elapsed()
@@ -62,7 +62,7 @@ func (o *Owner) Progress() { o.clock.restart(0) }
 // Owner.Err if the key is lost. It also ends early with the error of ctx, as happens when a shard
 // is to stop.
 func (o *Owner) Sleep(ctx context.Context, duration time.Duration) error {
-	defer o.clock.excuse()()
+	defer o.clock.hold()()
 	owned, cancel := until(ctx, o.ctx.Done())
 	defer cancel()
 	sleep(owned, duration)
@@ -72,7 +72,7 @@ func (o *Owner) Sleep(ctx context.Context, duration time.Duration) error {
 	return ctx.Err()
 }
 
-// hasStalled is for the keeper, when a renewal is due.
+// hasStalled is called when a renewal is due.
 func (o *Owner) hasStalled() bool {
 	s, gap := o.name.session, o.clock.gap()
 	if s.maxStall != 0 && gap >= s.maxStall && !o.stalled.Swap(true) {

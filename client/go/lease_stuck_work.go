@@ -6,8 +6,8 @@ import (
 	"runtime/debug"
 )
 
-// oversee calls run on another goroutine, and ends as that does. It returns false if run is stuck.
-func (o *Owner) oversee(run func()) bool {
+// runUnlessStuck calls run on another goroutine, and ends as that does. It returns false if run is stuck.
+func (o *Owner) runUnlessStuck(run func()) bool {
 	running, end := context.WithCancel(context.Background())
 	abandoned, endings := make(chan struct{}), make(chan func())
 	go func() {

@@ -20,7 +20,7 @@ type Owner struct {
 	job     *job          // nil unless it comes from Once
 	shard   *Shard        // nil unless it is a shard, or a key that a shard has opened
 	parent  *Owner        // of an opened key, which has no lease and ends with it
-	resumes bool          // it is a leader's or a fleet's, so somebody campaigns for it at once
+	resumes bool          // it is a leader's or a fleet's, so this process campaigns again at once
 
 	ctx       context.Context
 	cancel    func(cause error)

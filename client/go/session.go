@@ -35,7 +35,7 @@ type Session struct {
 	lazy  bool
 
 	maxStall  time.Duration // 0 without WithMaxStall
-	warnAfter time.Duration // without progress; only the keeper uses it
+	warnAfter time.Duration // without progress; only the renewal uses it
 
 	server
 	connected chan struct{} // closed when server is known
@@ -43,21 +43,21 @@ type Session struct {
 	jobs      atomic.Bool   // false before Fence 0.4.0
 	outage    outage
 
-	idleAreHidden atomic.Bool // see pool.go
+	idleAreHidden atomic.Bool // see connection_pool.go
 
 	ctx      context.Context // ends with Close
 	stop     context.CancelFunc
-	stopped  chan struct{} // closed when the keeper has returned its connection
-	renewing sync.Mutex    // held by the keeper during a renewal; see letKeeperFirst
+	stopped  chan struct{} // closed when the renewal has returned its connection
+	renewing sync.Mutex    // held during a renewal; see letRenewalFirst
 	hurried  chan struct{} // see hurry
 
 	diagnosing sync.Mutex
-	errands    chan errand // for the keeper; see diagnose
+	diagnoses  chan diagnosis // for the reserved connection; see diagnose
 
-	mu      sync.Mutex
-	owners  map[*Owner]struct{} // nil after Close
-	fleets  map[*Fleet]struct{} // nil after Close
-	pending []notice            // redeliver is sending the first one
+	mu       sync.Mutex
+	owners   map[*Owner]struct{} // nil after Close
+	fleets   map[*Fleet]struct{} // nil after Close
+	releases []queuedRelease     // repeatReleases is sending the first one
 }
 
 // SessionOption configures a Session.
@@ -91,7 +91,7 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 	s := &Session{db: db, lease: 30 * time.Second, label: fmt.Sprintf("%s:%d", host, os.Getpid()),
 		logf: log.Printf, connected: make(chan struct{}), outage: outage{begun: true},
 		stopped: make(chan struct{}), owners: map[*Owner]struct{}{}, fleets: map[*Fleet]struct{}{},
-		errands: make(chan errand), hurried: make(chan struct{}, 1)}
+		diagnoses: make(chan diagnosis), hurried: make(chan struct{}, 1)}
 	for _, option := range options {
 		option(s)
 	}
@@ -117,7 +117,7 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 		}
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	go s.keep(conn)
+	go s.renewUntilClose(conn)
 	return s, nil
 }
 

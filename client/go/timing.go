@@ -16,7 +16,7 @@ func longer(a, b time.Duration) time.Duration {
 	return b
 }
 
-// grown returns the pause that follows this one, after another failure.
-func grown(pause time.Duration) time.Duration {
+// connectPause returns the pause that follows this one, after another failure.
+func connectPause(pause time.Duration) time.Duration {
 	return shorter(longer(2*pause, 50*time.Millisecond), time.Second)
 }

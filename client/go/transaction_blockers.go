@@ -67,8 +67,8 @@ func (o *Owner) watch(tx *sql.Tx) (stop func() bool) {
 // it could. It goes on while one is busy, since that may still pause.
 func (o *Owner) nameBlockers() {
 	s := o.name.session
-	patience := s.lease/3 + longTransaction
-	for pause := patience - o.began.elapsed(); sleep(o.calls, pause); pause = patience {
+	evictedAfter := s.lease/3 + longTransaction
+	for pause := evictedAfter - o.began.elapsed(); sleep(o.calls, pause); pause = evictedAfter {
 		type holder struct {
 			pid       int
 			paused    bool
@@ -77,7 +77,7 @@ func (o *Owner) nameBlockers() {
 		holders, err := diagnose(o.calls, s, func(rows *sql.Rows) (one holder, _ error) {
 			err := rows.Scan(&one.pid, &one.paused, &one.installer)
 			return one, err
-		}, superseded, o.name.namespace, o.name.key, fmt.Sprint(patience.Milliseconds(), " ms"))
+		}, superseded, o.name.namespace, o.name.key, fmt.Sprint(evictedAfter.Milliseconds(), " ms"))
 		again := isBroken(err) || stateIn(err) == "57014"
 		for _, one := range holders {
 			// After a loss, the view shows this owner's own transactions.
@@ -121,11 +121,11 @@ func (o *Owner) use(ctx context.Context) string {
 	return text
 }
 
-// errand is a short use of a connection. Its error is that of the connection or of the statement.
-type errand func(on runner, timeout time.Duration) error
+// diagnosis is a short use of a connection. Its error is that of the connection or of the statement.
+type diagnosis func(on runner, timeout time.Duration) error
 
 // diagnose runs a query about blocked transactions, one at a time. They may have exhausted the
-// pool, and then the keeper runs it between two renewals. ctx limits only the wait for that.
+// pool, and then it runs between two renewals, on their connection. ctx limits only the wait.
 func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, error), query string,
 	values ...any) (found []T, err error) {
 	s.diagnosing.Lock()
@@ -162,7 +162,7 @@ func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, e
 	case conn := <-free:
 		_ = run(conn, s.timeout())
 		go conn.Close() // lib/pq may stay blocked
-	case s.errands <- run:
+	case s.diagnoses <- run:
 		stop()
 	case err = <-failed:
 		return nil, FromDriver(err)
@@ -175,12 +175,12 @@ func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, e
 	return found, nil
 }
 
-// runErrand lends the keeper's connection to diagnose, if that must end before the next renewals
+// runDiagnosis lends the reserved connection to diagnose, if that must end before the next renewals
 // are due. It returns an error if the connection is unusable afterwards.
-func (s *Session) runErrand(conn *sql.Conn, round instant) error {
+func (s *Session) runDiagnosis(conn *sql.Conn, round instant) error {
 	if left := s.lease/3 - round.elapsed(); left >= s.lease/4 {
 		select {
-		case run := <-s.errands:
+		case run := <-s.diagnoses:
 			if err := run(conn, left); isBroken(err) {
 				return err
 			}

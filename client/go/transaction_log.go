@@ -35,7 +35,7 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	var attempts atomic.Int32 // that may have stored it
 	_, err := repeated(ctx, s, o.calls.Done(), func(ctx context.Context) (int64, error) {
 		attempts.Add(1)
-		s.letKeeperFirst()
+		s.letRenewalFirst()
 		idx, err := commit[int64](ctx, s, s.db,
 			"SELECT fence.fenced_append($1, $2, $3, $4, $5, $6)", values...)
 		if isReadOnly(err) {

@@ -142,7 +142,7 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 func beginAsserted[T transaction](life context.Context, o *Owner, open opener[T]) (T, error) {
 	s := o.name.session
 	return repeated(life, s, o.calls.Done(), func(ctx context.Context) (T, error) {
-		s.letKeeperFirst()
+		s.letRenewalFirst()
 		tx, err := open(life, ctx)
 		if err != nil {
 			return tx, err

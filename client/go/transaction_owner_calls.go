@@ -46,7 +46,7 @@ func (o *Owner) change(ctx context.Context, tx *sql.Tx,
 	_, err := callAsOwner(ctx, o, tx, func(ctx context.Context, on querier) (any, error) {
 		if tx != nil {
 			return nil, statement(ctx, on)
-		} else if s.letKeeperFirst(); s.sqlite {
+		} else if s.letRenewalFirst(); s.sqlite {
 			return nil, statement(ctx, on)
 		}
 		own, err := begin(ctx, s.db, &sql.TxOptions{Isolation: sql.LevelReadCommitted})

@@ -141,20 +141,20 @@ func TestARefusalThatALibraryHidesIsFound(t *testing.T) {
 		[]any{true, false})
 }
 
-func TestLeadCampaignsAgainAfterAPassingErrorOfItsWork(t *testing.T) {
+func TestLeadCampaignsAgainAfterATransientErrorOfItsWork(t *testing.T) {
 	s := open(t)
-	passes := map[error]bool{&net.DNSError{IsNotFound: true}: true, context.DeadlineExceeded: false,
+	kinds := map[error]bool{&net.DNSError{IsNotFound: true}: true, context.DeadlineExceeded: false,
 		errors.New("the account is locked"): false}
 	if !sqlite {
-		for state, passing := range map[string]bool{"08006": true, "25006": true, "25P03": true,
+		for state, transient := range map[string]bool{"08006": true, "25006": true, "25P03": true,
 			"40001": true, "40P01": true, "55P03": true, "57014": true,
 			"23505": false, "28P01": false, "42501": false} {
 			_, err := s.db.Exec("DO $$ BEGIN RAISE SQLSTATE '" + state + "'; END $$")
-			passes[fmt.Errorf("%s: %w", state, err)] = passing
+			kinds[fmt.Errorf("%s: %w", state, err)] = transient
 		}
 	}
-	for err, passing := range passes {
-		if s.leadsAgain(func(context.Context, *fencedb.Owner) error { return err }) != passing {
+	for err, transient := range kinds {
+		if s.leadsAgain(func(context.Context, *fencedb.Owner) error { return err }) != transient {
 			t.Error(err)
 		}
 	}
