@@ -79,10 +79,8 @@ function layer(path,    earlier, last, statements, before, count, i, r, since, g
   for (r = 1; r <= last; r++) read_release(earlier[r])
   count = split_statements(expand(path), "^(CREATE|COMMENT|ALTER) ", statements, before)
   for (i = 1; i <= count + 1; i++) {
-    # These come from files that the extension shares. No other internal function or view has one.
-    if (statements[i] ~ /^COMMENT ON (FUNCTION|VIEW) fence_internal[.]/) statements[i] = ""
     since = ""
-    if (statements[i] != "" && statements[i] !~ /^(CREATE FUNCTION|COMMENT) /) {
+    if (i <= count && statements[i] !~ /^(CREATE FUNCTION|COMMENT) /) {
       since = version
       for (r = last; r && is_in_release(statements[i], earlier[r]); r--) since = earlier[r]
       gsub(/[.]/, ",", since)

@@ -326,6 +326,9 @@ RETURN (SELECT coalesce(string_agg(
       ORDER BY c.place),
     '')
   FROM string_to_table(message COLLATE "C", NULL) WITH ORDINALITY AS c(letter, place));
+COMMENT ON FUNCTION fence_internal.escaped(text) IS
+'Returns a text for a message, with control characters and marks of direction written as JSON'
+' escapes';
 -- Errors and arguments. The build replaces an at sign and a name with the limit or Reason of that
 -- name in the C++ sources. A Reason becomes {SQLSTATE, message, hint}, and its placeholders the
 -- arguments of format below.
@@ -551,6 +554,8 @@ EXCEPTION
   WHEN insufficient_privilege THEN
     RETURN true;
 END $$;
+COMMENT ON FUNCTION fence_internal.is_restricted() IS
+'Returns whether this is a security-restricted operation, such as ANALYZE or REFRESH';
 
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.check_unrestricted() RETURNS void LANGUAGE plpgsql AS $$
@@ -6689,6 +6694,8 @@ BEGIN ATOMIC
     ('refusals',                   'read',  false, false),
     ('stat',                       'read',  false, false);
 END;
+COMMENT ON FUNCTION fence_internal.traits() IS
+'Returns who may use each function and view, which have overloads, and which Citus routes';
 -- The grants of readers and writers. Under Citus the rights are those of each node, and so are
 -- the GRANTs that go with them. The SQL edition includes this file.
 
@@ -6710,6 +6717,8 @@ SET search_path = pg_catalog, pg_temp AS $$
   JOIN pg_class AS c ON c.relname = g.name, unnest('{SELECT, INSERT}'::text[]) AS w(privilege)
   WHERE c.relnamespace = 'fence'::regnamespace AND (w.privilege = 'SELECT' OR g.access = 'write')
 $$;
+COMMENT ON FUNCTION fence_internal.privileges(boolean) IS
+'Returns the privileges that a reader or a writer is granted';
 
 CREATE OR REPLACE FUNCTION fence_internal.grant_access(role name, namespace text, may_write boolean)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -6731,6 +6740,8 @@ BEGIN
     '');
 END
 $$;
+COMMENT ON FUNCTION fence_internal.grant_access(name, text, boolean) IS
+'Implements fence_grant_writer and fence_grant_reader';
 
 -- With its last right a role loses what the server gave it for Fence, so that it can be
 -- dropped.
@@ -6764,6 +6775,8 @@ BEGIN
   END IF;
 END
 $$;
+COMMENT ON FUNCTION fence_internal.revoke_access(name, text, boolean) IS
+'Implements fence_revoke_writer and fence_revoke_reader, and removes the grants of dropped roles';
 
 CREATE OR REPLACE FUNCTION fence.fence_revoke_writer(role name, namespace text DEFAULT NULL)
 RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -6811,6 +6824,8 @@ SET search_path = pg_catalog, pg_temp AS $$
     AND NOT EXISTS (SELECT FROM pg_index AS i WHERE i.indrelid = c.oid AND i.indisprimary)
   ORDER BY c.relname
 $$;
+COMMENT ON FUNCTION fence_internal.keyless_tables() IS
+'Returns the tables to which add_primary_keys would add a primary key';
 
 -- Calls queue behind the wait for a lock. The timeout is below the default deadlock_timeout, so
 -- that in a deadlock this call fails, and not the writer.
@@ -6848,6 +6863,8 @@ BEGIN
   END LOOP;
 END
 $$;
+COMMENT ON FUNCTION fence_internal.add_primary_keys(boolean) IS
+'Adds the primary keys that an upgrade has left out. Raises 55P03 if a table stays in use';
 -- What Fence grants to PUBLIC, because views, triggers and fence_protect use it as their caller.
 -- fence_doctor reports anything more or less. The build makes these lists from the marks.
 CREATE OR REPLACE FUNCTION fence_internal.public_privileges()
@@ -7239,14 +7256,19 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('not_adopted', 'error', 'database was restored, copied or upgraded and has not been adopted'),
   ('subscriber', 'error', 'database is a subscriber and has not been adopted');
 END IF;
+COMMENT ON VIEW fence_internal.shared_weakness IS
+'The kinds of fence_doctor finding that both editions have';
 
 CREATE OR REPLACE FUNCTION fence_internal.is_extension() RETURNS boolean STABLE LANGUAGE sql
 RETURN EXISTS (SELECT FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence');
+COMMENT ON FUNCTION fence_internal.is_extension() IS 'Returns false in the SQL edition';
 
 CREATE OR REPLACE FUNCTION fence_internal.fence_owner() RETURNS oid STABLE LANGUAGE sql
 RETURN coalesce((SELECT e.extowner FROM pg_catalog.pg_extension AS e WHERE e.extname = 'fence'),
   (SELECT p.proowner FROM pg_catalog.pg_proc AS p
     WHERE p.oid = 'fence.fence_version()'::regprocedure));
+COMMENT ON FUNCTION fence_internal.fence_owner() IS
+'Returns the extension''s owner, or the SQL edition''s installer';
 
 IF old_version < '{0,6,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.weakness(kind, severity, problem) AS
@@ -7363,6 +7385,9 @@ BEGIN ATOMIC
       || fence_internal.declaration(g.oid)) AS s
   WHERE g.tgrelid = $2 AND g.tgparentid = 0;
 END;
+COMMENT ON FUNCTION fence_internal.declared_settings(oid, oid) IS
+'Returns the settings in the triggers of a protected table or of its partition. decides is false'
+' where a trigger only repeats a setting';
 
 -- Triggers can come from a database with other columns or shard spaces. Counting the columns that
 -- fit also finds a repeated name.
@@ -7392,6 +7417,9 @@ BEGIN ATOMIC
       FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_type AS t ON t.oid = a.atttypid
       WHERE a.attrelid = $1 AND a.attnum > 0) AS fit(key_columns, columns);
 END;
+COMMENT ON FUNCTION fence_internal.refused_settings(oid, jsonb) IS
+'Returns the argument names of fence_protect or fence_protect_columns if the table does not fit'
+' the settings for that call';
 
 -- The triggers count, because a migration has asked for them. The registration counts where they
 -- contradict each other or do not fit the table, and where it comes from a publisher.
@@ -7408,6 +7436,8 @@ BEGIN ATOMIC
         SELECT FROM pg_catalog.pg_subscription_rel AS p
         WHERE p.srrelid = 'fence_internal.protected'::regclass)) AS d(settings);
 END;
+COMMENT ON FUNCTION fence_internal.repaired_settings(oid) IS
+'Returns the settings that the repairs of fence_doctor give a protected table';
 
 -- With the table's settings, or these instead.
 CREATE OR REPLACE FUNCTION fence_internal.protect_call(protected oid,
@@ -7425,12 +7455,16 @@ $$;
 CREATE OR REPLACE FUNCTION fence_internal.name_to_store(relation oid) RETURNS text
 STABLE LANGUAGE sql SET quote_all_identifiers = off
 RETURN (pg_identify_object('pg_catalog.pg_class'::regclass, relation, 0)).identity;
+COMMENT ON FUNCTION fence_internal.name_to_store(oid) IS
+'Returns the qualified name of a table, whatever the session''s settings';
 
 -- Quotes do not count: releases before 0.5.0 followed quote_all_identifiers, and each major version
 -- has its own keywords. They also stored a number for a table that had been dropped.
 CREATE OR REPLACE FUNCTION fence_internal.name_parts(stored text) RETURNS text[] IMMUTABLE LANGUAGE
   sql
 RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
+COMMENT ON FUNCTION fence_internal.name_parts(text) IS
+'Returns the schema and the name in the stored name of a table';
 
 IF old_version < '{0,4,0}' THEN
 -- The tables that are protected, and their partitions at any depth.
@@ -7450,6 +7484,8 @@ JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 JOIN pg_catalog.pg_class AS root ON root.oid = t.protected
 JOIN pg_catalog.pg_namespace AS root_n ON root_n.oid = root.relnamespace;
 END IF;
+COMMENT ON VIEW fence_internal.protected_part IS
+'Protected tables and their partitions. Each protected table also appears as a part of itself';
 
 CREATE OR REPLACE FUNCTION fence_internal.shape_faults(own_triggers name[])
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
@@ -7507,6 +7543,8 @@ BEGIN ATOMIC
     format('DROP RULE %I ON %s', r.rulename, t.name)
   FROM fence_internal.protected_part AS t JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = t.part;
 END;
+COMMENT ON FUNCTION fence_internal.shape_faults(name[]) IS
+'Returns findings about the persistence, inheritance, rules and user triggers of protected tables';
 
 CREATE OR REPLACE FUNCTION fence_internal.column_faults()
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text)
@@ -7525,6 +7563,8 @@ BEGIN ATOMIC
   -- Otherwise the triggers have a new list, and this repair would undo that of trigger_differs.
   HAVING fence_internal.repaired_settings(t.protected) -> 'columns' @> jsonb_agg(c.name);
 END;
+COMMENT ON FUNCTION fence_internal.column_faults() IS
+'Returns findings about the columns that fence_protect_columns has listed';
 
 -- The planner expects so many settings that it would compile the query, which takes seconds.
 CREATE OR REPLACE FUNCTION fence_internal.declaration_faults(of oid)
@@ -7560,6 +7600,9 @@ BEGIN ATOMIC
     LATERAL (SELECT (s -> 'columns', s -> 'inserts')
       <> (d.registered -> 'columns', d.registered -> 'inserts')) AS changed(lists);
 END;
+COMMENT ON FUNCTION fence_internal.declaration_faults(oid) IS
+'Returns a finding if the triggers and the registration of a protected table disagree, for all'
+' tables if NULL';
 
 -- Not among the protection_faults, because the DDL guard refuses every statement on a table that
 -- has one of those.
@@ -7578,11 +7621,15 @@ BEGIN ATOMIC
   JOIN fence_internal.protected_part AS t ON t.protected = p.relation AND t.part = p.relation
   JOIN pg_catalog.pg_attribute AS a ON a.attrelid = t.part AND a.attname = p.key AND a.attnum > 0;
 END;
+COMMENT ON FUNCTION fence_internal.protection_choices() IS
+'Returns fence_doctor findings about how tables were chosen to be protected';
 
 CREATE OR REPLACE FUNCTION fence_internal.is_rebuilt_index(index oid) RETURNS boolean STABLE
   LANGUAGE sql
 RETURN (SELECT c.relname ~ '_cc(new|old)[0-9]*$|^index_[0-9]+$' FROM pg_catalog.pg_class AS c
   WHERE c.oid = index);
+COMMENT ON FUNCTION fence_internal.is_rebuilt_index(oid) IS
+'Returns whether an index has a temporary name from REINDEX CONCURRENTLY or pg_repack';
 
 CREATE OR REPLACE FUNCTION fence_internal.own_part_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7599,6 +7646,8 @@ BEGIN ATOMIC
   FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_rewrite AS r ON r.ev_class = c.oid
   WHERE c.relnamespace = 'fence_internal'::regnamespace AND c.relkind IN ('r', 'p');
 END;
+COMMENT ON FUNCTION fence_internal.own_part_faults() IS
+'Returns findings about indexes and rules on Fence''s tables';
 
 CREATE OR REPLACE FUNCTION fence_internal.tool_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7617,6 +7666,8 @@ BEGIN ATOMIC
       SELECT FROM pg_catalog.pg_stat_progress_create_index AS p
       WHERE p.datname = current_database() AND p.relid IN (own.oid, own.reltoastrelid));
 END;
+COMMENT ON FUNCTION fence_internal.tool_faults() IS
+'Returns fence_doctor findings about an unfinished upgrade or index rebuild';
 -- What fence_doctor finds of the server's settings and of replication.
 
 -- A setting as the server has it, without what the caller's session, role or database makes of
@@ -7642,6 +7693,9 @@ BEGIN
   RETURN coalesce(written, found.boot_val);
 END
 $$;
+COMMENT ON FUNCTION fence_internal.server_setting(text) IS
+'Returns the server-wide value of a setting, ignoring session, role and database overrides,'
+' or NULL if it does not exist';
 
 -- Providers refuse ALTER SYSTEM, and give the installer no superuser.
 CREATE OR REPLACE FUNCTION fence_internal.set_call(name text,
@@ -7649,6 +7703,8 @@ CREATE OR REPLACE FUNCTION fence_internal.set_call(name text,
 RETURN format(CASE WHEN fence_internal.is_extension() OR has_parameter_privilege($1, 'ALTER SYSTEM')
   THEN 'ALTER SYSTEM SET %s = %s; SELECT pg_reload_conf()'
   ELSE '-- set %s = %s in the server''s or the provider''s configuration' END, $1, $2);
+COMMENT ON FUNCTION fence_internal.set_call(text, text) IS
+'Returns the repair that changes a setting of the server';
 
 CREATE OR REPLACE FUNCTION fence_internal.setting_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7668,6 +7724,8 @@ BEGIN ATOMIC
     fence_internal.set_call('event_triggers', 'on')
   WHERE lower(fence_internal.server_setting('event_triggers')) ~ '^(off|false|no|0)$';
 END;
+COMMENT ON FUNCTION fence_internal.setting_faults() IS
+'Returns fence_doctor findings about server settings';
 
 -- Logical subscribers and WAL archivers cannot be promoted. The body is a string, because a stored
 -- dependency on a statistics view can stop an upgrade to another major version.
@@ -7684,6 +7742,9 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         SELECT FROM pg_replication_slots AS l
         WHERE l.active_pid = r.pid AND l.slot_type = 'logical')) AS s(names)
 $$;
+COMMENT ON FUNCTION fence_internal.standbys() IS
+'Returns the connected standbys, the configured synchronous ones,'
+' and the repair that makes a commit wait for one';
 
 CREATE OR REPLACE FUNCTION fence_internal.replication_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7704,6 +7765,8 @@ BEGIN ATOMIC
         WHERE own.srrelid = 'fence_internal.record'::regclass)
       AND fence.fence_capabilities()->'fencing' = 'false');
 END;
+COMMENT ON FUNCTION fence_internal.replication_faults() IS
+'Returns fence_doctor findings about standbys and subscriptions';
 
 CREATE OR REPLACE FUNCTION fence_internal.lineage_faults(capabilities jsonb)
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7717,6 +7780,8 @@ BEGIN ATOMIC
       ' fence.fence_adopt()'])[3])) AS f(kind, words, repair)
   WHERE strpos($1->>'reason', f.words) > 0;
 END;
+COMMENT ON FUNCTION fence_internal.lineage_faults(jsonb) IS
+'Returns the fence_doctor finding for the reason in fence_capabilities why writes are refused';
 -- What fence_doctor finds of roles: who could get round the fence, and who could hold it up.
 -- A writer is a role that can log in and was given fence_grant_writer, itself or by what it is
 -- a member of, whether it inherits the right or has to SET ROLE for it.
@@ -7738,6 +7803,8 @@ WITH RECURSIVE direct(member, role) AS (
 )
 SELECT m.member, m.role FROM m;
 END IF;
+COMMENT ON VIEW fence_internal.membership IS
+'Direct and indirect role memberships. Each role also appears as a member of itself';
 
 IF old_version < '{0,4,0}' THEN
 CREATE OR REPLACE VIEW fence_internal.writer AS
@@ -7759,6 +7826,9 @@ JOIN (SELECT m.member, bool_or(s.rolsuper) AS is_superuser,
   ON reach.member = r.oid
 WHERE r.rolcanlogin AND reach.may_write;
 END IF;
+COMMENT ON VIEW fence_internal.writer IS
+'Login roles that may write. is_bound means that the role cannot act as a superuser,'
+' and creates_roles includes CREATEROLE obtained through membership';
 
 -- From 16 on a role is a member by the grant of a certain role, which has to be named.
 CREATE OR REPLACE FUNCTION fence_internal.leave_call(member oid, role oid)
@@ -7776,6 +7846,8 @@ BEGIN ATOMIC
     AND EXISTS (
       SELECT FROM fence_internal.membership AS m WHERE m.member = a.roleid AND m.role = $2);
 END;
+COMMENT ON FUNCTION fence_internal.leave_call(oid, oid) IS
+'Returns the REVOKE statements that end a role''s direct and indirect membership in another role';
 
 CREATE OR REPLACE FUNCTION fence_internal.stop_writing_call(writer oid)
 RETURNS text STABLE LANGUAGE sql
@@ -7787,6 +7859,9 @@ BEGIN ATOMIC
   FROM fence_internal.access AS a
   JOIN fence_internal.membership AS m ON m.member = $1 AND m.role = a.role WHERE a.may_write;
 END;
+COMMENT ON FUNCTION fence_internal.stop_writing_call(oid) IS
+'Returns the statements that remove a role''s write access,'
+' whether granted directly or through membership';
 
 CREATE OR REPLACE FUNCTION fence_internal.writer_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7845,6 +7920,8 @@ BEGIN ATOMIC
       AND (k.kind <> 'administrator'
         OR r.oid NOT IN (SELECT w.oid FROM fence_internal.writer AS w))) AS f;
 END;
+COMMENT ON FUNCTION fence_internal.writer_faults() IS
+'Returns fence_doctor findings about role attributes and memberships';
 
 -- A role from which a writer has its right to write must not own what it writes to; the members
 -- of another one need not be members.
@@ -7854,6 +7931,9 @@ BEGIN ATOMIC
   SELECT $1 <> $2 AND $2 <> to_regrole('pg_database_owner')::oid
     AND NOT EXISTS (SELECT FROM fence_internal.access AS a WHERE a.may_write AND a.role = $2);
 END;
+COMMENT ON FUNCTION fence_internal.should_leave(oid, oid) IS
+'Returns true if the repair should remove a writer from the owning role rather than change the'
+' owner of the table or schema';
 
 IF old_version < '{0,4,0}' THEN
 -- Grantee 0 is PUBLIC: everybody.
@@ -7861,6 +7941,8 @@ CREATE OR REPLACE VIEW fence_internal.grantee(role, grantee) AS
 SELECT m.member, m.role FROM fence_internal.membership AS m
 UNION ALL SELECT r.oid, 0 FROM pg_catalog.pg_roles AS r;
 END IF;
+COMMENT ON VIEW fence_internal.grantee IS
+'Grantees through which each role receives privileges, including PUBLIC';
 
 CREATE OR REPLACE FUNCTION fence_internal.privilege_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -7930,6 +8012,8 @@ BEGIN ATOMIC
       OR p.parname = 'event_triggers' AND fence_internal.is_extension())
   GROUP BY r.rolname, p.parname;
 END;
+COMMENT ON FUNCTION fence_internal.privilege_faults() IS
+'Returns fence_doctor findings about object ownership and privileges';
 
 -- As a session of the role begins in this database, unless its client says otherwise.
 CREATE OR REPLACE FUNCTION fence_internal.role_setting(role oid, name text)
@@ -7943,6 +8027,9 @@ BEGIN ATOMIC
     AND starts_with(c.setting, $2 || '=')
   ORDER BY s.setrole <> 0 DESC, s.setdatabase <> 0 DESC LIMIT 1;
 END;
+COMMENT ON FUNCTION fence_internal.role_setting(oid, text) IS
+'Returns the value of a setting that applies to a role in this database,'
+' or NULL if the server''s value applies';
 
 CREATE OR REPLACE FUNCTION fence_internal.milliseconds(written text)
 RETURNS numeric IMMUTABLE LANGUAGE sql
@@ -7959,6 +8046,8 @@ BEGIN ATOMIC
     '\\s*(us|ms|s|min|h|d|)\\s*$'))
     AS f(found);
 END;
+COMMENT ON FUNCTION fence_internal.milliseconds(text) IS
+'Converts a time setting to milliseconds, or returns NULL if its format is not recognized';
 
 -- The narrowest form of ALTER ROLE: it goes before all others.
 CREATE OR REPLACE FUNCTION fence_internal.role_setting_faults()
@@ -7995,6 +8084,8 @@ BEGIN ATOMIC
       AND (SELECT lower(s.value) FROM server AS s WHERE s.name = 'synchronous_commit') NOT IN (
         'off', 'false', 'no', '0')) AS f;
 END;
+COMMENT ON FUNCTION fence_internal.role_setting_faults() IS
+'Returns fence_doctor findings about the settings of writer roles in this database';
 -- What fence_doctor finds of the owners of Fence's own objects and the privileges on them. Each
 -- edition has defined public_privileges.
 
@@ -8032,6 +8123,8 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
       OR EXISTS (
         SELECT FROM pg_depend AS d WHERE (d.classid, d.objid, d.deptype) = (o.class, o.id, 'e')))
 $$;
+COMMENT ON FUNCTION fence_internal.own_objects() IS
+'Returns Fence''s schemas, functions, domains and relations';
 
 CREATE OR REPLACE FUNCTION fence_internal.owner_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql
@@ -8043,10 +8136,14 @@ BEGIN ATOMIC
   JOIN fence_internal.own_objects() AS o ON o.owner <> e.owner,
     pg_identify_object(o.class, o.id, 0) AS i;
 END;
+COMMENT ON FUNCTION fence_internal.owner_faults() IS
+'Returns fence_doctor findings about the owners of Fence''s objects';
 
 CREATE OR REPLACE FUNCTION fence_internal.first_names(names text[]) RETURNS text STABLE LANGUAGE sql
 RETURN concat_ws(' and ', array_to_string(names[1:3], ', '),
   nullif(greatest(cardinality(names) - 3, 0), 0) || ' more');
+COMMENT ON FUNCTION fence_internal.first_names(text[]) IS
+'Lists the first three names, and counts the others';
 
 -- One finding for each grantee that has more than Fence gives to PUBLIC or to a writer. The calls
 -- of readers and writers check fence_grants themselves, so a privilege on them opens nothing. A
@@ -8137,6 +8234,9 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   WHERE fence_internal.is_extension() OR has_schema_privilege('public', 'fence_internal', 'USAGE')
   HAVING count(*) > 0
 $$;
+COMMENT ON FUNCTION fence_internal.grant_faults() IS
+'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal'
+' objects';
 
 -- tgtype: 1 is FOR EACH ROW, 2 BEFORE, 4 INSERT, 8 DELETE, 16 UPDATE and 32 TRUNCATE.
 CREATE OR REPLACE FUNCTION fence_internal.own_table_faults()
@@ -8952,14 +9052,6 @@ ELSIF old_version = '{0,3,0}' THEN
         ';')
       FROM unnest('{history, released}'::text[]) AS name, pg_trigger AS g
       WHERE (g.tgrelid, g.tgname) = ('fence_internal.record'::regclass, 'refuse_replicated')),
-    '');
-END IF;
-IF old_version < '{0,5,0}' THEN
-  -- Earlier releases had comments on some internal functions and views.
-  EXECUTE coalesce((
-      SELECT string_agg(format('COMMENT ON %s %s IS NULL', o.type, o.identity), ';')
-      FROM pg_description AS d, pg_identify_object(d.classoid, d.objoid, 0) AS o
-      WHERE o.schema = 'fence_internal' AND o.type IN ('function', 'view')),
     '');
 END IF;
 IF EXISTS (SELECT FROM fence_internal.keyless_tables()) THEN

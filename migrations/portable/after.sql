@@ -22,14 +22,6 @@ ELSIF old_version = '{0,3,0}' THEN
       WHERE (g.tgrelid, g.tgname) = ('fence_internal.record'::regclass, 'refuse_replicated')),
     '');
 END IF;
-IF old_version < '{0,5,0}' THEN
-  -- Earlier releases had comments on some internal functions and views.
-  EXECUTE coalesce((
-      SELECT string_agg(format('COMMENT ON %s %s IS NULL', o.type, o.identity), ';')
-      FROM pg_description AS d, pg_identify_object(d.classoid, d.objoid, 0) AS o
-      WHERE o.schema = 'fence_internal' AND o.type IN ('function', 'view')),
-    '');
-END IF;
 IF EXISTS (SELECT FROM fence_internal.keyless_tables()) THEN
 \ir ../pg/add-primary-keys.sql
 END IF;

@@ -99,8 +99,10 @@ def test_released_files_are_unchanged():
     open_to_change = ("README.md", ".sha256", "from-sql-edition.sql", f"--{version}.sql",
                       "before.sql", "after.sql", "add-primary-keys.sql")
     found = [*TOP.glob("migrations/**/*.*"), *TOP.glob("regress/*/fixtures/[0-9]*")]
-    assert {str(path.relative_to(TOP)) for path in found
-            if not path.name.endswith(open_to_change)} - listed == set()
+    frozen = {path for path in found if not path.name.endswith(open_to_change)}
+    assert {str(path.relative_to(TOP)) for path in frozen} - listed == set()
+    patterns = re.findall(r"(\S+) linguist-generated", (TOP / ".gitattributes").read_text())
+    assert {path for path in found if any(map(path.match, patterns))} == frozen
 
 
 def test_format():
