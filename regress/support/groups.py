@@ -23,7 +23,7 @@ MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler", "b
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    for mark in GROUPS + BUILDS:
+    for mark in *GROUPS, *BUILDS, "minimal":
         config.addinivalue_line("markers", f"{mark}: see README.md")
 
 

@@ -1,4 +1,4 @@
-"""How to start the actor of each client."""
+"""What the actor of each client has, and how to start it."""
 import sys
 
 import released_build
@@ -7,18 +7,29 @@ from go_programs import DEBIANS_GO, go_program, newest_program
 from node_modules import node_path
 
 CLIENTS = variant.TOP / "regress/client"
+# What a client may have beside leaders, jobs and leases on PostgreSQL, with the verbs of each part.
+PARTS = {"sqlite": [], "logs": ["append", "read"], "values": ["get", "put", "trim", "snapshot"],
+         "fleets": ["join", "wait", "leave", "shards", "shard_of", "locate", "admit", "open"]}
+ALL = set(PARTS)
 # Those with SQLite come first, so that a rotation over them meets all three engines.
-NAMES = ["python", "node", "cpp", "go", "python_async", "go_pq", "go_pgx4", "go_pool"]
-SECOND_DRIVERS = {"go_pq", "go_pgx4", "go_pool"}  # left out of the rotation
+HAS = {"python": ALL, "node": ALL, "cpp": ALL - {"fleets"}, "go": ALL,
+       "python_async": ALL - {"sqlite"}, "go_pq": ALL - {"sqlite"}, "go_pgx4": ALL,
+       "go_pool": ALL - {"sqlite"},
+       "minimal": set()}  # Python's actor, to show that the marked scenes need no more
+OUT_OF_ROTATION = {"go_pq", "go_pgx4", "go_pool", "minimal"}
 # For `make check`, which builds neither better-sqlite3 nor Go's race detector.
 QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
          "go_pq": "sql"}
-WITHOUT_SQLITE = {"python_async", "go_pq", "go_pool"}
 # A thread of Python cannot be interrupted by another one.
-WITHOUT_CANCEL = {"python"}
+WITHOUT_CANCEL = {"python", "minimal"}
 # `go` has the newest drivers, `go_pool` pgx 5's OpenDBFromPool, and the others Debian's drivers.
 PGX = {"go", "go_pgx4", "go_pool"}
 GO = {*PGX, "go_pq"}
+
+
+def parts_of(client):
+    """A stage whose actors each name their client may have none."""
+    return HAS[client.partition("@")[0]] if client else ALL
 
 
 def command_of(client, sqlite=True):

@@ -21,6 +21,7 @@ from templates import released_database
 SHORT, STEADY = 2000, 4000
 ORDERS = itertools.count(1)
 EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
+minimal = pytest.mark.minimal  # below `plays`: a scene that every client must pass
 
 
 def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
@@ -29,14 +30,16 @@ def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
     release. first: a mark for the pairs of cast.QUICK. also: second drivers that join the
     rotation."""
     def decorate(scene):
-        clients = [client for client in cast.NAMES if client not in without]
+        for_all = minimal.mark in getattr(scene, "pytestmark", [])
+        clients = [client for client, parts in cast.HAS.items()
+                   if client not in without and (parts or for_all)]
         turns, cases = itertools.count(zlib.crc32(scene.__name__.encode())), []
         for client in clients:
-            own = [one for one in engines if one != "sqlite" or client not in cast.WITHOUT_SQLITE]
+            own = [one for one in engines if one != "sqlite" or one in cast.HAS[client]]
             turn = next(turns)
             for engine in own:
                 chosen = engine == own[turn % len(own)] and (
-                    client in also or client not in cast.SECOND_DRIVERS)
+                    client in also or client not in cast.OUT_OF_ROTATION)
                 mark = (first if first and cast.QUICK.get(client) == engine else
                         group if chosen else pytest.mark.release)
                 cases.append(pytest.param(client, engine, marks=[mark, EVICTS]))
@@ -85,10 +88,13 @@ class Order:
 
 
 class Actor:
-    def __init__(self, program):
-        self.program, self.said = program, program.said
+    def __init__(self, program, parts):
+        self.program, self.said, self.lacks = program, program.said, cast.ALL - parts
 
     def send(self, text):
+        for part in self.lacks:
+            if text.split()[0] in cast.PARTS[part]:
+                pytest.skip(f"the actor has no {part}")
         return Order(self, text)
 
     def ask(self, text, seconds=LONGEST):
@@ -122,9 +128,18 @@ class Stage:
         self.client, self.place, self.database, self.start = client, place, database, start
         self.sqlite, self.actors = place[0] == "sqlite", []
         self.commit = "commit" if client in cast.PGX else "COMMIT"  # as its driver spells it
+        # For a scene in which any write of the owner will do.
+        self.append = "append" if self.has("logs") else "write"
         self.address = {} if self.sqlite else conninfo_to_dict(place[1])
         database.rows("CREATE TABLE work(key text NOT NULL, epoch bigint, note text)")
         database.rows("""SELECT fence_protect('work', 'scene', '["key"]')""")
+
+    def has(self, part):
+        return part in cast.parts_of(self.client)
+
+    def idx(self, idx):
+        """The answer to the verb `self.append`, if it stores that entry of the log."""
+        return str(idx) if self.has("logs") else "ok"
 
     def url(self, **address):
         """`address`: what differs from the database's own, such as a proxy's port."""
@@ -143,7 +158,8 @@ class Stage:
         arguments = [self.url(**address), lease, label, *["late"] * late]
         actor = Actor(self.start(*command, *arguments,
                                  environment={**variables, "BUSY_MS": str(busy_ms)},
-                                 takes_orders=True, own_session=True))
+                                 takes_orders=True, own_session=True),
+                      cast.parts_of(client or self.client))
         wait_until(lambda: "ready\n" in actor.said() or actor.program.process.poll() is not None)
         assert "ready\n" in actor.said(), actor.said()
         self.actors.append(actor)

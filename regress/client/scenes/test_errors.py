@@ -7,7 +7,7 @@ import variant
 from client.command import FENCE
 from client.scenes.error_cases import (CASES, WENT_ON, cases_of, fault_of_driver, raising,
                                        server_with_tls)
-from client.scenes.scene_stage import plays, stage_on
+from client.scenes.scene_stage import minimal, plays, stage_on
 from program import LONGEST, wait_until
 
 # What differs is the driver, and not the server. Python has one set of rules for both runtimes.
@@ -59,6 +59,7 @@ def outlasts(program, has_ended, case, repair):
 
 
 @ON_THE_EDITION
+@minimal
 def test_failed_connections(client, own, start):
     wrong, idle = [], {}
     with stage_on(own, client, start) as stage:
@@ -70,7 +71,7 @@ def test_failed_connections(client, own, start):
                     not waits and order.reply()[0] == "error"):
                 wrong.append(f"{shape}: {case}: {actor.said()}")
             # These are slow to start, and each `lead` of theirs has a new session.
-            if not waits and client in ("python", "node"):
+            if not waits and client in ("python", "minimal", "node"):
                 idle[str(address)] = actor
             else:
                 actor.program.kill()
@@ -78,6 +79,7 @@ def test_failed_connections(client, own, start):
 
 
 @ON_THE_EDITION
+@minimal
 def test_errors_of_a_leaders_work(stage, place_server):
     wrong = []
     plan, (port, order) = raising(stage, place_server, "work"), stage.proxy()
@@ -97,6 +99,7 @@ def test_errors_of_a_leaders_work(stage, place_server):
 
 
 @ON_THE_EDITION
+@minimal
 def test_the_codes_of_fence_and_an_unknown_outcome(client, stage, place_server):
     wrong = []
     port, order = stage.proxy()

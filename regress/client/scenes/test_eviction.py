@@ -5,7 +5,7 @@ import re
 import pytest
 import variant
 from client.scenes.fleet_stage import Fleet
-from client.scenes.scene_stage import EVICTS, SHORT, plays
+from client.scenes.scene_stage import EVICTS, SHORT, minimal, plays
 from program import LONGEST, wait_until
 from sql_edition import APP, INSTALLER
 from templates import unique
@@ -102,6 +102,7 @@ def test_so_they_are_with_the_clients_of_0_4_0(stage):
 
 @WARNS
 @plays("sql")
+@minimal
 def test_a_successor_names_the_session_of_another_role_once_for_each_key(stage, roles):
     pids = freeze_in_jobs(stage, roles[0], KEY, "k")
     expected, b = [warning(pids[0], SHOWN), warning(pids[1], "k")], stage.actor("b")

@@ -4,11 +4,12 @@ import signal
 import time
 
 import pytest
-from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, plays
+from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, minimal, plays
 from program import LONGEST, wait_until
 
 
 @EVERYWHERE
+@minimal
 def test_a_tick_runs_once_and_no_earlier_one_after_it(stage):
     a, b = stage.actor("a"), stage.actor("b")
 
@@ -20,6 +21,7 @@ def test_a_tick_runs_once_and_no_earlier_one_after_it(stage):
 
 
 @EVERYWHERE
+@minimal
 def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
     a, b = stage.actor("a"), stage.actor("b")
     assert [a.ask("once k 1 0"), a.ask("acquire k 0")] == ["ran", "2"]
@@ -28,6 +30,7 @@ def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):
     a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
     a.send("once k 1 0 pause").paused()
@@ -43,6 +46,7 @@ def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_deposed_run_does_not_count(stage):
     a = stage.actor()
     run = a.send("once k 1 0 pause").paused()
@@ -84,6 +88,7 @@ def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
 
 
 @EVERYWHERE
+@minimal
 def test_a_deposed_leader_campaigns_again_and_sigterm_hands_over(stage):
     a, b = stage.actor("a", 20000), stage.actor("b", 20000)
     a.send("lead k")

@@ -4,12 +4,13 @@ import time
 
 import pytest
 from client.scenes import cast
-from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
+from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, STEADY, holds_for, minimal, plays
 from pooler import Pooler
 from program import wait_until
 
 
 @ON_POSTGRESQL
+@minimal
 def test_an_owner_keeps_its_key_when_its_connections_are_cut(stage):
     port, proxy = stage.proxy()
     a = stage.actor(port=port)
@@ -17,10 +18,12 @@ def test_an_owner_keeps_its_key_when_its_connections_are_cut(stage):
     proxy("cut")
 
     holds_for(STEADY / 1000, lambda: stage.line() == ["a"])
-    assert [a.ask("append k x"), a.ask("write k 2"), a.losses()] == ["1", "ok", []]
+    assert a.ask(f"{stage.append} k x") == stage.idx(1)
+    assert [a.ask("write k 2"), a.losses()] == ["ok", []]
 
 
 @ON_POSTGRESQL
+@minimal
 def test_silent_connections_are_replaced_by_an_owner_and_by_a_waiter(stage):
     port, proxy = stage.proxy()
     a, b = stage.actor("a", 6000, port=port), stage.actor("b", 6000, port=port)
@@ -28,11 +31,11 @@ def test_silent_connections_are_replaced_by_an_owner_and_by_a_waiter(stage):
     waiting = b.send("acquire k -")
     wait_until(lambda: stage.line() == ["a", "b"])
     proxy("silence")
-    append = a.send("append k x")
+    append = a.send(f"{stage.append} k x")
 
     holds_for(6, lambda: stage.line()[0] == "a")
-    assert [append.answer(60), a.losses(), a.ask("release k")] == ["1", [], "ok"]
-    assert [waiting.answer(60), b.ask("append k y")] == ["2", "2"]
+    assert [append.answer(60), a.losses(), a.ask("release k")] == [stage.idx(1), [], "ok"]
+    assert [waiting.answer(60), b.ask(f"{stage.append} k y")] == ["2", stage.idx(2)]
 
 
 @pytest.mark.parametrize("client, engine", [("go_pool", "postgresql")])
@@ -70,31 +73,34 @@ def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_without_a_server_the_key_is_lost_and_no_call_hangs(stage):
     port, proxy = stage.proxy()
     a = stage.actor(lease=SHORT, port=port)
     assert [a.ask("acquire k 0"), a.ask("acquire j 0")] == ["1", "1"]
     write = a.send("write j late pause").paused()
     proxy.program.freeze()
-    append = a.send("append k x")
+    append = a.send(f"{stage.append} k x")
 
     wait_until(lambda: sorted(a.losses()) == ["j", "k"], 5)
     assert append.answer() in ("refused", "unknown_outcome")
     assert write.go() in ("refused", "unknown_outcome")
-    assert a.ask("append k y", 5) in ("refused", "unknown_outcome")
+    assert a.ask(f"{stage.append} k y", 5) in ("refused", "unknown_outcome")
     a.close()
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_lost_reply_repeats_no_effect_and_is_not_taken_for_a_failure(stage):
     port, proxy = stage.proxy()
     a = stage.actor(lease=30000, port=port)
     proxy("cut-after fence_campaign")
     assert a.ask("acquire k 10000") == "1"
-    for fate in ("before", "after"):
-        proxy(f"cut-{fate} entry-{fate}")
-        assert a.ask(f"append k entry-{fate}").isdigit()
-    assert stage.log() == ["entry-before", "entry-after"]
+    if stage.has("logs"):
+        for fate in ("before", "after"):
+            proxy(f"cut-{fate} entry-{fate}")
+            assert a.ask(f"append k entry-{fate}").isdigit()
+        assert stage.log() == ["entry-before", "entry-after"]
 
     for fate, key in ("before", "i"), ("after", "j"):
         assert a.ask(f"acquire {key} 0") == "1"
@@ -105,6 +111,7 @@ def test_a_lost_reply_repeats_no_effect_and_is_not_taken_for_a_failure(stage):
 
 
 @plays("postgresql", "sql", without=cast.WITHOUT_CANCEL)
+@minimal
 def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
     port, proxy = stage.proxy()
     a = stage.actor(lease=30000, port=port)
@@ -121,6 +128,7 @@ def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_twenty_waiters_on_a_pool_of_one_do_not_depose_the_leader(stage, place_server):
     with Pooler(place_server) as pooler:
         a, *others = (stage.actor(label, host=pooler.folder, port=pooler.port)
@@ -133,5 +141,6 @@ def test_twenty_waiters_on_a_pool_of_one_do_not_depose_the_leader(stage, place_s
 
         end = time.monotonic() + STEADY / 1000
         while time.monotonic() < end:  # often enough for a driver to prepare its statements
-            assert a.ask("append k x").isdigit() and a.ask("write k x") == "ok"
+            assert not stage.has("logs") or a.ask("append k x").isdigit()
+            assert a.ask("write k x") == "ok"
         assert (a.losses(), stage.line()[0]) == ([], "a")

@@ -6,7 +6,7 @@ import uuid
 
 from client.scenes.error_cases import over_tls, server_with_tls
 from client.scenes.fleet_stage import NEVER, Fleet, held_by
-from client.scenes.scene_stage import (EVERYWHERE, ON_POSTGRESQL, SHORT, holds_for, plays,
+from client.scenes.scene_stage import (EVERYWHERE, ON_POSTGRESQL, SHORT, holds_for, minimal, plays,
                                        stage_on)
 from databases import open_database
 from pghost import LOOPBACK
@@ -39,6 +39,7 @@ def both_lead_again(stage, actors):
 
 
 @plays("postgresql", "sql", also={"go_pool"})
+@minimal
 def test_leaders_come_through_a_second_on_a_standby(client, own, start):
     address = own.folder / ".s.PGSQL.5430"
 
@@ -59,6 +60,7 @@ def test_leaders_come_through_a_second_on_a_standby(client, own, start):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_wait_covers_a_database_that_starts_late(client, own, start):
     with stage_on(own, client, start) as stage:
         own.stop()
@@ -76,6 +78,7 @@ def test_a_wait_covers_a_database_that_starts_late(client, own, start):
 
 
 @plays("sql")
+@minimal
 def test_a_full_server_passes_and_a_wrong_login_is_final(client, own, start):
     rules = own.data / "pg_hba.conf"
     rules.write_text("local all guest scram-sha-256\n" + rules.read_text())
@@ -157,6 +160,7 @@ def test_a_member_that_joins_in_an_outage(stage):
 
 
 @plays("sql")
+@minimal
 def test_a_wrong_password_certificate_or_setting_ends_leaders_and_members(client, engine, start):
     misspelt = {"options": "--statment_timeout=1s"}
     with server_with_tls() as server, Pooler(server) as pooler, stage_on(
@@ -167,12 +171,13 @@ def test_a_wrong_password_certificate_or_setting_ends_leaders_and_members(client
                 (misspelt, "unrecognized configuration parameter"),
                 ({**misspelt, "host": pooler.folder, "port": pooler.port}, "unsupported startup")]:
             actor = stage.actor(late=True, **address)
-            for order in ["lead k", *[f"join 2 {NEVER} 0 idle"] * (client != "cpp")]:
+            for order in ["lead k", *[f"join 2 {NEVER} 0 idle"] * stage.has("fleets")]:
                 reply = " ".join(wait_until(actor.send(order).reply))
                 assert reply.startswith("error") and complaint in reply
 
 
 @ON_POSTGRESQL
+@minimal
 def test_leaders_come_through_a_paused_pooler_on_few_connections(stage, place_server):
     with Pooler(place_server, 4) as pooler:
         def order(text):
@@ -212,6 +217,7 @@ def test_a_file_without_fence_is_a_fault_of_the_setup(stage, tmp_path):
 
 
 @EVERYWHERE
+@minimal
 def test_labels_and_keys_stay_text_in_errors_and_logs(stage):
     key = "k\x1b[2J\x9b\u202e"
     stage.one(f"SELECT fence_campaign('scene', ?, '{uuid.uuid4()}', 600000, ?)", key,
@@ -223,7 +229,7 @@ def test_labels_and_keys_stay_text_in_errors_and_logs(stage):
     stage.one("SELECT fence_depose('scene', ?)", key)
     assert waiting.answer() == "2"
     stage.one("SELECT fence_depose('scene', ?)", key)
-    assert a.ask(f"append {key} x") == "refused"
+    assert a.ask(f"{stage.append} {key} x") == "refused"
     wait_until(a.losses)
 
     said = re.sub(r"^lost .*", "", a.said(), flags=re.M)  # the actor's own line

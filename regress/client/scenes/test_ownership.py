@@ -3,15 +3,16 @@ import time
 
 import pytest
 from client.scenes import cast
-from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, plays
+from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, minimal, plays
 from program import wait_until
 
 
 @EVERYWHERE
+@minimal
 def test_owners_take_turns_in_order(stage):
     a, b, c = (stage.actor(label, lease=30000) for label in "abc")
-    assert [a.ask(order) for order in ("acquire k 0", "write k a", "append k x")] == [
-        "1", "ok", "1"]
+    assert [a.ask("acquire k 0"), a.ask("write k a")] == ["1", "ok"]
+    assert not stage.has("logs") or a.ask("append k x") == "1"
     assert b.ask("acquire k 0") == b.ask("acquire k 100") == "contended"
     assert stage.line() == ["a"]  # a wait that ran out leaves no place behind
     second = b.send("acquire k -")
@@ -21,20 +22,22 @@ def test_owners_take_turns_in_order(stage):
 
     assert a.ask("release k") == "ok"
     assert second.answer(10) == "2" and not third.reply()
-    assert [b.ask("write k b"), b.ask("append k y")] == ["ok", "2"]
+    assert b.ask("write k b") == "ok"
+    assert not stage.has("logs") or (b.ask("append k y"), stage.log()) == ("2", ["x", "y"])
     b.close()
 
     assert third.answer(10) == "3"
-    assert (stage.notes(), stage.log(), a.losses()) == (["a", "b"], ["x", "y"], [])
+    assert (stage.notes(), a.losses()) == (["a", "b"], [])
 
 
 @plays(*ENGINES, first=pytest.mark.quick)
+@minimal
 def test_a_paused_owner_is_replaced_and_writes_nothing(stage):
     a, b = stage.actor("host-a", SHORT), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
     stage.freeze(a)
     assert [b.ask("acquire k -"), b.ask("write k b")] == ["2", "ok"]
-    late = [a.send("write k late"), a.send("append k late")]
+    late = [a.send("write k late"), a.send(f"{stage.append} k late")]
     a.program.thaw()
 
     assert [order.answer() for order in late] == ["refused", "refused"]
@@ -45,6 +48,7 @@ def test_a_paused_owner_is_replaced_and_writes_nothing(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_an_owner_paused_in_its_transaction_blocks_nobody_and_is_refused(stage):
     a, b = stage.actor("a", SHORT), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
@@ -58,6 +62,7 @@ def test_an_owner_paused_in_its_transaction_blocks_nobody_and_is_refused(stage):
 
 
 @EVERYWHERE
+@minimal
 def test_a_killed_owner_and_a_killed_waiter_are_passed(stage):
     a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
     assert a.ask("acquire k 0") == "1"
@@ -70,6 +75,7 @@ def test_a_killed_owner_and_a_killed_waiter_are_passed(stage):
 
 
 @EVERYWHERE
+@minimal
 def test_renewal_stops_after_max_hold(stage):
     a, b = stage.actor("a", SHORT), stage.actor("b")
     began = time.monotonic()
@@ -77,7 +83,7 @@ def test_renewal_stops_after_max_hold(stage):
 
     assert b.ask("acquire k 15000") == "2"
     assert time.monotonic() - began >= 1.5
-    assert a.ask("append k late") == "refused"
+    assert a.ask(f"{stage.append} k late") == "refused"
 
 
 @EVERYWHERE
@@ -98,6 +104,7 @@ def test_a_nested_acquire_of_the_same_key_fails_at_once(stage):
 
 
 @plays(*ENGINES, without=cast.WITHOUT_CANCEL)
+@minimal
 def test_a_cancelled_acquire_leaves_the_line(stage):
     a, b = stage.actor("a"), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
@@ -110,6 +117,7 @@ def test_a_cancelled_acquire_leaves_the_line(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_waiter_delays_neither_vacuum_nor_an_index(stage):
     a, b = stage.actor("a"), stage.actor("b")
     assert a.ask("acquire k 0") == "1"
@@ -129,12 +137,13 @@ def test_a_waiter_delays_neither_vacuum_nor_an_index(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_the_default_isolation_level_does_not_matter(stage):
     stage.database.rows(f"ALTER DATABASE {stage.address['dbname']}"
                         " SET default_transaction_isolation = 'repeatable read'")
     a, b = stage.actor("a"), stage.actor("b")
-    assert [a.ask(order) for order in ("acquire k 0", "append k x", "write k a", "release k")] == [
-        "1", "1", "ok", "ok"]
+    orders = "acquire k 0", f"{stage.append} k x", "write k a", "release k"
+    assert [a.ask(order) for order in orders] == ["1", stage.idx(1), "ok", "ok"]
 
     assert [b.ask(order) for order in ("acquire k 0", "once j 1 0", "once j 1 0")] == [
         "2", "ran", "skipped"]

@@ -31,7 +31,7 @@ def share_the_work(stage, client_of_a):
     frozen.program.thaw()
     assert (late.go(), stage.notes("f")) == ("refused", ["a"])
 
-    if stage.client != "cpp":
+    if stage.has("fleets"):
         a.close()
         b.close()
         fleet = Fleet(stage, 4)

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 from client.scenes.fleet_stage import NEVER, Fleet, held_by
-from client.scenes.scene_stage import SHORT, STEADY, holds_for, plays, stage_on
+from client.scenes.scene_stage import SHORT, STEADY, holds_for, minimal, plays, stage_on
 from databases import answer, open_database
 from program import wait_until
 
@@ -93,16 +93,18 @@ def test_after_a_crash_a_live_member_takes_its_key_again_and_keeps_its_shards(cl
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_leader_that_sends_nothing_and_idle_shards_resume(stage):
     port, proxy = stage.proxy()
     leader, fleet = stage.actor("b", 2 * STEADY), Fleet(stage, 3)
-    fleet.alone("return", lease=NEVER, port=port)  # so no renewal is due
+    if shards := 3 * stage.has("fleets"):
+        fleet.alone("return", lease=NEVER, port=port)  # so no renewal is due
     leader.lead("k quiet")
     restore(stage)
     proxy("cut")
 
     wait_until(lambda: len(leader.terms()) == 2)
-    wait_until(lambda: [epoch > 10**15 for _, epoch in fleet.owners().values()] == [True] * 3)
+    wait_until(lambda: [epoch > 10**15 for _, epoch in fleet.owners().values()] == [True] * shards)
     assert failover_wait_runs(stage)
 
 
@@ -122,6 +124,7 @@ def test_they_resume_if_the_old_connections_fall_silent(stage_with_standby):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_after_an_outage_that_outlasts_trust_the_key_waits_for_failover_wait(stage_with_standby):
     stage = stage_with_standby
     a = stage.actor(lease=SHORT)
@@ -197,6 +200,7 @@ def test_a_restart_moves_few_shards(client, own, start):
 
 # The claim that ends a key's wait is never sent in the scenes below. Each has mutants.
 @ON_POSTGRESQL
+@minimal
 def test_no_claim_without_a_failover(stage):
     port, proxy = stage.proxy()
     a = stage.actor(port=port)
@@ -207,6 +211,7 @@ def test_no_claim_without_a_failover(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_no_claim_by_an_owner_that_was_frozen_beyond_its_trust(stage):
     a = stage.actor(lease=SHORT)
     a.lead("k quiet")
@@ -219,6 +224,7 @@ def test_no_claim_by_an_owner_that_was_frozen_beyond_its_trust(stage):
 
 
 @LONG
+@minimal
 def test_no_claim_by_an_owner_that_had_stalled(stage):
     port, proxy = stage.proxy()
     a = stage.actor(max_stall=STEADY, port=port)
@@ -238,6 +244,7 @@ def test_no_claim_by_an_owner_that_had_stalled(stage):
 @pytest.mark.parametrize("loss", [
     "fence_depose('scene', 'k')", "oplog_metadata_upsert('scene', 'k', 2, gen_random_uuid()::text)"
 ], ids=["ZF003", "ZF001"])
+@minimal
 def test_no_claim_after_a_refusal_whose_cause_the_failover_has_lost(stage_with_standby, loss):
     stage = stage_with_standby
     a = stage.actor(lease=NEVER)
@@ -253,6 +260,7 @@ def test_no_claim_after_a_refusal_whose_cause_the_failover_has_lost(stage_with_s
 
 
 @ON_POSTGRESQL
+@minimal
 def test_no_claim_after_a_release_that_went_unanswered(stage):
     port, proxy = stage.proxy()
     a = stage.actor(lease=NEVER, port=port)
@@ -272,6 +280,7 @@ def test_no_claim_after_a_release_that_went_unanswered(stage):
 
 @ON_POSTGRESQL
 @pytest.mark.parametrize("fault", ["cut-before", "hold"])
+@minimal
 def test_no_second_claim_after_one_that_went_unanswered(stage, fault):
     port, proxy = stage.proxy()
     a = stage.actor(lease=NEVER, port=port)
@@ -296,7 +305,8 @@ def test_no_claim_for_other_keys(stage):
 
 
 @plays("postgresql", "sql")
-def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage, client):
+@minimal
+def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage):
     me = "'scene', 'k', 1, '00000000-0000-4000-8000-000000000001'"
     stage.one(f"SELECT oplog_metadata_upsert({me}), fence_renew({me})")
     a, b = stage.actor("a"), stage.actor("b")
@@ -306,7 +316,7 @@ def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage, c
 
     assert [a.ask(f"acquire {key} 0") for key in ("k", "free", "new")] == ["contended"] * 3
     b.send("lead k")
-    waiting = [b, *([] if client == "cpp" else [Fleet(stage, 2).join("c")])]
+    waiting = [b, Fleet(stage, 2).join("c")] if stage.has("fleets") else [b]
     wait_until(lambda: all("failover_wait" in actor.said() for actor in waiting))
     holds_for(1, lambda: {actor.said().count("failover_wait") for actor in waiting} == {1})
     assert a.said().count("failover_wait") == 3 and not b.terms()

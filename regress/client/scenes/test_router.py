@@ -7,7 +7,7 @@ import variant
 from client.command import answer, fence, fence_run
 from client.scenes.fleet_stage import Fleet
 from client.scenes.router_stage import stage_behind
-from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, plays
+from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, minimal, plays
 from pgserver import USER
 from places import NOT_ON_SQLITE
 from router import Router
@@ -75,6 +75,7 @@ def test_the_members_of_a_fleet_see_each_other(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
     a, b = stage.actor("a", SHORT), stage.actor("b", 60000)
     assert a.ask("acquire k 0") == "1"

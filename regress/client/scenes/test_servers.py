@@ -3,7 +3,7 @@ import contextlib
 import shutil
 
 import variant
-from client.scenes.scene_stage import (ON_POSTGRESQL, STEADY, Stage, holds_for, plays,
+from client.scenes.scene_stage import (ON_POSTGRESQL, STEADY, Stage, holds_for, minimal, plays,
                                        stage_of_release, stage_on)
 from databases import answer, open_database
 from pgserver import TOP
@@ -11,6 +11,7 @@ from program import wait_until
 
 
 @ON_POSTGRESQL
+@minimal
 def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
     with stage_on(own, client, start) as stage:
         a, b, leader = (stage.actor(label, 30000) for label in "abc")
@@ -28,21 +29,23 @@ def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
 
     before = rows()
     wait_until(lambda: rows() > before, 15)  # sooner than its own lease would expire
-    assert [a.ask("append k x"), a.ask("release k"), waiting.answer(15)] == ["1", "ok", "2"]
+    assert a.ask(f"{stage.append} k x") == stage.idx(1)
+    assert [a.ask("release k"), waiting.answer(15)] == ["ok", "2"]
 
 
 @ON_POSTGRESQL
+@minimal
 def test_after_a_failover_an_owner_is_refused_and_acquires_again(stage_with_standby):
     stage = stage_with_standby
     stage.set_failover_wait(1000)
     a = stage.actor()
-    assert [a.ask("acquire k 0"), a.ask("append k x")] == ["1", "1"]
+    assert [a.ask("acquire k 0"), a.ask(f"{stage.append} k x")] == ["1", stage.idx(1)]
     stage.fail_over()
 
     wait_until(a.losses)
-    assert a.ask("append k late") == "refused"
+    assert a.ask(f"{stage.append} k late") == "refused"
     assert int(a.ask("acquire k 20000")) > 10**15
-    assert a.ask("append k y") == "2"
+    assert a.ask(f"{stage.append} k y") == stage.idx(2)
 
 
 def play_on_0_2_0(stage):

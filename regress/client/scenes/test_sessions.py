@@ -2,11 +2,14 @@
 import time
 
 import pytest
-from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for, plays
+from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for,
+                                       minimal, plays, stage_on)
+from client.test_timing import VECTORS
 from program import wait_until
 
 
 @EVERYWHERE
+@minimal
 def test_a_deposed_key_is_reported_and_the_others_stay(stage):
     a = stage.actor()
     assert a.ask("hold k 100") == "ok"
@@ -16,17 +19,37 @@ def test_a_deposed_key_is_reported_and_the_others_stay(stage):
     wait_until(a.losses, STEADY / 1000)
     holds_for(STEADY / 1000, lambda: stage.leases() == 99)
     assert a.losses() == ["k7"]
-    assert [a.ask("append k7 x"), a.ask("append k8 x")] == ["refused", "1"]
+    assert [a.ask(f"{stage.append} {key} x") for key in ("k7", "k8")] == ["refused", stage.idx(1)]
     wait_until(lambda: "because it was deposed" in a.said() or "key was deposed" in a.said())
 
     stage.database.rows(stage.database.BEGIN)  # the owner finds a successor at once
     stage.one("SELECT fence_depose('scene', 'k8')")
     stage.one("SELECT fence_acquire('scene', 'k8', 0)")
     stage.database.rows("COMMIT")
-    assert a.ask("append k8 x") == "refused"
+    assert a.ask(f"{stage.append} k8 x") == "refused"
     wait_until(lambda: "the owner was deposed or superseded" in a.said())
     a.close()
     assert stage.leases() == 0
+
+
+@plays("postgresql")
+@minimal
+def test_more_keys_than_a_batch_are_renewed_in_several(client, own, start):
+    def largest_renewal():
+        return max(line.count('"writer"') for line in own.log().splitlines())
+
+    batch = VECTORS["renewal_batch"]
+    with stage_on(own, client, start) as stage:
+        stage.database.rows(f"ALTER DATABASE {stage.address['dbname']} SET log_statement = 'all'")
+        a = stage.actor(lease=18000)
+        assert a.ask(f"hold k {batch + 100}", 120) == "ok"
+
+        # Keys that are nearly due come along, so all are due together within two rounds.
+        wait_until(lambda: largest_renewal() >= batch)
+        expiry = stage.one("SELECT max(now() + remaining_ms * interval '1 ms') FROM fence_leases")
+        wait_until(lambda: stage.one("SELECT bool_and(now() + remaining_ms * interval '1 ms' > ?)"
+                                     " FROM fence_leases", expiry))
+        assert (largest_renewal(), stage.leases(), a.losses()) == (batch, batch + 100, [])
 
 
 @ON_POSTGRESQL
@@ -51,12 +74,13 @@ def test_a_burst_of_transactions_leaves_few_connections(stage):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
     a = stage.actor()
     assert a.ask("acquire k 0") == "1"
     slow = a.send("write k slow pause").paused()
-    assert [a.ask(order, 10) for order in ("acquire j 0", "append j x", "write j quick")] == [
-        "1", "1", "ok"]
+    orders = "acquire j 0", f"{stage.append} j x", "write j quick"
+    assert [a.ask(order, 10) for order in orders] == ["1", stage.idx(1), "ok"]
 
     holds_for(STEADY / 1000, lambda: stage.leases() == 2)
     assert (slow.go(), a.losses()) == ("ok", [])

@@ -7,7 +7,7 @@ import pytest
 import released_build
 import variant
 from client.scenes.router_stage import stage_behind
-from client.scenes.scene_stage import ENGINES, Stage, plays, stage_of_release
+from client.scenes.scene_stage import ENGINES, Stage, minimal, plays, stage_of_release
 from databases import open_database
 from program import wait_until
 
@@ -91,6 +91,7 @@ def play(stage, left_out=()):
 
 
 @plays(*ENGINES, first=pytest.mark.quick)
+@minimal
 def test_a_tick_is_done_if_and_only_if_its_work_has_committed(stage):
     play(stage)
 
@@ -126,6 +127,7 @@ def test_with_the_sqlite_library_of_0_3_0(stage, monkeypatch):
 
 
 @plays(*ENGINES)
+@minimal
 def test_a_job_is_skipped_if_it_is_done_overtaken_or_within_its_interval(stage):
     a, b = stage.actor("a"), stage.actor("b")
     hour = 3_600_000

@@ -4,7 +4,8 @@ import re
 import pytest
 from client.scenes import cast
 from client.scenes.fleet_stage import Fleet, held_by, printed
-from client.scenes.scene_stage import ENGINES, ON_POSTGRESQL, SHORT, STEADY, holds_for, plays
+from client.scenes.scene_stage import (ENGINES, ON_POSTGRESQL, SHORT, STEADY, holds_for, minimal,
+                                       plays)
 from program import wait_until
 
 LEADERS = plays(*ENGINES, without={"cpp"})
@@ -31,16 +32,17 @@ def ends_with_a_stall(order):
 
 
 @plays(*ENGINES)
+@minimal
 def test_progress_keeps_a_key_and_nothing_else_does(stage):
-    keeping = {"told": "progress told", "logged": "append logged x", "written": "write written a",
-               "rested": "rest rested 50"}
+    keeping = {"told": "progress told", "logged": f"{stage.append} logged x",
+               "written": "write written a", "rested": "rest rested 50"}
     a = stalling(stage)
     for key in *keeping, "idle", "reading", "waiting":
         assert a.ask(f"acquire {key} 0") == "1"
     waiting = a.send("rest waiting -")
 
     def losses():
-        for order in *keeping.values(), "read reading 0":
+        for order in *keeping.values(), *["read reading 0"] * stage.has("logs"):
             a.ask(order)
         return sorted(a.losses())
 
@@ -48,7 +50,7 @@ def test_progress_keeps_a_key_and_nothing_else_does(stage):
     holds_for(STEADY / 2000, lambda: losses() == ["idle", "reading", "waiting"])
     assert waiting.answer() == "lost"
     assert re.search(r"idle.*has stalled.*\d|\d.*has stalled.*idle|has stalled.*idle.*\d", a.said())
-    assert ends_with_a_stall(a.send("append idle late"))
+    assert ends_with_a_stall(a.send(f"{stage.append} idle late"))
     assert stage.actor("b").ask("acquire idle 20000") == "2"
     assert stage.one("SELECT cause FROM fence_history WHERE key = 'idle' AND seq = 1") == "expired"
 
@@ -79,6 +81,7 @@ def test_without_the_option_hung_work_is_logged_and_keeps_its_key(stage):
 
 
 @LEADERS
+@minimal
 def test_a_leader_whose_work_ends_at_the_loss_campaigns_again(stage):
     a, quiet = stalling(stage), stalling(stage, "quiet")
     quiet.lead("q quiet")
@@ -91,6 +94,7 @@ def test_a_leader_whose_work_ends_at_the_loss_campaigns_again(stage):
 
 
 @LEADERS
+@minimal
 def test_a_successor_follows_stuck_work_and_its_process_does_not_stay_idle(stage, client):
     a, b = stalling(stage), stalling(stage, "b")
     leading = a.lead("k")
@@ -107,6 +111,7 @@ def test_a_successor_follows_stuck_work_and_its_process_does_not_stay_idle(stage
 
 
 @plays(*ENGINES, without={"cpp"}, group=pytest.mark.long)
+@minimal
 def test_work_that_outlasts_any_other_loss_ends_lead_too(stage):
     a = stalling(stage)
     leading = a.lead("k")
@@ -139,6 +144,7 @@ def test_no_leader_or_member_exits_during_an_outage(stage, connections):
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_stall_ends_a_hung_transaction_and_a_long_statement_without_a_successor(stage):
     a, b = stalling(stage), stalling(stage, "b")
     assert a.ask("acquire k 0") == "1"
@@ -151,6 +157,7 @@ def test_a_stall_ends_a_hung_transaction_and_a_long_statement_without_a_successo
 
 
 @plays("postgresql", "sql", without=cast.PGX)  # pgx needs the key's context on the statement
+@minimal
 def test_the_end_of_max_hold_cancels_a_statement_too(stage):
     def waiting():
         return stage.one("SELECT count(*) FROM pg_locks WHERE relation = 'work'::regclass AND NOT"
@@ -168,6 +175,7 @@ def test_the_end_of_max_hold_cancels_a_statement_too(stage):
 
 
 @plays("postgresql", "sql", without={"cpp"})
+@minimal
 def test_sigterm_cancels_a_leaders_statement(stage):
     a = stalling(stage)
     leading = a.lead("k")
@@ -193,6 +201,7 @@ def test_on_sqlite_work_that_hangs_with_the_write_lock_ends_lead(stage):
 
 
 @plays("postgresql", "sql", without={"cpp", "go_pq"})  # lib/pq stays blocked, so its lead ends
+@minimal
 def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stage):
     port, proxy = stage.proxy()
     slow, silent = stalling(stage, "slow"), stalling(stage, "silent", port=port)
