@@ -129,6 +129,7 @@ nav:
       - docs/internals/storage.md
       - docs/internals/file-format.md
       - docs/internals/upgrades.md
+      - docs/internals/client-protocol.md
       - docs/internals/testing.md
       - docs/internals/decisions.md
       - CONTRIBUTING.md

@@ -110,6 +110,20 @@ def test_a_lost_reply_repeats_no_effect_and_is_not_taken_for_a_failure(stage):
     assert (stage.notes(), proxy("unspent")) == (["after"], 0)
 
 
+@ON_POSTGRESQL
+@minimal
+def test_a_win_that_is_answered_late_is_renewed_before_the_work(stage):
+    port, proxy = stage.proxy()
+    a = stage.actor(lease=STEADY, port=port)
+    proxy("hold slow-poll")
+    acquire = a.send("acquire slow-poll -")
+    wait_until(lambda: proxy("unspent") == 0)
+    holds_for(STEADY / 1000 * 3 / 4, lambda: not a.losses())
+    proxy("free")
+
+    assert [acquire.answer(), a.ask("write slow-poll x"), a.losses()] == ["1", "ok", []]
+
+
 @plays("postgresql", "sql", without=cast.WITHOUT_CANCEL)
 @minimal
 def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
