@@ -82,7 +82,8 @@ def test_changes_since_an_old_release_are_found(monkeypatch):
     monkeypatch.setattr(changes, "COMMIT", released_build.COMMITS["0.4.0"])
     released_build.skip_without_history(changes.COMMIT)
     changed = changes.changed_files()
-    assert "client/go/values.go" in changed and "migrations/pg/fence--0.3.0.sql" not in changed
+    assert "client/go/transaction_values.go" in changed
+    assert "migrations/pg/fence--0.3.0.sql" not in changed
     assert changes.changed_variables("DEFINES", "CLIENT_TEST_OBJ") == ["CLIENT_TEST_OBJ"]
 
 

@@ -44,13 +44,14 @@ RULES = {
                                    "if (!this.#loss) this.superseded ||=", IN_NODE),
         "leader or fleet": ("failover.js", "lease.resumes", "true", OTHER_KEYS)},
     "go_pq": {
-        "ZF007": ("release.go", 'codeOf(err) == "ZF007"', "true", NO_FAILOVER),
-        "trusted": ("release.go", "o.left() > 0", "true", FROZEN),
-        "once": ("release.go", "!o.claimSent.Swap(true)", "true", SECOND),
-        "unreleased": ("release.go", "!o.releaseSent.Load()", "true", RELEASED),
-        "release in a transaction": ("release.go", "\t\to.releaseSent.Store(true)", "", IN_GO),
-        "unrefused": ("release.go", "!o.superseded.Load()", "true", REFUSED),
-        "leader or fleet": ("release.go", "o.resumes &&", "", OTHER_KEYS)},
+        "ZF007": ("lease_failover_claim.go", 'codeOf(err) == "ZF007"', "true", NO_FAILOVER),
+        "trusted": ("lease_failover_claim.go", "o.left() > 0", "true", FROZEN),
+        "once": ("lease_failover_claim.go", "!o.claimSent.Swap(true)", "true", SECOND),
+        "unreleased": ("lease_failover_claim.go", "!o.releaseSent.Load()", "true", RELEASED),
+        "release in a transaction": ("lease_release_queue.go", "\t\to.releaseSent.Store(true)", "",
+                                     IN_GO),
+        "unrefused": ("lease_failover_claim.go", "!o.superseded.Load()", "true", REFUSED),
+        "leader or fleet": ("lease_failover_claim.go", "o.resumes &&", "", OTHER_KEYS)},
 }
 # client: its source, and where a build has it
 SOURCES = {"python": (variant.built("python-package"), "python-package", "fencedb"),
