@@ -5,7 +5,7 @@ from ._async_owner import AsyncOwner
 from ._errors import (Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError,
                       UnknownOutcome)
 from ._extension import load, loadable_path, sql_edition
-from ._fleet.roster import shard_of
+from ._fleet.hash import shard_of
 from ._join import AsyncFleet, AsyncShard, Fleet, Shard
 from ._lead import lead, lead_async
 from ._owner import Entry, Owner

@@ -79,11 +79,12 @@ def text(name: str, value: str) -> str:
     return value
 
 
-def fleet_namespace(namespace: str) -> str:
-    """The database would object only to the first campaign, which runs in the background."""
-    if not 1 <= (size := len(text("namespace", namespace).encode())) <= 255:
-        raise ValueError(f"namespace must have 1 to 255 bytes, not {size}")
-    return namespace
+def short_text(name: str, value: str) -> str:
+    """For a fleet's namespace, to which the database would object only in the background, and a
+    value's name, which the view would take for that of a missing value."""
+    if not 1 <= (size := len(text(name, value).encode())) <= 255:
+        raise ValueError(f"{name} must have 1 to 255 bytes, not {size}")
+    return value
 
 
 def key_text(key: Key) -> str:

@@ -2,20 +2,17 @@
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, AsyncIterator, Awaitable, Callable, Generic, overload
+from typing import AsyncIterator, Awaitable, Callable, Generic, overload
 
 from ._arguments import Duration, Key, seconds
 from ._errors import FenceError
-from ._lease.session_state import Core
-from ._owner import Base, Connection, Entry, as_bytes
+from ._lease.session_state import SessionState
+from ._owner import AsyncPsycopg, Base, Connection, Entry, as_bytes
 from ._runtime import Tasks
-from ._transaction import values
+from ._transaction import log, values
 from ._transaction.application import assert_on, finish_on, leave
 from ._transaction.own import Transaction
 from ._transaction.owner_calls import Ownership
-
-if TYPE_CHECKING:
-    from ._connection.connection import AsyncPsycopg
 
 
 class AsyncOwner(Base, Generic[Connection]):
@@ -41,8 +38,8 @@ class AsyncOwner(Base, Generic[Connection]):
                  namespace: str, key: Key, *, lease: Duration = 30, wait: Duration | None = None,
                  max_hold: Duration | None = None, label: str | None = None,
                  max_stall: Duration | None = None) -> None:
-        core = Core(connect, Tasks, lease, label, max_stall, single=True)
-        self._adopt(Ownership(core, namespace, key, max_hold))
+        session = SessionState(connect, Tasks, lease, label, max_stall, single=True)
+        self._adopt(Ownership(session, namespace, key, max_hold))
         self._wait = seconds("wait", wait)
 
     async def __aenter__(self) -> AsyncOwner[Connection]:
@@ -58,7 +55,7 @@ class AsyncOwner(Base, Generic[Connection]):
 
     async def _in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
         try:
-            async with self._turn.within(self._patience(releasing)) as in_turn:
+            async with self._turn.within(self._wait_limit(releasing)) as in_turn:
                 if not in_turn:
                     await self._ownership.give_up_in_use()
                 await ending()
@@ -86,18 +83,18 @@ class AsyncOwner(Base, Generic[Connection]):
     async def append(self, payload: bytes | str) -> int:
         """`Owner.append` for asyncio."""
         async with self._turn.lock():
-            return await self._ownership.append(as_bytes(payload))
+            return await log.append(self._ownership, as_bytes(payload))
 
     async def read(self, from_idx: int = 0) -> AsyncIterator[Entry]:
         """`Owner.read` for asyncio."""
         while True:
             async with self._turn.lock():
-                page = await self._page(from_idx)
+                page = await log.read_page(self._ownership, from_idx)
             if not page:
                 return
-            for entry in page:
-                yield entry
-            from_idx = page[-1].idx + 1
+            for row in page:
+                yield Entry(*row)
+            from_idx = page[-1][0] + 1
 
     async def put(self, name: str, value: bytes | str) -> None:
         """`Owner.put` for asyncio."""
@@ -112,7 +109,7 @@ class AsyncOwner(Base, Generic[Connection]):
     async def trim(self, through_idx: int) -> int:
         """`Owner.trim` for asyncio."""
         async with self._turn.lock():
-            return await values.trim(self._ownership, through_idx)
+            return await log.trim(self._ownership, through_idx)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[Connection]:

@@ -1,11 +1,7 @@
 """The package's exceptions. Errors that do not concern Fence stay those of the driver."""
 from __future__ import annotations
 
-import json
-import re
 from typing import Any
-
-from ._logger import escape
 
 
 class FenceError(Exception):
@@ -72,109 +68,8 @@ class Locked(FenceError):
 
 
 class ReadOnly(ConnectionLost):
-    """Internal: an error of setup for a new session, and a passing state after a failover."""
+    """Internal: an error of setup for a new session, and transient after a failover."""
 
 
 class Unconfirmed(ConnectionLost):
     """Internal: a cancelled wait for the standbys, which is handled like a lost reply."""
-
-
-TYPES: dict[str, type[FenceError]] = {
-    **dict.fromkeys(("ZF001", "ZF002", "ZF003", "ZF004", "ZF007", "ZF009", "ZF020"), Refused),
-    "ZF012": SetupError, "ZF013": Conflict, "ZF016": Contended, "ZF017": Contended}
-# libpq gives no SQLSTATE for a failed login, so only the words tell. Unknown ones are transient,
-# because the server may be saying in another language that it is starting.
-REFUSED_LOGIN = re.compile(
-    # PostgreSQL's, about the role, the database and a setting
-    "authentication failed|pg_hba.conf|not permitted to log in"
-    '|(role|database) ".*" (does not exist|is not currently accepting)'
-    "|permission denied (for database|to set)|invalid command-line argument|requires a value"
-    '|(configuration|value for|range for|FATAL: +) parameter "'
-    # PgBouncer's
-    "|no such (user|database)|login rejected|: +not allowed|SSL required|unsupported startup"
-    # libpq's own
-    "|no password supplied|server certificate|certificate (verify failed|file)|SSL was required"
-    r"|alert (.*certificate|unknown ca)|channel binding|invalid (\w+ value|port number)")
-
-
-def driver_error(error: BaseException) -> Any:
-    """The driver's error behind one of Django or SQLAlchemy."""
-    while type(error).__module__.startswith(("django.db", "sqlalchemy")) and error.__cause__:
-        error = error.__cause__
-    return error
-
-
-def sqlstate(error: BaseException) -> str:
-    return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or ""
-
-
-def is_disconnect(error: BaseException) -> bool:
-    """Whether an error of any supported driver says that its connection broke."""
-    error = driver_error(error)
-    if state := sqlstate(error):
-        # A wrong number of parameters has the code of PgBouncer's errors, 08P01.
-        return (state.startswith(("08", "57P", "25P03", "25P04"))
-                and "bind message" not in str(error))
-    return isinstance(error, ConnectionLost) or (
-        type(error).__module__.startswith(("psycopg", "asyncpg"))
-        and type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError"))
-
-
-def is_locked(error: BaseException) -> bool:
-    return type(error).__module__ == "sqlite3" and "is locked" in str(error)
-
-
-def is_interrupted(error: BaseException) -> bool:
-    return type(error).__module__ == "sqlite3" and str(error) == "interrupted"
-
-
-def is_contention(error: BaseException) -> bool:
-    """Whether a statement failed only because of other transactions, or of a timeout."""
-    error = driver_error(error)
-    return is_locked(error) or sqlstate(error) in ("40001", "40P01", "55P03", "57014")
-
-
-def is_passing(error: BaseException) -> bool:
-    """Whether the same call may succeed later. docs/reference/errors.md has the table."""
-    if is_disconnect(error):
-        return not REFUSED_LOGIN.search(str(error))
-    return is_contention(error) or sqlstate(driver_error(error)) in ("25006", "53300")
-
-
-def is_misconfigured(error: BaseException | None) -> bool:
-    """ZF012, which passes after a good start: policy quorum may lack a standby for a while."""
-    return isinstance(error, SetupError) and error.code == "ZF012"
-
-
-def passes(error: BaseException | None) -> bool:
-    """An ORM may have wrapped the driver's error in one of its own."""
-    seen = []
-    while error and error not in seen:
-        if is_passing(error):
-            return True
-        seen.append(error)
-        error = error.__cause__
-    return False
-
-
-def refusal_in(raised: BaseException) -> FenceError | None:
-    """Converts a driver's error, if it carries one of Fence's codes."""
-    error = driver_error(raised)
-    if (state := sqlstate(error)).startswith("ZF"):
-        # Not str(error), whose context can quote the statement or a line of COPY.
-        diag = getattr(error, "diag", None)  # asyncpg has none
-        problem, hint, detail = ((diag.message_primary, diag.message_hint, diag.message_detail)
-                                 if diag else (error.message, error.hint, error.detail))
-        message, detail = f"{state} {problem}; hint: {hint}", detail or ""
-    elif type(error).__module__ == "sqlite3" and str(error).startswith("ZF"):
-        # Names before the detail can hold anything. Inside it, their quotes are escaped.
-        head, mark, rest = str(error).rpartition(' {"code":"ZF')
-        message, detail = (head, mark + rest) if mark else (rest, "")
-    else:
-        return None
-    code = message[:5]
-    try:
-        members = json.loads(detail) if detail.lstrip().startswith("{") else None
-    except ValueError:  # a name in a message that has no detail
-        members = None
-    return TYPES.get(code, FenceError)(escape(message), code, members)

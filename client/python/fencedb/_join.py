@@ -8,10 +8,11 @@ from typing import Any, Callable, ContextManager, Generator, Generic, TypeVar
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
 from ._fleet.balance import Balancer
-from ._fleet.drain import Drainer
+from ._fleet.drain import Drain
+from ._fleet.hash import shard_of
 from ._fleet.member import Member
-from ._fleet.roster import shard_of
-from ._fleet.shard import Tenure
+from ._fleet.opened_keys import open_key
+from ._fleet.shard import HeldShard
 from ._owner import Base, Connection, Owner, owner_of
 from ._runtime import finish
 from ._signals import on_sigterm
@@ -20,23 +21,23 @@ Kind = TypeVar("Kind", bound="BaseShard")
 
 
 class BaseShard(Base):
-    _tenure: Tenure
+    _held: HeldShard
 
     @property
     def number(self) -> int:
         """The shard's number, counted from 0."""
-        return self._tenure.number
+        return self._held.number
 
     @property
     def stopping(self) -> bool:
         """Whether the shard is draining or lost. While it drains, it can still write and open
         keys."""
-        return self._tenure.is_stopping()
+        return self._held.is_stopping()
 
 
-def shard_for(kind: type[Kind], tenure: Tenure) -> Kind:
-    shard = owner_of(kind, tenure.ownership)
-    shard._tenure = tenure
+def shard_for(kind: type[Kind], held: HeldShard) -> Kind:
+    shard = owner_of(kind, held.ownership)
+    shard._held = held
     return shard
 
 
@@ -53,7 +54,7 @@ class Shard(BaseShard, Owner[Connection]):
         Args:
             timeout: Seconds. None means no limit. Only a wait with a limit counts as progress.
         """
-        return finish(self._tenure.wait_for_stop(timeout))
+        return finish(self._held.wait_for_stop(timeout))
 
     def open(self, namespace: str, key: Key) -> Owner[Connection]:
         """Takes a key of this shard, such as an actor's, from its former owner, and returns the new
@@ -71,7 +72,7 @@ class Shard(BaseShard, Owner[Connection]):
             Contended: if the key has a lease.
         """
         owner: Owner[Connection] = finish(
-            self._tenure.open(namespace, key, partial(owner_of, Owner)))
+            open_key(self._held, namespace, key, partial(owner_of, Owner)))
         return owner
 
 
@@ -80,12 +81,12 @@ class AsyncShard(BaseShard, AsyncOwner[Connection]):
 
     async def wait_for_stop(self, timeout: Duration | None = None) -> bool:
         """`Shard.wait_for_stop` for asyncio."""
-        return await self._tenure.wait_for_stop(timeout)
+        return await self._held.wait_for_stop(timeout)
 
     async def open(self, namespace: str, key: Key) -> AsyncOwner[Connection]:
         """`Shard.open` for asyncio."""
-        owner: AsyncOwner[Connection] = await self._tenure.open(
-            namespace, key, partial(owner_of, AsyncOwner))
+        owner: AsyncOwner[Connection] = await open_key(
+            self._held, namespace, key, partial(owner_of, AsyncOwner))
         return owner
 
 
@@ -95,21 +96,21 @@ class Admission(Generic[Kind]):
 
     def __init__(self, member: Member, number: int) -> None:
         self._member, self._number = member, number
-        self._tenure: Tenure | None = None
+        self._held: HeldShard | None = None
 
     def __enter__(self) -> Kind | None:
-        if self._tenure:
+        if self._held:
             raise RuntimeError("an admission is for one block; call admit again")
-        tenure = self._member.held.get(self._number)
-        if not tenure or self._member.is_leaving() or not tenure.admit(self):
+        held = self._member.held.get(self._number)
+        if not held or self._member.is_leaving() or not held.admit(self):
             return None
-        self._tenure = tenure
-        shard: Kind = tenure.shard
+        self._held = held
+        shard: Kind = held.public
         return shard
 
     def __exit__(self, *_: object) -> None:
-        if self._tenure:
-            self._tenure.dismiss(self)
+        if self._held:
+            self._held.dismiss(self)
 
     async def __aenter__(self) -> Kind | None:
         return self.__enter__()
@@ -121,9 +122,9 @@ class Admission(Generic[Kind]):
 async def start(member: Member) -> None:
     """Joins the fleet, and leaves the rest to the background."""
     first = await member.join()
-    drainer = Drainer(member)
-    member.runtime.spawn(drainer.run)
-    member.runtime.spawn(partial(Balancer(member, drainer).run, first))
+    drain = Drain(member)
+    member.runtime.spawn(drain.run)
+    member.runtime.spawn(partial(Balancer(member, drain).run, first))
 
 
 class BaseFleet(Generic[Kind]):

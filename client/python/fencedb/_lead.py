@@ -6,24 +6,23 @@ import inspect
 import math
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, overload
+from typing import Any, Awaitable, Callable, overload
 
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
-from ._errors import Conflict, Refused, UnknownOutcome, is_misconfigured, passes
+from ._clock import now
+from ._connection.transient_errors import has_transient_cause, is_misconfigured
+from ._errors import Conflict, Refused, UnknownOutcome
 from ._lease.campaign import acquire
-from ._lease.session_state import Core
+from ._lease.session_state import SessionState
 from ._lease.states import State
-from ._lease.stuck_work import Overseer, Stuck
+from ._lease.stuck_work import Stuck, StuckWorkWatch
 from ._logger import describe, summary, warn
-from ._owner import Base, Connection, Owner, owner_of
-from ._runtime import Result, Tasks, Threads, finish, now
+from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg, owner_of
+from ._runtime import Result, Tasks, Threads, finish, never
 from ._signals import Interrupter, on_sigterm
 from ._transaction.application import leave
 from ._transaction.owner_calls import Ownership
-
-if TYPE_CHECKING:
-    from ._connection.connection import AsyncPsycopg, Psycopg
 
 AGAIN = object()  # the result of a term after which the leader campaigns again
 
@@ -38,12 +37,12 @@ def campaign(namespace: str, key: Key) -> str:
 
 async def is_survivable(ownership: Ownership, error: Exception) -> bool:
     """Whether the leader campaigns again after this error of its work."""
-    if isinstance(error, (Refused, Conflict, UnknownOutcome)) or passes(error):
+    if isinstance(error, (Refused, Conflict, UnknownOutcome)) or has_transient_cause(error):
         return True
     if ownership.lease.state is State.RELEASED:
         return False
     answer = await ownership.probe()  # a refusal can hide in any error
-    return passes(answer) or ownership.lease.state is State.LOST or (
+    return has_transient_cause(answer) or ownership.lease.state is State.LOST or (
         is_misconfigured(error) and is_misconfigured(answer))  # not a mistake of the work's own
 
 
@@ -52,7 +51,7 @@ async def serve(ownership: Ownership, work: Callable[[], Any], interrupter: Inte
     lease, survivable = ownership.lease, False
     try:
         try:
-            result = await Overseer(ownership, interrupter).run(work)
+            result = await StuckWorkWatch(ownership.session, lease, interrupter).run(work)
         except BaseException as error:
             try:  # only possible before the release
                 survivable = isinstance(error, Exception) and await is_survivable(ownership, error)
@@ -75,14 +74,15 @@ async def serve(ownership: Ownership, work: Callable[[], Any], interrupter: Inte
         return AGAIN
 
 
-async def reign(core: Core, kind: type[Base], namespace: str, key: Key, work: Callable[[Any], Any],
-                max_hold: Duration | None, interrupter: Interrupter) -> Any:
-    if not callable(work) or inspect.iscoroutinefunction(work) and not core.runtime.awaits:
+async def run_terms(session: SessionState, kind: type[Base], namespace: str, key: Key,
+                    work: Callable[[Any], Any], max_hold: Duration | None,
+                    interrupter: Interrupter) -> Any:
+    if not callable(work) or inspect.iscoroutinefunction(work) and not session.runtime.awaits:
         raise TypeError("work must be a function; for an async one, use lead_async")
     has_led = False
     try:
         while True:
-            ownership, began = Ownership(core, namespace, key, max_hold), now()
+            ownership, began = Ownership(session, namespace, key, max_hold), now()
             ownership.lease.standing = True
             await acquire(ownership, math.inf, has_led)
             has_led = True
@@ -92,9 +92,9 @@ async def reign(core: Core, kind: type[Base], namespace: str, key: Key, work: Ca
             if ownership.lease.state is State.INHERITED:
                 raise RuntimeError("the campaign belongs to the parent process; call lead again")
             # Work that fails at once must not use up epochs at full speed.
-            await core.runtime.sleep(began + 0.25 - now(), [], bool)
+            await session.runtime.sleep(began + 0.25 - now(), [], never)
     finally:
-        await core.close()
+        await session.close()
 
 
 @overload
@@ -144,10 +144,12 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
     """
     def stop() -> None:
         raise Terminated
-    core, interrupter = Core(connect, Threads, lease, label, max_stall, single=True), Interrupter()
+    session = SessionState(connect, Threads, lease, label, max_stall, single=True)
+    interrupter = Interrupter()
     with on_sigterm(stop, handle_signals, campaign(namespace, key), "lead", interrupter):
         with suppress(Terminated):
-            result: Result = finish(reign(core, Owner, namespace, key, work, max_hold, interrupter))
+            result: Result = finish(
+                run_terms(session, Owner, namespace, key, work, max_hold, interrupter))
             return result
     return None
 
@@ -185,9 +187,9 @@ async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: st
     Args:
         connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
     """
-    core = Core(connect, Tasks, lease, label, max_stall, single=True)
+    session = SessionState(connect, Tasks, lease, label, max_stall, single=True)
     task: asyncio.Task[Result] = asyncio.create_task(
-        reign(core, AsyncOwner, namespace, key, work, max_hold, Interrupter()))
+        run_terms(session, AsyncOwner, namespace, key, work, max_hold, Interrupter()))
     with on_sigterm(lambda: task.get_loop().call_soon_threadsafe(task.cancel), handle_signals,
                     campaign(namespace, key), "lead") as caught:
         try:

@@ -8,26 +8,33 @@ from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Generic, Iterator, 
                     overload)
 
 from ._arguments import Duration, Key, seconds
+from ._clock import now
 from ._connection import statements as sql
-from ._errors import FenceError, refusal_in
+from ._connection.transient_errors import refusal_in
+from ._errors import FenceError
 from ._lease.campaign import acquire
-from ._lease.session_state import Core
+from ._lease.session_state import SessionState
 from ._lease.states import State
 from ._logger import escape
-from ._runtime import Threads, Turn, finish, now
-from ._transaction import values
+from ._runtime import Threads, Turn, finish
+from ._transaction import log, values
 from ._transaction.application import assert_on, finish_on, leave
-from ._transaction.own import Transaction
+from ._transaction.own import Transaction, in_doubt
 from ._transaction.owner_calls import Ownership
 from ._transaction.wrapped_pool import wrap
 
 if TYPE_CHECKING:
-    from ._connection.connection import Psycopg
+    import psycopg
+    from typing_extensions import TypeAlias
 
+# psycopg's connect is generic in its rows, and mypy infers no type for them if the function is
+# passed without being called. So whatever takes a `connect` has a second overload for these.
+# A class's own type variable cannot stand for them, which its __init__ has to ignore.
+Psycopg: TypeAlias = "psycopg.Connection[tuple[Any, ...]]"
+AsyncPsycopg: TypeAlias = "psycopg.AsyncConnection[tuple[Any, ...]]"
 Connection = TypeVar("Connection")
 Pool = TypeVar("Pool")
 Self = TypeVar("Self", bound="Base")
-LAST_IDX = 2**63 - 1
 LAST_CALL = 1  # seconds for which a release under max_stall waits for another call
 
 
@@ -59,7 +66,7 @@ class Base:
 
     def _adopt(self, ownership: Ownership) -> None:
         self._ownership, self._lease = ownership, ownership.lease
-        self._turn: Any = Turn() if ownership.core.runtime.awaits else threading.RLock()
+        self._turn: Any = Turn() if ownership.session.runtime.awaits else threading.RLock()
         self.namespace, self.key = ownership.lease.name
 
     def __repr__(self) -> str:
@@ -91,7 +98,7 @@ class Base:
 
         An assertion, an append and the commit of `transaction()` count as progress too. So does the
         time in `wait_for_loss` or `wait_for_stop` with a timeout."""
-        self._lease.clock.restart()
+        self._lease.progress.restart()
 
     def wrap(self, pool: Pool) -> Pool:
         """Returns a stand-in for a pool, in which every transaction asserts the key. A statement
@@ -109,19 +116,19 @@ class Base:
             return self._ownership.require_key()
         if self._lease.state is not State.NEW:
             raise RuntimeError("an owner acquires only once; create a new one")
-        core = self._ownership.core
-        if core.closed:  # by a wait that ran out
-            core.start_afresh()
+        session = self._ownership.session
+        if session.closed:  # by a wait that ran out
+            session.start_afresh()
         try:
             await acquire(self._ownership, self._wait)
         except BaseException:
-            await core.close()
+            await session.close()
             raise
 
-    def _patience(self, releasing: bool) -> float:
+    def _wait_limit(self, releasing: bool) -> float:
         """How long the end waits for a call of another thread or task. That of a with statement
         lets the call finish, unless the key is gone."""
-        bounded = self._ownership.core.max_stall < math.inf and (releasing or self._lease.error)
+        bounded = self._ownership.session.max_stall < math.inf and (releasing or self._lease.error)
         return LAST_CALL if bounded else math.inf
 
     async def _end(self, ending: Awaitable[object]) -> None:
@@ -129,15 +136,7 @@ class Base:
             await ending
         finally:
             if self._wait is not None:
-                await self._ownership.core.close()
-
-    async def _page(self, from_idx: int) -> list[Entry]:
-        if from_idx > LAST_IDX:
-            return []
-        rows = await self._ownership.call(sql.READ, *self._lease.name, from_idx)
-        if not rows:
-            await self._ownership.require_end(from_idx)
-        return list(map(Entry._make, rows))
+                await self._ownership.session.close()
 
 
 def owner_of(kind: type[Self], ownership: Ownership) -> Self:
@@ -186,8 +185,8 @@ class Owner(Base, Generic[Connection]):
                  namespace: str, key: Key, *, lease: Duration = 30, wait: Duration | None = None,
                  max_hold: Duration | None = None, label: str | None = None,
                  max_stall: Duration | None = None) -> None:
-        core = Core(connect, Threads, lease, label, max_stall, single=True)
-        self._adopt(Ownership(core, namespace, key, max_hold))
+        session = SessionState(connect, Threads, lease, label, max_stall, single=True)
+        self._adopt(Ownership(session, namespace, key, max_hold))
         self._wait = seconds("wait", wait)
 
     def __enter__(self) -> Owner[Connection]:
@@ -210,8 +209,8 @@ class Owner(Base, Generic[Connection]):
     def _end_in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
         if self._lease.state is State.INHERITED:  # the lock may be held by a thread that is gone
             return
-        patience = self._patience(releasing)
-        in_turn = self._turn.acquire(timeout=-1 if patience == math.inf else patience)
+        limit = self._wait_limit(releasing)
+        in_turn = self._turn.acquire(timeout=-1 if limit == math.inf else limit)
         try:
             if not in_turn:
                 finish(self._ownership.give_up_in_use())
@@ -266,22 +265,22 @@ class Owner(Base, Generic[Connection]):
             payload = as_bytes(payload)
         with self._turn:
             ownership, lease = self._ownership, self._lease
-            core = ownership.core
-            own = getattr(core.pool.local, "connection", None)
+            session = ownership.session
+            own = getattr(session.pool.local, "connection", None)
             if (own is None or own.busy or own.db is None or lease.error or ownership.connection
-                    or ownership.turns or now() >= core.keeper.due_at):
-                return finish(ownership.append(payload))
+                    or ownership.turns or now() >= session.renewal.due_at):
+                return finish(log.append(ownership, payload))
             # The usual case on SQLite, where the coroutines would add a sixth to the cost.
             idx = ownership.last + 1
             try:
                 own.busy = True
                 own.cursor.execute(sql.APPEND.sqlite, lease.me + (idx, payload)).fetchall()
                 ownership.last = ownership.stored = idx
-                lease.clock.restart()
+                lease.progress.restart()
             except Exception as error:
-                raise ownership.noted(refusal_in(error) or core.pool.advised(error)) from None
+                raise ownership.noted(refusal_in(error) or session.pool.advised(error)) from None
             except BaseException as error:
-                raise ownership.in_doubt(error, appended=True)
+                raise in_doubt(lease, error, appended=True)
             finally:
                 own.busy = False
             return idx
@@ -295,11 +294,11 @@ class Owner(Base, Generic[Connection]):
         """
         while True:
             with self._turn:
-                page = finish(self._page(from_idx))
+                page = finish(log.read_page(self._ownership, from_idx))
             if not page:
                 return
-            yield from page
-            from_idx = page[-1].idx + 1
+            yield from map(Entry._make, page)
+            from_idx = page[-1][0] + 1
 
     def put(self, name: str, value: bytes | str) -> None:
         """Stores a named value of the key, which its next owner gets too. Inside `transaction()` it
@@ -334,7 +333,7 @@ class Owner(Base, Generic[Connection]):
                 idx, even if no entry is left.
         """
         with self._turn:
-            return finish(values.trim(self._ownership, through_idx))
+            return finish(log.trim(self._ownership, through_idx))
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:

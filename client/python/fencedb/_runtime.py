@@ -10,7 +10,6 @@ import select
 import socket
 import sys
 import threading
-import time
 import weakref
 from collections import deque
 from contextlib import asynccontextmanager, suppress
@@ -20,12 +19,6 @@ from typing import Any, AsyncIterator, Callable, Coroutine, TypeVar, Union
 
 Result = TypeVar("Result")
 Work = Callable[[], Coroutine[Any, Any, None]]
-# Leases are counted on a clock that goes on while the machine sleeps. On Windows this one does.
-now: Callable[[], float] = time.monotonic
-if sys.platform == "linux":
-    now = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", 7))  # some builds lack it
-elif sys.platform == "darwin" and hasattr(time, "CLOCK_MONOTONIC"):
-    now = partial(time.clock_gettime, time.CLOCK_MONOTONIC)  # time.monotonic is another clock there
 
 
 def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:
@@ -36,6 +29,10 @@ def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:
         result: Result = done.value
         return result
     raise AssertionError("a synchronous call was suspended")
+
+
+def never() -> bool:
+    return False
 
 
 def wake(sleepers: list[Callable[[], object]]) -> None:

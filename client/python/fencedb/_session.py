@@ -4,8 +4,7 @@ from __future__ import annotations
 import inspect
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
-from typing import (TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Generator, Generic,
-                    Iterator, overload)
+from typing import Any, AsyncIterator, Awaitable, Callable, Generator, Generic, Iterator, overload
 from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
@@ -14,15 +13,13 @@ from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._join import AsyncShard, Fleet, Joining, Shard, shard_for, start
 from ._lease.campaign import acquire, claim
-from ._lease.job import Calls, Job
-from ._lease.session_state import Core
+from ._lease.job import Calls
+from ._lease.session_state import SessionState
 from ._logger import describe, warn
-from ._owner import Connection, Owner, owner_of
+from ._owner import AsyncPsycopg, Connection, Owner, Psycopg, owner_of
 from ._runtime import Tasks, Threads, finish
+from ._transaction.job_steps import JobSteps
 from ._transaction.owner_calls import Ownership
-
-if TYPE_CHECKING:
-    from ._connection.connection import AsyncPsycopg, Psycopg
 
 OnOvertaken = Callable[[int], object]
 """Gets the later tick that made `Session.once` skip a job."""
@@ -31,7 +28,7 @@ OnOvertaken = Callable[[int], object]
 async def is_due(ownership: Ownership, wait: Duration | None,
                  on_overtaken: OnOvertaken | None) -> bool:
     """Acquires the key, unless the job is to be skipped."""
-    awaits = ownership.core.runtime.awaits
+    awaits = ownership.session.runtime.awaits
     if on_overtaken is not None and (not callable(on_overtaken) or not awaits
                                      and inspect.iscoroutinefunction(on_overtaken)):
         raise TypeError("on_overtaken must be a function; an async one needs AsyncSession")
@@ -75,10 +72,10 @@ class Session(Generic[Connection]):
     def __init__(self, connect: Callable[[], Connection],  # type: ignore[misc]
                  lease: Duration = 30, label: str | None = None, *,
                  max_stall: Duration | None = None) -> None:
-        self._core = Core(connect, Threads, lease, label, max_stall)
+        self._state = SessionState(connect, Threads, lease, label, max_stall)
 
     def __enter__(self) -> Session[Connection]:
-        finish(self._core.open())
+        finish(self._state.open())
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -87,7 +84,7 @@ class Session(Generic[Connection]):
     def close(self) -> None:
         """Leaves every fleet, releases every key, and closes the connections. Each call that is
         waiting for a key raises RuntimeError."""
-        finish(self._core.close())
+        finish(self._state.close())
 
     def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
                 max_hold: Duration | None = None) -> Owner[Connection]:
@@ -106,7 +103,7 @@ class Session(Generic[Connection]):
             ConnectionLost: if the database is still unreachable after `wait`. Without a limit on
                 `wait`, at once if the session has never been able to connect.
         """
-        ownership = Ownership(self._core, namespace, key, max_hold)
+        ownership = Ownership(self._state, namespace, key, max_hold)
         finish(acquire(ownership, seconds("wait", wait)))
         return owner_of(Owner, ownership)
 
@@ -127,7 +124,7 @@ class Session(Generic[Connection]):
         Raises:
             Refused: unless the epoch is above the key's.
         """
-        ownership = Ownership(self._core, namespace, key, max_hold)
+        ownership = Ownership(self._state, namespace, key, max_hold)
         finish(claim(ownership, integer("epoch", epoch), writer))
         return owner_of(Owner, ownership)
 
@@ -158,8 +155,8 @@ class Session(Generic[Connection]):
             FenceError: if the block ends normally, but the job's last transaction did not commit.
             SetupError: for `min_interval`, if the database's Fence is older than 0.4.
         """
-        job = Job(Calls(*schedule(tick, min_interval)))
-        ownership = Ownership(self._core, namespace, key, max_hold, job)
+        job = JobSteps(Calls(*schedule(tick, min_interval)))
+        ownership = Ownership(self._state, namespace, key, max_hold, job)
         if finish(is_due(ownership, wait, on_overtaken)):
             with owner_of(Owner, ownership) as owner:
                 yield owner
@@ -195,7 +192,7 @@ class Session(Generic[Connection]):
             SetupError: if the oldest member has another number of shards, the database's Fence is
                 older than 0.3, or Citus distributes the database.
         """
-        member = Member(self._core, namespace, shards, work, drain, warmup,
+        member = Member(self._state, namespace, shards, work, drain, warmup,
                         partial(shard_for, Shard))
         finish(start(member))
         return Fleet(member)
@@ -212,7 +209,7 @@ class Session(Generic[Connection]):
         Raises:
             SetupError: if the fleet has another number of shards.
         """
-        return finish(locate(self._core, namespace, shards, key))
+        return finish(locate(self._state, namespace, shards, key))
 
 
 class Acquiring(Generic[Connection]):
@@ -257,10 +254,10 @@ class AsyncSession(Generic[Connection]):
     def __init__(self, connect: Callable[[], Awaitable[Connection]],  # type: ignore[misc]
                  lease: Duration = 30, label: str | None = None, *,
                  max_stall: Duration | None = None) -> None:
-        self._core = Core(connect, Tasks, lease, label, max_stall)
+        self._state = SessionState(connect, Tasks, lease, label, max_stall)
 
     async def __aenter__(self) -> AsyncSession[Connection]:
-        await self._core.open()
+        await self._state.open()
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -268,18 +265,18 @@ class AsyncSession(Generic[Connection]):
 
     async def close(self) -> None:
         """`Session.close` for asyncio."""
-        await self._core.close()
+        await self._state.close()
 
     def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
                 max_hold: Duration | None = None) -> Acquiring[Connection]:
         """`Session.acquire` for asyncio. Await the result, or use it in `async with`."""
-        ownership = Ownership(self._core, namespace, key, max_hold)
+        ownership = Ownership(self._state, namespace, key, max_hold)
         return Acquiring(ownership, lambda: acquire(ownership, seconds("wait", wait)))
 
     def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
               writer: str | UUID | None = None) -> Acquiring[Connection]:
         """`Session.claim` for asyncio. Await the result, or use it in `async with`."""
-        ownership = Ownership(self._core, namespace, key, max_hold)
+        ownership = Ownership(self._state, namespace, key, max_hold)
         return Acquiring(ownership, lambda: claim(ownership, integer("epoch", epoch), writer))
 
     @asynccontextmanager
@@ -288,8 +285,8 @@ class AsyncSession(Generic[Connection]):
                    min_interval: Duration | None = None, on_overtaken: OnOvertaken | None = None
                    ) -> AsyncIterator[AsyncOwner[Connection] | None]:
         """`Session.once` for asyncio. `on_overtaken` may be an async function."""
-        job = Job(Calls(*schedule(tick, min_interval)))
-        ownership = Ownership(self._core, namespace, key, max_hold, job)
+        job = JobSteps(Calls(*schedule(tick, min_interval)))
+        ownership = Ownership(self._state, namespace, key, max_hold, job)
         if await is_due(ownership, wait, on_overtaken):
             async with owner_of(AsyncOwner, ownership) as owner:
                 yield owner
@@ -306,9 +303,9 @@ class AsyncSession(Generic[Connection]):
                 task is cancelled if it outlasts the drain, or if the shard is lost by a stall. An
                 error is handled as in `Session.join`.
         """
-        return Joining(Member(self._core, namespace, shards, work, drain, warmup,
+        return Joining(Member(self._state, namespace, shards, work, drain, warmup,
                               partial(shard_for, AsyncShard)))
 
     async def locate(self, namespace: str, shards: int, key: Key) -> str | None:
         """`Session.locate` for asyncio."""
-        return await locate(self._core, namespace, shards, key)
+        return await locate(self._state, namespace, shards, key)

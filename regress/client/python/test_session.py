@@ -32,12 +32,12 @@ async def test_the_transactions_of_two_owners_can_be_nested(open_session, databa
 async def test_releases_are_retried_after_the_background_has_found_nothing_to_do(open_session,
                                                                                  database):
     async with open_session() as session:
-        owner, keeper = await session.acquire("bank", 1), session._core.keeper
-        keeper.resigner.queue(who := ("bank", "2", OTHER))
-        keeper.resigner.start()
-        del keeper.resigner.pending[who]  # as when another task has sent it meanwhile
+        owner, releases = await session.acquire("bank", 1), session._state.releases
+        releases.queue(who := ("bank", "2", OTHER))
+        releases.start()
+        del releases.pending[who]  # as when another task has sent it meanwhile
         await asyncio.sleep(0)
-        await keeper.give_up(owner._lease, at_once=False)
+        await session._state.give_up(owner._lease, at_once=False)
         await asyncio.to_thread(wait_until, lambda: not leases(database))
 
 

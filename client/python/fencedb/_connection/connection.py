@@ -1,27 +1,15 @@
-"""One connection of the session's own. _sqlite.py and _postgresql.py have the two kinds."""
+"""One connection of the session's own. sqlite.py and postgresql.py have the two kinds."""
 from __future__ import annotations
 
 import sys
 from contextlib import nullcontext
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Sequence
+from typing import Any, ContextManager, Sequence
 
+from .._runtime import never
+from .deadline import GiveUp
 from .statements import Sql
 
-if TYPE_CHECKING:
-    import psycopg
-
-    # psycopg's connect is generic in its rows, and mypy infers no type for them if the function is
-    # passed without being called. So whatever takes a `connect` has a second overload for these.
-    # A class's own type variable cannot stand for them, which its __init__ has to ignore.
-    Psycopg = psycopg.Connection[tuple[Any, ...]]
-    AsyncPsycopg = psycopg.AsyncConnection[tuple[Any, ...]]
-
-GiveUp = Callable[[], object]
 ENDED = "the transaction has already ended; do not commit it, roll it back or ignore its errors"
-
-
-def never() -> bool:
-    return False
 
 
 def is_a(db: object, module: str, *names: str) -> bool:

@@ -1,15 +1,16 @@
 """Opens a session's connections with the application's `connect`."""
-from __future__ import annotations
-
 import inspect
 import math
 from contextlib import suppress
 from typing import Any, Callable
 
-from .._errors import ConnectionLost, is_disconnect
-from .._runtime import Runtime, Threads, now, wake
-from .connection import Connection, GiveUp, is_a
+from .._clock import now
+from .._errors import ConnectionLost
+from .._runtime import Runtime, Threads, never, wake
+from .connection import Connection, is_a
+from .deadline import GiveUp
 from .postgresql import discard
+from .transient_errors import is_disconnect
 
 SHORTEST_PAUSE, LONGEST_PAUSE = 0.05, 1.0  # seconds after a failed attempt
 
@@ -50,7 +51,7 @@ class Dialer:
             if began > asked_at:  # callers that waited together share one attempt
                 raise type(error)(str(error))
             while now() < self.next_at and not give_up():
-                await self.runtime.sleep(min(self.next_at - now(), 0.05), [], bool)
+                await self.runtime.sleep(min(self.next_at - now(), 0.05), [], never)
             return await self.attempt(connection, limit, give_up)
         finally:
             self.gate.leave()
@@ -59,7 +60,7 @@ class Dialer:
         """A lease cannot wait for a pause or an attempt that hangs. Renewals pace themselves."""
         entered = await self.gate.enter(min(limit / 2, LONGEST_PAUSE))
         try:
-            await self.attempt(connection, limit, bool)
+            await self.attempt(connection, limit, never)
         finally:
             if entered:
                 self.gate.leave()

@@ -4,18 +4,20 @@ from __future__ import annotations
 import gc
 import threading
 import weakref
-from typing import Any, Awaitable, Callable, Sequence, TypeVar
+from typing import Any, Awaitable, Callable, Sequence
 
-from .._errors import ConnectionLost, Locked, is_locked, is_passing
-from .._logger import Outage
-from .._runtime import Runtime, now
-from .connection import Connection, GiveUp, first, never
+from .._clock import now
+from .._errors import ConnectionLost, Locked
+from .._runtime import Result, Runtime, never
+from .connection import Connection, first
+from .deadline import GiveUp
 from .dial import Dialer
+from .outage import Outage
 from .postgresql import PostgresConnection
 from .sqlite import SqliteConnection
 from .statements import Sql
+from .transient_errors import is_locked, is_transient
 
-Result = TypeVar("Result")
 # For each SQLite file, a test of whether this thread has a transaction open that may be writing it.
 writing = threading.local()
 MOST_SPARE = 2  # connections that stay open after a burst of transactions
@@ -26,7 +28,7 @@ async def twice(call: Callable[[], Awaitable[Result]]) -> Result:
     try:
         return await call()
     except ConnectionLost as error:
-        if not is_passing(error):
+        if not is_transient(error):
             raise
     return await call()
 
@@ -36,8 +38,8 @@ class Pool:
     the session is for a `single` key. sqlite3 binds a connection to its thread, so each has one."""
 
     def __init__(self, connect: Callable[[], Any], runtime: Runtime, single: bool,
-                 patience: float) -> None:
-        self.runtime, self.single, self.patience = runtime, single, patience
+                 deadline: float) -> None:
+        self.runtime, self.single, self.deadline = runtime, single, deadline
         self.main: Connection = PostgresConnection(runtime)
         self.renewing: Connection = PostgresConnection(runtime)
         self.dialer = Dialer(connect, runtime, (self.main, self.renewing))
@@ -59,7 +61,7 @@ class Pool:
     async def open(self, asked_at: float, give_up: GiveUp) -> None:
         """Opens both connections, so that an owner never lacks one to renew on."""
         try:
-            if not self.sqlite and not await self.dialer.open(self.renewing, self.patience, give_up,
+            if not self.sqlite and not await self.dialer.open(self.renewing, self.deadline, give_up,
                                                               asked_at):
                 self.sqlite = True
                 self.renewing = self.create()  # the thread that renews opens it
@@ -87,7 +89,7 @@ class Pool:
                    lend: bool = False, spare: bool = False) -> Connection:
         """Returns an open connection, to `give` back. After an error, nothing was sent. To `lend`
         is for a transaction, and `spare` for a call that must not hold up those on `main`."""
-        connection, limit, asked_at = None, limit or self.patience, now()
+        connection, limit, asked_at = None, limit or self.deadline, now()
         if self.sqlite:
             if not (connection := getattr(self.local, "connection", None)):
                 connection = self.local.connection = self.create()
@@ -150,7 +152,7 @@ class Pool:
     async def run(self, connection: Connection, query: Sql, values: Sequence[object],
                   limit: float = 0, give_up: GiveUp = never) -> Any:
         try:
-            return await connection.run(query, values, limit or self.patience, give_up)
+            return await connection.run(query, values, limit or self.deadline, give_up)
         except Exception as error:
             if not query.writes or (advice := self.advised(error)) is error:
                 raise

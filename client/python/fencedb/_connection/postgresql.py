@@ -6,13 +6,13 @@ import sys
 from contextlib import suppress
 from typing import Any, Sequence
 
-from .._errors import (ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed, is_disconnect,
-                       refusal_in, sqlstate)
+from .._errors import ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed
 from .._logger import escape, warn_once
-from .._runtime import Runtime, now
+from .._runtime import Runtime, never
 from . import statements as sql
-from .connection import ENDED, Connection, GiveUp, never
-from .statements import Sql
+from .connection import ENDED, Connection
+from .deadline import GiveUp, await_reply
+from .transient_errors import is_disconnect, refusal_in, sqlstate
 
 INSTALL = "install the server package postgresql-MAJOR-fence"
 MISSING = ("Fence is not in this database; check the database's name. To add Fence,"
@@ -28,7 +28,7 @@ IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
 FATAL_ERROR, PIPELINE_SYNC = 7, 10  # libpq's result status
 CANNOT_EVICT = "01Z01"
-Statement = tuple[Sql, Sequence[object]]
+Statement = tuple[sql.Sql, Sequence[object]]
 
 
 async def discard(runtime: Runtime, db: Any) -> None:
@@ -81,7 +81,7 @@ class PostgresConnection(Connection):
         if self.db.pgconn.transaction_status != IDLE:
             await self.close()
 
-    async def run(self, query: Sql, values: Sequence[object], limit: float,
+    async def run(self, query: sql.Sql, values: Sequence[object], limit: float,
                   give_up: GiveUp = never, after: Statement | None = None) -> Any:
         """`after` is a statement that is sent first, in the same round trip."""
         self.unconfirmed = False
@@ -113,7 +113,7 @@ class PostgresConnection(Connection):
             await self.close()
         raise converted  # outside the handler, because the driver's error can quote the writer
 
-    def convert(self, error: Exception, query: Sql, values: Sequence[object]) -> Exception:
+    def convert(self, error: Exception, query: sql.Sql, values: Sequence[object]) -> Exception:
         state = sqlstate(error)
         if isinstance(error, FenceError):
             return error
@@ -127,7 +127,7 @@ class PostgresConnection(Connection):
             return SetupError(SETUP[state].format(escape(f" '{values[0]}'") if values else ""))
         return refusal_in(error) or error
 
-    async def run_beside_application(self, query: Sql, values: Sequence[object], limit: float,
+    async def run_beside_application(self, query: sql.Sql, values: Sequence[object], limit: float,
                                      give_up: GiveUp) -> Any:
         db, result = self.db, self.runtime.result
         if db.pgconn.pipeline_status:  # only psycopg knows which replies are outstanding
@@ -140,7 +140,7 @@ class PostgresConnection(Connection):
         finally:
             db.lock.release()
 
-    async def exchange_two(self, first: Statement, query: Sql, values: Sequence[object],
+    async def exchange_two(self, first: Statement, query: sql.Sql, values: Sequence[object],
                            limit: float, give_up: GiveUp) -> Any:
         """Both precede one Sync, so the server skips the query if the first statement fails, and a
         pooler gives both to one backend."""
@@ -161,13 +161,13 @@ class PostgresConnection(Connection):
             except psycopg.OperationalError:  # replies are outstanding, which `settle` cannot read
                 pgconn.finish()
 
-    async def exchange(self, query: Sql, values: Sequence[object], limit: float,
+    async def exchange(self, query: sql.Sql, values: Sequence[object], limit: float,
                        give_up: GiveUp) -> Any:
         self.send(query, values)
         self.result = await self.receive(limit, give_up)
         return None if query is sql.APPEND else self.rows_of(self.result)
 
-    def send(self, query: Sql, values: Sequence[object]) -> None:
+    def send(self, query: sql.Sql, values: Sequence[object]) -> None:
         binary = [type(value) is bytes for value in values]
         self.db.pgconn.send_query_params(
             query.numbered.encode(),
@@ -191,12 +191,7 @@ class PostgresConnection(Connection):
         pgconn, last, error = self.db.pgconn, None, None
         assert self.sock
         while replies:
-            while (unsent := pgconn.flush()) or pgconn.is_busy():
-                end = now() + limit
-                while not await self.runtime.ready(self.sock, bool(unsent), min(limit, 0.25)):
-                    if now() >= end or give_up():
-                        raise ConnectionLost("the database did not answer in time")
-                pgconn.consume_input()
+            await await_reply(self.runtime, pgconn, self.sock, limit, give_up)
             if (result := pgconn.get_result()) is None:
                 replies -= 1
             elif result.status == FATAL_ERROR and not error:

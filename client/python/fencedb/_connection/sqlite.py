@@ -5,11 +5,13 @@ import threading
 from contextlib import closing, contextmanager, suppress
 from typing import Any, Iterator, Sequence
 
-from .._errors import SetupError, refusal_in
+from .._errors import SetupError
 from .._extension import load
+from .._runtime import never
 from . import statements as sql
-from .connection import Connection, GiveUp, never
-from .statements import Sql
+from .connection import Connection
+from .deadline import GiveUp
+from .transient_errors import refusal_in
 
 unlockable: set[str] = set()  # files on which this process has inherited a connection in use
 
@@ -64,7 +66,7 @@ class SqliteConnection(Connection):
             if self.db:
                 self.db.execute(f"PRAGMA busy_timeout = {self.timeout_ms}").fetchall()
 
-    async def run(self, query: Sql, values: Sequence[object], limit: float,
+    async def run(self, query: sql.Sql, values: Sequence[object], limit: float,
                   give_up: GiveUp = never) -> Any:
         rows, total = [], 0
         try:

@@ -1,6 +1,4 @@
 """The client's statements, in SQLite's spelling and in PostgreSQL's."""
-from __future__ import annotations
-
 import re
 from typing import Any, Awaitable, Callable
 
@@ -102,9 +100,6 @@ ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_curr
 SAME_TRANSACTION = Read("", "SELECT CASE WHEN txid_current() = ? THEN '0'"
                             " ELSE 'the transaction of fencedb has ended early' END::int8")
 SAVEPOINT, RELEASE_SAVEPOINT = Sql("SAVEPOINT fence_owner"), Sql("RELEASE fence_owner")
-# Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
-CANCEL = Read("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
-              " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")
 # What the owner's open transaction waits for. After SET ROLE, only its locks may be visible.
 WAITS_FOR = Read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 0"
                  " THEN ' waits for a lock of process ' || array_to_string(blockers, ' or ')"

@@ -2,26 +2,23 @@
 from __future__ import annotations
 
 import math
-import random
-from typing import AsyncIterator
 
+from .._clock import now
 from .._connection import statements as sql
-from .._errors import Locked, is_locked, is_misconfigured, is_passing
-from .._lease.campaign import try_once
+from .._connection.transient_errors import is_locked, is_misconfigured, is_transient
+from .._errors import Locked
 from .._lease.session_state import all_sessions
 from .._lease.states import State
-from .._runtime import now
-from .._transaction.owner_calls import Ownership
-from .drain import Drainer
+from .drain import Drain
 from .member import Member, MemberState
 from .roster import Roster, read
-from .shard import Tenure
+from .shard import HeldShard
 from .shard_work import Workers
 
 
 class Balancer:
-    def __init__(self, member: Member, drainer: Drainer) -> None:
-        self.member, self.drainer, self.workers = member, drainer, Workers(member)
+    def __init__(self, member: Member, drain: Drain) -> None:
+        self.member, self.drain, self.workers = member, drain, Workers(member)
         self.polled_on: object = None  # the driver's connection, on PostgreSQL
 
     async def run(self, first: Roster | None) -> None:
@@ -31,7 +28,7 @@ class Balancer:
                 await self.keep_polling(first)
         finally:
             member.start_leaving()
-            await self.drainer.settle()  # a poll may have won a key since the drainer last did
+            await self.drain.settle()  # a poll may have won a key since the drain last did
             member.advance(MemberState.POLLS_ENDED)
 
     async def await_database(self) -> Roster | None:
@@ -76,13 +73,13 @@ class Balancer:
         before, self.polled_on = self.polled_on, member.pool.main.db
         if member.key and self.polled_on is not before:
             shards = [one.lease for one in list(member.held.values())]
-            member.core.keeper.hurry([member.key, *shards])
+            member.session.renewal.hurry([member.key, *shards])
 
     def outlast(self, error: Exception) -> None:
         member = self.member
         if member.must_leave() or isinstance(error, Locked) or is_locked(error):
             return
-        if is_passing(error) or member.key and is_misconfigured(error):
+        if is_transient(error) or member.key and is_misconfigured(error):
             member.pool.outage.report(f"poll {member.name}", error)
         else:
             member.fail(error)
@@ -96,66 +93,36 @@ class Balancer:
         """Acts on one poll, until the next one is `due`."""
         member, members, key = self.member, roster.members, self.member.key
         if not key or key.loss() or (me := (key.me[1], key.me[2])) not in members:
-            return await self.enter(roster, due)
+            return await member.take_member_key(roster, due)
         quota = math.ceil((member.shards - members.index(me)) / len(members))
         before, member.quota = member.quota, quota
         if before is None:  # two polls must agree
             return
         least, most = sorted((quota, before))
         active = member.active()
-        for tenure in active[most:]:
-            tenure.stop()
+        for shard in active[most:]:
+            shard.stop()
         if (count := least - len(active) - self.awaiting_release()) > 0:
             await self.take(count, due)
 
     def awaiting_release(self) -> int:
         """Former shards keep their places until they are free, or members would swap shards."""
-        pending = self.member.core.keeper.resigner.pending
-        return sum(one.state is not State.RELEASED or one.me in pending
+        releases = self.member.session.releases
+        return sum(one.state is not State.RELEASED or releases.is_releasing(one)
                    for one in self.member.former())
-
-    async def enter(self, roster: Roster, due: float) -> None:
-        """Takes a member key."""
-        member = self.member
-        member.quota = None
-        slots = set(roster.free(2 * len(roster.members) + 16, f"member/{member.shards}/"))
-        former = set()
-        if key := member.key:
-            # On SQLite, a transaction could hold the release up.
-            await member.core.keeper.give_up(key, at_once=not member.pool.sqlite)
-            if key.name[1] not in roster.labels or key.me[1:3] in roster.members:
-                former.add(key.name[1])
-        async for ownership in self.win(slots | former, former, 1, due):
-            member.key = ownership.lease
 
     async def take(self, count: int, due: float) -> None:
         """Takes up to `count` free shards."""
         member = self.member
         free = set((await self.read(sql.OWNERS)).free(member.shards))
         keys = free - self.held_in_process() - self.workers.paused()
-        async for ownership in self.win(keys, {one.name[1] for one in member.former()}, count, due):
-            self.workers.begin(Tenure(ownership, member.shards, member.turns, member.watchers))
+        former = {one.name[1] for one in member.former()}
+        async for ownership in member.win(keys, former, count, due):
+            self.workers.begin(HeldShard(ownership, member.shards, member.turns, member.watchers))
 
     def held_in_process(self) -> set[str]:
         """A lost shard is free at once, but its work may still run."""
         place, namespace = self.member.pool.place, self.member.namespace
-        return {str(number) for core in all_sessions() if core.pool.place == place
-                for member in list(core.members) if member.namespace == namespace
+        return {str(number) for session in all_sessions() if session.pool.place == place
+                for member in list(session.members) if member.namespace == namespace
                 for number in list(member.held)}
-
-    async def win(self, keys: set[str], former: set[str], count: int,
-                  due: float) -> AsyncIterator[Ownership]:
-        """Yields up to `count` of these keys, former ones first. It tries one even when late."""
-        # Not the module's generator, which the application may seed alike in each process.
-        generator = random.Random()
-        for key in sorted(keys, key=lambda key: (key not in former, generator.random())):
-            if self.member.must_leave():
-                return
-            ownership = Ownership(self.member.core, self.member.namespace, key)
-            ownership.lease.standing = True
-            ownership.lease.clock.is_idle = lambda: True  # a member key has no work
-            if await try_once(ownership, self.member.must_leave):
-                count -= 1
-                yield ownership
-            if not count or now() >= due:
-                return

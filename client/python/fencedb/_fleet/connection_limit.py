@@ -1,36 +1,29 @@
 """Limits how many transactions of a fleet are open at once, and so its connections."""
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Protocol
 
+from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import first
 from .._connection.pool import Pool
 from .._lease.states import Lease
 from .._logger import LONG_WAIT, describe, warn
-from .._runtime import now, wake
+from .._runtime import wake
+from .._transaction.owner_calls import Ownership
 
 last_turn: ContextVar[object] = ContextVar("fencedb_turn", default=object())
 
 
-class Taker(Protocol):
-    lease: Lease
-
-    def cut(self) -> None: ...
-
-
-class Turns:
+class ConnectionLimit:
     """First come, first served.
 
     Each taker maps to the token of its turn, or to None if it needs none."""
 
     def __init__(self, pool: Pool, name: str) -> None:
         self.pool, self.runtime, self.name = pool, pool.runtime, name
-        self.holders: dict[Taker, object] = {}
-        self.line: dict[Taker, object] = {}
+        self.holders: dict[Ownership, object] = {}
+        self.line: dict[Ownership, object] = {}
         self.told = False  # of a long wait, since the line was last empty
         self.lock = threading.RLock()
 
@@ -40,7 +33,7 @@ class Turns:
         the engine is known only later."""
         return 1 if self.pool.sqlite else 2
 
-    async def take(self, taker: Taker) -> None:
+    async def take(self, taker: Ownership) -> None:
         """Raises the taker's loss. Call `give` afterwards, also after an error."""
         lease, tell_at = taker.lease, now() + LONG_WAIT
         lease.require()
@@ -53,13 +46,13 @@ class Turns:
             self.pass_on()
         while taker not in self.holders:
             lease.require()
-            with lease.clock.waiting():  # if anything hangs, it is another transaction
+            with lease.progress.waiting():  # if anything hangs, it is another transaction
                 if now() >= tell_at:
                     await self.tell(taker)
                 await self.runtime.sleep(1, lease.sleepers,
                                          lambda: taker in self.holders or lease.error)
 
-    async def tell(self, taker: Taker) -> None:
+    async def tell(self, taker: Ownership) -> None:
         with self.lock:
             if self.told or taker not in self.line:
                 return
@@ -78,7 +71,7 @@ class Turns:
                 row = first(await self.pool.call(sql.WAITS_FOR, holder.name, waiter.loss))
         return f"one is used for {describe(*holder.name)}" + (f", where {row[0]}" if row else "")
 
-    def give(self, taker: Taker) -> None:
+    def give(self, taker: Ownership) -> None:
         with self.lock:
             self.line.pop(taker, None)
             self.holders.pop(taker, None)
@@ -92,7 +85,7 @@ class Turns:
         if not self.line:
             self.told = False
 
-    def take_back(self) -> list[Taker]:
+    def take_back(self) -> list[Ownership]:
         """Ends the transactions whose keys are gone, and returns their takers."""
         with self.lock:
             ended = [one for one in self.holders if one.lease.error]

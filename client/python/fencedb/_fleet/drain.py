@@ -1,23 +1,22 @@
 """Ends the drains of a member's shards, and then the membership.
 
 It only queues its releases, so that neither a silent database nor a transaction holds it up."""
-from __future__ import annotations
-
 import math
 from functools import partial
-from typing import Any
 
+from .._clock import now
 from .._errors import Refused
 from .._logger import warn
-from .._runtime import now
+from .._runtime import never
+from .._transaction.owner_calls import Ownership
 from .member import Member, MemberState
-from .shard import Tenure
+from .shard import HeldShard
 
 
-class Drainer:
+class Drain:
     def __init__(self, member: Member) -> None:
-        self.member, self.core = member, member.core
-        self.overdue: list[Any] = []  # ownerships whose transactions have outlasted their shards
+        self.member, self.session = member, member.session
+        self.overdue: list[Ownership] = []  # whose transactions have outlasted their shards
 
     async def run(self) -> None:
         member = self.member
@@ -33,75 +32,74 @@ class Drainer:
         finally:  # also if the end of asyncio.run cancels this task
             member.advance(MemberState.DRAINS_ENDED)
             await self.settle()
-            self.core.members.discard(member)
+            self.session.members.discard(member)
             member.advance(MemberState.LEFT)
 
     def next_at(self) -> float:
         return min(map(self.due_at, list(self.member.held.values())), default=math.inf)
 
-    def due_at(self, tenure: Tenure) -> float:
+    def due_at(self, shard: HeldShard) -> float:
         """When `settle` must next act on this shard."""
-        if tenure.stopped_at == math.inf:
-            return 0 if self.member.is_leaving() or tenure.lease.error else math.inf
-        return tenure.stopped_at + self.drain_of(tenure) if self.waits_for(tenure) else 0
+        if shard.stopped_at == math.inf:
+            return 0 if self.member.is_leaving() or shard.lease.error else math.inf
+        return shard.stopped_at + self.drain_of(shard) if self.waits_for(shard) else 0
 
-    def drain_of(self, tenure: Tenure) -> float:
+    def drain_of(self, shard: HeldShard) -> float:
         """A stalled shard is lost with a quarter of its lease left, and is to be taken again within
         that time, which includes a poll."""
-        stalled = tenure.lease.lost and tenure.lease.clock.stalled
-        return min(self.member.drain, self.core.seconds / 8 if stalled else math.inf)
+        stalled = shard.lease.lost and shard.lease.progress.stalled
+        return min(self.member.drain, self.session.seconds / 8 if stalled else math.inf)
 
-    def waits_for(self, tenure: Tenure) -> bool:
-        return bool(tenure.users) and self.member.state < MemberState.DRAINS_ENDED
+    def waits_for(self, shard: HeldShard) -> bool:
+        return bool(shard.users) and self.member.state < MemberState.DRAINS_ENDED
 
     async def settle(self) -> None:
         """Stops the shards that must stop, and queues the releases that are due, in their order.
         Two threads may be in it at once."""
-        member, keeper = self.member, self.core.keeper
-        release = partial(keeper.give_up, at_once=False)
-        leaving, tenures = member.is_leaving(), list(member.held.values())
+        member, release = self.member, partial(self.session.give_up, at_once=False)
+        leaving, shards = member.is_leaving(), list(member.held.values())
         if leaving and member.key:
             await release(member.key)
-        for tenure in tenures:
-            if leaving or tenure.lease.loss():
-                tenure.stop()
-        for tenure in tenures:
-            drained = tenure.stopped_at < math.inf and now() >= self.due_at(tenure)
-            if drained or tenure.lease.error:
-                await release(tenure.lease)
-            if tenure.lease.lost and tenure.lease.clock.stalled and not tenure.stall_handled:
-                self.handle_stall(tenure)
-            if drained and member.held.pop(tenure.number, None) is tenure:
-                self.end_work(tenure)
+        for shard in shards:
+            if leaving or shard.lease.loss():
+                shard.stop()
+        for shard in shards:
+            drained = shard.stopped_at < math.inf and now() >= self.due_at(shard)
+            if drained or shard.lease.error:
+                await release(shard.lease)
+            if shard.lease.lost and shard.lease.progress.stalled and not shard.stall_handled:
+                self.handle_stall(shard)
+            if drained and member.held.pop(shard.number, None) is shard:
+                self.end_work(shard)
         self.overdue = [one for one in self.overdue + member.turns.take_back() if one.connection]
-        keeper.resigner.start()  # their cuts have queued a Cancel each
+        self.session.releases.start()  # their cuts have queued a Cancel each
 
-    def handle_stall(self, tenure: Tenure) -> None:
+    def handle_stall(self, shard: HeldShard) -> None:
         """The quotas give the shard back to this member, so one that cannot serve it must leave."""
-        tenure.stall_handled = True
-        if tenure.task:
-            tenure.task.cancel()
-        if any(one.number == tenure.number and one is not tenure
+        shard.stall_handled = True
+        if shard.task:
+            shard.task.cancel()
+        if any(one.number == shard.number and one is not shard
                for one in list(self.member.working)):
-            self.member.fail(Refused(f"the work of shard {tenure.number} stalled while its earlier"
+            self.member.fail(Refused(f"the work of shard {shard.number} stalled while its earlier"
                                      " work still runs; restart the process"))
 
-    def end_work(self, tenure: Tenure) -> None:
-        drain = self.drain_of(tenure)
-        if self.waits_for(tenure) and now() >= tenure.stopped_at + drain:
+    def end_work(self, shard: HeldShard) -> None:
+        drain = self.drain_of(shard)
+        if self.waits_for(shard) and now() >= shard.stopped_at + drain:
             warn("released shard %s of %s, whose work or admissions did not end within its drain"
-                 " of %s s", tenure.number, self.member.name, f"{drain:g}")
-        if tenure.task:
-            tenure.task.cancel()
+                 " of %s s", shard.number, self.member.name, f"{drain:g}")
+        if shard.task:
+            shard.task.cancel()
 
     async def await_releases(self) -> None:
         """After one failure, or behind a transaction on SQLite, they are left to the background."""
-        member, resigner, queued = self.member, self.core.keeper.resigner, None
-        while now() < resigner.until and not (member.pool.sqlite and self.overdue):
+        member, releases, queued = self.member, self.session.releases, None
+        while now() < releases.until and not (member.pool.sqlite and self.overdue):
             if member.state is MemberState.POLLS_ENDED and queued is None:
-                queued = list(resigner.pending)
-            if queued is not None and not any(who in resigner.pending for who in queued):
+                queued = list(releases.pending)
+            if queued is not None and not any(one in releases.pending for one in queued):
                 return
-            if resigner.failure:
-                return member.pool.outage.report(f"leave {member.name}", resigner.failure)
-            await member.runtime.sleep(0.01, [], bool)
+            if releases.failure:
+                return member.pool.outage.report(f"leave {member.name}", releases.failure)
+            await member.runtime.sleep(0.01, [], never)

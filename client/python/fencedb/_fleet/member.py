@@ -1,22 +1,29 @@
-"""One member of a fleet: its state, and what it holds. docs/guide/fleets.md has its rules.
+"""One member of a fleet: how it joins, takes its member key and leaves, and what it holds.
 
-Two threads or tasks act on it. The Balancer takes and stops shards, and the Drainer releases them.
+Two threads or tasks act on it. The Balancer takes and stops shards, and the Drain releases them.
 The work of each shard has a further one."""
 from __future__ import annotations
 
 import inspect
+import random
 from enum import IntEnum, auto
-from typing import Any, Callable
+from typing import Any, AsyncIterator, Callable
 
-from .._arguments import Duration, fleet_namespace, seconds, shard_count
-from .._errors import is_passing
-from .._lease.session_state import Core
+from .._arguments import Duration, seconds, shard_count, short_text
+from .._clock import now
+from .._connection import statements as sql
+from .._connection.pool import twice
+from .._connection.transient_errors import is_transient
+from .._errors import SetupError
+from .._lease.campaign import try_once
+from .._lease.session_state import SessionState
 from .._lease.states import Lease
 from .._logger import escape, logger, summary
 from .._runtime import wake
-from .connection_limit import Turns
-from .roster import Roster, read_first
-from .shard import Tenure
+from .._transaction.owner_calls import Ownership
+from .connection_limit import ConnectionLimit
+from .roster import Roster, read
+from .shard import HeldShard
 
 LONGEST_INTERVAL = 1.0  # seconds between polls
 WRONG_WORK = ("work must be an async function in an AsyncSession, and a plain one in a Session;"
@@ -35,22 +42,24 @@ class MemberState(IntEnum):
 
 
 class Member:
-    def __init__(self, core: Core, namespace: str, shards: int, work: Callable[[Any], Any] | None,
-                 drain: Duration, warmup: Duration, shard_for: Callable[[Tenure], Any]) -> None:
+    def __init__(self, session: SessionState, namespace: str, shards: int,
+                 work: Callable[[Any], Any] | None, drain: Duration, warmup: Duration,
+                 shard_for: Callable[[HeldShard], Any]) -> None:
+        self.session, self.runtime = session, session.runtime
         if work is not None and (not callable(work) or inspect.isgeneratorfunction(work)
                                  or inspect.isasyncgenfunction(work)
-                                 or inspect.iscoroutinefunction(work) and not core.runtime.awaits):
+                                 or inspect.iscoroutinefunction(work) and not self.runtime.awaits):
             raise TypeError(WRONG_WORK)
-        self.core, self.runtime, self.work, self.shard_for = core, core.runtime, work, shard_for
-        self.namespace, self.shards = fleet_namespace(namespace), shard_count(shards)
+        self.work, self.shard_for = work, shard_for
+        self.namespace, self.shards = short_text("namespace", namespace), shard_count(shards)
         self.drain, self.warmup = seconds("drain", drain), seconds("warmup", warmup)
         self.name = escape(f"the fleet '{namespace}'")
-        self.interval = min(core.seconds / 10, LONGEST_INTERVAL)
+        self.interval = min(session.seconds / 10, LONGEST_INTERVAL)
         self.key: Lease | None = None  # the member key
         self.quota: int | None = None  # by the previous poll, if that listed this member
-        self.held: dict[int, Tenure] = {}  # the oldest first, with those that still drain
-        self.latest: dict[int, Tenure] = {}  # of every shard that it has ever held
-        self.working: set[Tenure] = set()  # whose work still runs, even after the drain
+        self.held: dict[int, HeldShard] = {}  # the oldest first, with those that still drain
+        self.latest: dict[int, HeldShard] = {}  # of every shard that it has ever held
+        self.working: set[HeldShard] = set()  # whose work still runs, even after the drain
         self.reached = [MemberState.NEW]
         self.error: Exception | None = None  # why it leaves
         self.watchers: list[Callable[[], object]] = []  # woken when a drain may begin or end
@@ -76,31 +85,65 @@ class Member:
         try:
             roster = await self.read_first()
         except Exception as error:
-            self.core.require_open()
-            if not is_passing(error):
+            self.session.require_open()
+            if not is_transient(error):
                 raise
-            self.core.pool.outage.report(f"join {self.name}", error)
-        self.core.require_open()
-        self.pool = self.core.pool
-        self.turns = Turns(self.pool, self.name)
-        self.core.members.add(self)
+            self.session.pool.outage.report(f"join {self.name}", error)
+        self.session.require_open()
+        self.pool = self.session.pool
+        self.turns = ConnectionLimit(self.pool, self.name)
+        self.session.members.add(self)
         return roster
 
     async def read_first(self) -> Roster:
-        return await read_first(self.core, self.namespace, self.shards, self.must_leave)
+        await self.session.connect(give_up := self.must_leave)
+        pool = self.session.pool
+        if not pool.sqlite and (await twice(lambda: pool.call(sql.DISTRIBUTED, (), give_up)))[0][0]:
+            raise SetupError("a fleet cannot run on a database that Citus distributes; use shard"
+                             " spaces")
+        return await read(pool, sql.OWNERS, self.namespace, self.shards, give_up=give_up)
+
+    async def take_member_key(self, roster: Roster, due: float) -> None:
+        self.quota = None
+        slots = set(roster.free(2 * len(roster.members) + 16, f"member/{self.shards}/"))
+        former = set()
+        if key := self.key:
+            # On SQLite, a transaction could hold the release up.
+            await self.session.give_up(key, at_once=not self.pool.sqlite)
+            if key.name[1] not in roster.labels or key.me[1:3] in roster.members:
+                former.add(key.name[1])
+        async for ownership in self.win(slots | former, former, 1, due):
+            self.key = ownership.lease
+
+    async def win(self, keys: set[str], former: set[str], count: int,
+                  due: float) -> AsyncIterator[Ownership]:
+        """Yields up to `count` of these keys, former ones first. It tries one even when late."""
+        # Not the module's generator, which the application may seed alike in each process.
+        generator = random.Random()
+        for key in sorted(keys, key=lambda key: (key not in former, generator.random())):
+            if self.must_leave():
+                return
+            ownership = Ownership(self.session, self.namespace, key)
+            ownership.lease.standing = True
+            ownership.lease.progress.is_idle = lambda: True  # a member key has no work
+            if await try_once(ownership, self.must_leave):
+                count -= 1
+                yield ownership
+            if not count or now() >= due:
+                return
 
     def is_leaving(self) -> bool:
         return self.state >= MemberState.LEAVING
 
     def must_leave(self) -> bool:
         """A session is closed before it tells its members to leave."""
-        return self.is_leaving() or self.core.closed
+        return self.is_leaving() or self.session.closed
 
     def has_left(self) -> bool:
         return self.state is MemberState.LEFT
 
     def is_inherited(self) -> bool:
-        return self.core.pool is not self.pool
+        return self.session.pool is not self.pool
 
     def start_leaving(self, error: Exception | None = None) -> None:
         """It takes no lock, so a signal handler may call it."""
@@ -116,7 +159,7 @@ class Member:
     async def leave(self) -> None:
         self.start_leaving()
         me = self.runtime.me()  # work would wait for itself
-        if not self.is_inherited() and all(one.lease.clock.worker != me
+        if not self.is_inherited() and all(one.lease.progress.worker != me
                                            for one in list(self.held.values())):
             await self.until_left()
 
@@ -135,5 +178,5 @@ class Member:
         """The shards that it has lost, or whose work has failed, and that it has not won again."""
         return [one.lease for one in list(self.latest.values()) if one.lease.lost or one.failed]
 
-    def active(self) -> list[Tenure]:
+    def active(self) -> list[HeldShard]:
         return [one for one in list(self.held.values()) if not one.is_stopping()]

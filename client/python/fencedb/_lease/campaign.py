@@ -8,81 +8,117 @@ from functools import partial
 from typing import Any
 from uuid import UUID, uuid4
 
+from .._arguments import Duration, Key, key_text, seconds, text
+from .._clock import now
 from .._connection import statements as sql
-from .._connection.connection import Connection, GiveUp, first, never
+from .._connection.connection import Connection, first
+from .._connection.deadline import GiveUp
 from .._connection.pool import twice
-from .._connection.statements import Sql
+from .._connection.transient_errors import is_contention, is_locked, is_misconfigured, is_transient
 from .._errors import (ConnectionLost, Contended, Locked, Refused, SetupError, Unconfirmed,
-                       UnknownOutcome, is_contention, is_locked, is_misconfigured, is_passing)
+                       UnknownOutcome)
 from .._logger import LONG_WAIT, describe, escape, warn
-from .._runtime import now
-from .._transaction.owner_calls import Ownership
+from .._runtime import never
 from .job import Answer, Calls, Job
-from .older_jobs import PlainCalls
-from .release_queue import Resignation
-from .session_state import all_sessions, left_open
+from .older_jobs import OlderCalls
+from .release_queue import Message, Release, Resignation
+from .session_state import SessionState, all_sessions, left_open
+from .states import Lease
 
 DETAIL: dict[str, Any] = dict.fromkeys((
     "code", "namespace", "key", "asserted_epoch", "stored_epoch", "asserted_writer",
     "stored_writer", "already_stored", "deleted", "label", "remaining_ms"))
 
 
-async def claim(ownership: Ownership, epoch: int, writer: str | UUID | None) -> None:
-    core = ownership.core
-    await core.open()
-    await core.keeper.make_way()
-    me = (*ownership.lease.name, epoch, str(writer or uuid4()))
+class Candidate:
+    """The part of an owner that a campaign or a claim fills in."""
+
+    def __init__(self, session: SessionState, namespace: str, key: Key, max_hold: Duration | None,
+                 job: Job | None) -> None:
+        self.session, self.lease = session, Lease(text("namespace", namespace), key_text(key))
+        self.max_hold = seconds("max_hold", max_hold)
+        self.job = job  # under `once`, until the run is done
+        self.last = 0  # the idx at which the key's log ends
+        # An idx that is surely stored. An append in a transaction may be undone with its savepoint.
+        self.stored = 0
+
+    async def begin(self, epoch: int, writer: str, last: object, sent: float) -> None:
+        """Call when a statement that was sent at the time `sent` has won the key."""
+        session, me = self.session, (*self.lease.name, epoch, writer)
+        if now() - sent >= session.seconds / 3:
+            sent = now()  # too little of the lease may be left, or none began
+            await session.pool.ask(sql.RENEW, *me, session.renewal.lease_ms)
+        session.require_open()
+        assert session.settings
+        self.last = self.stored = int(str(last or 0))
+        # Through this reference, a held key also keeps a session alive that nothing else refers to.
+        self.lease.on_cut = self.cut
+        self.lease.begin(me, session.settings, session.runtime.me(), self.max_hold, sent)
+        session.renewal.add(self.lease)
+
+    def cut(self) -> None:
+        """Ends the owner's open transaction."""
+
+    async def give_up(self, at_once: bool = True) -> None:
+        await self.session.give_up(self.lease, at_once)
+
+
+async def claim(candidate: Candidate, epoch: int, writer: str | UUID | None) -> None:
+    session = candidate.session
+    await session.open()
+    await session.renewal.make_way()
+    me = (*candidate.lease.name, epoch, str(writer or uuid4()))
     try:
-        last, = await core.pool.ask(sql.CLAIM, *me)
-        if not core.pool.sqlite:  # a paused predecessor may have locked the key's rows
-            await core.pool.ask(sql.EVICT, *me)
-        await ownership.begin(epoch, me[3], last, sent=-math.inf)
+        last, = await session.pool.ask(sql.CLAIM, *me)
+        if not session.pool.sqlite:  # a paused predecessor may have locked the key's rows
+            await session.pool.ask(sql.EVICT, *me)
+        await candidate.begin(epoch, me[3], last, sent=-math.inf)
     except BaseException as error:
-        if isinstance(error, ConnectionLost) or not isinstance(error, Exception) or core.closed:
-            await core.keeper.resigner.resign(me)
+        if isinstance(error, ConnectionLost) or not isinstance(error, Exception) or session.closed:
+            await session.releases.submit(Release(*me))
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
 
 
-async def acquire(ownership: Ownership, wait: float, has_led: bool = False) -> Answer:
+async def acquire(candidate: Candidate, wait: float, has_led: bool = False) -> Answer:
     """Returns the last poll's answer. The key is then owned, unless the owner's job is not due."""
-    campaign = Campaign(ownership, wait, has_led)
+    campaign = Campaign(candidate, wait, has_led)
     try:
         return await campaign.run()
     except BaseException as error:
-        if ownership.lease.me:
-            await ownership.give_up()
+        if candidate.lease.me:
+            await candidate.give_up()
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
     finally:
-        if campaign.entry and not ownership.lease.me:
-            await campaign.core.keeper.resigner.resign(campaign.entry, at_once=not campaign.locked)
+        if campaign.entry and not candidate.lease.me:
+            await campaign.session.releases.submit(campaign.entry, at_once=not campaign.locked)
 
 
-async def try_once(ownership: Ownership, give_up: GiveUp) -> bool:
+async def try_once(candidate: Candidate, give_up: GiveUp) -> bool:
     """One poll, which leaves no place in the line. It waits a second for SQLite's lock."""
-    campaign = Campaign(ownership, 1, False, give_up)
+    campaign = Campaign(candidate, 1, False, give_up)
     try:
         await campaign.poll()
     except Refused as refusal:
         if not campaign.outlasts(refusal):
             raise
     finally:
-        if campaign.entry and not ownership.lease.me:
-            await campaign.core.keeper.resigner.resign(
+        if campaign.entry and not candidate.lease.me:
+            await campaign.session.releases.submit(
                 campaign.entry, at_once=campaign.answer.get("owned") is False and not give_up())
-    return bool(ownership.lease.me)
+    return bool(candidate.lease.me)
 
 
 class Campaign:
-    def __init__(self, ownership: Ownership, wait: float, has_led: bool,
+    def __init__(self, candidate: Candidate, wait: float, has_led: bool,
                  give_up: GiveUp = never) -> None:
-        self.ownership, self.core, self.pool = ownership, ownership.core, ownership.core.pool
-        self.name, self.give_up, self.has_led = ownership.lease.name, give_up, has_led
-        self.who = (*self.name, str(uuid4()))
+        self.candidate, self.give_up, self.has_led = candidate, give_up, has_led
+        self.session, self.pool = candidate.session, candidate.session.pool
+        self.name, self.who = candidate.lease.name, (*candidate.lease.name, str(uuid4()))
         self.began = now()
         self.end, self.endless = self.began + wait, wait == math.inf
         # Otherwise a mistyped address would look like a key that is never free.
-        self.awaits_database = ownership.lease.standing or not self.endless
-        self.entry: Resignation | None = None  # what the database may know of this campaign
+        self.awaits_database = candidate.lease.standing or not self.endless
+        self.entry: Message | None = None  # what the database may know of this campaign
         self.locked = False  # whether the last poll found the SQLite file locked
         self.answer: Answer = {}
 
@@ -91,7 +127,7 @@ class Campaign:
         while True:
             failure = None
             try:
-                await self.core.connect()
+                await self.session.connect()
                 if not polled:
                     await self.clear_own_traces()
                 await twice(self.poll)
@@ -103,10 +139,10 @@ class Campaign:
             except Exception as error:
                 self.locked = is_locked(error) or isinstance(error, Locked)
                 if not self.outlasts(failure := error):
-                    raise self.core.final(error)
+                    raise self.session.final(error)
             if now() >= self.end:
                 if failure and not is_contention(failure):
-                    raise self.core.final(failure)
+                    raise self.session.final(failure)
                 raise await self.contended(self.obstacle(failure))
             if failure and (isinstance(failure, ConnectionLost) or is_misconfigured(failure)):
                 self.pool.outage.report(f"ask for {describe(*self.name)}", failure)
@@ -117,8 +153,8 @@ class Campaign:
             if position != (position := self.answer.get("position", 1)):
                 moved_at = now()
             pause = min(max((now() - moved_at) / 10, 0.002 * position, 0.05 * bool(failure)), 0.5)
-            await self.core.runtime.sleep(min(pause, self.end - now()), self.core.sleepers,
-                                          lambda: self.core.closed)
+            await self.session.runtime.sleep(min(pause, self.end - now()), self.session.sleepers,
+                                             lambda: self.session.closed)
 
     def outlasts(self, error: Exception) -> bool:
         """Whether another poll follows this error, if the wait has time left."""
@@ -128,8 +164,8 @@ class Campaign:
             return bool(self.answer.get("owned"))
         if is_misconfigured(error):
             return self.has_led
-        return is_contention(error) or is_passing(error) and bool(
-            self.core.terms or self.awaits_database)
+        return is_contention(error) or is_transient(error) and bool(
+            self.session.settings or self.awaits_database)
 
     def obstacle(self, failure: Exception | None) -> str:
         if self.locked:
@@ -145,9 +181,9 @@ class Campaign:
         return "another caller is ahead"
 
     async def poll(self) -> None:
-        await self.core.keeper.make_way()
+        await self.session.renewal.make_way()
         connection = await self.pool.take(0, self.give_up)
-        sent, self.answer, job = now(), {}, self.ownership.job
+        sent, self.answer, job = now(), {}, self.candidate.job
         try:
             with connection.waiting_at_most(max(self.end - sent, 0) or None):
                 answer = await (self.once(connection, job) if job else self.campaign(connection))
@@ -155,18 +191,18 @@ class Campaign:
             await self.pool.give(connection)
         self.locked, self.answer = False, answer
         self.pool.outage.end()
-        if (answer.get("failover") and self.ownership.lease.standing
+        if (answer.get("failover") and self.candidate.lease.standing
                 and now() >= self.pool.outage.failover_told_until):
             self.pool.outage.failover_told_until = now() + answer["remaining_ms"] / 1000 + 1
             warn("waiting for %s: %s", describe(*self.name), self.obstacle(None))
         if answer["owned"]:
-            await self.ownership.begin(int(answer["epoch"]), answer.get("writer", self.who[2]),
+            await self.candidate.begin(int(answer["epoch"]), answer.get("writer", self.who[2]),
                                        answer["last"], sent)
 
-    async def ask(self, connection: Connection, query: Sql, *values: object) -> Any:
+    async def ask(self, connection: Connection, query: sql.Sql, *values: object) -> Any:
         entry = self.entry
         if query.writes and connection.has_line:
-            self.entry = self.who
+            self.entry = Resignation(*self.who)
         try:
             return first(await self.pool.run(connection, query, values, 0, self.give_up))
         except Exception as error:
@@ -175,7 +211,7 @@ class Campaign:
             raise
 
     async def campaign(self, connection: Connection) -> Answer:
-        lease_ms, label = self.core.keeper.lease_ms, self.core.label
+        lease_ms, label = self.session.renewal.lease_ms, self.session.label
         text, = await (self.ask(connection, sql.CAMPAIGN, *self.who, lease_ms, label)
                        if connection.has_line else
                        self.ask(connection, sql.TRY_ACQUIRE, *self.name, lease_ms))
@@ -183,7 +219,8 @@ class Campaign:
 
     def noted(self, answer: Answer) -> Answer:
         if answer["owned"]:  # without a line, only the epoch can give the key up
-            self.entry = (*self.name, int(answer["epoch"]), answer.get("writer", self.who[2]))
+            self.entry = Release(*self.name, int(answer["epoch"]),
+                                 answer.get("writer", self.who[2]))
         return answer
 
     async def once(self, connection: Connection, job: Job) -> Answer:
@@ -191,12 +228,13 @@ class Campaign:
         job.calls = Calls(job.calls.tick, job.calls.interval_ms)
         if not connection.has_once:
             try:
-                job.calls = PlainCalls(job.calls, self.pool.sqlite)
+                job.calls = OlderCalls(job.calls, self.pool.sqlite)
             except SetupError:
                 await connection.close()  # so that the next call notices an upgrade
                 raise
+        lease_ms, label = self.session.renewal.lease_ms, self.session.label
         answer = await job.calls.once(
-            partial(self.ask, connection), self.who, self.core.keeper.lease_ms, self.core.label,
+            partial(self.ask, connection), self.who, lease_ms, label,
             int((now() - self.began) * 1000), partial(self.campaign, connection))
         if connection.has_once and answer["state"] in ("done", "overtaken"):
             self.entry = None  # fence_once has resigned
@@ -204,18 +242,18 @@ class Campaign:
 
     def is_held_by_caller(self) -> bool:
         """A guess: a pool's thread may have acquired the key for another request."""
-        me = self.core.runtime.me()
+        me = self.session.runtime.me()
         return any(one.name == self.name and one.holder == me and not one.loss()
-                   for core in all_sessions() if core.pool.place == self.pool.place
-                   for one in list(core.keeper.leases))
+                   for session in all_sessions() if session.pool.place == self.pool.place
+                   for one in list(session.renewal.leases))
 
     async def clear_own_traces(self) -> None:
         """Keeps this process from waiting for a lease of its own that it meant to end."""
-        resigner = self.core.keeper.resigner
-        for who in list(resigner.pending):
-            if who[:2] == self.name:
+        releases = self.session.releases
+        for message in list(releases.pending):
+            if (message.namespace, message.key) == self.name:
                 with suppress(Exception):
-                    await resigner.send(who)
+                    await releases.send(message)
         if not (left := left_open.get(where := (self.pool.place, *self.name))):
             return
         holder, xid, me = left
@@ -225,9 +263,9 @@ class Campaign:
                 status, = await self.pool.ask(sql.STATUS, xid)
             except Exception:  # the poll will meet the same outage, or the ID is another server's
                 return
-        if status == "in progress" and self.endless and holder == self.core.runtime.me():
+        if status == "in progress" and self.endless and holder == self.session.runtime.me():
             raise await self.contended("the caller's open transaction holds it until it ends")
-        if status == "committed" or status == "aborted" and await resigner.resign(me):
+        if status == "committed" or status == "aborted" and await releases.submit(Release(*me)):
             left_open.pop(where, None)
 
     async def contended(self, obstacle: str) -> Contended:

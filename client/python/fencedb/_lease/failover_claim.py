@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from uuid import uuid4
 
+from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection
 from .._errors import ConnectionLost
-from .._runtime import now
 from .states import Lease
 
 

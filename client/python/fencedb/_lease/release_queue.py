@@ -2,68 +2,80 @@
 from __future__ import annotations
 
 import math
-from typing import Any, Callable, NamedTuple
+from typing import Callable, NamedTuple, Union
 
+from .._clock import now
 from .._connection import statements as sql
+from .._connection.cancel_statement import CANCEL, Cancel
 from .._connection.pool import Pool, twice
-from .._errors import ConnectionLost, Locked, is_contention, is_misconfigured
+from .._connection.transient_errors import is_contention, is_misconfigured
+from .._errors import ConnectionLost, Locked
 from .._logger import describe, warn
-from .._runtime import now, wake
+from .._runtime import never, wake
 from .failover_claim import end_failover_wait
 from .states import Lease
 
-# Namespace, key, epoch and writer for an owner. A campaign has no epoch.
-Resignation = tuple[Any, ...]
+
+class Release(NamedTuple):
+    namespace: str
+    key: str
+    epoch: int
+    writer: str
 
 
-class Cancel(NamedTuple):
-    """Ends the statement of a transaction whose connection was cut, and so frees its locks."""
+class Resignation(NamedTuple):
+    """Ends a campaign, whether or not it has won the key."""
 
     namespace: str
     key: str
-    pid: int
-    txid: int
+    writer: str
 
 
-class Resigner:
+Message = Union[Release, Resignation, Cancel]
+
+
+class ReleaseQueue:
     def __init__(self, pool: Pool, sleepers: list[Callable[[], object]]) -> None:
         self.pool, self.sleepers = pool, sleepers  # woken when the background has ended
-        self.pending: dict[Resignation, Lease | None] = {}  # sent in this order
+        self.pending: dict[Message, Lease | None] = {}  # sent in this order
         self.failure: Exception | None = None  # of the background, until one is sent
         self.running = False
         self.until = math.inf
 
     async def release(self, lease: Lease, at_once: bool) -> bool:
-        self.pending[lease.me] = lease
-        return await self.resign(lease.me, at_once)
+        self.pending[message := Release(*lease.me)] = lease
+        return await self.submit(message, at_once)
 
-    def queue(self, who: Resignation) -> None:
+    def is_releasing(self, lease: Lease) -> bool:
+        return Release(*lease.me) in self.pending
+
+    def queue(self, message: Message) -> None:
         """Any thread may call it, even under asyncio. It is sent after the next `start`."""
-        self.pending.setdefault(who)
+        self.pending.setdefault(message)
 
-    async def resign(self, who: Resignation, at_once: bool = True) -> bool:
+    async def submit(self, message: Message, at_once: bool = True) -> bool:
         """False if it was left to the background."""
-        self.queue(who)
+        self.queue(message)
         try:
             if at_once:
-                await twice(lambda: self.send(who))
+                await twice(lambda: self.send(message))
         except Exception as error:
             if not isinstance(error, Locked):
-                self.pool.outage.report(f"give up {describe(*who[:2])}", error)
+                self.pool.outage.report(f"give up {describe(*message[:2])}", error)
         finally:
             self.start()
-        return who not in self.pending
+        return message not in self.pending
 
     def start(self) -> None:
         if self.pending and not self.running:
             self.running = True
             self.pool.runtime.spawn(self.keep_sending)
 
-    async def send(self, who: Resignation) -> None:
-        pool, action, lease = self.pool, "give up", self.pending.get(who)
-        query, values = sql.RELEASE if len(who) == 4 else sql.RESIGN, who
-        if isinstance(who, Cancel):
-            action, query, values = "cancel the statement of", sql.CANCEL, who[2:]
+    async def send(self, message: Message) -> None:
+        pool, action, lease = self.pool, "give up", self.pending.get(message)
+        query, values = sql.RELEASE if isinstance(message, Release) else sql.RESIGN, tuple(message)
+        if isinstance(message, Cancel):
+            action, query, values = "cancel the statement of", CANCEL, (message.pid, message.txid)
         try:
             connection = await pool.take(2)
             try:
@@ -80,12 +92,12 @@ class Resigner:
             if isinstance(error, (ConnectionLost, Locked)) or is_contention(error):
                 raise
             if is_misconfigured(error):  # it may last, so it must not hold up the others
-                pool.outage.report(f"{action} {describe(*who[:2])}", error)
-                self.pending[who] = self.pending.pop(who, lease)
+                pool.outage.report(f"{action} {describe(*message[:2])}", error)
+                self.pending[message] = self.pending.pop(message, lease)
                 raise
-            warn("could not %s %s: %s", action, describe(*who[:2]), error)
+            warn("could not %s %s: %s", action, describe(*message[:2]), error)
         self.failure = None
-        self.pending.pop(who, None)
+        self.pending.pop(message, None)
 
     async def keep_sending(self) -> None:
         while True:
@@ -94,8 +106,8 @@ class Resigner:
                 return wake(self.sleepers)
             self.running = True
             try:
-                for who in list(self.pending):
-                    await twice(lambda: self.send(who))
+                for message in list(self.pending):
+                    await twice(lambda: self.send(message))
             except Exception as error:
                 self.failure = error
-                await self.pool.runtime.sleep(0.1, [], bool)
+                await self.pool.runtime.sleep(0.1, [], never)

@@ -8,13 +8,15 @@ from contextlib import suppress
 from functools import partial
 from typing import Callable
 
+from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection
 from .._connection.pool import Pool
-from .._errors import TYPES, Refused, is_locked, sqlstate
-from .._runtime import now, wake
-from .release_queue import Resigner
-from .stall_watch import Watch
+from .._connection.transient_errors import TYPES, is_locked, sqlstate
+from .._errors import Refused
+from .._runtime import wake
+from .release_queue import ReleaseQueue
+from .stall_watch import StallWatch
 from .states import Lease
 
 MOST_AT_ONCE = 50_000
@@ -25,8 +27,8 @@ def as_json(leases: list[Lease]) -> str:
                        for one in leases])
 
 
-class Keeper:
-    def __init__(self, pool: Pool, seconds: float, watch: Watch) -> None:
+class Renewal:
+    def __init__(self, pool: Pool, seconds: float, watch: StallWatch) -> None:
         self.pool, self.runtime, self.watch = pool, pool.runtime, watch
         self.seconds, self.lease_ms = seconds, round(seconds * 1000)
         self.pause = min(seconds / 20, 0.5)  # between failed renewals
@@ -36,7 +38,7 @@ class Keeper:
         self.running: set[Connection] = set()  # the connection of each thread or task that renews
         self.loop: asyncio.AbstractEventLoop | None = None
         self.sleepers: list[Callable[[], object]] = []
-        self.resigner = Resigner(pool, self.sleepers)
+        self.releases = ReleaseQueue(pool, self.sleepers)
 
     def start(self) -> None:
         self.loop = self.runtime.loop()
@@ -49,8 +51,8 @@ class Keeper:
             if self.loop.is_running():
                 raise RuntimeError("the session is in use by the event loop of another thread")
             self.sleepers = []  # a future of a closed loop cannot be woken
-            self.resigner.sleepers, self.resigner.running = self.sleepers, False
-            self.resigner.start()
+            self.releases.sleepers, self.releases.running = self.sleepers, False
+            self.releases.start()
             self.pool.renewing = self.pool.create()
             self.start()
 
@@ -64,10 +66,6 @@ class Keeper:
         self.leases.discard(lease)
         return must_tell
 
-    async def give_up(self, lease: Lease, at_once: bool = True) -> bool:
-        """False if the release was left to the background."""
-        return not self.drop(lease) or await self.resigner.release(lease, at_once)
-
     def hurry(self, leases: list[Lease]) -> None:
         for lease in leases:
             lease.renew_at = min(lease.renew_at, now())
@@ -78,7 +76,7 @@ class Keeper:
         try:
             while not self.stopped and connection in self.running:
                 await self.renew_due(connection)
-                self.resigner.start()  # a loss may have queued a Cancel
+                self.releases.start()  # a loss may have queued a Cancel
                 # Timers stand still while the machine is suspended, and new owners wake nobody.
                 await self.runtime.sleep(min(self.due_at - now(), self.seconds / 10, 1),
                                          self.sleepers, lambda: self.stopped)
@@ -94,7 +92,7 @@ class Keeper:
             return []
         due = [one for one in leases if one.renew_at <= began + self.seconds / 6]
         for one in due:
-            self.watch.examine(one.clock, one.name, one.holder, one.standing)
+            self.watch.examine(one.progress, one.name, one.holder, one.standing)
         return [one for one in due if one.may_renew()][:MOST_AT_ONCE]
 
     async def make_way(self) -> None:
@@ -117,7 +115,7 @@ class Keeper:
     async def try_renewing(self, connection: Connection, due: list[Lease]) -> None:
         # The first try leaves time for a second one on a new connection.
         left = min(one.lost_at for one in due) - now()
-        limit = max(0.05, min(left, self.pool.patience, left if self.failing else self.seconds / 5))
+        limit = max(0.05, min(left, self.pool.deadline, left if self.failing else self.seconds / 5))
         began, own = now(), connection in self.running
         try:
             if own:
@@ -187,16 +185,16 @@ class Keeper:
     def dismiss(self) -> None:
         """Ends the renewals. Releases are still tried for as long as their leases can last."""
         self.stopped = True
-        self.resigner.until = min(self.resigner.until, now() + self.seconds)
+        self.releases.until = min(self.releases.until, now() + self.seconds)
 
     async def stop(self) -> None:
         """Waits up to a second for the background, which may hang in a statement."""
-        self.resigner.start()
+        self.releases.start()
         self.dismiss()
         wake(self.sleepers)
 
         def done() -> bool:
-            return not (self.running or self.resigner.pending) or self.pool.may_block_itself()
+            return not (self.running or self.releases.pending) or self.pool.may_block_itself()
         end = now() + 1
         while not done() and now() < end:
             await self.runtime.sleep(end - now(), self.sleepers, done)

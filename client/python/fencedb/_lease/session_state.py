@@ -8,96 +8,102 @@ from functools import partial
 from typing import Any, Callable
 
 from .._arguments import Duration, label_text, lease_seconds, stall_seconds
-from .._connection.connection import GiveUp, never
+from .._clock import now
+from .._connection.deadline import GiveUp
 from .._connection.pool import Pool
 from .._errors import ReadOnly, SetupError
-from .._runtime import Runtime, now, wake
-from .renewal import Keeper
-from .stall_watch import Watch
-from .states import Terms
+from .._runtime import Runtime, never, wake
+from .renewal import Renewal
+from .stall_watch import StallWatch
+from .states import Lease, Settings
 
-sessions: dict[int, weakref.ref[Core]] = {}
+sessions: dict[int, weakref.ref[SessionState]] = {}
 # The latest keys that were released inside a transaction of the application, which may still be
 # open or roll back. Maps database, namespace and key to the holder, transaction ID and owner.
 left_open: dict[tuple[Any, ...], tuple[object, int, tuple[Any, ...]]] = {}
 
 
-def all_sessions() -> list[Core]:
-    return [core for one in list(sessions.values()) if (core := one())]
+def all_sessions() -> list[SessionState]:
+    return [session for one in list(sessions.values()) if (session := one())]
 
 
-def forget(number: int, keeper: Keeper, _: object) -> None:
+def forget(number: int, renewal: Renewal, _: object) -> None:
     """A session that was dropped without keys must not leave its thread behind."""
     sessions.pop(number, None)
-    keeper.dismiss()
+    renewal.dismiss()
 
 
 def forget_parent() -> None:
     """After a fork, keys and connections remain the parent's, and each session starts afresh."""
     left_open.clear()
-    for core in all_sessions():
-        for lease in core.keeper.leases:
+    for session in all_sessions():
+        for lease in session.renewal.leases:
             lease.leave_to_parent()
-        core.pool.leave_to_parent()
-        if not core.closed:
-            core.start_afresh()
+        session.pool.leave_to_parent()
+        if not session.closed:
+            session.start_afresh()
 
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=forget_parent)
 
 
-class Core:
+class SessionState:
     def __init__(self, connect: Callable[[], Any], runtime: Runtime, lease: Duration,
                  label: str | None, max_stall: Duration | None, single: bool = False) -> None:
         self.runtime, self.seconds, self.given_label = runtime, lease_seconds(lease), label
         self.given_max_stall = stall_seconds(max_stall, self.seconds)
         self.max_stall = self.given_max_stall or math.inf
         # With the defaults, this is just above the server's own limit, commit_wait.
-        patience = min(max(self.seconds * 0.4, 5), 30)
-        self.create_pool = partial(Pool, connect, runtime, single, patience)
+        deadline = min(max(self.seconds * 0.4, 5), 30)
+        self.create_pool = partial(Pool, connect, runtime, single, deadline)
         self.start_afresh()
 
     def start_afresh(self) -> None:
         self.label = label_text(self.given_label)
         self.pool = self.create_pool()
-        self.keeper = Keeper(self.pool, self.seconds,
-                             Watch(self.label, self.seconds, self.given_max_stall))
+        self.renewal = Renewal(self.pool, self.seconds,
+                               StallWatch(self.label, self.seconds, self.given_max_stall))
+        self.releases = self.renewal.releases
         self.opening = self.runtime.Gate()
-        self.terms: Terms | None = None  # known once it has connected
+        self.settings: Settings | None = None  # known once it has connected
         self.closed = False
         self.sleepers: list[Callable[[], object]] = []  # the campaigns
         self.members: set[Any] = set()  # of fleets, until they have left
-        sessions[id(self)] = weakref.ref(self, partial(forget, id(self), self.keeper))
+        sessions[id(self)] = weakref.ref(self, partial(forget, id(self), self.renewal))
 
     def require_open(self) -> None:
         if self.closed:
             raise RuntimeError("the session is closed")
 
-    async def connect(self, give_up: GiveUp = never) -> Terms:
+    async def connect(self, give_up: GiveUp = never) -> Settings:
         self.require_open()
-        self.keeper.follow_loop()
+        self.renewal.follow_loop()
         asked_at = now()
         while not await self.opening.enter(1):
             pass
         try:
-            if not self.terms:
+            if not self.settings:
                 await self.pool.open(asked_at, give_up)
-                self.terms = Terms(self.seconds, self.label, self.pool.sqlite)
-                self.keeper.start()
-            return self.terms
+                self.settings = Settings(self.seconds, self.label, self.pool.sqlite)
+                self.renewal.start()
+            return self.settings
         finally:
             self.opening.leave()
 
     def final(self, error: Exception) -> Exception:
         """What a caller gets for an error that is not tried again."""
-        return SetupError(str(error)) if isinstance(error, ReadOnly) and not self.terms else error
+        return error if self.settings or not isinstance(error, ReadOnly) else SetupError(str(error))
 
-    async def open(self) -> Terms:
+    async def open(self) -> Settings:
         try:
             return await self.connect()
         except ReadOnly as error:
             raise self.final(error) from None
+
+    async def give_up(self, lease: Lease, at_once: bool = True) -> bool:
+        """False if the release was left to the background."""
+        return not self.renewal.drop(lease) or await self.releases.release(lease, at_once)
 
     async def leave_fleets(self) -> None:
         members = list(self.members)
@@ -110,14 +116,14 @@ class Core:
         self.closed, reachable = True, True
         wake(self.sleepers)
         try:
-            self.keeper.follow_loop()
+            self.renewal.follow_loop()
             try:
                 await self.leave_fleets()
             finally:
-                for lease in list(self.keeper.leases):
-                    reachable &= await self.keeper.give_up(lease, at_once=reachable)
+                for lease in list(self.renewal.leases):
+                    reachable &= await self.give_up(lease, at_once=reachable)
         finally:
             try:
-                await self.keeper.stop()
+                await self.renewal.stop()
             finally:
                 await self.pool.close()

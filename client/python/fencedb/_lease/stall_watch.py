@@ -1,4 +1,4 @@
-"""Tells work that hangs from work that goes on. docs/guide/leases.md#stalls has the rules."""
+"""Tells work that hangs from work that goes on."""
 from __future__ import annotations
 
 import math
@@ -7,21 +7,22 @@ import traceback
 from contextlib import contextmanager
 from typing import Any, Callable, Iterator
 
+from .._clock import now
 from .._logger import describe, warn
-from .._runtime import now
+from .._runtime import never
 
 QUIET_LEASES = 10  # without max_stall, a longer time without progress is logged
 MOST_CALLS = 12  # of a stack in the log
 PACKAGE = __name__.rpartition("_lease.")[0]  # with a final dot; its own calls are not logged
 
 
-class Clock:
+class Progress:
     """Since when the work for one key has shown no progress. Any thread may restart it."""
 
     def __init__(self) -> None:
         self.restarted_at = now()
         self.waits: list[None] = []  # one for each `waiting` that is under way
-        self.is_idle: Callable[[], bool] = bool  # true while nothing runs that could hang
+        self.is_idle: Callable[[], bool] = never  # true while nothing runs that could hang
         self.worker: object = None  # the thread or task of a leader's or a shard's work
         self.stalled = False  # for good
 
@@ -42,24 +43,25 @@ class Clock:
         return 0 if self.waits or self.is_idle() else now() - self.restarted_at
 
 
-class Watch:
+class StallWatch:
     """Applies a session's max_stall, which is None if the application has not set it."""
 
     def __init__(self, label: str, lease: float, max_stall: float | None) -> None:
         self.label, self.limit = label, max_stall or math.inf
         self.warn_after = math.inf if max_stall else QUIET_LEASES * lease
 
-    def examine(self, clock: Clock, name: tuple[str, str], holder: object, standing: bool) -> None:
+    def examine(self, progress: Progress, name: tuple[str, str], holder: object,
+                standing: bool) -> None:
         """Call when the key's renewal is due."""
-        if (silence := clock.silence()) >= self.limit and not clock.stalled:
-            clock.stalled = True
+        if (silence := progress.silence()) >= self.limit and not progress.stalled:
+            progress.stalled = True
             warn("%s stops renewing %s, whose work has stalled for %s s%s", self.label,
-                 describe(*name), f"{silence:.1f}", whereabouts(clock.worker or holder))
+                 describe(*name), f"{silence:.1f}", whereabouts(progress.worker or holder))
         elif standing and silence >= self.warn_after:
             self.warn_after = 2 * silence
             warn("%s keeps %s, whose work has shown no progress for %s s; set max_stall to give up"
                  " the key of work that hangs, or to math.inf to end this warning%s", self.label,
-                 describe(*name), f"{silence:.1f}", whereabouts(clock.worker))
+                 describe(*name), f"{silence:.1f}", whereabouts(progress.worker))
 
 
 def whereabouts(reference: Any) -> str:

@@ -7,10 +7,11 @@ from contextlib import nullcontext
 from enum import Enum, auto
 from typing import Any, Callable, NamedTuple
 
+from .._clock import now
 from .._errors import FenceError, Refused
 from .._logger import describe, warn
-from .._runtime import Runtime, now, wake
-from .stall_watch import Clock
+from .._runtime import Runtime, wake
+from .stall_watch import Progress
 
 SUPERSEDED = "ZF001", "ZF003"  # the database has ended the ownership, so no release is needed
 EARLY = "; the lease had not expired, so the owner was deposed or superseded"
@@ -24,7 +25,7 @@ class State(Enum):
     INHERITED = auto()  # a forked child's copy, which sends nothing
 
 
-class Terms(NamedTuple):
+class Settings(NamedTuple):
     """What the leases of one session share."""
 
     seconds: float
@@ -33,7 +34,7 @@ class Terms(NamedTuple):
 
 
 class Lease:
-    terms: Terms
+    settings: Settings
     # A key that was opened under a shard has no lease of its own, and ends with that of the shard.
     shard: Lease | None = None
     owner: Any = None  # what every `open` of such a key returns
@@ -48,23 +49,23 @@ class Lease:
         self.me: tuple[Any, ...] = ()  # namespace, key, epoch and writer, once it is acquired
         self.holder: object = None  # the thread or task that acquired it
         self.renew_at = self.lost_at = self.held_until = math.inf
-        self.clock = Clock()
+        self.progress = Progress()
         self.claim_ticket = threading.Lock()  # taken for good by the claim after a failover
         self.error: FenceError | None = None  # the first reason why it is no longer held
-        self.on_cut: Callable[[], object] = bool
+        self.on_cut: Callable[[], object] | None = None
         self.sleepers: list[Callable[[], object]] = []
         self.opened: dict[tuple[str, str], Lease] = {}  # under this shard, and still held
 
-    def begin(self, me: tuple[Any, ...], terms: Terms, holder: object, max_hold: float,
+    def begin(self, me: tuple[Any, ...], settings: Settings, holder: object, max_hold: float,
               sent: float) -> None:
-        self.me, self.terms, self.holder, self.state = me, terms, holder, State.HELD
+        self.me, self.settings, self.holder, self.state = me, settings, holder, State.HELD
         self.held_until = now() + max_hold
-        self.clock.restart()
+        self.progress.restart()
         self.count_from(sent)
 
     def begin_under(self, shard: Lease, epoch: int, writer: str, owner: object) -> None:
-        self.clock = shard.clock
-        self.begin((*self.name, epoch, writer), shard.terms, None, math.inf, sent=math.inf)
+        self.progress = shard.progress
+        self.begin((*self.name, epoch, writer), shard.settings, None, math.inf, sent=math.inf)
         self.shard, self.owner, shard.opened[self.name] = shard, owner, self
         self.loss()  # the shard may have ended just now
 
@@ -74,12 +75,12 @@ class Lease:
 
     def count_from(self, sent: float) -> None:
         # Two renewals can overlap, and the one that was sent first can return last.
-        seconds = self.terms.seconds
+        seconds = self.settings.seconds
         if self.lost_at == math.inf or sent + seconds * 3 / 4 > self.lost_at:
             self.renew_at, self.lost_at = sent + seconds / 3, sent + seconds * 3 / 4
 
     def may_renew(self) -> bool:
-        if self.clock.stalled or now() >= self.held_until:
+        if self.progress.stalled or now() >= self.held_until:
             self.renew_at = math.inf
         return self.renew_at < math.inf
 
@@ -89,11 +90,11 @@ class Lease:
             self.announce_end()
         elif self.error is None and now() >= self.lost_at:
             reason = "the lease was not renewed in time and may expire"
-            if self.clock.stalled:
+            if self.progress.stalled:
                 reason = "the work stalled for longer than max_stall"
             elif self.renew_at == math.inf:
                 reason = "the key was held for longer than max_hold"
-            elif self.terms.sqlite:
+            elif self.settings.sqlite:
                 reason += "; a long write transaction may have locked the SQLite file"
             self.lose(Refused(reason), cut=True)
         return self.error
@@ -115,10 +116,10 @@ class Lease:
             self.lost, self.error, self.state = True, error, State.LOST
             # Once there is a successor, the refusal no longer mentions a depose.
             early = error.code == "ZF001" and now() < self.lost_at < math.inf
-            warn("%s lost %s: %s%s", self.terms.label, describe(*self.name), error,
+            warn("%s lost %s: %s%s", self.settings.label, describe(*self.name), error,
                  EARLY if early else "")
-            if cut:
-                self.on_cut()
+            if cut and (on_cut := self.on_cut):
+                on_cut()
             self.announce_end()
         return error
 
@@ -134,7 +135,7 @@ class Lease:
         if (before := self.state) is State.INHERITED:
             return False
         error = self.error = self.error or Refused("the key was released")
-        self.state, self.on_cut = State.RELEASED, bool
+        self.state, self.on_cut = State.RELEASED, None
         self.announce_end()
         return before in (State.HELD, State.LOST) and error.code not in SUPERSEDED
 
@@ -147,7 +148,7 @@ class Lease:
         """Until `done()`, which a loss must make true. An endless wait may only be watching work
         that hangs elsewhere, so it is no progress."""
         end = now() + seconds
-        with self.clock.waiting() if seconds < math.inf else nullcontext():
+        with self.progress.waiting() if seconds < math.inf else nullcontext():
             while not done() and now() < end:
                 # At most a second, because timers stand still while the machine is suspended.
                 await runtime.sleep(min(min(end, self.lost_at) - now(), 1), self.sleepers, done)

@@ -7,28 +7,30 @@ import math
 import threading
 from typing import Any, Callable
 
+from .._clock import now
 from .._logger import describe, logger
-from .._runtime import Tasks, now, wake
+from .._runtime import Tasks, wake
 from .._signals import Interrupter
-from .._transaction.owner_calls import Ownership
+from .session_state import SessionState
+from .states import Lease
 
 
 class Stuck(BaseException):
     """Leaves work that does not end. Its traceback says where, and `lead` raises the loss."""
 
 
-class Overseer:
+class StuckWorkWatch:
     """For one term. It watches from a thread or task of its own."""
 
-    def __init__(self, ownership: Ownership, interrupter: Interrupter) -> None:
-        self.core, self.lease = ownership.core, ownership.lease
-        self.runtime, self.interrupter = ownership.core.runtime, interrupter
+    def __init__(self, session: SessionState, lease: Lease, interrupter: Interrupter) -> None:
+        self.session, self.lease = session, lease
+        self.runtime, self.interrupter = session.runtime, interrupter
         self.ended = self.abandoned = self.cancelled = False
         self.task: asyncio.Task[Any] | None = None  # of the work
         self.ending = threading.Lock()  # so that no signal is sent after the work has ended
 
     async def run(self, work: Callable[[], Any]) -> Any:
-        if self.core.max_stall == math.inf:
+        if self.session.max_stall == math.inf:
             return await self.call(work)
         try:
             self.runtime.spawn(self.watch)
@@ -39,7 +41,7 @@ class Overseer:
             wake(self.lease.sleepers)
 
     async def call(self, work: Callable[[], Any]) -> Any:
-        self.lease.holder = self.lease.clock.worker = self.runtime.me()
+        self.lease.holder = self.lease.progress.worker = self.runtime.me()
         result = work()
         if inspect.isawaitable(result) != self.runtime.awaits:
             if inspect.iscoroutine(result):
@@ -80,30 +82,30 @@ class Overseer:
             return
         if self.task:
             self.cancelled = self.task.cancel()
-        if not await self.outlasts(self.core.seconds):
+        if not await self.outlasts(self.session.seconds):
             return
         logger.error("the work for %s has not ended since the key was lost, so this process cannot"
                      " lead again; restart it", describe(*self.lease.name))
         self.abandoned = True
         wake(self.lease.sleepers)
         # Python misses a signal that comes just before a blocking call, so it is repeated.
-        while self.interrupt() and await self.outlasts(self.core.seconds):
+        while self.interrupt() and await self.outlasts(self.session.seconds):
             pass
 
     async def becomes_stuck(self) -> bool:
-        core, lease = self.core, self.lease
+        session, lease = self.session, self.lease
         await lease.wait(self.runtime, math.inf, lambda: self.ended or lease.loss())
         # Work may go on after its own release. After a loss, it has until the lease can expire.
-        if not lease.lost or not await self.outlasts(core.seconds / 4):
+        if not lease.lost or not await self.outlasts(session.seconds / 4):
             return False
         if not lease.superseded:
-            await core.keeper.resigner.release(lease, at_once=False)
+            await session.releases.release(lease, at_once=False)
             # Work that waits for the database is not at fault, and a restart would not help it.
             # On SQLite, the work itself may hold the lock that the release needs.
-            while lease.me in core.keeper.resigner.pending and not core.pool.sqlite:
-                if not await self.outlasts(core.keeper.pause):
+            while session.releases.is_releasing(lease) and not session.pool.sqlite:
+                if not await self.outlasts(session.renewal.pause):
                     return False
-        return await self.outlasts(0 if lease.clock.stalled else core.max_stall)
+        return await self.outlasts(0 if lease.progress.stalled else session.max_stall)
 
     async def outlasts(self, seconds: float) -> bool:
         """Whether the work still runs after that time."""

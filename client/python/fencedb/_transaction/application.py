@@ -5,24 +5,25 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from .._clock import now
 from .._connection import statements as sql
 from .._connection.sqlite import has_once
-from .._connection.statements import Run, Sql
-from .._errors import ConnectionLost, FenceError, Refused, is_disconnect, is_locked
-from .._lease.job import Job
-from .._lease.older_jobs import PlainCalls
+from .._connection.transient_errors import is_disconnect, is_locked
+from .._errors import ConnectionLost, FenceError, Refused
+from .._lease.older_jobs import OlderCalls
 from .._lease.renewal import as_json
 from .._lease.session_state import left_open
 from .._lease.states import State
-from .._runtime import now
-from .application_drivers import Joined, join
-from .owner_calls import Ownership, doubted
+from .application_drivers import Joined, join_transaction
+from .job_steps import JobSteps
+from .own import doubted, in_doubt
+from .owner_calls import Ownership
 
 OUTDATED = ("the SQLite file is locked, or has changed since this transaction first read it;"
             " acquire the key before the transaction begins, and assert it before any read")
 
 
-async def run_in(ownership: Ownership, joined: Joined, query: Sql, *values: object) -> Any:
+async def run_in(ownership: Ownership, joined: Joined, query: sql.Sql, *values: object) -> Any:
     try:
         return await joined.run(query, *values)
     except Exception as error:
@@ -40,8 +41,8 @@ async def assert_on(ownership: Ownership, connection: object) -> Joined:
     ownership.attempt()
     ownership.require_key()
     job, me = ownership.job, ownership.lease.me
-    joined = await join(connection, ownership.core.runtime.awaits)
-    if joined.sqlite != ownership.core.pool.sqlite:
+    joined = await join_transaction(connection, ownership.session.runtime.awaits)
+    if joined.sqlite != ownership.session.pool.sqlite:
         raise TypeError("the connection must lead to the database that the key is in")
     ownership.joined = [*(one for one in ownership.joined
                           if one.db is not joined.db and one.may_be_open()), joined]
@@ -49,25 +50,25 @@ async def assert_on(ownership: Ownership, connection: object) -> Joined:
     if joined.sqlite:
         await renew_in(ownership, joined)
         if job and not has_once(joined.db):
-            job.calls = PlainCalls(job.calls, sqlite=True)
+            job.calls = OlderCalls(job.calls, sqlite=True)
     if job:
         joined.xid = await job.step(run, me)
     elif not joined.sqlite:
         joined.xid = (await run(sql.JOIN, *me))[0]
-    ownership.lease.clock.restart()
+    ownership.lease.progress.restart()
     return joined
 
 
 async def renew_in(ownership: Ownership, joined: Joined) -> None:
     """On SQLite this asserts too. As a write, it keeps renewals from outdating the snapshot."""
-    keeper, lease = ownership.core.keeper, ownership.lease
+    renewal, lease = ownership.session.renewal, ownership.lease
     await run_in(ownership, joined, sql.RENEW, *lease.me,
-                 keeper.lease_ms if lease.may_renew() else lease.shortest_ms())
-    lease.clock.restart()  # before `due` looks for stalls
-    if now() >= keeper.due_at:  # busy transactions may be keeping the renewals out
+                 renewal.lease_ms if lease.may_renew() else lease.shortest_ms())
+    lease.progress.restart()  # before `due` looks for stalls
+    if now() >= renewal.due_at:  # busy transactions may be keeping the renewals out
         with suppress(Exception):
-            await joined.run(sql.RENEW_MANY, as_json(keeper.due()), keeper.lease_ms)
-    keeper.pool.note_writing(joined.may_be_open)
+            await joined.run(sql.RENEW_MANY, as_json(renewal.due()), renewal.lease_ms)
+    renewal.pool.note_writing(joined.may_be_open)
 
 
 async def finish_on(ownership: Ownership, connection: object) -> None:
@@ -91,12 +92,12 @@ async def leave(ownership: Ownership, error: BaseException | None) -> None:
                     raise doubted(lease.error or explained)
                 raise explained
     finally:
-        await ownership.give_up(at_once=not ownership.core.pool.may_block_itself() or not (
+        await ownership.give_up(at_once=not ownership.session.pool.may_block_itself() or not (
             ownership.connection or any(one.may_be_open() for one in ownership.joined)))
 
 
 async def status(ownership: Ownership, joined: Joined) -> str:
-    return str((await ownership.core.pool.ask(sql.STATUS, joined.xid))[0])
+    return str((await ownership.session.pool.ask(sql.STATUS, joined.xid))[0])
 
 
 async def was_aborted(ownership: Ownership) -> bool:
@@ -124,11 +125,11 @@ async def end_normally(ownership: Ownership) -> None:
         await release_in(ownership, inside)
 
 
-async def conclude(ownership: Ownership, job: Job, inside: Joined | None) -> None:
+async def conclude(ownership: Ownership, job: JobSteps, inside: Joined | None) -> None:
     if not job.finished:  # or it may be done although the key is lost
         ownership.require_key()
-    lease, pool = ownership.lease, ownership.core.pool
-    run: Run = pool.ask
+    lease, pool = ownership.lease, ownership.session.pool
+    run: sql.Run = pool.ask
     if inside:
         run = partial(run_in, ownership, inside)
     try:
@@ -137,17 +138,17 @@ async def conclude(ownership: Ownership, job: Job, inside: Joined | None) -> Non
     except Refused as refusal:
         lease.lose(refusal)
     except ConnectionLost as error:
-        raise ownership.in_doubt(error, appended=False) from None
+        raise in_doubt(lease, error, appended=False) from None
     ownership.require_key()
     raise FenceError(job.why_not_done())
 
 
 async def release_in(ownership: Ownership, joined: Joined) -> None:
-    lease, core = ownership.lease, ownership.core
+    lease, session = ownership.lease, ownership.session
     await run_in(ownership, joined, sql.ASSERT, *lease.me)  # a release does not raise a refusal
     lease.release_sent = True
     await run_in(ownership, joined, sql.RELEASE, *lease.me)
-    core.keeper.drop(lease)
-    left_open[(core.pool.place, *lease.name)] = lease.holder, joined.xid, lease.me
+    session.renewal.drop(lease)
+    left_open[(session.pool.place, *lease.name)] = lease.holder, joined.xid, lease.me
     for oldest in list(left_open)[:-1000] if len(left_open) > 2000 else ():
         left_open.pop(oldest, None)

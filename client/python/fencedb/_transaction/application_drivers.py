@@ -2,8 +2,6 @@
 
 Statements go to the driver's own connection, because an ORM would log the writer and quote it in
 its errors."""
-from __future__ import annotations
-
 import inspect
 import sys
 import threading
@@ -108,7 +106,7 @@ async def unwrap(given: Any, awaits: bool) -> Joined:
     return JoinedThroughAdapter(given, db, lambda: transaction.is_active)
 
 
-async def join(given: Any, awaits: bool) -> Joined:
+async def join_transaction(given: Any, awaits: bool) -> Joined:
     """Raises TypeError for an unsupported connection, and FenceError outside a transaction."""
     joined = await unwrap(given, awaits)
     db = joined.db

@@ -1,26 +1,43 @@
-"""An owner's own transaction, on a connection of its session."""
+"""An owner's own transaction, with its silent rollbacks and unknown outcomes."""
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any
+from typing import Any, Sequence
 
 from .._connection import statements as sql
+from .._connection.cancel_statement import Cancel
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
 from .._connection.postgresql import PostgresConnection
-from .._errors import ConnectionLost, FenceError, is_disconnect, is_interrupted, sqlstate
-from .._lease.release_queue import Cancel
-from .._lease.states import State
+from .._connection.transient_errors import is_disconnect, is_interrupted, sqlstate
+from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
+from .._lease.states import Lease, State
 from .owner_calls import Ownership, require_transaction
 
 IGNORED = "the transaction was rolled back after an ignored error"
+
+
+def doubted(refusal: Exception) -> Refused:
+    copy = Refused(str(refusal), getattr(refusal, "code", None), getattr(refusal, "detail", None))
+    copy.in_doubt = True
+    return copy
+
+
+def in_doubt(lease: Lease, error: BaseException, appended: bool) -> BaseException:
+    """What to raise if a commit got no reply, and `error` followed."""
+    if isinstance(error, Refused):
+        return doubted(lease.lose(error))
+    unknown = UnknownOutcome("the commit was not confirmed, so it may or may not have happened")
+    if appended:  # the log's end is unknown, and the next append could pass for a repeat
+        lease.lose(unknown)
+    return unknown if isinstance(error, Exception) else error
 
 
 class Transaction:
     connection: Connection
 
     def __init__(self, ownership: Ownership, opening: sql.Sql | None = None) -> None:
-        self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.core.pool
+        self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.session.pool
         self.opening, self.last_at_begin = opening, ownership.last
         # How the commit tells that the application has ended this transaction and begun another.
         # A job's steps tell that already.
@@ -35,7 +52,7 @@ class Transaction:
         try:
             if ownership.turns:
                 await ownership.turns.take(ownership)
-            await ownership.core.keeper.make_way()
+            await ownership.session.renewal.make_way()
             await twice(self.borrow)
         except BaseException as error:
             if ownership.connection:
@@ -64,14 +81,14 @@ class Transaction:
             ownership.connection = None
             await self.pool.give(self.connection)
             raise
-        self.lease.clock.restart()
+        self.lease.progress.restart()
 
     async def begin_with_backend(self) -> Any:
         """Begins and asserts, and returns the IDs of the server's process and the transaction."""
         if not self.ownership.job:
             return (await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me))[:2]
         await self.ownership.assert_with(self.begin_with)
-        return first(await self.connection.run(sql.BACKEND, (), self.pool.patience,
+        return first(await self.connection.run(sql.BACKEND, (), self.pool.deadline,
                                                self.lease.loss))
 
     async def begin_with(self, query: sql.Sql, *values: object) -> Any:
@@ -84,7 +101,7 @@ class Transaction:
             return await ownership.ask(query, *values)
         ownership.require_key()
         try:
-            return first(await connection.run(query, values, self.pool.patience, self.lease.loss,
+            return first(await connection.run(query, values, self.pool.deadline, self.lease.loss,
                                               (begin, ())))
         except FenceError as error:
             raise ownership.noted(error)
@@ -98,22 +115,22 @@ class Transaction:
             self.ownership.end_turn()
 
     async def commit(self) -> None:
-        connection, patience, sent = self.connection, self.pool.patience, False
+        connection, deadline, sent = self.connection, self.pool.deadline, False
         try:
             self.ownership.require_key()
             require_transaction(connection)
             if self.checked and self.pool.sqlite:
                 await self.release_savepoint()
             sent = True
-            if not await connection.commit(max(patience, self.lease.terms.seconds),
+            if not await connection.commit(max(deadline, self.lease.settings.seconds),
                                            self.lease.loss, self.txid):
                 sent = False
-                await connection.run(sql.CHECK, self.lease.me, patience)
+                await connection.run(sql.CHECK, self.lease.me, deadline)
                 raise FenceError(IGNORED)
         except BaseException as error:
             raise await self.abort(error, sent)
         self.ownership.connection = None
-        self.lease.clock.restart()
+        self.lease.progress.restart()
         await self.give_back()
 
     async def release_savepoint(self) -> None:
@@ -134,21 +151,35 @@ class Transaction:
         broke = connection.is_broken() and is_disconnect(error)
         if ownership.cancel and not committing and not isinstance(error, Exception):
             # After SIGTERM or a cancellation, its statement would run on with its locks.
-            ownership.core.keeper.resigner.queue(ownership.cancel)
+            ownership.session.releases.queue(ownership.cancel)
         try:
             # After a refused COMMIT there is none, and the server would log a warning.
             if (isinstance(error, Exception) and not connection.is_broken()
                     and connection.in_transaction()):
                 with suppress(Exception):
-                    await connection.run(sql.ROLLBACK, (), self.pool.patience, self.lease.loss)
+                    await connection.run(sql.ROLLBACK, (), self.pool.deadline, self.lease.loss)
         finally:
             await self.give_back(close=connection.is_broken() or connection.in_transaction()
                                  or sqlstate(error) == "25006")
         if not isinstance(error, Exception):
-            return ownership.in_doubt(error, appended) if committing else error
+            return in_doubt(self.lease, error, appended) if committing else error
         if self.lease.error and is_interrupted(error):
             return self.lease.error
         if broke and not isinstance(error, FenceError):
             error = ConnectionLost(f"no connection to the database: {error}")
         error = await ownership.explain(error)
-        return ownership.in_doubt(error, appended) if committing and broke else error
+        return in_doubt(self.lease, error, appended) if committing and broke else error
+
+
+async def run_alone(ownership: Ownership, query: sql.Sql, values: Sequence[object],
+                    answers: list[Any]) -> None:
+    """One statement in an asserted transaction. Its answer is added even if the commit fails."""
+    transaction = Transaction(ownership, sql.BEGIN_READ_COMMITTED)
+    connection = await transaction.begin()
+    try:
+        (answer,), = await connection.run(query, values, transaction.pool.deadline,
+                                          ownership.lease.loss)
+    except BaseException as error:
+        raise await transaction.abort(error)
+    answers.append(answer)
+    await transaction.commit()

@@ -13,10 +13,11 @@ from typing import Any, AsyncIterator, Callable, Iterator
 from .._connection import statements as sql
 from .._connection.connection import is_a
 from .._connection.postgresql import IDLE, INERROR
-from .._errors import ConnectionLost, FenceError, is_disconnect
+from .._connection.transient_errors import is_disconnect
+from .._errors import ConnectionLost, FenceError
 from .._runtime import Turn, finish
 from .application_drivers import Joined
-from .own import IGNORED
+from .own import IGNORED, in_doubt
 from .owner_calls import Ownership
 
 METHODS = "commit", "rollback", "transaction", "pipeline", "close"
@@ -84,7 +85,7 @@ class Use:
         if self.began:
             await self.require_commit()
             self.commits = True
-            await self.owner.core.runtime.result(self.guard.own["commit"]())
+            await self.owner.session.runtime.result(self.guard.own["commit"]())
         if self.commits or self.undoes:
             self.guard.asserted = False
 
@@ -94,12 +95,12 @@ class Use:
                 self.owner.attempt()
             self.guard.asserted = False
             with suppress(Exception):  # the pool discards a connection that is broken or busy
-                await self.owner.core.runtime.result(self.guard.own["rollback"]())
+                await self.owner.session.runtime.result(self.guard.own["rollback"]())
         if not isinstance(error, Exception):
             return error
         explained = await self.owner.explain(error)
         if self.commits and self.query and explained is not error and is_disconnect(error):
-            return self.owner.in_doubt(explained, appended=False)
+            return in_doubt(self.owner.lease, explained, appended=False)
         return explained
 
 
@@ -290,11 +291,11 @@ class AsyncWrapped(Wrapped):
 
 
 def wrap(owner: Ownership, pool: Any) -> Any:
-    awaits = owner.core.runtime.awaits
+    awaits = owner.session.runtime.awaits
     name = "AsyncConnectionPool" if awaits else "ConnectionPool"
     if issubclass(type(pool), Wrapped):
         raise TypeError("this pool is already wrapped; wrap the original")
-    if not is_a(pool, "psycopg_pool", name) or owner.core.pool.sqlite:
+    if not is_a(pool, "psycopg_pool", name) or owner.session.pool.sqlite:
         raise TypeError(f"this owner can wrap only a psycopg_pool.{name} on its own database, not"
                         f" {type(pool).__name__}; with another pool, use assert_on")
     return (AsyncWrapped if awaits else SyncWrapped)(owner, pool)
