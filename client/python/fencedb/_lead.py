@@ -21,6 +21,7 @@ from ._logger import describe, summary, warn
 from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg, owner_of
 from ._runtime import Result, Tasks, Threads, finish, never
 from ._signals import Interrupter, on_sigterm
+from ._timing import TERM_INTERVAL
 from ._transaction.application import leave
 from ._transaction.owner_calls import Ownership
 
@@ -92,7 +93,7 @@ async def run_terms(session: SessionState, kind: type[Base], namespace: str, key
             if ownership.lease.state is State.INHERITED:
                 raise RuntimeError("the campaign belongs to the parent process; call lead again")
             # Work that fails at once must not use up epochs at full speed.
-            await session.runtime.sleep(began + 0.25 - now(), [], never)
+            await session.runtime.sleep(began + TERM_INTERVAL - now(), [], never)
     finally:
         await session.close()
 

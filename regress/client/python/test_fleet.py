@@ -22,7 +22,7 @@ NEVER = 600  # seconds of a drain that does not end during a test
 @pytest.fixture(autouse=True)
 def poll_often(monkeypatch):
     """Unlike a short lease, this is safe on a busy machine."""
-    monkeypatch.setattr(fencedb._fleet.member, "LONGEST_INTERVAL", 0.05)
+    monkeypatch.setattr(fencedb._fleet.member, "fleet_interval", lambda lease: 0.05)
 
 
 async def until(condition):
@@ -346,7 +346,7 @@ async def test_a_second_member_in_the_process_waits_for_the_drain_of_a_lost_shar
         await until(lambda: second.shards == [0])
 
 
-POLL_OFTEN = "fencedb._fleet.member.LONGEST_INTERVAL = 0.05"
+POLL_OFTEN = "fencedb._fleet.member.fleet_interval = lambda lease: 0.05"
 MEMBERS = {False: """
 def work(shard):
     say("serving")

@@ -55,6 +55,7 @@ async def test_a_stall_is_logged_with_the_calls_that_hang(own, caplog):
     assert (type(loss), loss.code) == (fencedb.Refused, None) and "stalled" in str(loss)
     line, = (one for one in caplog.messages if "has stalled" in one)
     assert f"hang_here ({__file__}:" in line and "called by test_a_stall_is_logged" in line
+    assert fencedb.__path__[0] not in line
 
 
 @only("postgresql")

@@ -228,3 +228,25 @@ async def test_a_claim_under_a_shard_takes_the_executors_writer(open_session, da
             await do(session.claim("sharded", 1, 0))
         owner = await do(session.claim("sharded", 1, 0, writer=OTHER))
         assert await do(owner.append("x")) == 1
+
+
+@on_extensions
+@in_loop
+async def test_one_round_renews_in_batches_and_the_oldest_lease_first(open_session, database,
+                                                                      monkeypatch):
+    def as_json(batch, original=fencedb._lease.renewal.as_json):
+        sent.append([int(lease.name[1]) for lease in batch])
+        return original(batch)
+
+    sent = []
+    monkeypatch.setattr(fencedb._lease.renewal, "RENEWAL_BATCH", 2)
+    monkeypatch.setattr(fencedb._lease.renewal, "as_json", as_json)
+    async with open_session(lease=600) as session:
+        owners = [await do(session.acquire("bank", key)) for key in range(5)]
+        database.rows("SELECT fence_depose('bank', '4')")
+        for owner in owners:  # nearly due, so that they all join the round that one begins
+            owner._lease.renew_at -= 150
+        session._state.renewal.hurry([owners[3]._lease])
+        assert (await do(owners[4].wait_for_loss())).code == "ZF003"
+        assert sent == [[0, 1], [2, 3], [4]]
+        assert [owner.loss for owner in owners[:4]] == [None] * 4

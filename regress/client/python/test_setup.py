@@ -1,4 +1,5 @@
 """A missing or old Fence, and a wrong argument, give one message that says what to do."""
+import pickle
 import shutil
 import sqlite3
 import subprocess
@@ -117,3 +118,10 @@ def test_renewals_never_share_the_connection_of_a_transaction(server):
 def test_wrong_arguments(connect, options, error, cause):
     with pytest.raises(error, match=cause):
         acquire(connect, **options)
+
+
+@pytest.mark.parametrize("module, name", [("_owner", "Entry"), *(("_errors", name) for name in (
+    "FenceError", "Refused", "Contended", "Conflict", "SetupError", "ConnectionLost",
+    "UnknownOutcome"))])
+def test_the_classes_are_where_stored_pickles_name_them(module, name):
+    assert pickle.loads(f"cfencedb.{module}\n{name}\n.".encode()) is getattr(fencedb, name)

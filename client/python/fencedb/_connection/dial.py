@@ -7,12 +7,11 @@ from typing import Any, Callable
 from .._clock import now
 from .._errors import ConnectionLost
 from .._runtime import Runtime, Threads, never, wake
+from .._timing import LONGEST_CONNECT_PAUSE, connect_pause
 from .connection import Connection, is_a
 from .deadline import GiveUp
 from .postgresql import discard
 from .transient_errors import is_disconnect
-
-SHORTEST_PAUSE, LONGEST_PAUSE = 0.05, 1.0  # seconds after a failed attempt
 
 
 def timed_out(limit: float) -> ConnectionLost:
@@ -58,7 +57,7 @@ class Dialer:
 
     async def open_for_renewals(self, connection: Connection, limit: float) -> None:
         """A lease cannot wait for a pause or an attempt that hangs. Renewals pace themselves."""
-        entered = await self.gate.enter(min(limit / 2, LONGEST_PAUSE))
+        entered = await self.gate.enter(min(limit / 2, LONGEST_CONNECT_PAUSE))
         try:
             await self.attempt(connection, limit, never)
         finally:
@@ -72,7 +71,7 @@ class Dialer:
                 await self.attach(connection, db, limit)
         except ConnectionLost as error:
             if not give_up():
-                self.pause = min(max(2 * self.pause, SHORTEST_PAUSE), LONGEST_PAUSE)
+                self.pause = connect_pause(self.pause)
                 self.next_at, self.failure = now() + self.pause, (began, type(error)(str(error)))
             raise
         self.pause = self.next_at = 0

@@ -20,12 +20,12 @@ from .._lease.session_state import SessionState
 from .._lease.states import Lease
 from .._logger import escape, logger, summary
 from .._runtime import wake
+from .._timing import fleet_interval
 from .._transaction.owner_calls import Ownership
 from .connection_limit import ConnectionLimit
 from .roster import Roster, read
 from .shard import HeldShard
 
-LONGEST_INTERVAL = 1.0  # seconds between polls
 WRONG_WORK = ("work must be an async function in an AsyncSession, and a plain one in a Session;"
               " it cannot be a generator")
 
@@ -54,7 +54,7 @@ class Member:
         self.namespace, self.shards = short_text("namespace", namespace), shard_count(shards)
         self.drain, self.warmup = seconds("drain", drain), seconds("warmup", warmup)
         self.name = escape(f"the fleet '{namespace}'")
-        self.interval = min(session.seconds / 10, LONGEST_INTERVAL)
+        self.interval = fleet_interval(session.seconds)
         self.key: Lease | None = None  # the member key
         self.quota: int | None = None  # by the previous poll, if that listed this member
         self.held: dict[int, HeldShard] = {}  # the oldest first, with those that still drain

@@ -19,6 +19,7 @@ from .._errors import (ConnectionLost, Contended, Locked, Refused, SetupError, U
                        UnknownOutcome)
 from .._logger import LONG_WAIT, describe, escape, warn
 from .._runtime import never
+from .._timing import renewal_interval
 from .job import Answer, Calls, Job
 from .older_jobs import OlderCalls
 from .release_queue import Message, Release, Resignation
@@ -45,7 +46,7 @@ class Candidate:
     async def begin(self, epoch: int, writer: str, last: object, sent: float) -> None:
         """Call when a statement that was sent at the time `sent` has won the key."""
         session, me = self.session, (*self.lease.name, epoch, writer)
-        if now() - sent >= session.seconds / 3:
+        if now() - sent >= renewal_interval(session.seconds):
             sent = now()  # too little of the lease may be left, or none began
             await session.pool.ask(sql.RENEW, *me, session.renewal.lease_ms)
         session.require_open()

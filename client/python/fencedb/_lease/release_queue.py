@@ -12,6 +12,7 @@ from .._connection.transient_errors import is_contention, is_misconfigured
 from .._errors import ConnectionLost, Locked
 from .._logger import describe, warn
 from .._runtime import never, wake
+from .._timing import RELEASE_DEADLINE, RELEASE_PAUSE
 from .failover_claim import end_failover_wait
 from .states import Lease
 
@@ -77,14 +78,14 @@ class ReleaseQueue:
         if isinstance(message, Cancel):
             action, query, values = "cancel the statement of", CANCEL, (message.pid, message.txid)
         try:
-            connection = await pool.take(2)
+            connection = await pool.take(RELEASE_DEADLINE)
             try:
                 if lease and not pool.sqlite:
-                    await end_failover_wait(connection, lease, 2)
+                    await end_failover_wait(connection, lease, RELEASE_DEADLINE)
                     lease.release_sent = True
                 # The background can outwait this thread's own transaction.
                 with connection.waiting_at_most(0.5 if pool.may_block_itself() else None):
-                    await pool.run(connection, query, values, 2)
+                    await pool.run(connection, query, values, RELEASE_DEADLINE)
             finally:
                 await pool.give(connection)
             pool.outage.end()
@@ -110,4 +111,4 @@ class ReleaseQueue:
                     await twice(lambda: self.send(message))
             except Exception as error:
                 self.failure = error
-                await self.pool.runtime.sleep(0.1, [], never)
+                await self.pool.runtime.sleep(RELEASE_PAUSE, [], never)

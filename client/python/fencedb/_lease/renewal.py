@@ -6,7 +6,7 @@ import json
 import math
 from contextlib import suppress
 from functools import partial
-from typing import Callable
+from typing import Callable, Iterator
 
 from .._clock import now
 from .._connection import statements as sql
@@ -15,11 +15,17 @@ from .._connection.pool import Pool
 from .._connection.transient_errors import TYPES, is_locked, sqlstate
 from .._errors import Refused
 from .._runtime import wake
+from .._timing import RENEWAL_BATCH, renewal_deadline, renewal_interval, renewal_pause
 from .release_queue import ReleaseQueue
 from .stall_watch import StallWatch
 from .states import Lease
 
-MOST_AT_ONCE = 50_000
+
+def batches(due: list[Lease]) -> Iterator[list[Lease]]:
+    """A key may be released or lost while an earlier batch is renewed."""
+    for start in range(0, len(due), RENEWAL_BATCH):
+        if batch := [one for one in due[start:start + RENEWAL_BATCH] if not one.loss()]:
+            yield batch
 
 
 def as_json(leases: list[Lease]) -> str:
@@ -31,7 +37,7 @@ class Renewal:
     def __init__(self, pool: Pool, seconds: float, watch: StallWatch) -> None:
         self.pool, self.runtime, self.watch = pool, pool.runtime, watch
         self.seconds, self.lease_ms = seconds, round(seconds * 1000)
-        self.pause = min(seconds / 20, 0.5)  # between failed renewals
+        self.pause = renewal_pause(seconds)
         self.leases: set[Lease] = set()
         self.due_at = math.inf  # no later than the next renewal
         self.failing = self.stopped = False
@@ -86,14 +92,14 @@ class Renewal:
             wake(self.sleepers)
 
     def due(self) -> list[Lease]:
-        """If any lease is due, all that are nearly so."""
+        """If any lease is due, all that are nearly so. Those nearest to their loss come first."""
         leases, began = [one for one in list(self.leases) if not one.loss()], now()
         if all(one.renew_at > began for one in leases):
             return []
-        due = [one for one in leases if one.renew_at <= began + self.seconds / 6]
+        due = [one for one in leases if one.renew_at <= began + renewal_interval(self.seconds) / 2]
         for one in due:
             self.watch.examine(one.progress, one.name, one.holder, one.standing)
-        return [one for one in due if one.may_renew()][:MOST_AT_ONCE]
+        return sorted(filter(Lease.may_renew, due), key=lambda one: one.lost_at)
 
     async def make_way(self) -> None:
         """Call before a write. SQLite's lock has no queue, so a busy writer renews by itself."""
@@ -106,26 +112,27 @@ class Renewal:
 
     async def renew_due(self, connection: Connection) -> None:
         if due := self.due():
-            if self.failing:  # against Fence 0.2, a locked key would hold back the same others
-                due.reverse()
+            if self.failing and not connection.has_line:
+                due.reverse()  # against Fence 0.2, a locked key would hold back the same others
             await self.try_renewing(connection, due)
         self.due_at = min((min(one.renew_at, one.lost_at) for one in list(self.leases)
                            if not one.error), default=math.inf)
 
     async def try_renewing(self, connection: Connection, due: list[Lease]) -> None:
-        # The first try leaves time for a second one on a new connection.
-        left = min(one.lost_at for one in due) - now()
-        limit = max(0.05, min(left, self.pool.deadline, left if self.failing else self.seconds / 5))
-        began, own = now(), connection in self.running
+        began, own, details_until = now(), connection in self.running, math.inf
         try:
             if own:
                 connection.busy = True
-            await self.pool.prepare(connection, limit)
-            # On SQLite, longer waits look at the lock less often.
-            with connection.waiting_at_most(0.05 if own else None):
-                await self.renew(connection, due, limit)
-            self.failing = False
-            self.pool.outage.end()
+            for batch in batches(due):
+                left = min(one.lost_at for one in batch) - now()
+                limit = max(0.05, min(left, renewal_deadline(self.seconds)))
+                await self.pool.prepare(connection, limit)
+                details_until = min(details_until, now() + self.pause)
+                # On SQLite, longer waits look at the lock less often.
+                with connection.waiting_at_most(0.05 if own else None):
+                    await self.renew(connection, batch, limit, details_until)
+                self.failing = False
+                self.pool.outage.end()
         except Exception as error:
             if is_locked(error):
                 with suppress(Exception), connection.waiting_at_most(0.05 if own else None):
@@ -141,7 +148,8 @@ class Renewal:
             if own:
                 connection.busy = False
 
-    async def renew(self, connection: Connection, due: list[Lease], limit: float) -> None:
+    async def renew(self, connection: Connection, due: list[Lease], limit: float,
+                    details_until: float) -> None:
         sent = now()
         if connection.has_line:
             (failed,), = await connection.run(sql.RENEW_MANY, (as_json(due), self.lease_ms), limit)
@@ -157,7 +165,7 @@ class Renewal:
         # A single renewal also fetches a refusal's detail, but many must not delay the next round.
         for index, code in codes.items():
             lease, refused = due[index], TYPES.get(code) is Refused
-            if code == "ZF012" or refused and now() < sent + self.pause:
+            if code == "ZF012" or refused and now() < details_until:
                 await self.renew_one(connection, lease, limit)
             elif refused:
                 why = ": the key was deposed, released or deleted" if code == "ZF003" else ""

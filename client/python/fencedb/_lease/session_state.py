@@ -13,6 +13,7 @@ from .._connection.deadline import GiveUp
 from .._connection.pool import Pool
 from .._errors import ReadOnly, SetupError
 from .._runtime import Runtime, never, wake
+from .._timing import call_deadline
 from .renewal import Renewal
 from .stall_watch import StallWatch
 from .states import Lease, Settings
@@ -54,9 +55,7 @@ class SessionState:
         self.runtime, self.seconds, self.given_label = runtime, lease_seconds(lease), label
         self.given_max_stall = stall_seconds(max_stall, self.seconds)
         self.max_stall = self.given_max_stall or math.inf
-        # With the defaults, this is just above the server's own limit, commit_wait.
-        deadline = min(max(self.seconds * 0.4, 5), 30)
-        self.create_pool = partial(Pool, connect, runtime, single, deadline)
+        self.create_pool = partial(Pool, connect, runtime, single, call_deadline(self.seconds))
         self.start_afresh()
 
     def start_afresh(self) -> None:

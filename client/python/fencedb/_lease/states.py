@@ -11,6 +11,7 @@ from .._clock import now
 from .._errors import FenceError, Refused
 from .._logger import describe, warn
 from .._runtime import Runtime, wake
+from .._timing import loss_after, renewal_interval
 from .stall_watch import Progress
 
 SUPERSEDED = "ZF001", "ZF003"  # the database has ended the ownership, so no release is needed
@@ -75,9 +76,9 @@ class Lease:
 
     def count_from(self, sent: float) -> None:
         # Two renewals can overlap, and the one that was sent first can return last.
-        seconds = self.settings.seconds
-        if self.lost_at == math.inf or sent + seconds * 3 / 4 > self.lost_at:
-            self.renew_at, self.lost_at = sent + seconds / 3, sent + seconds * 3 / 4
+        lost_at = sent + loss_after(self.settings.seconds)
+        if self.lost_at == math.inf or lost_at > self.lost_at:
+            self.renew_at, self.lost_at = sent + renewal_interval(self.settings.seconds), lost_at
 
     def may_renew(self) -> bool:
         if self.progress.stalled or now() >= self.held_until:

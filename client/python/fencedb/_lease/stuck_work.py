@@ -11,6 +11,7 @@ from .._clock import now
 from .._logger import describe, logger
 from .._runtime import Tasks, wake
 from .._signals import Interrupter
+from .._timing import loss_after
 from .session_state import SessionState
 from .states import Lease
 
@@ -96,7 +97,7 @@ class StuckWorkWatch:
         session, lease = self.session, self.lease
         await lease.wait(self.runtime, math.inf, lambda: self.ended or lease.loss())
         # Work may go on after its own release. After a loss, it has until the lease can expire.
-        if not lease.lost or not await self.outlasts(session.seconds / 4):
+        if not lease.lost or not await self.outlasts(session.seconds - loss_after(session.seconds)):
             return False
         if not lease.superseded:
             await session.releases.release(lease, at_once=False)

@@ -11,7 +11,7 @@ from .._connection.sqlite import has_once
 from .._connection.transient_errors import is_disconnect, is_locked
 from .._errors import ConnectionLost, FenceError, Refused
 from .._lease.older_jobs import OlderCalls
-from .._lease.renewal import as_json
+from .._lease.renewal import as_json, batches
 from .._lease.session_state import left_open
 from .._lease.states import State
 from .application_drivers import Joined, join_transaction
@@ -67,7 +67,8 @@ async def renew_in(ownership: Ownership, joined: Joined) -> None:
     lease.progress.restart()  # before `due` looks for stalls
     if now() >= renewal.due_at:  # busy transactions may be keeping the renewals out
         with suppress(Exception):
-            await joined.run(sql.RENEW_MANY, as_json(renewal.due()), renewal.lease_ms)
+            for batch in batches(renewal.due()):
+                await joined.run(sql.RENEW_MANY, as_json(batch), renewal.lease_ms)
     renewal.pool.note_writing(joined.may_be_open)
 
 

@@ -12,6 +12,7 @@ from .._connection.postgresql import PostgresConnection
 from .._connection.transient_errors import is_disconnect, is_interrupted, sqlstate
 from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.states import Lease, State
+from .._timing import commit_deadline
 from .owner_calls import Ownership, require_transaction
 
 IGNORED = "the transaction was rolled back after an ignored error"
@@ -115,17 +116,17 @@ class Transaction:
             self.ownership.end_turn()
 
     async def commit(self) -> None:
-        connection, deadline, sent = self.connection, self.pool.deadline, False
+        connection, sent = self.connection, False
         try:
             self.ownership.require_key()
             require_transaction(connection)
             if self.checked and self.pool.sqlite:
                 await self.release_savepoint()
             sent = True
-            if not await connection.commit(max(deadline, self.lease.settings.seconds),
+            if not await connection.commit(commit_deadline(self.lease.settings.seconds),
                                            self.lease.loss, self.txid):
                 sent = False
-                await connection.run(sql.CHECK, self.lease.me, deadline)
+                await connection.run(sql.CHECK, self.lease.me, self.pool.deadline)
                 raise FenceError(IGNORED)
         except BaseException as error:
             raise await self.abort(error, sent)

@@ -1,6 +1,8 @@
 """An owner's named values."""
 from __future__ import annotations
 
+from typing import Any
+
 from .._arguments import short_text
 from .._connection import statements as sql
 from .._errors import ConnectionLost, UnknownOutcome

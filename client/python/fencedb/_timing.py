@@ -1,0 +1,41 @@
+"""The timers of docs/internals/client-protocol.md, in seconds. Every client has the same ones."""
+
+RENEWAL_BATCH = 2000  # keys in one statement
+RELEASE_DEADLINE = 2.0
+RELEASE_PAUSE = 0.2
+TERM_INTERVAL = 0.25
+LONGEST_CONNECT_PAUSE = 1.0
+
+
+def renewal_interval(lease: float) -> float:
+    return lease / 3
+
+
+def loss_after(lease: float) -> float:
+    return lease * 3 / 4
+
+
+def renewal_deadline(lease: float) -> float:
+    """It leaves time for a second attempt on a new connection."""
+    return max(lease / 5, 0.2)
+
+
+def renewal_pause(lease: float) -> float:
+    return min(lease / 20, 0.5)
+
+
+def connect_pause(previous: float) -> float:
+    return min(max(2 * previous, 0.05), LONGEST_CONNECT_PAUSE)
+
+
+def call_deadline(lease: float) -> float:
+    """With the defaults, this is just above the server's own limit, commit_wait."""
+    return min(max(lease * 0.4, 5), 30)
+
+
+def commit_deadline(lease: float) -> float:
+    return max(call_deadline(lease), lease)
+
+
+def fleet_interval(lease: float) -> float:
+    return min(lease / 10, 1)
