@@ -12,7 +12,7 @@
 
 #include "client/src/breaker.h"
 #include "client/src/connection.h"
-#include "client/src/lease/unreleased.h"
+#include "client/src/lease/release_queue.h"
 #include "client/src/open_logs.h"
 #include "client/src/process.h"
 

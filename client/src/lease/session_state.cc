@@ -1,4 +1,4 @@
-// Opening, losses, releases and closing. Renewals: session_renewal.cc.
+// Opening, losses, releases and closing. Renewals: renewal.cc.
 #include "client/src/lease/session_state.h"
 
 #include <climits>

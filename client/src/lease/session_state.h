@@ -6,7 +6,7 @@
 #include <set>
 
 #include "client/src/lease/outage.h"
-#include "client/src/lease/owner_state.h"
+#include "client/src/lease/states.h"
 
 namespace fence {
 inline namespace client {

@@ -1,6 +1,6 @@
 // What stands behind an Owner: a log, and the time until which its key is leased.
-#ifndef FENCE_CLIENT_OWNER_STATE_H
-#define FENCE_CLIENT_OWNER_STATE_H
+#ifndef FENCE_CLIENT_STATES_H
+#define FENCE_CLIENT_STATES_H
 
 #include "client/src/oplog/log_state.h"
 #include "fence/session.h"

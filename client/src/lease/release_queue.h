@@ -1,6 +1,6 @@
 // Releases and resignations that are still to be sent. Any session of the Database sends them.
-#ifndef FENCE_CLIENT_UNRELEASED_H
-#define FENCE_CLIENT_UNRELEASED_H
+#ifndef FENCE_CLIENT_RELEASE_QUEUE_H
+#define FENCE_CLIENT_RELEASE_QUEUE_H
 
 #include <deque>
 #include <mutex>
