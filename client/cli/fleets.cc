@@ -1,5 +1,5 @@
-#include "client/cli/fleets.h"
-
+// Fleets as sections of a report. The database knows only their keys: shard 17 is the leased key
+// "17", and a member holds "member/SHARDS/SLOT".
 #include <algorithm>
 #include <map>
 #include <optional>

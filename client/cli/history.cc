@@ -1,7 +1,6 @@
 // `fence history`: the view fence_history as a table, or as the rows of a timeline.
 #include <algorithm>
 
-#include "client/cli/fleets.h"
 #include "client/cli/timeline.h"
 #include "client/cli/views.h"
 

@@ -1,6 +1,4 @@
 // The commands that look once.
-#include "client/cli/fleets.h"
-#include "client/cli/jobs.h"
 #include "client/cli/progress.h"
 #include "client/cli/views.h"
 

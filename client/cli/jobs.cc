@@ -1,9 +1,10 @@
-#include "client/cli/jobs.h"
-
+// The scheduled jobs of `fence status`.
 #include <algorithm>
 #include <charconv>
 #include <map>
 #include <tuple>
+
+#include "client/cli/views.h"
 
 namespace fence::cli {
 

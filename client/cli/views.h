@@ -73,6 +73,13 @@ class Views {
   mutable std::optional<bool> hidden_;
 };
 
+// jobs.cc. Those that need attention come first. Without jobs, only JSON has the section.
+Report job_sections(const Views& views, const Arguments& arguments);
+// fleets.cc. The sections "fleets" and "members", narrowed by a namespace and by --limit. They are
+// empty if the operands name a key. Without a fleet, only JSON has them.
+Report fleet_sections(const Database& database, const Arguments& arguments);
+bool is_member_key(std::string_view key);
+
 }  // namespace fence::cli
 
 #endif
