@@ -10,6 +10,7 @@
 #include "client/cli/views.h"
 #include "client/src/attempts.h"
 #include "client/src/failure.h"
+#include "client/src/lease/timing.h"
 #include "client/src/warnings.h"
 #include "core/base/writer.h"
 #include "core/lease/lease.h"
@@ -181,7 +182,8 @@ Instant kill_time(const Owner& owner, Duration lease) {
 std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration lease,
                                std::optional<ProgressFile>& file) {
   const Duration nap = file ? std::min(lease / 20, longest_progress_poll) : lease / 20;
-  const Duration grace = std::min<Duration>(lease / 4 - lease / 10, std::chrono::seconds(10));
+  const Duration grace =
+      std::min<Duration>(lease - loss_after(lease) - lease / 10, std::chrono::seconds(10));
   std::optional<Error> loss;
   std::optional<Instant> end;
   do {

@@ -42,7 +42,7 @@ Pool::Loan::Loan(Pool* pool, const Terms& terms)
     connection_ = take_idle();
   } while (connection_ && !connection_->is_sound());
   if (!connection_) {
-    connection_ = pool->connect(now() + timeout_);
+    connection_ = pool->connect(now() + terms.connect_timeout.value_or(timeout_));
   }
   connection_->abandoned = terms.abandoned;
   connection_->log = terms.log;

@@ -32,8 +32,9 @@ struct Terms {
   std::unique_ptr<Connection>* reserved = nullptr;
   // In transact(): is given the answer to the assertion.
   std::function<void(const Value&)> on_asserted = nullptr;
-  Logger log = nullptr;        // see Connection
-  Breaker* breaker = nullptr;  // of transact()
+  Logger log = nullptr;                                    // see Connection
+  Breaker* breaker = nullptr;                              // of transact()
+  std::optional<Duration> connect_timeout = std::nullopt;  // instead of timeout
 };
 
 class Pool : public ProcessLocal {
@@ -48,7 +49,7 @@ class Pool : public ProcessLocal {
   const Options options;
   const std::string writer = random_uuid();
   OpenLogs logs;
-  Unreleased unreleased;
+  ReleaseQueue release_queue;
   std::atomic<bool> lacks_campaigns = false;  // the database has turned out to be of 0.2.0
   std::atomic<bool> has_job_calls = false;    // it has turned out to be of 0.4.0 or later
 

@@ -242,7 +242,39 @@ TEST_P(SessionsOnAServer, WaitersTakeTurnsToRetry) {
   session.close();
 }
 
+TEST_P(SessionsOnAServer, KeysAreRenewedInBatchesAndTheOldestFirst) {
+  const auto of_renewed = [&](const std::string& what) {
+    return ask(
+        "SELECT " + what +
+        " FROM @fence_candidates JOIN @fence_leases USING (namespace, key)"
+        " WHERE clock_timestamp() + remaining_ms * interval '1 ms' > since + interval '27 s'");
+  };
+  Events first_batch;
+  when(Trace::answered, "fence_renew_many",
+       [&] { first_batch.add(of_renewed("count(*) <= 2000 AND min(key) = '0'")); });
+  const Session session = open(watched(), 24s);
+  std::vector<Owner> owners;
+  owners.push_back(session.acquire("n", "0"));
+  let_pass(2ms);  // so that it alone is the oldest
+  while (owners.size() < 2001) {
+    owners.push_back(session.acquire("n", std::to_string(owners.size())));
+  }
+  AWAIT(first_batch.count() == 1);
+  EXPECT_EQ(first_batch.all(), Texts{"1"});
+  AWAIT(of_renewed("count(*)") == "2001");
+  session.close();
+}
+
 struct CutOffSessions : Sessions {
+  // Holds the next request with this text for longer than the deadline of a release.
+  std::string release_slowly(Owner* owner, const std::string& text) {
+    proxy.order("hold " + text);
+    auto release = meanwhile([&] { owner->release(); });
+    AWAIT(proxy.order("unspent") == 0);
+    let_pass(2500ms);
+    proxy.order("free");
+    return release.get();
+  }
   Proxy proxy;
 };
 ON(CutOffSessions, Engine::postgresql);
@@ -257,6 +289,18 @@ TEST_P(CutOffSessions, FailedReleaseIsRepeated) {
   proxy.order("cut-before fence_release");
   EXPECT_EQ(OUTCOME(Owner::acquire(database, "n", "k", {}, 1s).release()), "unknown");
   EXPECT_EQ(Owner::acquire(database, "n", "k", {}, 10s).epoch(), 3);
+}
+
+TEST_P(CutOffSessions, LastAttemptToReleaseMayTakeLonger) {
+  Owner owner = Owner::acquire(watched({}, through(proxy)), "n", "k", {1h, nullptr, nullptr});
+  EXPECT_EQ(release_slowly(&owner, "fence_release"), "ok");
+}
+
+TEST_P(CutOffSessions, ReleaseMayConnectSlowly) {
+  const Session session = open(watched({}, through(proxy) + "&application_name=slow_link"));
+  Owner owner = session.acquire("n", "k");
+  proxy.order("cut");
+  EXPECT_EQ(release_slowly(&owner, "slow_link"), "ok");
 }
 
 TEST_P(CutOffSessions, WaitThatEndsWithALostReplyResigns) {

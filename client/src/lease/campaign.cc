@@ -1,3 +1,4 @@
+// Polls for a key until it is won, or claims it at a given epoch.
 #include "client/src/lease/campaign.h"
 
 #include <map>
@@ -5,7 +6,6 @@
 #include "client/src/attempts.h"
 #include "client/src/lease/older_jobs.h"
 #include "client/src/warnings.h"
-#include "core/lease/campaign.h"
 
 namespace fence {
 inline namespace client {
@@ -73,28 +73,6 @@ Campaign::Campaign(std::shared_ptr<SessionState> session, const std::string& ns,
                 Duration::max());
 }
 
-Campaign::~Campaign() {
-  if (undo_ && !session_->inherited()) {
-    const Duration lasts = std::max(session_->options.lease, Duration(place_lasts_ms));
-    const auto report = [this](const std::exception& failure) {
-      // fence_once also serves a SQLite file of 0.2.0, which has no line to leave.
-      const auto* error = dynamic_cast<const Error*>(&failure);
-      if (error == nullptr || !found_missing(pool_, *error, "fence_resign")) {
-        session_->report(failure);
-      }
-    };
-    run_reported([&] { session_->give_up({*undo_, now() + lasts}); }, report);
-  }
-}
-
-Owner Campaign::acquire() {
-  std::optional<Owner> owner = try_acquire();
-  if (!owner) {
-    run_out();
-  }
-  return std::move(*owner);
-}
-
 std::optional<Owner> Campaign::acquire_if_due(const OnOvertaken& on_overtaken) {
   std::optional<Owner> owner = try_acquire();
   if (!owner && !skipped_) {
@@ -142,7 +120,7 @@ std::optional<Owner> Campaign::try_acquire() {
       continue;
     }
     failures = 0;
-    tell_place();
+    report_wait();
     if (now() >= end_) {
       return std::nullopt;
     }
@@ -181,7 +159,7 @@ std::optional<Owner> Campaign::poll() {
     owner->run = {answer["run"].text(), lacks_job_calls_};
   }
   // After a slow answer, little or nothing may be left of the lease.
-  if (now() < sent + session_->options.lease / 3) {
+  if (now() < sent + renewal_interval(session_->options.lease)) {
     owner->leased(sent);
   } else if (!confirm(owner.get())) {
     writer_ = random_uuid();  // each is for one ownership
@@ -239,7 +217,7 @@ Json Campaign::enter_line(const char* function, Values values) {
   }
 }
 
-void Campaign::tell_place() {
+void Campaign::report_wait() {
   if (failover_ && now() < end_ && !std::exchange(logged_failover_, true)) {
     logged_ = true;
     session_->log("waiting for the key " + name_of(ns_, key_) + ", which " + failover_obstacle());
@@ -348,8 +326,8 @@ void Campaign::run_out() {
 
 Result Campaign::run(const Statement& statement, Effect effect) {
   // A campaign that is merely slow could otherwise arrive after its resignation.
-  const Instant patient_until = now() + Duration(2000);
-  const auto abandoned = [&] { return now() >= patient_until && is_cancelled(); };
+  const Instant earliest_abandon = now() + Duration(2000);
+  const auto abandoned = [&] { return now() >= earliest_abandon && is_cancelled(); };
   return session_->channel->run_all({statement}, effect, abandoned).at(0);
 }
 

@@ -18,7 +18,7 @@ class Campaign {
   ~Campaign();
 
   // As the calls of Session.
-  Owner acquire();
+  Owner acquire() { return acquire_if_due(nullptr).value(); }
   std::optional<Owner> try_acquire();
   std::optional<Owner> acquire_if_due(const OnOvertaken& on_overtaken);
   Owner claim(int64_t epoch);
@@ -31,7 +31,7 @@ class Campaign {
   Json ask_once();
   Json ask();
   Json enter_line(const char* function, Values values);
-  void tell_place();
+  void report_wait();
   std::string owner_name() const;
   std::string failover_obstacle() const;
   std::shared_ptr<OwnerState> make_owner(int64_t epoch, int64_t last_idx, bool evicted);

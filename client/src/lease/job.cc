@@ -81,7 +81,10 @@ void run_job(Owner* handle, const std::function<void(Owner&)>& job) {
   job(*handle);
   const std::optional<std::string> steps = log->steps();
   if (!steps) {
-    owner->release_later();  // it would wait for that transaction
+    // A release by this thread would wait for that transaction.
+    if (const std::optional<Release> release = owner->stop()) {
+      owner->session->release_later({*release});
+    }
     reject_run(*log, "its transaction is still open; hint: wait for the thread that runs it");
   }
   if (!conclude(*owner, *steps)) {

@@ -2,8 +2,7 @@
 #ifndef FENCE_CLIENT_OUTAGE_H
 #define FENCE_CLIENT_OUTAGE_H
 
-#include <mutex>
-#include <optional>
+#include <atomic>
 
 #include "client/src/clock.h"
 
@@ -14,30 +13,22 @@ class Outage {
  public:
   // Returns whether this failure begins one.
   bool note_failure() {
-    const std::lock_guard lock(mutex_);
-    const bool first = !last_retry_;
-    last_retry_ = last_retry_.value_or(now());
-    return first;
+    Instant last = none;
+    return last_retry_.compare_exchange_strong(last, now());
   }
 
-  void end() {
-    const std::lock_guard lock(mutex_);
-    last_retry_.reset();
-  }
+  void end() { last_retry_ = none; }
 
   // Lets one waiter retry in each pause, so that many waiters connect no more often than one.
   bool admits_retry(Duration pause) {
-    const std::lock_guard lock(mutex_);
-    if (last_retry_ && now() < *last_retry_ + pause) {
-      return false;
-    }
-    last_retry_ = last_retry_ ? std::optional(now()) : std::nullopt;
-    return true;
+    Instant last = last_retry_;
+    return last == none ||
+           (now() >= last + pause && last_retry_.compare_exchange_strong(last, now()));
   }
 
  private:
-  std::mutex mutex_;
-  std::optional<Instant> last_retry_;  // none: there is no outage
+  static constexpr Instant none = Instant::max();  // there is no outage
+  std::atomic<Instant> last_retry_ = none;
 };
 
 }  // namespace client

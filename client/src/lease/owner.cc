@@ -1,3 +1,4 @@
+// The public Owner.
 #include "fence/owner.h"
 
 #include "client/src/access.h"
@@ -37,95 +38,6 @@ std::optional<Owner> take_alone(const Database& database, const std::string& ns,
 }
 
 }  // namespace
-
-OwnerState::OwnerState(std::shared_ptr<SessionState> in_session, std::shared_ptr<LogState> with_log,
-                       const AcquireOptions& options)
-    : session(std::move(in_session)),
-      log(std::move(with_log)),
-      on_lost(options.on_lost),
-      hold_end_(options.max_hold ? now() + *options.max_hold : Instant::max()) {}
-
-void OwnerState::leased(Instant sent) {
-  set_expiry(sent + session->options.lease, "the lease was not renewed in time and may expire");
-}
-
-bool OwnerState::stall() {
-  stalled_ = true;
-  return set_expiry(expiry_, "the work stalled for longer than max_stall") && !loss();
-}
-
-// False if the time of the loss has come already.
-bool OwnerState::set_expiry(Instant expiry, const char* reason) {
-  const Instant lapse = expiry - session->options.lease / 4;
-  if (!log->set_lapse(std::min(lapse, hold_end_),
-                      lapse < hold_end_ ? reason : "the key was held for longer than max_hold")) {
-    return false;
-  }
-  expiry_ = expiry;
-  return true;
-}
-
-Instant OwnerState::renewal_time() const {
-  return stalled_ ? Instant::max() : expiry_.load() - session->options.lease * 2 / 3;
-}
-
-Instant OwnerState::loss_time() const {
-  return std::min(expiry_.load() - session->options.lease / 4, hold_end_);
-}
-
-Duration OwnerState::remaining() {
-  const std::optional<Error> lost = loss();
-  return released || (lost && lost->code() != Code::none) ? Duration(0) : left_until(expiry_);
-}
-
-Statement OwnerState::renewal() const {
-  return log->call("fence_renew", {session->options.lease.count()});
-}
-
-Duration OwnerState::time_without_progress() const {
-  return waits_ > 0 ? Duration(0) : now() - log->last_progress();
-}
-
-std::optional<Error> OwnerState::loss() {
-  const std::optional<Latch> latch = log->latch();
-  return latch ? std::optional(latch->why) : std::nullopt;
-}
-
-std::optional<Error> OwnerState::wait_for_loss(Duration timeout) {
-  const Instant end = now() + timeout;
-  ++waits_;
-  const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) {
-    log->note_progress();
-    --waits_;
-  });
-  while (!loss() && now() < end) {
-    log->wait(end, [] { return false; });
-  }
-  return loss();
-}
-
-std::optional<Release> OwnerState::stop() {
-  const bool first = !released.exchange(true);
-  log->set_latch(Refused("the key was released"));
-  if (!first) {
-    return std::nullopt;
-  }
-  // A renewal may be under way.
-  return Release{log->call("fence_release"), now() + session->options.lease};
-}
-
-bool OwnerState::release() {
-  const std::optional<Release> release = stop();
-  // Before the statement, so that on_lost has stopped the work when a successor begins.
-  session->for_one_key ? session->close() : session->await_callback(this);
-  return release && session->give_up(*release);
-}
-
-void OwnerState::release_later() {
-  if (const std::optional<Release> release = stop()) {
-    session->give_up_later({*release});
-  }
-}
 
 Owner Owner::acquire(const Database& database, const std::string& ns, const std::string& key,
                      OwnerOptions options, std::optional<Duration> wait) {

@@ -16,11 +16,11 @@ struct Release {
   Instant expiry;  // of the lease or the place in line, after which it is needless
 };
 
-class Unreleased {
+class ReleaseQueue {
  public:
-  void add(Release release) {
+  void add(const std::vector<Release>& releases) {
     const std::lock_guard lock(mutex_);
-    releases_.push_back(std::move(release));
+    releases_.insert(releases_.end(), releases.begin(), releases.end());
   }
 
   // The oldest ones that have not expired.

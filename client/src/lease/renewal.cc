@@ -1,5 +1,4 @@
 // The thread that renews a session's keys, on a connection that does nothing else.
-#include "client/src/attempts.h"
 #include "client/src/json.h"
 #include "client/src/lease/session_state.h"
 
@@ -7,8 +6,6 @@ namespace fence {
 inline namespace client {
 
 namespace {
-
-constexpr size_t most_renewals = 100'000;  // that fence_renew_many takes
 
 // As an element of fence_renew_many's list, and with the names of an error's detail.
 Json describe(const LogState& log) {
@@ -27,6 +24,10 @@ Error error_of(const std::string& code, const LogState& log) {
 
 }  // namespace
 
+Statement OwnerState::renewal() const {
+  return log->call("fence_renew", {session->options.lease.count()});
+}
+
 void SessionState::prepare() {
   // If it is locked, the connection is in use or being opened.
   if (const std::unique_lock lock(renewing_, std::try_to_lock); lock) {
@@ -35,21 +36,15 @@ void SessionState::prepare() {
 }
 
 void SessionState::renew_keys() {
-  const Backoff backoff{0, Duration(10), std::min(options.lease / 20, Duration(2000))};
   bool answered = true;
-  for (int failures = 0; !closed_;) {
-    const Owners due =
-        without_stalled(await_due(failures == 0 ? now() : now() + pause_after(failures, backoff)));
-    // Between a renewal and the loss lie 5/12 of the lease. The first try leaves half of that to a
-    // new connection. A server that is merely slow gets more time in the second.
-    const Duration timeout = options.lease / (answered ? 5 : 2) + Duration(due.size() / 10);
-    bool settled = due.empty();
-    const auto renew_due = [&] {
-      settled = renew(due, timeout);
-      outage.end();
-    };
-    answered = settled || run_reported(renew_due, [this](const auto& why) { report_outage(why); });
-    failures = settled ? 0 : failures + 1;
+  for (Duration pause(0); !closed_;) {
+    const Owners due = await_due(now() + pause);
+    const bool was_answered = answered;
+    bool settled = false;
+    answered = run_reported([&] { settled = renew_in_batches(due); },
+                            [this](const auto& why) { report_outage(why); });
+    // The connection may merely have been stale, so its first failure is retried at once.
+    pause = settled || (was_answered && !answered) ? Duration(0) : renewal_pause(options.lease);
   }
   const std::lock_guard lock(renewing_);
   pool->take_back(std::move(connection_));
@@ -66,45 +61,47 @@ SessionState::Owners SessionState::await_due(Instant earliest) {
   Owners due;
   for (const auto& owner : owned_) {
     next_renewal_ = std::min(next_renewal_, owner->renewal_time());
-    if (owner->renewal_time() <= soon && now() < owner->loss_time() && due.size() < most_renewals) {
+    if (owner->renewal_time() <= soon && now() < owner->loss_time()) {
       due.push_back(owner);
     }
   }
   if (now() < next_renewal_) {
     due.clear();
-  } else if (due.empty()) {  // those that are due have lapsed, which watch_keys() has yet to see
+  } else if (due.empty()) {  // those that are due have lapsed, which watch_losses() has yet to see
     next_renewal_ = now() + options.lease / 20;
   }
   return due;
 }
 
-SessionState::Owners SessionState::without_stalled(const Owners& due) const {
-  Owners working;
+// The keys nearest to their loss go first. One that lapses before its turn is left out.
+bool SessionState::renew_in_batches(Owners due) {
+  std::sort(due.begin(), due.end(),
+            [](const auto& a, const auto& b) { return a->loss_time() < b->loss_time(); });
+  bool settled = true;
+  Owners batch;
   for (const auto& owner : due) {
-    const Duration quiet = owner->time_without_progress();
-    if (quiet < max_stall) {
-      working.push_back(owner);
-    } else if (owner->stall()) {
-      log(escaped(options.label) + " stops renewing the key " +
-          name_of(owner->log->ns, owner->log->key) + ", whose work" + stall_mark +
-          std::to_string(quiet.count()) + " ms");
+    if (now() < owner->loss_time() && !owner->watch_for_stall()) {
+      batch.push_back(owner);
+    }
+    if (batch.size() == renewal_batch || (owner == due.back() && !batch.empty())) {
+      settled = renew(std::exchange(batch, {})) && settled;
+      outage.end();
     }
   }
-  return working;
+  return settled;
 }
 
-bool SessionState::renew(const Owners& due, Duration timeout) {
+bool SessionState::renew(const Owners& due) {
   std::vector<std::string> codes(due.size(), "ZF012");  // which means: renew it singly
   const Instant sent = now();
   if (!pool->lacks_campaigns) {
-    std::string list;
+    Json list(json_array());
     for (const auto& owner : due) {
-      list += list.empty() ? '[' : ',';
-      list += describe(*owner->log).set("writer", Json::string(owner->log->writer)).dump();
+      list.push(describe(*owner->log).set("writer", Json::string(owner->log->writer)));
     }
     try {
-      const Value failed = send_renewal(
-          pool->call("fence_renew_many", {list + ']', options.lease.count()}), timeout);
+      const Value failed =
+          send_renewal(pool->call("fence_renew_many", {list.dump(), options.lease.count()}));
       codes.assign(due.size(), "");
       for (const Json& failure : Json::parse(failed.text()).elements()) {
         codes.at(failure["index"].number().value()) = failure["code"].text();
@@ -123,9 +120,9 @@ bool SessionState::renew(const Owners& due, Duration timeout) {
   for (const size_t i : others) {
     const Error error = error_of(codes[i], *due[i]->log);
     if (error.code() == Code::configuration) {
-      settled = renew_singly(due[i].get(), timeout) && settled;
+      settled = renew_singly(due[i].get()) && settled;
     } else if (error.kind() == ErrorKind::refused) {
-      due[i]->log->set_latch(others.size() == 1 ? explained(error, *due[i], timeout) : error);
+      due[i]->log->set_latch(others.size() == 1 ? explained(error, *due[i]) : error);
     } else {
       settled = false;
     }
@@ -133,18 +130,18 @@ bool SessionState::renew(const Owners& due, Duration timeout) {
   return settled;
 }
 
-Value SessionState::send_renewal(const Statement& statement, Duration timeout) {
+Value SessionState::send_renewal(const Statement& statement) {
   const std::lock_guard lock(renewing_);
-  const Terms terms{std::min(timeout, pool->options.timeout), [this] { return is_closed(); },
-                    &connection_, nullptr, channel->log};
+  const Terms terms{std::min(renewal_deadline(options.lease), pool->options.timeout),
+                    [this] { return is_closed(); }, &connection_, nullptr, channel->log};
   return pool->run_all({statement}, Effect::commits, terms).at(0).value();
 }
 
-bool SessionState::renew_singly(OwnerState* owner, Duration timeout) {
+bool SessionState::renew_singly(OwnerState* owner) {
   try {
     if (!owner->loss()) {
       const Instant sent = now();
-      send_renewal(owner->renewal(), timeout);
+      send_renewal(owner->renewal());
       owner->leased(sent);
     }
   } catch (const Refused& refusal) {
@@ -159,10 +156,10 @@ bool SessionState::renew_singly(OwnerState* owner, Duration timeout) {
 }
 
 // fence_renew_many gives only the code. Who has the key now is worth one more call, but not many.
-Error SessionState::explained(const Error& refusal, const OwnerState& owner, Duration timeout) {
+Error SessionState::explained(const Error& refusal, const OwnerState& owner) {
   try {
     if (!owner.released) {
-      send_renewal(owner.log->call("fence_check"), timeout);
+      send_renewal(owner.log->call("fence_check"));
     }
   } catch (const Error& error) {
     return error.kind() == ErrorKind::refused ? error : refusal;

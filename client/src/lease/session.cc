@@ -1,3 +1,4 @@
+// The public Session.
 #include "fence/session.h"
 
 #include "client/src/lease/campaign.h"

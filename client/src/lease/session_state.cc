@@ -1,11 +1,10 @@
-// Opening, losses, releases and closing. Renewals: renewal.cc.
+// Opens and closes a session, and writes its log.
 #include "client/src/lease/session_state.h"
 
 #include <climits>
 #include <cstring>
 
 #include "client/src/access.h"
-#include "client/src/attempts.h"
 #include "client/src/json.h"
 #include "core/lease/lease.h"
 
@@ -15,8 +14,6 @@ inline namespace client {
 namespace {
 
 constexpr size_t longest_label = 255;
-// In one transaction, which takes a lock for each.
-constexpr size_t most_releases = 100;
 
 std::string host_and_pid() {
   char host[HOST_NAME_MAX + 1] = "";
@@ -65,7 +62,7 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
       session->prepare();
     }
     session->threads_.start([session] { session->renew_keys(); });
-    session->threads_.start([session] { session->watch_keys(); });
+    session->threads_.start([session] { session->watch_losses(); });
     session->threads_.start([session] { session->retry_releases(); });
   } catch (...) {
     session->close();
@@ -102,111 +99,6 @@ bool SessionState::adopt(const std::shared_ptr<OwnerState>& owner) {
   return true;
 }
 
-void SessionState::note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why) {
-  const std::lock_guard lock(mutex_);
-  owned_.erase(owner);
-  if (!owner->released && !closed_) {
-    losses_.emplace_back(owner, problem_of(why));
-    changed_.notify_all();
-  }
-}
-
-// Not part of renew_keys(), which can hang in a statement or in connecting.
-void SessionState::watch_keys() {
-  for (;;) {
-    Owners lapsed;
-    std::unique_lock lock(mutex_);
-    while (losses_.empty() && !closed_ && now() < next_loss_) {
-      changed_.wait_for(lock, nap_until(next_loss_));
-    }
-    if (!losses_.empty()) {
-      const auto [owner, why] = std::move(losses_.front());
-      losses_.pop_front();
-      telling_ = owner.get();
-      lock.unlock();
-      tell_loss(owner.get(), why);
-      change([this] { telling_ = nullptr; });
-      continue;
-    }
-    if (closed_) {
-      return;
-    }
-    next_loss_ = Instant::max();
-    for (const auto& owner : owned_) {
-      next_loss_ = std::min(next_loss_, owner->loss_time());
-      if (now() >= owner->loss_time()) {
-        lapsed.push_back(owner);
-      }
-    }
-    lock.unlock();
-    for (const auto& owner : lapsed) {
-      owner->loss();
-    }
-  }
-}
-
-void SessionState::tell_loss(OwnerState* owner, const std::string& why) const {
-  log(escaped(options.label) + " lost the key " + name_of(owner->log->ns, owner->log->key) + ": " +
-      why);
-  if (owner->on_lost && !owner->released) {
-    run_reported([&] { owner->on_lost(*owner->loss()); }, options.on_error);
-  }
-}
-
-void SessionState::await_callback(const OwnerState* owner) {
-  std::unique_lock lock(mutex_);
-  changed_.wait(lock, [&] { return telling_ != owner || !threads_.may_wait(); });
-}
-
-// Those that may succeed later go back to the pool's list.
-std::vector<Result> SessionState::send_releases(const std::vector<Release>& releases,
-                                                const std::function<bool()>& abandoned) {
-  std::vector<Statement> statements;
-  statements.reserve(releases.size());
-  for (const Release& release : releases) {
-    statements.push_back(release.statement);
-  }
-  try {
-    return channel->run_all(statements, Effect::commits, abandoned,
-                            pool->timeout_within(options.lease / 2));
-  } catch (const Error& error) {
-    if (is_unanswered(error)) {
-      give_up_later(releases);
-    }
-    throw;
-  }
-}
-
-bool SessionState::give_up(const Release& release) {
-  return send_releases({release}, nullptr).at(0).value().integer() != 0;
-}
-
-void SessionState::give_up_later(const std::vector<Release>& releases) {
-  for (const Release& release : releases) {
-    pool->unreleased.add(release);
-  }
-  change([this] { has_unreleased_ = true; });
-}
-
-void SessionState::retry_releases() {
-  for (int failures = 0;;) {
-    std::unique_lock lock(mutex_);
-    if (failures > 0) {
-      wait_until(changed_, lock, now() + pause_after(failures, {0, Duration(20), Duration(500)}),
-                 [this] { return is_closed(); });
-    }
-    changed_.wait(lock, [this] { return has_unreleased_ || closed_; });
-    if (closed_) {
-      return;
-    }
-    const std::vector<Release> next = pool->unreleased.take(1);
-    has_unreleased_ = !next.empty();
-    lock.unlock();
-    const auto send = [&] { send_releases(next, [this] { return is_closed(); }); };
-    failures = next.empty() || run_reported(send, options.on_error) ? 0 : failures + 1;
-  }
-}
-
 void SessionState::close() {
   std::set<std::shared_ptr<OwnerState>> owned;
   change([&] {
@@ -214,19 +106,14 @@ void SessionState::close() {
     owned.swap(owned_);
   });
   for (const auto& owner : owned) {
-    if (std::optional<Release> release = owner->stop()) {
-      pool->unreleased.add(std::move(*release));
+    if (const std::optional<Release> release = owner->stop()) {
+      pool->release_queue.add({*release});
     }
   }
   // Before the statements, so that on_lost has stopped the work when a successor begins.
   threads_.join();
-  const auto send_all = [this] {
-    for (std::vector<Release> next; !(next = pool->unreleased.take(most_releases)).empty();) {
-      send_releases(next, nullptr);
-    }
-  };
   if (!for_one_key) {
-    run_reported(send_all, options.on_error);
+    run_reported([this] { send_queued_releases(); }, options.on_error);
   }
 }
 
@@ -237,11 +124,7 @@ void SessionState::change(const std::function<void()>& what) {
 }
 
 void SessionState::log(const std::string& line) const {
-  if (options.log) {
-    run_reported([&] { options.log(line); }, options.on_error);
-  } else {
-    log_to_stderr(line);
-  }
+  run_reported([&] { (options.log ? options.log : log_to_stderr)(line); }, options.on_error);
 }
 
 void SessionState::report(const std::exception& error) const {

@@ -14,7 +14,7 @@ inline namespace client {
 // Whether the database lacks this function, as one of 0.2.0 does. If so, the pool remembers it.
 bool found_missing(Pool* pool, const Error& error, const char* function);
 
-class SessionState : public ProcessLocal, public std::enable_shared_from_this<SessionState> {
+class SessionState : public ProcessLocal {
  public:
   // for_one_key: it belongs to one Owner, and ends with that owner's release.
   static std::shared_ptr<SessionState> open(const Database& database, SessionOptions options,
@@ -35,9 +35,10 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
   bool adopt(const std::shared_ptr<OwnerState>& owner);
   // Returns when the owner's on_lost does not run, if this thread may wait for that.
   void await_callback(const OwnerState* owner);
-  // Returns the statement's answer. If it throws, the release is tried again in the background.
-  bool give_up(const Release& release);
-  void give_up_later(const std::vector<Release>& releases);
+  // If it throws because the database did not answer, they are repeated in the background.
+  std::vector<Result> send_releases(const std::vector<Release>& releases,
+                                    const std::function<bool()>& abandoned = nullptr);
+  void release_later(const std::vector<Release>& releases);
 
   void log(const std::string& line) const;
   void report(const std::exception& error) const;
@@ -51,21 +52,20 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
 
   // The threads.
   void renew_keys();
-  void watch_keys();
+  void watch_losses();
   void retry_releases();
 
   Owners await_due(Instant earliest);
-  Owners without_stalled(const Owners& due) const;
-  // Returns whether all are settled: renewed or lost.
-  bool renew(const Owners& due, Duration timeout);
-  Value send_renewal(const Statement& statement, Duration timeout);
-  bool renew_singly(OwnerState* owner, Duration timeout);
-  Error explained(const Error& refusal, const OwnerState& owner, Duration timeout);
+  // These return whether all are settled: renewed or lost.
+  bool renew_in_batches(Owners due);
+  bool renew(const Owners& due);
+  bool renew_singly(OwnerState* owner);
+  Value send_renewal(const Statement& statement);
+  Error explained(const Error& refusal, const OwnerState& owner);
 
   void note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why);
-  void tell_loss(OwnerState* owner, const std::string& why) const;
-  std::vector<Result> send_releases(const std::vector<Release>& releases,
-                                    const std::function<bool()>& abandoned);
+  void report_loss(OwnerState* owner, const std::string& why) const;
+  void send_queued_releases();
   // With the mutex; then wakes the threads.
   void change(const std::function<void()>& what);
 
@@ -79,11 +79,11 @@ class SessionState : public ProcessLocal, public std::enable_shared_from_this<Se
   // No key is due before these times, so the threads need not look at the keys until then.
   Instant next_renewal_ = Instant::max();
   Instant next_loss_ = Instant::max();
-  // Still to be told. A copy of the Error would share its text with the thread that threw it, by a
-  // counter that ThreadSanitizer cannot see.
+  // Still to be reported. A copy of the Error would share its text with the thread that threw it,
+  // by a counter that ThreadSanitizer cannot see.
   std::deque<std::pair<std::shared_ptr<OwnerState>, std::string>> losses_;
-  const OwnerState* telling_ = nullptr;
-  bool has_unreleased_ = true;  // an earlier session may have left some
+  const OwnerState* reporting_ = nullptr;
+  bool has_queued_releases_ = true;  // an earlier session may have left some
   std::atomic<bool> closed_ = false;
 
   Threads threads_;

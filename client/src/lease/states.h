@@ -2,6 +2,7 @@
 #ifndef FENCE_CLIENT_STATES_H
 #define FENCE_CLIENT_STATES_H
 
+#include "client/src/lease/timing.h"
 #include "client/src/oplog/log_state.h"
 #include "fence/session.h"
 
@@ -30,27 +31,22 @@ class OwnerState : public ProcessLocal {
 
   // sent: when the request was sent that has leased the key.
   void leased(Instant sent);
-  // Ends the renewals for good. False if the key is lost or released already.
-  bool stall();
+  // Before each renewal. True if the work has stalled, which ends the renewals for good.
+  bool watch_for_stall();
   Instant renewal_time() const;
   Instant loss_time() const;
   Duration remaining();
   Statement renewal() const;
 
-  Duration time_without_progress() const;
   std::optional<Error> loss();
   std::optional<Error> wait_for_loss(Duration timeout);
   // The part of a release that sends nothing. Returns the rest, to the first caller only.
   std::optional<Release> stop();
   bool release();
-  // Leaves the statement to the session's thread.
-  void release_later();
 
  private:
-  bool set_expiry(Instant expiry, const char* reason);
-
   const Instant hold_end_;
-  std::atomic<Instant> expiry_ = Instant();
+  std::atomic<Instant> leased_at_ = Instant();
   std::atomic<bool> stalled_ = false;
   std::atomic<int> waits_ = 0;  // threads in wait_for_loss()
 };

@@ -1,12 +1,12 @@
 #include "client/src/oplog/channel.h"
 
+#include "client/src/lease/timing.h"
+
 namespace fence {
 inline namespace client {
 
 namespace {
 
-// Evicting a paused owner takes 1.3 s by default.
-constexpr Duration least_timeout{3000};
 // Large batches get time for this rate.
 constexpr size_t bytes_per_ms = 1000;
 
@@ -49,10 +49,11 @@ class Channel::Turn {
   std::list<std::condition_variable>::iterator place_;
 };
 
+// A third of the lease exceeds call_deadline only where Options::timeout was raised to allow that.
 Channel::Channel(std::shared_ptr<Pool> pool, Duration lease, Logger with_log)
     : timeout(pool->engine == Engine::sqlite  // which is never silent
                   ? pool->options.timeout
-                  : std::min(pool->options.timeout, std::max(lease / 3, least_timeout))),
+                  : std::min(pool->options.timeout, std::max(call_deadline(lease), lease / 3))),
       log(std::move(with_log)),
       pool_(std::move(pool)) {}
 
@@ -72,8 +73,9 @@ std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, E
       throw Busy("the session's connection is busy with other calls");
     }
   }
-  Terms terms{shorter.value_or(limit), abandoned};
+  Terms terms{std::min(shorter.value_or(limit), limit), abandoned};
   terms.log = log;
+  terms.connect_timeout = limit;  // a release may first have to connect over a slow link
   return pool_->run_all(statements, effect, terms);
 }
 

@@ -1,0 +1,92 @@
+// Releases keys and leaves lines, and repeats either in the background after a failure.
+#include "client/src/attempts.h"
+#include "client/src/lease/campaign.h"
+#include "core/lease/campaign.h"
+
+namespace fence {
+inline namespace client {
+
+std::optional<Release> OwnerState::stop() {
+  const bool first = !released.exchange(true);
+  log->set_latch(Refused("the key was released"));
+  if (!first) {
+    return std::nullopt;
+  }
+  // A renewal may be under way.
+  return Release{log->call("fence_release"), now() + session->options.lease};
+}
+
+bool OwnerState::release() {
+  const std::optional<Release> release = stop();
+  // Before the statement, so that on_lost has stopped the work when a successor begins.
+  session->for_one_key ? session->close() : session->await_callback(this);
+  return release && session->send_releases({*release}).at(0).value().integer() != 0;
+}
+
+Campaign::~Campaign() {
+  if (undo_ && !session_->inherited()) {
+    const Duration lasts = std::max(session_->options.lease, Duration(place_lasts_ms));
+    const auto report = [this](const std::exception& failure) {
+      // fence_once also serves a SQLite file of 0.2.0, which has no line to leave.
+      const auto* error = dynamic_cast<const Error*>(&failure);
+      if (error == nullptr || !found_missing(pool_, *error, "fence_resign")) {
+        session_->report(failure);
+      }
+    };
+    run_reported([&] { session_->send_releases({{*undo_, now() + lasts}}); }, report);
+  }
+}
+
+std::vector<Result> SessionState::send_releases(const std::vector<Release>& releases,
+                                                const std::function<bool()>& abandoned) {
+  std::vector<Statement> statements;
+  statements.reserve(releases.size());
+  for (const Release& release : releases) {
+    statements.push_back(release.statement);
+  }
+  // A wait for SQLite's lock may take longer, and so may an attempt that nothing will repeat.
+  const Duration longer = pool->timeout_within(options.lease / 2);
+  const Duration on_server = closed_ ? std::max(release_deadline, longer) : release_deadline;
+  try {
+    return channel->run_all(statements, Effect::commits, abandoned,
+                            pool->engine == Engine::sqlite ? longer : on_server);
+  } catch (const Error& error) {
+    if (is_unanswered(error)) {
+      release_later(releases);
+    }
+    throw;
+  }
+}
+
+void SessionState::release_later(const std::vector<Release>& releases) {
+  pool->release_queue.add(releases);
+  change([this] { has_queued_releases_ = true; });
+}
+
+void SessionState::retry_releases() {
+  for (bool failed = false;;) {
+    std::unique_lock lock(mutex_);
+    if (failed) {
+      wait_until(changed_, lock, now() + release_pause, [this] { return is_closed(); });
+    }
+    changed_.wait(lock, [this] { return has_queued_releases_ || closed_; });
+    if (closed_) {
+      return;
+    }
+    const std::vector<Release> next = pool->release_queue.take(1);
+    has_queued_releases_ = !next.empty();
+    lock.unlock();
+    const auto send = [&] { send_releases(next, [this] { return is_closed(); }); };
+    failed = !next.empty() && !run_reported(send, options.on_error);
+  }
+}
+
+void SessionState::send_queued_releases() {
+  constexpr size_t most = 100;  // in one transaction, which takes a lock for each
+  for (std::vector<Release> next; !(next = pool->release_queue.take(most)).empty();) {
+    send_releases(next);
+  }
+}
+
+}  // namespace client
+}  // namespace fence

@@ -1,0 +1,31 @@
+// The timers of a session, which all clients share: see docs/internals/client-protocol.md.
+#ifndef FENCE_CLIENT_TIMING_H
+#define FENCE_CLIENT_TIMING_H
+
+#include <algorithm>
+#include <chrono>
+
+namespace fence {
+inline namespace client {
+
+using Duration = std::chrono::milliseconds;
+
+constexpr size_t renewal_batch = 2000;  // keys in one statement
+constexpr Duration release_deadline{2000};
+constexpr Duration release_pause{200};
+
+// These two count from when the last successful renewal was sent.
+constexpr Duration renewal_interval(Duration lease) { return lease / 3; }
+constexpr Duration loss_after(Duration lease) { return lease * 3 / 4; }
+
+constexpr Duration renewal_deadline(Duration lease) { return std::max(lease / 5, Duration(200)); }
+constexpr Duration renewal_pause(Duration lease) { return std::min(lease / 20, Duration(500)); }
+
+constexpr Duration call_deadline(Duration lease) {
+  return std::clamp(lease * 2 / 5, Duration(5000), Duration(30000));
+}
+
+}  // namespace client
+}  // namespace fence
+
+#endif
