@@ -3,7 +3,7 @@
 const { Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, UnknownOutcome } =
   require('./errors');
 const { load, loadablePath, sqlEdition } = require('./extension');
-const { shardOf } = require('./hash');
+const { shardOf } = require('./fleet/hash');
 const { lead } = require('./lead');
 const { Owner } = require('./owner');
 const { Session } = require('./session');

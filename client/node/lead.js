@@ -1,14 +1,14 @@
 'use strict';
 // A leader that campaigns again after a loss. index.d.ts documents it.
 const check = require('./arguments');
-const { take } = require('./campaign');
+const { take } = require('./lease/campaign');
 const { Refused, driverError, isBreak, isOutage, isPassing } = require('./errors');
-const { Lease } = require('./lease');
-const { Link } = require('./link');
+const { Lease } = require('./lease/states');
+const { Link } = require('./lease/session_state');
 const { Owner, within } = require('./owner');
 const { onSignals } = require('./signals');
-const { SQL } = require('./sql');
-const { now, pause } = require('./time');
+const { SQL } = require('./connection/statements');
+const { now, pause } = require('./clock');
 
 /**
  * Calls `work` once. Returns `{ result }` if that ends the leading.

@@ -1,18 +1,18 @@
 'use strict';
 // Ownership of one key. index.d.ts documents the public members.
 const check = require('./arguments');
-const { take } = require('./campaign');
+const { take } = require('./lease/campaign');
 const { ConnectionLost, FenceError, UnknownOutcome, escape, inDoubt } = require('./errors');
-const { Job, notDone } = require('./job');
-const { Lease } = require('./lease');
-const { Link } = require('./link');
-const { wrap } = require('./pool');
-const { Queue } = require('./queue');
-const { inside, refuseNesting, scopes } = require('./scope');
-const { SQL } = require('./sql');
-const { now, unlessAborted } = require('./time');
-const { Transaction } = require('./transaction');
-const { get, put, trim } = require('./values');
+const { Job, notDone } = require('./transaction/job_steps');
+const { Lease } = require('./lease/states');
+const { Link } = require('./lease/session_state');
+const { wrap } = require('./transaction/wrapped_pool');
+const { Queue } = require('./connection/queue');
+const { inside, refuseNesting, scopes } = require('./lease/scope');
+const { SQL } = require('./connection/statements');
+const { now, unlessAborted } = require('./clock');
+const { Transaction } = require('./transaction/own');
+const { get, put, trim } = require('./transaction/values');
 
 /** @import { Key } from './index' */
 
@@ -36,7 +36,7 @@ class Owner {
   /** @type {Promise<void> | undefined} */
   #ended;
 
-  /** @param {Lease} lease @param {import('./once').Run} [run] */
+  /** @param {Lease} lease @param {import('./lease/job').Run} [run] */
   constructor(lease, run) {
     this.#lease = lease;
     this.#job = new Job(lease, run);

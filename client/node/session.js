@@ -1,14 +1,14 @@
 'use strict';
 // Many keys on two connections. index.d.ts documents the members.
 const check = require('./arguments');
-const { take } = require('./campaign');
-const { Fleet } = require('./fleet');
-const { shardOf } = require('./hash');
-const { Lease } = require('./lease');
-const { Link } = require('./link');
-const { Run } = require('./once');
+const { take } = require('./lease/campaign');
+const { Fleet } = require('./fleet/member');
+const { shardOf } = require('./fleet/hash');
+const { Lease } = require('./lease/states');
+const { Link } = require('./lease/session_state');
+const { Run } = require('./lease/job');
 const { Owner, within } = require('./owner');
-const { Roster } = require('./roster');
+const { Roster } = require('./fleet/roster');
 
 /** @import { Duration, Key, SessionOptions } from './index' */
 
@@ -79,7 +79,7 @@ class Session {
   #lease(namespace, key) { return new Lease(this.#link, ...check.names(namespace, key)); }
 
   /**
-   * @param {Lease} lease @param {import('./campaign').Goal} goal
+   * @param {Lease} lease @param {import('./lease/campaign').Goal} goal
    * @param {(owner: any) => any} [work]
    */
   async #own(lease, goal, work) {

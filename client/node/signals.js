@@ -7,7 +7,7 @@ const LINGERING = 5000;  // a process that runs for this long after it has stopp
 /**
  * Calls `stop` at the first signal, and returns the function that ends the listening.
  * @param {import('./index').SignalOptions} options @param {() => Promise<void> | void} stop
- * @param {{link: import('./link').Link, stopped: string, call: string}} words for the warning
+ * @param {{link: import('./lease/session_state').Link, stopped: string, call: string}} words for the warning
  */
 function onSignals({ signal, handleSignals = true }, stop, { link, stopped, call }) {
   function unlisten() {

@@ -7,7 +7,7 @@ import {
 // Beside index.d.ts, index.js cannot be imported, so these are the modules that it exports from.
 import errors = require('../../../client/node/errors');
 import extension = require('../../../client/node/extension');
-import hash = require('../../../client/node/hash');
+import hash = require('../../../client/node/fleet/hash');
 import leader = require('../../../client/node/lead');
 import owner = require('../../../client/node/owner');
 import session = require('../../../client/node/session');

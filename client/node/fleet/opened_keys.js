@@ -1,13 +1,13 @@
 'use strict';
 // The keys that a shard has opened. They have no lease of their own, and end with the shard.
-const { ConnectionLost, Contended, Refused, isPassing } = require('./errors');
-const { Job } = require('./job');
-const { Lease } = require('./lease');
-const { Owner } = require('./owner');
-const { refuseNesting } = require('./scope');
-const { SQL } = require('./sql');
-const { now, pause } = require('./time');
-const { Transaction } = require('./transaction');
+const { ConnectionLost, Contended, Refused, isPassing } = require('../errors');
+const { Job } = require('../transaction/job_steps');
+const { Lease } = require('../lease/states');
+const { Owner } = require('../owner');
+const { refuseNesting } = require('../lease/scope');
+const { SQL } = require('../connection/statements');
+const { now, pause } = require('../clock');
+const { Transaction } = require('../transaction/own');
 
 class OpenedKey extends Lease {
   #shard; #forget;

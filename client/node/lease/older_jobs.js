@@ -2,12 +2,12 @@
 // fence_once, fence_step and fence_finish in plain statements, for Fence 0.2 and 0.3. They know no
 // interval, and on PostgreSQL no savepoints.
 const { randomUUID } = require('node:crypto');
-const { FenceError } = require('./errors');
-const { asQuery, onPrimary, portable } = require('./sql');
-const { after } = require('./time');
+const { FenceError } = require('../errors');
+const { asQuery, onPrimary, portable } = require('../connection/statements');
+const { after } = require('../clock');
 
-/** @import { Calls, Run } from './once' */
-/** @import { Query } from './sql' */
+/** @import { Calls, Run } from './job' */
+/** @import { Query } from '../connection/statements' */
 
 const TICK = 'fence.tick', STEP = 'fence.step';
 /** Those of a list of transactions that have none of these states. */

@@ -2,18 +2,18 @@
 // One member of a fleet: it joins, keeps its quota of shards, and leaves. docs/guide/fleets.md has
 // the rules, and index.d.ts documents the public members.
 const { randomInt } = require('node:crypto');
-const check = require('./arguments');
-const { take } = require('./campaign');
+const check = require('../arguments');
+const { take } = require('../lease/campaign');
 const { Contended, Refused, SetupError, isMisconfigured, isOutage, isPassing } =
-  require('./errors');
-const { Group } = require('./group');
+  require('../errors');
+const { Group } = require('./connection_limit');
 const { shardOf } = require('./hash');
-const { Lease } = require('./lease');
-const { Tenure } = require('./shard');
-const { onSignals } = require('./signals');
-const { now, pause } = require('./time');
+const { Lease } = require('../lease/states');
+const { Tenure } = require('./drain');
+const { onSignals } = require('../signals');
+const { now, pause } = require('../clock');
 
-/** @import { JoinOptions, Key, Shard, SignalOptions } from './index' */
+/** @import { JoinOptions, Key, Shard, SignalOptions } from '../index' */
 /** @import { Member, Roster } from './roster' */
 /** @typedef {(shard: Shard) => unknown} Work */
 

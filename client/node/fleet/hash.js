@@ -1,11 +1,11 @@
 'use strict';
 // The shard of a key, as core/hash/ring_hash.h computes it.
-const check = require('./arguments');
+const check = require('../arguments');
 
 /** @type {(value: bigint) => bigint} */
 const wrapped = (value) => BigInt.asUintN(64, value);
 
-/** @type {(key: import('./index').Key, shards: number) => number} */
+/** @type {(key: import('../index').Key, shards: number) => number} */
 function shardOf(key, shards) {
   const text = check.key(key), length = Buffer.byteLength(text);
   check.shards(shards, 2 ** 31 - 1);

@@ -1,6 +1,6 @@
 'use strict';
 // How long the work for one key has gone without progress. docs/guide/leases.md says what counts.
-const { now } = require('./time');
+const { now } = require('../clock');
 
 class Progress {
   /** Nothing runs that could stall, as for a member key, or a shard without work or admissions. */

@@ -3,15 +3,15 @@
 // scheduled job is marked.
 const {
   ConnectionLost, FenceError, Refused, SetupError, driverError, hide, inDoubt, isBreak, refusalIn,
-} = require('./errors');
-const { foreign, mayWrap } = require('./foreign');
-const { SQL, asQuery, numbered, portable } = require('./sql');
-const { after, now } = require('./time');
+} = require('../errors');
+const { foreign, mayWrap } = require('./application');
+const { SQL, asQuery, numbered, portable } = require('../connection/statements');
+const { after, now } = require('../clock');
 
-/** @import { Lease } from './lease' */
-/** @import { Run } from './once' */
-/** @import { Query } from './sql' */
-/** @import { Transaction } from './transaction' */
+/** @import { Lease } from '../lease/states' */
+/** @import { Run } from '../lease/job' */
+/** @import { Query } from '../connection/statements' */
+/** @import { Transaction } from './own' */
 /** @typedef {{query: Query, xid?: string}} Asserted `xid` is undefined on SQLite */
 
 const REMEMBERED = 16;  // of the application's transactions

@@ -1,9 +1,9 @@
 'use strict';
 // What the keys of one member of a fleet share: the connections for their transactions.
-const { Queue } = require('./queue');
-const { SQL } = require('./sql');
+const { Queue } = require('../connection/queue');
+const { SQL } = require('../connection/statements');
 
-/** @import { Lease } from './lease' */
+/** @import { Lease } from '../lease/states' */
 /** @import { Roster } from './roster' */
 
 const CONNECTIONS = 2;

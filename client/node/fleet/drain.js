@@ -2,15 +2,15 @@
 // One shard of a fleet, from its campaign to its release. index.d.ts documents Shard.
 const { setMaxListeners } = require('node:events');
 const { inspect } = require('node:util');
-const check = require('./arguments');
-const { Refused, driverError, hide, isOutage, refusalIn } = require('./errors');
+const check = require('../arguments');
+const { Refused, driverError, hide, isOutage, refusalIn } = require('../errors');
 const { shardOf } = require('./hash');
-const { OpenedKeys } = require('./opened');
-const { Owner } = require('./owner');
-const { pause } = require('./time');
+const { OpenedKeys } = require('./opened_keys');
+const { Owner } = require('../owner');
+const { pause } = require('../clock');
 
-/** @import { Key } from './index' */
-/** @import { Lease } from './lease' */
+/** @import { Key } from '../index' */
+/** @import { Lease } from '../lease/states' */
 /** @typedef {'returned' | 'interrupted' | 'failed'} Outcome how a shard's work has ended */
 
 /** @type {(signal: AbortSignal) => Promise<unknown>} */
@@ -32,7 +32,7 @@ class Shard extends Owner {
   get number() { return this.#tenure.number; }
   get stopping() { return this.#tenure.stopping; }
 
-  /** @param {import('./index').Duration} [timeout] */
+  /** @param {import('../index').Duration} [timeout] */
   async waitForStop(timeout = Infinity) {
     await this.#lease.wait(check.timeout(timeout), this.stopping);
     return this.stopping.aborted;

@@ -1,13 +1,13 @@
 'use strict';
 // A Database of better-sqlite3, for as long as a Connection has it.
-const { ConnectionLost, SetupError, isBusy, refusalIn } = require('./errors');
-const { load } = require('./extension');
-const { PAGE_BYTES, SQL } = require('./sql');
-const { now, pause } = require('./time');
+const { ConnectionLost, SetupError, isBusy, refusalIn } = require('../errors');
+const { load } = require('../extension');
+const { PAGE_BYTES, SQL } = require('./statements');
+const { now, pause } = require('../clock');
 
 /** @import { Connection, Limits } from './connection' */
-/** @import { Dialer } from './dialer' */
-/** @import { Sql } from './sql' */
+/** @import { Dialer } from './dial' */
+/** @import { Sql } from './statements' */
 
 /** @param {Iterable<any[]>} rows */
 function pageOf(rows) {

@@ -2,7 +2,7 @@
 // Two statements in one round trip, as a submittable of node-postgres, which pg-cursor is too. Both
 // precede one Sync, so the server skips the second if the first fails, and a pooler gives both to
 // one backend.
-const { isFatal } = require('./errors');
+const { isFatal } = require('../errors');
 
 /** @typedef {{text: string, values: unknown[]}} Statement its values are sent as text */
 

@@ -1,6 +1,6 @@
 'use strict';
 // Spaces a session's attempts to connect while the database is unavailable.
-const { now, pause } = require('./time');
+const { now, pause } = require('../clock');
 
 const SHORTEST = 50, LONGEST = 1000;
 

@@ -3,20 +3,20 @@
 const { setMaxListeners } = require('node:events');
 const { hostname } = require('node:os');
 const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
-const { Connection } = require('./connection');
-const { Dialer } = require('./dialer');
-const { ConnectionLost, FenceError, Unconfirmed, isMisconfigured, mayPass } = require('./errors');
-const { endFailoverWait } = require('./failover');
-const { Keeper } = require('./keeper');
-const { Log } = require('./log');
-const { Queue } = require('./queue');
+const { Connection } = require('../connection/connection');
+const { Dialer } = require('../connection/dial');
+const { ConnectionLost, FenceError, Unconfirmed, isMisconfigured, mayPass } = require('../errors');
+const { endFailoverWait } = require('./failover_claim');
+const { Keeper } = require('./renewal');
+const { Log } = require('../logger');
+const { Queue } = require('../connection/queue');
 const { transacting } = require('./scope');
-const { SQL } = require('./sql');
-const { now, unlessAborted } = require('./time');
+const { SQL } = require('../connection/statements');
+const { now, unlessAborted } = require('../clock');
 
-/** @import { Limits } from './connection' */
-/** @import { Lease } from './lease' */
-/** @import { Sql } from './sql' */
+/** @import { Limits } from '../connection/connection' */
+/** @import { Lease } from './states' */
+/** @import { Sql } from '../connection/statements' */
 
 const GRACE = 5000;  // how long `close` lets transactions go on
 const MOST_IDLE = 2;  // further connections that stay open after a burst of transactions
@@ -56,7 +56,7 @@ class Link {
   #sharing = false;
 
   /**
-   * @param {() => unknown} connect @param {import('./index').SessionOptions} options
+   * @param {() => unknown} connect @param {import('../index').SessionOptions} options
    * @param {boolean} [alone] it serves one owner, whose transactions need no further connection
    */
   constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}`, logger, maxStall },

@@ -2,7 +2,7 @@
 // The callbacks that the running code is inside of.
 const { AsyncLocalStorage } = require('node:async_hooks');
 
-/** @typedef {{lease: import('./lease').Lease, transaction?: object}} Scope */
+/** @typedef {{lease: import('./states').Lease, transaction?: object}} Scope */
 
 /** @type {AsyncLocalStorage<Scope[]>} */
 const storage = new AsyncLocalStorage();
@@ -27,7 +27,7 @@ const transacting = () => scopes().filter((scope) => scope.transaction).map(({ l
 
 /**
  * Throws if a transaction would wait for the write lock that the caller itself has.
- * @param {import('./link').Link} link @param {string} advice
+ * @param {import('./session_state').Link} link @param {string} advice
  */
 function refuseNesting(link, advice) {
   if (link.sqlite && transacting().some((outer) => outer.link === link)) {

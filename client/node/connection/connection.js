@@ -1,18 +1,18 @@
 'use strict';
 // One connection that is opened on demand, and opened again after it broke. Its engine is known
 // only once `connect` has returned. postgresql.js and sqlite.js have the two kinds.
-const check = require('./arguments');
-const { Dialer } = require('./dialer');
+const check = require('../arguments');
+const { Dialer } = require('./dial');
 const {
   ConnectionLost, FenceError, driverError, isBreak, isFatal, lost, refusalIn,
-} = require('./errors');
+} = require('../errors');
 const { Postgresql } = require('./postgresql');
 const { Queue } = require('./queue');
-const { SQL, isTrue } = require('./sql');
+const { SQL, isTrue } = require('./statements');
 const { Sqlite } = require('./sqlite');
-const { Watchdog } = require('./watchdog');
+const { Watchdog } = require('./deadline');
 
-/** @import { Sql } from './sql' */
+/** @import { Sql } from './statements' */
 /** @typedef {Postgresql | Sqlite} Engine */
 /**
  * @typedef {object} Limits
@@ -53,7 +53,7 @@ class Connection {
 
   /**
    * @param {() => unknown} connect @param {number} deadline in milliseconds
-   * @param {import('./log').Log} log
+   * @param {import('../logger').Log} log
    */
   constructor(connect, deadline, log, dialer = new Dialer()) {
     if (typeof connect !== 'function') {

@@ -1,12 +1,12 @@
 'use strict';
 // One run of a scheduled job. The database decides whether it is due, and whether it is done.
-const { SetupError } = require('./errors');
-const older = require('./older');
-const { SQL, isTrue, portable } = require('./sql');
-const { after } = require('./time');
+const { SetupError } = require('../errors');
+const older = require('./older_jobs');
+const { SQL, isTrue, portable } = require('../connection/statements');
+const { after } = require('../clock');
 
-/** @import { Lease } from './lease' */
-/** @import { Query, Sql } from './sql' */
+/** @import { Lease } from './states' */
+/** @import { Query, Sql } from '../connection/statements' */
 /**
  * @typedef {object} Poll how a campaign asks for the key
  * @property {(sql: Sql, values: unknown[]) => Promise<any>} ask by this statement
@@ -48,7 +48,7 @@ class Run {
 
   /**
    * @param {Lease} lease @param {bigint | null} tick
-   * @param {import('./index').OnceOptions} options
+   * @param {import('../index').OnceOptions} options
    */
   constructor(lease, tick, { minInterval, onOvertaken }) {
     this.lease = lease;

@@ -1,11 +1,11 @@
 'use strict';
 // What a fleet's namespace says: who the members are, and who owns a shard. Nothing here writes.
-const { SetupError, isPassing } = require('./errors');
-const { quoted } = require('./lease');
-const { SQL } = require('./sql');
+const { SetupError, isPassing } = require('../errors');
+const { quoted } = require('../lease/states');
+const { SQL } = require('../connection/statements');
 
-/** @import { Link } from './link' */
-/** @import { Sql } from './sql' */
+/** @import { Link } from '../lease/session_state' */
+/** @import { Sql } from '../connection/statements' */
 /** @typedef {{key: string, epoch: string}} Member */
 
 const MEMBER = /^member\/(\d+)\/\d+$/;

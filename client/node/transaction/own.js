@@ -1,11 +1,11 @@
 'use strict';
 // A transaction that the client begins and commits as an owner.
-const { ConnectionLost, FenceError, inDoubt } = require('./errors');
-const { SQL, asQuery } = require('./sql');
+const { ConnectionLost, FenceError, inDoubt } = require('../errors');
+const { SQL, asQuery } = require('../connection/statements');
 
-/** @import { Connection } from './connection' */
-/** @import { Job } from './job' */
-/** @import { Sql } from './sql' */
+/** @import { Connection } from '../connection/connection' */
+/** @import { Job } from './job_steps' */
+/** @import { Sql } from '../connection/statements' */
 
 const endedEarly = () => new FenceError('the transaction has ended early, so its writes may not be'
   + " stored; do not ignore its errors, commit it or roll it back. For an ORM's own transaction,"

@@ -1,15 +1,15 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
-const { cancel } = require('./cancel');
-const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('./errors');
-const { quoted } = require('./lease');
+const { cancel } = require('./cancel_statement');
+const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('../errors');
+const { quoted } = require('../lease/states');
 const { Pair } = require('./pair');
-const { SQL } = require('./sql');
+const { SQL } = require('./statements');
 
 /** @import { Connection, Limits } from './connection' */
-/** @import { Dialer } from './dialer' */
-/** @import { Sql } from './sql' */
-/** @import { Watchdog } from './watchdog' */
+/** @import { Dialer } from './dial' */
+/** @import { Sql } from './statements' */
+/** @import { Watchdog } from './deadline' */
 
 // Results are read as text and skip the application's type parsers, which could round an epoch.
 const types = { getTypeParser: () => String };

@@ -1,6 +1,6 @@
 'use strict';
 // Bounds the wait of one connection: for `connect`, or for a statement on PostgreSQL.
-const { now } = require('./time');
+const { now } = require('../clock');
 
 /** @typedef {(error: any, result?: any) => void} Done */
 

@@ -3,12 +3,12 @@
 // a lease that it never received. An owner whose own lease still runs knows that there is none, and
 // says so by a claim. If that were wrong, two processes would believe that they own the key.
 const { randomUUID } = require('node:crypto');
-const { ConnectionLost, mayPass } = require('./errors');
-const { SQL } = require('./sql');
-const { now } = require('./time');
+const { ConnectionLost, mayPass } = require('../errors');
+const { SQL } = require('../connection/statements');
+const { now } = require('../clock');
 
-/** @import { Connection, Limits } from './connection' */
-/** @import { Lease } from './lease' */
+/** @import { Connection, Limits } from '../connection/connection' */
+/** @import { Lease } from './states' */
 
 /** @param {Lease} lease */
 const mayClaim = (lease) => !lease.link.sqlite

@@ -112,7 +112,7 @@ const SQL = {
 /**
  * A call as an owner that any library can run: its parameters and its result are all text. On
  * PostgreSQL, an assertion also gives the transaction's ID.
- * @type {(lease: import('./lease').Lease, name: string, ...rest: string[]) => [string, string[]]}
+ * @type {(lease: import('../lease/states').Lease, name: string, ...rest: string[]) => [string, string[]]}
  */
 function portable({ link, me }, name, ...rest) {
   const more = ', ?'.repeat(rest.length), call = `fence.${name}(?, ?, ?::text::bigint, ?${more})`;

@@ -1,10 +1,10 @@
 'use strict';
 // Runs statements in a transaction of the application's, whichever library began it.
-const { ConnectionLost, SetupError, driverError, hide, isBreak, refusalIn } = require('./errors');
-const { numbered } = require('./sql');
+const { ConnectionLost, SetupError, driverError, hide, isBreak, refusalIn } = require('../errors');
+const { numbered } = require('../connection/statements');
 
-/** @import { Lease } from './lease' */
-/** @import { Query } from './sql' */
+/** @import { Lease } from '../lease/states' */
+/** @import { Query } from '../connection/statements' */
 
 /** Drizzle's transaction stands for the driver's connection. @type {(db: any) => any} */
 const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.client : db;

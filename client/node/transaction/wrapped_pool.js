@@ -1,12 +1,12 @@
 'use strict';
 // A view of a pg.Pool in which every transaction asserts a key.
-const { Connection } = require('./connection');
-const { ConnectionLost } = require('./errors');
-const { WRAPPED } = require('./foreign');
-const { unlessAborted } = require('./time');
-const { Transaction } = require('./transaction');
+const { Connection } = require('../connection/connection');
+const { ConnectionLost } = require('../errors');
+const { WRAPPED } = require('./application');
+const { unlessAborted } = require('../clock');
+const { Transaction } = require('./own');
 
-/** @import { Job } from './job' */
+/** @import { Job } from './job_steps' */
 
 /** A query's text without its leading comments. @type {(words: any[]) => string} */
 const textOf = ([query]) => String(query?.text ?? query).replace(/^(\s|--.*|\/\*[^]*?\*\/)+/, '');

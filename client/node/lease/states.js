@@ -1,15 +1,15 @@
 'use strict';
 // One ownership of one key: who holds it, until when, and why it ended.
 const { setMaxListeners } = require('node:events');
-const { Conflict, Refused, escape } = require('./errors');
-const { Progress } = require('./progress');
-const { SQL } = require('./sql');
-const { now, pause } = require('./time');
+const { Conflict, Refused, escape } = require('../errors');
+const { Progress } = require('./stall_watch');
+const { SQL } = require('../connection/statements');
+const { now, pause } = require('../clock');
 
-/** @import { FenceError } from './errors' */
-/** @import { Group } from './group' */
-/** @import { Link } from './link' */
-/** @import { Sql } from './sql' */
+/** @import { FenceError } from '../errors' */
+/** @import { Group } from '../fleet/connection_limit' */
+/** @import { Link } from './session_state' */
+/** @import { Sql } from '../connection/statements' */
 
 const EARLY = '; the lease had not expired, so the owner was deposed or superseded';
 

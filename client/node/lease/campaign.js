@@ -4,16 +4,16 @@ const { randomUUID } = require('node:crypto');
 const {
   ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor, isBusy,
   isMisconfigured, isPassing,
-} = require('./errors');
-const { handed } = require('./job');
-const { Link } = require('./link');
+} = require('../errors');
+const { handed } = require('../transaction/job_steps');
+const { Link } = require('./session_state');
 const { scopes } = require('./scope');
-const { SQL } = require('./sql');
-const { now, pause, unlessAborted } = require('./time');
+const { SQL } = require('../connection/statements');
+const { now, pause, unlessAborted } = require('../clock');
 
-/** @import { Lease } from './lease' */
-/** @import { Run } from './once' */
-/** @import { Sql } from './sql' */
+/** @import { Lease } from './states' */
+/** @import { Run } from './job' */
+/** @import { Sql } from '../connection/statements' */
 
 const LONG_WAIT = 5000;  // after this, a campaign says whom it waits for
 const COMMIT_WAIT = 1000;  // for a transaction of this process in which the key was released

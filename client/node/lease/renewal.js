@@ -1,12 +1,12 @@
 'use strict';
 // Renews a session's leases together, and notices when one runs out.
-const { ConnectionLost, Refused, errorFor } = require('./errors');
-const { SQL } = require('./sql');
-const { now } = require('./time');
+const { ConnectionLost, Refused, errorFor } = require('../errors');
+const { SQL } = require('../connection/statements');
+const { now } = require('../clock');
 
-/** @import { Connection } from './connection' */
-/** @import { Lease } from './lease' */
-/** @import { Link } from './link' */
+/** @import { Connection } from '../connection/connection' */
+/** @import { Lease } from './states' */
+/** @import { Link } from './session_state' */
 
 const BATCH = 2000;  // keys in one statement, so that its deadline need not grow with their number
 const QUIET = 10;  // leases without progress that are logged if there is no maxStall

@@ -1,13 +1,13 @@
 'use strict';
 // An owner's named values, and the trim of its log.
-const check = require('./arguments');
-const { ConnectionLost, UnknownOutcome, inDoubt } = require('./errors');
-const { Job } = require('./job');
-const { SQL } = require('./sql');
-const { Transaction } = require('./transaction');
+const check = require('../arguments');
+const { ConnectionLost, UnknownOutcome, inDoubt } = require('../errors');
+const { Job } = require('./job_steps');
+const { SQL } = require('../connection/statements');
+const { Transaction } = require('./own');
 
-/** @import { Lease } from './lease' */
-/** @import { Sql } from './sql' */
+/** @import { Lease } from '../lease/states' */
+/** @import { Sql } from '../connection/statements' */
 /** @typedef {(via: Lease | Transaction) => Promise<any>} Call for the owner to make in its turn */
 
 /** The view would take any other name for that of a missing value. @param {unknown} given */
