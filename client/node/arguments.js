@@ -2,7 +2,6 @@
 // Checks of the public calls' arguments.
 const { inspect } = require('node:util');
 const { SetupError } = require('./errors');
-
 /** @import { JoinOptions, LeadOptions, OnceOptions } from './index' */
 
 const DAY = 86_400_000;
@@ -38,11 +37,14 @@ function key(value) {
 /** @type {(namespace: unknown, value: unknown) => [string, string]} */
 const names = (namespace, value) => [text('namespace', namespace), key(value)];
 
-/** A fleet's reads would accept any namespace. @type {(value: unknown) => string} */
-function namespace(value) {
-  const name = text('namespace', value), length = Buffer.byteLength(name);
-  if (length < 1 || length > 255) throw new RangeError('namespace must have 1 to 255 bytes');
-  return name;
+/**
+ * A view would not refuse another length for a fleet's namespace, or for the name of a value.
+ * @type {(name: string, value: unknown) => string}
+ */
+function shortText(name, value) {
+  const given = text(name, value), length = Buffer.byteLength(given);
+  if (length < 1 || length > 255) throw new RangeError(`${name} must have 1 to 255 bytes`);
+  return given;
 }
 
 /** Calling one would run none of its code. @param {any} work */
@@ -161,6 +163,6 @@ function optionsAndWork([first, second], needsWork = false) {
 }
 
 module.exports = {
-  SESSION, driver, integer, key, names, namespace, notGenerator, options, optionsAndWork, shards,
-  text, timeout,
+  SESSION, driver, integer, key, names, notGenerator, options, optionsAndWork, shards, shortText,
+  timeout,
 };

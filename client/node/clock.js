@@ -1,4 +1,5 @@
 'use strict';
+// Which clock the client reads, and the ways to wait.
 const os = require('node:os');
 const { performance } = require('node:perf_hooks');  // the global is a slower getter
 const { setTimeout: sleep } = require('node:timers/promises');

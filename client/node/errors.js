@@ -35,6 +35,8 @@ const CONTROL = /[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu;
 /** @type {(text: string) => string} */
 const escape = (text) =>
   text.replace(CONTROL, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+/** @type {(name: string) => string} */
+const quoted = (name) => `"${escape(name.replace(/["\\]/g, '\\$&'))}"`;
 
 /**
  * Converts a driver's error, if it carries one of Fence's codes. The driver's error does not
@@ -110,64 +112,7 @@ function hide(value, writer, depth = 5) {
   return result;
 }
 
-/** @type {(error: any) => boolean} */
-const isBusy = (error) => /^SQLITE_BUSY/.test(error?.code);
-
-// The transient errors, which docs/reference/errors.md lists.
-const PASSING =
-  /^(08...|57P0[1-5]|25P0[34]|53300|25006|40001|40P01|55P03|57014)$|^SQLITE_(BUSY|LOCKED)/;
-// PgBouncer has one code, 08P01, for all its errors. PostgreSQL gives it to a wrong number of
-// parameters.
-const WRONG_PARAMETERS = /^bind message /;
-const POOLER_REFUSES = new RegExp('authentication failed|no such (user|database)|does not exist'
-  + '|login rejected|^not allowed|SSL required|unsupported startup parameter');
-/** The ConnectionLost errors of refused logins. */
-const final = new WeakSet();
-
-/** Whether the same call can succeed later. @type {(error: any) => boolean} */
-const isPassing = (error) => error instanceof ConnectionLost ? !final.has(error)
-  : PASSING.test(error?.code) && !(error.code === '08P01'
-    && (POOLER_REFUSES.test(error.message) || WRONG_PARAMETERS.test(error.message)));
-
-/** Even a refused login may be repaired within a lease. @type {(error: unknown) => boolean} */
-const mayPass = (error) => error instanceof ConnectionLost || isPassing(error);
-
-/**
- * After a good start this is transient, as when policy quorum lacks a standby for a while.
- * @type {(error: any) => boolean}
- */
-const isMisconfigured = (error) => error?.code === 'ZF012';
-
-/** The severity is translated, so the codes are needed too. @type {(error: any) => boolean} */
-const isFatal = (error) => error?.severity === 'FATAL'
-  || /^(08...|57P0.|25P0[34])$/.test(error?.code) && !WRONG_PARAMETERS.test(error.message);
-const BROKEN = /(Connection terminated|Client .* not queryable|database connection is not open)/;
-/** @type {(error: any) => boolean} */
-const isBreak = (error) => isFatal(error) || Boolean((error?.errors?.[0] ?? error)?.syscall)
-  || error?.code === 'ECONNRESET'  // it has no syscall during the TLS handshake
-  || BROKEN.test(error?.message);
-
-/** Whether an error of the application's work passes. @param {unknown} thrown */
-function isOutage(thrown) {
-  const error = driverError(thrown);
-  return error instanceof UnknownOutcome || isPassing(error)
-    || isFatal(error) && !/^(08|22|28|3D|42|55)/.test(error.code)  // refused logins and settings
-    || /^(Connection terminated unexpectedly|Client has encountered)/.test(error?.message);
-}
-
-/**
- * The error for a connection that broke or could not be opened.
- * @param {any} error the driver's @param {boolean} [login] the server has answered a login with it
- */
-function lost(error, login = error.code === '08P01') {
-  const reason = error.message || error.code;
-  const result = new ConnectionLost(`no connection to the database: ${reason}`);
-  if (login && !isPassing(error)) final.add(result);
-  return result;
-}
-
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
-  driverError, errorFor, escape, hide, inDoubt, isBreak, isBusy, isFatal, isMisconfigured, isOutage,
-  isPassing, lost, mayPass, refusalIn,
+  driverError, errorFor, escape, hide, inDoubt, quoted, refusalIn,
 };

@@ -632,8 +632,8 @@ export interface Shard<Db = any> extends Owner<Db> {
    * @throws {RangeError} if the key belongs to another shard, or the namespace is the fleet's.
    * @throws {Refused} if the shard is lost.
    * @throws {SetupError} if the role may not write the namespace.
-   * @throws {Contended} if the key is still leased after a wait of a third of a lease. That wait is
-   *   at least 5 and at most 30 seconds.
+   * @throws {Contended} if the key is still leased after a wait of two fifths of a lease. That wait
+   *   is at least 5 and at most 30 seconds.
    */
   open(namespace: string, key: Key): Promise<Owner<Db>>;
 

@@ -1,14 +1,15 @@
 'use strict';
 // A session's warnings, for the application's logger or else as process warnings.
 const { escape } = require('./errors');
-
 /** @import { Logger, Warning } from './index' */
+
 /**
  * @typedef {object} About
  * @property {{namespace: string, key?: string}} [subject] a lease, or a fleet's roster
  * @property {any} [error] whose code is passed on. Its other members could quote a writer.
  * @property {boolean} [traced] the error's stack is shown too
  */
+/** @typedef {(event: Warning['event'], message: string, about?: About) => void} Warn */
 
 const MOST_TOLD = 4096;
 /** For each logger, the messages of `warnOnce`. @type {WeakMap<Logger, Set<string>>} */
@@ -20,7 +21,7 @@ const PROCESS = {
     process.emitWarning(message, { type: 'FenceWarning', detail: trace }),
 };
 
-class Log {
+class SessionLogger {
   #label; #logger;
 
   /** @param {string} label @param {Logger} [logger] */
@@ -29,8 +30,11 @@ class Log {
     this.#logger = logger;
   }
 
-  /** @param {Warning['event']} event @param {string} message @param {About} [about] */
-  warn(event, message, { subject, error, traced } = {}) {
+  /** The message goes on after the session's label. @type {Warn} */
+  warn(event, message, about) { this.#emit(event, `${this.#label} ${message}`, about); }
+
+  /** @type {Warn} */
+  #emit(event, message, { subject, error, traced } = {}) {
     const trace = traced && String(error?.stack).match(/^ +at .*/gm)?.map(escape).join('\n');
     /** @type {Warning} */
     const warning = {
@@ -55,8 +59,8 @@ class Log {
     if (messages.has(message)) return;
     if (messages.size >= MOST_TOLD) messages.clear();
     told.set(this.#logger, messages.add(message));
-    this.warn(event, `${message}; ${remedy}`, about);
+    this.#emit(event, `${message}; ${remedy}`, about);
   }
 }
 
-module.exports = { Log };
+module.exports = { SessionLogger };

@@ -1,23 +1,23 @@
 'use strict';
 // Many keys on two connections. index.d.ts documents the members.
 const check = require('./arguments');
-const { take } = require('./lease/campaign');
-const { Fleet } = require('./fleet/member');
 const { shardOf } = require('./fleet/hash');
-const { Lease } = require('./lease/states');
-const { Link } = require('./lease/session_state');
-const { Run } = require('./lease/job');
-const { Owner, within } = require('./owner');
+const { Member } = require('./fleet/member');
 const { Roster } = require('./fleet/roster');
-
+const { Fleet, Shard } = require('./join');
+const { take } = require('./lease/campaign');
+const { Job } = require('./lease/job');
+const { SessionState } = require('./lease/session_state');
+const { Lease } = require('./lease/states');
+const { Owner, within } = require('./owner');
 /** @import { Duration, Key, SessionOptions } from './index' */
 
 class Session {
-  #link;
+  #state;
 
   /** @param {() => unknown} connect @param {SessionOptions<Duration>} [options] */
   constructor(connect, options) {
-    this.#link = new Link(connect, check.options(options, ...check.SESSION));
+    this.#state = new SessionState(connect, check.options(options, ...check.SESSION));
   }
 
   /** @type {(namespace: string, key: Key, ...rest: any[]) => Promise<any>} */
@@ -42,8 +42,8 @@ class Session {
     const given = check.options(options, 'wait', 'maxHold', 'signal', 'minInterval', 'onOvertaken');
     this.#doubtInterval(lease, /** @type {any} */ (options)?.minInterval);
     const none = given.minInterval && (tick ?? null) === null;
-    const run = new Run(lease, none ? null : check.integer('tick', tick), given);
-    return this.#own(lease, { ...given, run }, work);
+    const job = new Job(lease, none ? null : check.integer('tick', tick), given);
+    return this.#own(lease, { ...given, job }, work);
   }
 
   /**
@@ -52,7 +52,7 @@ class Session {
    */
   #doubtInterval(lease, given) {
     if (typeof given !== 'number' || given >= 1000 && (given % 1800 || given % 1000 === 0)) return;
-    this.#link.log.warnOnce('implausible-interval',
+    this.#state.logger.warnOnce('implausible-interval',
       `minInterval: ${given} is in milliseconds, so the job can run again after ${given / 1000} s`,
       `write '${given}ms', '${given}s' or '${given}h' to say which you mean`, { subject: lease });
   }
@@ -61,8 +61,8 @@ class Session {
   async join(namespace, shards, ...rest) {
     const [options, work] = check.optionsAndWork(rest);
     check.notGenerator(work);
-    return Fleet.join(this.#roster(namespace, shards), check.options(options, 'drain', 'warmup'),
-      work);
+    return new Fleet(await Member.join(this.#roster(namespace, shards),
+      { ...check.options(options, 'drain', 'warmup'), work, Shard }));
   }
 
   /** @param {string} namespace @param {number} shards @param {Key} key */
@@ -72,23 +72,23 @@ class Session {
 
   /** @param {unknown} namespace @param {unknown} shards */
   #roster(namespace, shards) {
-    return new Roster(this.#link, check.namespace(namespace), check.shards(shards));
+    return new Roster(this.#state, check.shortText('namespace', namespace), check.shards(shards));
   }
 
   /** @param {unknown} namespace @param {unknown} key */
-  #lease(namespace, key) { return new Lease(this.#link, ...check.names(namespace, key)); }
+  #lease(namespace, key) { return new Lease(this.#state, ...check.names(namespace, key)); }
 
   /**
    * @param {Lease} lease @param {import('./lease/campaign').Goal} goal
    * @param {(owner: any) => any} [work]
    */
   async #own(lease, goal, work) {
-    const owner = await take(lease, goal, () => new Owner(lease, goal.run));
-    if (!owner) return goal.run?.skip();
+    const owner = await take(lease, goal, () => new Owner(lease, goal.job));
+    if (!owner) return goal.job?.skip();
     return work ? within(owner, work) : owner;
   }
 
-  close() { return this.#link.close(); }
+  close() { return this.#state.close(); }
   [Symbol.asyncDispose]() { return this.close(); }
 }
 

@@ -7,9 +7,9 @@ const LINGERING = 5000;  // a process that runs for this long after it has stopp
 /**
  * Calls `stop` at the first signal, and returns the function that ends the listening.
  * @param {import('./index').SignalOptions} options @param {() => Promise<void> | void} stop
- * @param {{link: import('./lease/session_state').Link, stopped: string, call: string}} words for the warning
+ * @param {{logger: import('./logger').SessionLogger, stopped: string, call: string}} warning
  */
-function onSignals({ signal, handleSignals = true }, stop, { link, stopped, call }) {
+function onSignals({ signal, handleSignals = true }, stop, { logger, stopped, call }) {
   function unlisten() {
     for (const name of SIGNALS) process.off(name, onSignal);
     signal?.removeEventListener('abort', end);
@@ -24,10 +24,10 @@ function onSignals({ signal, handleSignals = true }, stop, { link, stopped, call
   /** @param {string} name */
   async function onSignal(name) {
     await end();
-    const message = `${link.label} is still running, but ${stopped} at ${name}; let the work end`
+    const message = `is still running, but ${stopped} at ${name}; let the work end`
       + ` when its signal aborts, and when ${call} returns, close your servers and pools, or pass`
       + ' handleSignals: false';
-    setTimeout(() => link.log.warn('still-running', message), LINGERING).unref();
+    setTimeout(() => logger.warn('still-running', message), LINGERING).unref();
   }
 
   if (handleSignals) for (const name of SIGNALS) process.on(name, onSignal);

@@ -2,17 +2,16 @@
 // One connection that is opened on demand, and opened again after it broke. Its engine is known
 // only once `connect` has returned. postgresql.js and sqlite.js have the two kinds.
 const check = require('../arguments');
+const { ConnectionLost, FenceError, driverError, refusalIn } = require('../errors');
+const { Deadline } = require('./deadline');
 const { Dialer } = require('./dial');
-const {
-  ConnectionLost, FenceError, driverError, isBreak, isFatal, lost, refusalIn,
-} = require('../errors');
 const { Postgresql } = require('./postgresql');
 const { Queue } = require('./queue');
-const { SQL, isTrue } = require('./statements');
 const { Sqlite } = require('./sqlite');
-const { Watchdog } = require('./deadline');
-
+const { SQL, isTrue } = require('./statements');
+const { isBreak, isFatal, lost } = require('./transient_errors');
 /** @import { Sql } from './statements' */
+
 /** @typedef {Postgresql | Sqlite} Engine */
 /**
  * @typedef {object} Limits
@@ -42,10 +41,10 @@ class Connection {
   /** The database has PostgreSQL's extension, not the SQL edition. */
   extension = false;
   queue = new Queue();
-  #connect; #dialer;
+  #connect;
   /** Null while it is closed. @type {Engine | null} */
   #engine = null;
-  #watchdog = new Watchdog(() => this.close(this.db ? 'it did not answer in time'
+  timer = new Deadline(() => this.close(this.db ? 'it did not answer in time'
     : 'connect did not return in time; if it uses a pool, the pool may be full'));
   #ended = false;
   #probed = false;
@@ -53,16 +52,16 @@ class Connection {
 
   /**
    * @param {() => unknown} connect @param {number} deadline in milliseconds
-   * @param {import('../logger').Log} log
+   * @param {import('../logger').SessionLogger} logger
    */
-  constructor(connect, deadline, log, dialer = new Dialer()) {
+  constructor(connect, deadline, logger, dialer = new Dialer()) {
     if (typeof connect !== 'function') {
       throw new TypeError(`connect must be a function that returns ${FORMS}`);
     }
     this.#connect = connect;
     this.deadline = deadline;
-    this.log = log;
-    this.#dialer = dialer;
+    this.logger = logger;
+    this.dialer = dialer;
   }
 
   /** A pg.Client or a better-sqlite3 Database, or null while there is none. @returns {any} */
@@ -77,9 +76,9 @@ class Connection {
   async open(deadline = this.deadline) {
     if (this.db) return;
     if (this.#ended) throw new ConnectionLost('the connection was closed');
-    const obstacle = this.#dialer.obstacle();
-    if (!obstacle) return this.#dialer.track(this.#open(deadline));
-    await this.#watchdog.wait(Infinity, (done) => obstacle.then(done, done));
+    const obstacle = this.dialer.obstacle();
+    if (!obstacle) return this.dialer.track(this.#open(deadline));
+    await this.timer.wait(Infinity, (done) => obstacle.then(done, done));
     return this.open(deadline);
   }
 
@@ -87,7 +86,7 @@ class Connection {
   async #open(deadline) {
     let wanted = true;
     try {
-      await this.#watchdog.wait(deadline, (done) => {
+      await this.timer.wait(deadline, (done) => {
         (async () => this.#connect())()
           .then((db) => wanted ? this.#adopt(db) : discard(this.#engineFor(db)))
           .then(done, done);
@@ -102,10 +101,7 @@ class Connection {
   }
 
   /** @param {any} db @returns {Engine} */
-  #engineFor(db) {
-    return Sqlite.accepts(db) ? new Sqlite(db, this, this.#dialer)
-      : new Postgresql(db, this, this.#dialer, this.#watchdog);
-  }
+  #engineFor(db) { return new (Sqlite.accepts(db) ? Sqlite : Postgresql)(db, this); }
 
   /** @param {any} db */
   async #adopt(db) {
@@ -228,7 +224,7 @@ class Connection {
   #detach(message) {
     this.#engine?.detach();
     this.#engine = null;
-    this.#watchdog.fail(lost({ message }));
+    this.timer.fail(lost({ message }));
   }
 
   /** Closes for good. */

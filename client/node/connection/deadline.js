@@ -1,10 +1,10 @@
 'use strict';
-// Bounds the wait of one connection: for `connect`, or for a statement on PostgreSQL.
+// The deadline of one connection's wait: for `connect`, or for a statement on PostgreSQL.
 const { now } = require('../clock');
 
 /** @typedef {(error: any, result?: any) => void} Done */
 
-class Watchdog {
+class Deadline {
   #onTimeout;
   /** Ends the wait that is under way. @type {Done | null} */
   #pending = null;
@@ -54,4 +54,4 @@ class Watchdog {
   }
 }
 
-module.exports = { Watchdog };
+module.exports = { Deadline };

@@ -1,8 +1,7 @@
 'use strict';
 // Spaces a session's attempts to connect while the database is unavailable.
 const { now, pause } = require('../clock');
-
-const SHORTEST = 50, LONGEST = 1000;
+const { connectPause } = require('../timing');
 
 class Dialer {
   /** Zero except in an outage. */
@@ -34,7 +33,7 @@ class Dialer {
 
   failed() {
     if (now() < this.#nextAt) return;  // attempts that overlapped count as one
-    this.#pause = Math.min(Math.max(2 * this.#pause, SHORTEST), LONGEST);
+    this.#pause = connectPause(this.#pause);
     this.#nextAt = now() + this.#pause;
   }
 

@@ -1,15 +1,13 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
+const { SetupError, Unconfirmed, quoted, refusalIn } = require('../errors');
 const { cancel } = require('./cancel_statement');
-const { SetupError, Unconfirmed, isFatal, lost, refusalIn } = require('../errors');
-const { quoted } = require('../lease/states');
-const { Pair } = require('./pair');
 const { SQL } = require('./statements');
-
+const { isFatal, lost } = require('./transient_errors');
 /** @import { Connection, Limits } from './connection' */
-/** @import { Dialer } from './dial' */
 /** @import { Sql } from './statements' */
-/** @import { Watchdog } from './deadline' */
+
+/** @typedef {{text: string, values: unknown[]}} Statement its values are sent as text */
 
 // Results are read as text and skip the application's type parsers, which could round an epoch.
 const types = { getTypeParser: () => String };
@@ -32,8 +30,78 @@ const FIRST_CALLS = [SQL.campaign, SQL.tryAcquire, SQL.acquire, SQL.claim, SQL.o
 /** These succeed on a read-only server too. */
 const OPENINGS = [SQL.probe, SQL.begin, SQL.beginReadCommitted];
 
+// Two statements in one round trip, as a submittable of node-postgres, which pg-cursor is too. Both
+// precede one Sync, so the server skips the second if the first fails, and a pooler gives both to
+// one backend.
+class Pair {
+  /**
+   * Set by the client's `query`. It gets the error, or the last statement's result.
+   * @type {((error: any, result?: {rows: string[][], command: string}) => void) | undefined}
+   */
+  callback;
+  #first; #second; #proceeds;
+  /** @type {string[][]} */
+  #rows = [];
+  #result = { rows: this.#rows, command: '' };
+
+  /**
+   * pg-native has no `connection`, and pipeline mode refuses submittables. Before pg 8.2, each
+   * message overwrites the buffer of the last one in `writer`, even if that is not sent yet.
+   * @param {any} db
+   */
+  static suits({ connection, pipeline }) {
+    return Boolean(connection?.parse) && !connection.writer && !pipeline;
+  }
+
+  /**
+   * @param {Statement} first @param {Statement} second
+   * @param {() => boolean} proceeds whether to send the second, once earlier queries have ended
+   */
+  constructor(first, second, proceeds) {
+    this.text = `${first.text}; ${second.text}`;  // for tracers
+    this.#first = first;
+    this.#second = second;
+    this.#proceeds = proceeds;
+  }
+
+  /** @param {any} connection */
+  submit(connection) {
+    const statements = this.#proceeds() ? [this.#first, this.#second] : [this.#first];
+    connection.stream.cork?.();
+    for (const { text, values } of statements) {
+      connection.parse({ text });
+      connection.bind({ values: values.map(String) });
+      connection.describe({ type: 'P', name: '' });
+      connection.execute({});
+    }
+    connection.sync();
+    connection.stream.uncork?.();
+  }
+
+  handleRowDescription() {}
+
+  /** @param {{fields: string[]}} row */
+  handleDataRow({ fields }) { this.#rows.push(fields); }
+
+  /** @param {{text: string}} tag */
+  handleCommandComplete({ text }) {
+    this.#result = { rows: this.#rows, command: text.split(' ')[0] };
+    this.#rows = [];
+  }
+
+  handleReadyForQuery() { this.callback?.(null, this.#result); }
+
+  /** @param {any} error @param {any} connection */
+  handleError(error, connection) {
+    const report = () => this.callback?.(error);
+    // Only the message after an error tells whether there is a transaction to roll back.
+    if (error.severity && !isFatal(error)) connection.once('readyForQuery', report);
+    else report();
+  }
+}
+
 class Postgresql {
-  #connection; #dialer; #watchdog;
+  #connection;
   /** It is new, and has done no work yet. */
   #untried = true;
   #unconfirmed = false;
@@ -45,15 +113,10 @@ class Postgresql {
   /** @param {any} db */
   static accepts(db) { return typeof db?.escapeLiteral === 'function'; }
 
-  /**
-   * @param {any} db @param {Connection} connection @param {Dialer} dialer
-   * @param {Watchdog} watchdog
-   */
-  constructor(db, connection, dialer, watchdog) {
+  /** @param {any} db @param {Connection} connection */
+  constructor(db, connection) {
     this.db = db;
     this.#connection = connection;
-    this.#dialer = dialer;
-    this.#watchdog = watchdog;
   }
 
   get inTransaction() {
@@ -85,7 +148,8 @@ class Postgresql {
     // The warning of a cancelled wait has no SQLSTATE, and its text is translated.
     this.#unconfirmed ||= notice.routine === 'SyncRepWaitForLSN';
     if (notice.code !== CANNOT_EVICT) return;
-    this.#connection.log.warnOnce('cannot-evict', notice.message, notice.hint, { error: notice });
+    const { message, hint } = notice;
+    this.#connection.logger.warnOnce('cannot-evict', message, hint, { error: notice });
   }
 
   /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */
@@ -118,17 +182,16 @@ class Postgresql {
   #send(query, sql, values, limits) {
     this.#unconfirmed = false;
     const { db } = this;
-    return this.#watchdog.wait(limits.deadline ?? this.#connection.deadline, (done) => {
-      db.query(query,
-        (/** @type {any} */ error, /** @type {any} */ result) => {
-          if (this.#connection.db !== db) return;
-          this.#watchdog.disarm();  // or a close in #failure would replace the error
-          if (this.#untried && !error && !OPENINGS.includes(sql)) {
-            this.#untried = false;
-            this.#dialer.recovered();
-          }
-          done((error || this.#unconfirmed) && this.#failure(sql, values, error), result);
-        });
+    return this.#connection.timer.wait(limits.deadline ?? this.#connection.deadline, (done) => {
+      db.query(query, (/** @type {any} */ error, /** @type {any} */ result) => {
+        if (this.#connection.db !== db) return;
+        this.#connection.timer.disarm();  // or a close in #failure would replace the error
+        if (this.#untried && !error && !OPENINGS.includes(sql)) {
+          this.#untried = false;
+          this.#connection.dialer.recovered();
+        }
+        done((error || this.#unconfirmed) && this.#failure(sql, values, error), result);
+      });
     });
   }
 
@@ -145,7 +208,7 @@ class Postgresql {
     const broke = !error.severity || isFatal(error);
     // After 25006, a new connection may lead to the new primary.
     if (broke || error.code === '25006') this.#connection.close();
-    if (error.code === '25006') this.#dialer.failed();
+    if (error.code === '25006') this.#connection.dialer.failed();
     if (broke) return lost(error);
     if (error.code === '42501' && FIRST_CALLS.includes(sql)) {
       return new SetupError(`this role may not write the namespace ${quoted(`${values[0]}`)}; as an`

@@ -1,6 +1,6 @@
 'use strict';
+// Runs calls in order, by default one at a time.
 
-/** Runs calls in order, by default one at a time. */
 class Queue {
   #free;
   /** @type {((value?: unknown) => void)[]} */

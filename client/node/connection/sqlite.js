@@ -1,12 +1,11 @@
 'use strict';
 // A Database of better-sqlite3, for as long as a Connection has it.
-const { ConnectionLost, SetupError, isBusy, refusalIn } = require('../errors');
+const { now, pause } = require('../clock');
+const { ConnectionLost, SetupError, refusalIn } = require('../errors');
 const { load } = require('../extension');
 const { PAGE_BYTES, SQL } = require('./statements');
-const { now, pause } = require('../clock');
-
+const { isBusy } = require('./transient_errors');
 /** @import { Connection, Limits } from './connection' */
-/** @import { Dialer } from './dial' */
 /** @import { Sql } from './statements' */
 
 /** @param {Iterable<any[]>} rows */
@@ -22,7 +21,7 @@ function pageOf(rows) {
 }
 
 class Sqlite {
-  #connection; #dialer;
+  #connection;
   /** What the application had set. */
   #busyTimeout = 0;
   /** @type {Map<string, any>} */
@@ -31,11 +30,10 @@ class Sqlite {
   /** @param {any} db */
   static accepts(db) { return typeof db?.loadExtension === 'function'; }
 
-  /** @param {any} db @param {Connection} connection @param {Dialer} dialer */
-  constructor(db, connection, dialer) {
+  /** @param {any} db @param {Connection} connection */
+  constructor(db, connection) {
     this.db = db;
     this.#connection = connection;
-    this.#dialer = dialer;
   }
 
   /** @returns {boolean} */
@@ -50,7 +48,7 @@ class Sqlite {
     // SQLite's own wait would block the event loop, and with it a lock holder in this process.
     this.#busyTimeout = Number(db.pragma('busy_timeout', { simple: true }));
     db.pragma('busy_timeout = 0');
-    this.#dialer.recovered();
+    this.#connection.dialer.recovered();
     return this.#poll(() => load(db), {});
   }
 

@@ -112,11 +112,12 @@ const SQL = {
 /**
  * A call as an owner that any library can run: its parameters and its result are all text. On
  * PostgreSQL, an assertion also gives the transaction's ID.
- * @type {(lease: import('../lease/states').Lease, name: string, ...rest: string[]) => [string, string[]]}
+ * @type {(lease: {session: {sqlite: boolean}, me: unknown[]}, name: string, ...rest: string[]) =>
+ *   [string, string[]]}
  */
-function portable({ link, me }, name, ...rest) {
+function portable({ session, me }, name, ...rest) {
   const more = ', ?'.repeat(rest.length), call = `fence.${name}(?, ?, ?::text::bigint, ?${more})`;
-  const sql = link.sqlite ? `SELECT ${name}(?, ?, CAST(? AS INTEGER), ?${more})`
+  const sql = session.sqlite ? `SELECT ${name}(?, ?, CAST(? AS INTEGER), ?${more})`
     : /assert|step/.test(name) ? `SELECT ${call}::text, ${XID}`
       : `SELECT answer::text FROM ${call} answer`;
   return [sql, [...me.map(String), ...rest]];

@@ -1,15 +1,14 @@
 'use strict';
-// What the keys of one member of a fleet share: the connections for their transactions.
+// Limits the connections that the transactions of one member of a fleet use, and logs a long wait.
 const { Queue } = require('../connection/queue');
 const { SQL } = require('../connection/statements');
-
 /** @import { Lease } from '../lease/states' */
 /** @import { Roster } from './roster' */
 
 const CONNECTIONS = 2;
 const LONG_WAIT = 5000;
 
-class Group {
+class ConnectionLimit {
   turns = new Queue(CONNECTIONS);
   /** The keys that have a turn. @type {Set<Lease>} */
   holders = new Set();
@@ -35,23 +34,23 @@ class Group {
   }
 
   #report = async () => {
-    const { label, log, sqlite } = this.#roster.link;
+    const { logger, sqlite } = this.#roster.session;
     if (this.#reported) return;
     this.#reported = true;
     const uses = await Promise.all([...this.holders].map((lease) => this.#useBy(lease)));
-    const problem = `${label} has been waiting for a connection for ${LONG_WAIT / 1000} s: the`
+    const problem = `has been waiting for a connection for ${LONG_WAIT / 1000} s: the`
       + ` transactions of ${this.#roster} share ${sqlite ? 'one' : 'two'}`;
     const parts = [problem, ...uses, ...sqlite ? [] : ['for long ones, use assertOn or wrap']];
-    log.warn('waiting-for-connection', parts.join('; '), { subject: this.#roster });
+    logger.warn('waiting-for-connection', parts.join('; '), { subject: this.#roster });
   };
 
   /** Names the key, and what its transaction waits for if the server tells. @param {Lease} lease */
   async #useBy(lease) {
-    const { link, namespace, key } = lease;
-    const row = !link.sqlite
-      && await link.call(SQL.waitsFor, [namespace, key]).then(({ rows }) => rows[0], () => null);
+    const { session, namespace, key } = lease;
+    const row = !session.sqlite && await session.call(SQL.waitsFor, [namespace, key])
+      .then(({ rows }) => rows[0], () => null);
     return `one is used for ${lease}${row ? `, where ${row[0]}` : ''}`;
   }
 }
 
-module.exports = { Group };
+module.exports = { ConnectionLimit };

@@ -1,12 +1,11 @@
 'use strict';
 // The keys that a shard has opened. They have no lease of their own, and end with the shard.
-const { ConnectionLost, Contended, Refused, isPassing } = require('../errors');
-const { Job } = require('../transaction/job_steps');
-const { Lease } = require('../lease/states');
-const { Owner } = require('../owner');
-const { refuseNesting } = require('../lease/scope');
-const { SQL } = require('../connection/statements');
 const { now, pause } = require('../clock');
+const { SQL } = require('../connection/statements');
+const { isTransient } = require('../connection/transient_errors');
+const { ConnectionLost, Contended, Refused } = require('../errors');
+const { refuseNesting } = require('../lease/scope');
+const { Lease } = require('../lease/states');
 const { Transaction } = require('../transaction/own');
 
 class OpenedKey extends Lease {
@@ -14,8 +13,7 @@ class OpenedKey extends Lease {
 
   /** @param {Lease} shard @param {string} namespace @param {string} key @param {Function} forget */
   constructor(shard, namespace, key, forget) {
-    super(shard.link, namespace, key, shard.group);
-    this.progress = shard.progress;
+    super(shard.session, namespace, key, shard.group, shard.stallWatch);
     this.#shard = shard;
     this.#forget = forget;
   }
@@ -26,24 +24,25 @@ class OpenedKey extends Lease {
   }
 
   /** @type {Lease['lose']} */
-  lose(error, quietly) {
+  lose(error, state) {
     if (!this.ended) this.#forget();
-    return super.lose(error, quietly);
+    return super.lose(error, state);
   }
 }
 
 class OpenedKeys {
-  #shard;
-  /** @type {Map<string, {lease: Lease, owner: Promise<Owner<any>>}>} */
+  #shard; #Owner;
+  /** @type {Map<string, {lease: Lease, owner: Promise<unknown>}>} */
   #keys = new Map();
 
-  /** @param {Lease} shard */
-  constructor(shard) {
+  /** @param {Lease} shard @param {new (lease: Lease) => unknown} Owner */
+  constructor(shard, Owner) {
     this.#shard = shard;
+    this.#Owner = Owner;
     shard.signal.addEventListener('abort', () => {
       const cause = shard.signal.reason;
       const loss = cause instanceof Refused ? cause : new Refused('its shard was lost', { cause });
-      for (const { lease } of this.#keys.values()) lease.lose(loss, true);
+      for (const { lease } of this.#keys.values()) lease.lose(loss, 'released');
     });
   }
 
@@ -51,7 +50,7 @@ class OpenedKeys {
   open(namespace, key) {
     const name = `${namespace}\0${key}`;
     this.#shard.limits.guard();
-    refuseNesting(this.#shard.link, 'open the key before the transaction');
+    refuseNesting(this.#shard.session, 'open the key before the transaction');
     let opened = this.#keys.get(name);
     if (!opened) {
       const lease = new OpenedKey(this.#shard, namespace, key, () => this.#keys.delete(name));
@@ -62,39 +61,25 @@ class OpenedKeys {
 
   /** A paused former owner can be in the way until it is evicted. @param {Lease} lease */
   async #persist(lease) {
-    const { link } = lease;
-    for (const end = now() + link.deadline; ; await pause(50, this.#shard.signal)) {
+    const { session, namespace, key } = lease;
+    for (const end = now() + session.deadline; ; await pause(50, this.#shard.signal)) {
       try {
-        await this.#acquire(lease);
+        // At a higher isolation level, a transaction could not take over an existing key.
+        const answer = await Transaction.single(this.#shard, SQL.acquire, [namespace, key, 0]);
+        const { epoch, writer, last } = JSON.parse(String(answer));
+        lease.identify(writer, BigInt(epoch), last);
         lease.limits.guard();
-        lease.progress.note();
-        const owner = new Owner(lease);
-        link.members.delete(lease);  // `close` need not release it
+        lease.hold();
+        const owner = new this.#Owner(lease);
+        session.leases.delete(lease);  // `close` need not release it
         return owner;
       } catch (error) {
         const blocked = error instanceof Contended
-          || isPassing(error) && !(error instanceof ConnectionLost);
+          || isTransient(error) && !(error instanceof ConnectionLost);
         if (blocked && now() < end) continue;
         lease.drop();
         throw error;
       }
-    }
-  }
-
-  /** @param {Lease} lease */
-  async #acquire(lease) {
-    const shard = this.#shard, { connection, giveBack } = await shard.link.borrow(shard);
-    const transaction = new Transaction(new Job(shard), connection, giveBack);
-    try {
-      // At a higher level, a transaction cannot take over an existing key.
-      await transaction.beginAsserted(SQL.beginReadCommitted);
-      const { rows } = await transaction.call(SQL.acquire, [lease.namespace, lease.key, 0]);
-      await transaction.commit();
-      const { epoch, writer, last } = JSON.parse(rows[0][0]);
-      [lease.epoch, lease.writer] = [BigInt(epoch), writer];
-      lease.endsAt(last);
-    } catch (error) {
-      throw await transaction.abort(error);
     }
   }
 }

@@ -1,19 +1,19 @@
 'use strict';
 // What a fleet's namespace says: who the members are, and who owns a shard. Nothing here writes.
-const { SetupError, isPassing } = require('../errors');
-const { quoted } = require('../lease/states');
 const { SQL } = require('../connection/statements');
-
-/** @import { Link } from '../lease/session_state' */
+const { isTransient } = require('../connection/transient_errors');
+const { SetupError, quoted } = require('../errors');
 /** @import { Sql } from '../connection/statements' */
-/** @typedef {{key: string, epoch: string}} Member */
+/** @import { SessionState } from '../lease/session_state' */
+
+/** @typedef {{key: string, epoch: string}} Entry a member */
 
 const MEMBER = /^member\/(\d+)\/\d+$/;
 
 class Roster {
-  /** @param {Link} link @param {string} namespace @param {number} shards */
-  constructor(link, namespace, shards) {
-    this.link = link;
+  /** @param {SessionState} session @param {string} namespace @param {number} shards */
+  constructor(session, namespace, shards) {
+    this.session = session;
     this.namespace = namespace;
     this.shards = shards;
   }
@@ -22,12 +22,12 @@ class Roster {
 
   /** @param {Sql} sql @param {unknown[]} values @param {AbortSignal} signal */
   async #read(sql, values, signal) {
-    const { link } = this, guard = () => signal.throwIfAborted();
-    const { rows } = await link.call(sql, values, { guard }).catch((error) => {
+    const { session } = this, guard = () => signal.throwIfAborted();
+    const { rows } = await session.call(sql, values, { guard }).catch((error) => {
       guard();
-      if (!link.calls.old || !link.calls.db || isPassing(error)) throw error;
+      if (!session.calls.old || !session.calls.db || isTransient(error)) throw error;
       throw new SetupError('a fleet needs Fence 0.3 or later in the database; install or upgrade it'
-        + (link.sqlite ? ' with SELECT fence_install()'
+        + (session.sqlite ? ' with SELECT fence_install()'
           : ': ALTER EXTENSION fence UPDATE, or on a managed server execute sqlEdition()'));
     });
     guard();
@@ -44,10 +44,19 @@ class Roster {
     return rows.filter((_, at) => Number(sizes[at]) === this.shards);
   }
 
-  /** Oldest first. @param {AbortSignal} signal @returns {Promise<Member[]>} */
+  /** Oldest first. @param {AbortSignal} signal @returns {Promise<Entry[]>} */
   async members(signal) {
     return this.#ofThisSize(await this.#read(SQL.members, [this.namespace], signal))
       .map(([key, epoch]) => ({ key, epoch }));
+  }
+
+  /** The first poll also finds out whether a fleet can exist here. @param {AbortSignal} signal */
+  async firstMembers(signal) {
+    const { calls } = this.session, members = await this.members(signal);
+    if (calls.old) await calls.queue.run(() => calls.probe());  // it has been upgraded since
+    if (!calls.distributed) return members;
+    throw new SetupError('a fleet cannot use a database that Citus distributes, because it needs'
+      + ' two keys on one node; use shard spaces');
   }
 
   /** The keys of the shards that have no owner. @param {AbortSignal} signal */
@@ -56,15 +65,15 @@ class Roster {
     return free('', this.shards, taken.map(([key]) => key));
   }
 
-  /** Few, because expired keys are never purged. @param {Member[]} members */
+  /** Few, because expired keys are never purged. @param {Entry[]} members */
   freeSlots(members) {
     return free(`member/${this.shards}/`, 2 * members.length + 16, members.map(({ key }) => key));
   }
 
   /** The label of the shard's owner. @param {number} shard @returns {Promise<string | null>} */
   async locate(shard) {
-    const { link, namespace } = this;
-    const rows = await this.#read(SQL.locate, [namespace, namespace, `${shard}`], link.closing);
+    const { session: { closing }, namespace } = this;
+    const rows = await this.#read(SQL.locate, [namespace, namespace, `${shard}`], closing);
     this.#ofThisSize(rows);
     return rows.find(([key]) => key === `${shard}`)?.[1] ?? null;
   }

@@ -1,19 +1,17 @@
 'use strict';
 // Taking a key: by polling for it, or by a claim at a given epoch.
 const { randomUUID } = require('node:crypto');
-const {
-  ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor, isBusy,
-  isMisconfigured, isPassing,
-} = require('../errors');
-const { handed } = require('../transaction/job_steps');
-const { Link } = require('./session_state');
-const { scopes } = require('./scope');
-const { SQL } = require('../connection/statements');
 const { now, pause, unlessAborted } = require('../clock');
-
-/** @import { Lease } from './states' */
-/** @import { Run } from './job' */
+const { SQL } = require('../connection/statements');
+const { isBusy, isMisconfigured, isTransient } = require('../connection/transient_errors');
+const { ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor } =
+  require('../errors');
+const { renewalInterval } = require('../timing');
+const { releaseOrResign, releasedInside } = require('./release_queue');
+const { scopes } = require('./scope');
 /** @import { Sql } from '../connection/statements' */
+/** @import { Job } from './job' */
+/** @import { Lease } from './states' */
 
 const LONG_WAIT = 5000;  // after this, a campaign says whom it waits for
 const COMMIT_WAIT = 1000;  // for a transaction of this process in which the key was released
@@ -24,7 +22,7 @@ const contended = (lease, problem, { label = null, remaining_ms = null, ...rest 
     { namespace: lease.namespace, key: lease.key, ...rest, label, remaining_ms });
 
 class Campaign {
-  #link; #lease; #signal; #limits;
+  #session; #lease; #signal; #limits;
   /** The database may know the writer. */
   #sent = false;
   /** The answer that granted the key, and when it was asked for. */
@@ -36,7 +34,7 @@ class Campaign {
 
   /** @param {Lease} lease @param {AbortSignal} signal */
   constructor(lease, signal) {
-    this.#link = lease.link;
+    this.#session = lease.session;
     this.#lease = lease;
     this.#signal = signal;
     this.#limits = { guard: () => signal.throwIfAborted() };
@@ -54,50 +52,52 @@ class Campaign {
       error = thrown;
     }
     if (this.#sent && this.#lease.writer) {
-      if (error instanceof ConnectionLost || isBusy(error)) this.#link.giveUpLater(this.#lease);
-      else await this.#link.giveUp(this.#lease);
+      const { releases } = this.#session;
+      if (error instanceof ConnectionLost || isBusy(error)) releases.giveUpLater(this.#lease);
+      else await releases.giveUp(this.#lease);
     }
     if (error === undefined) return false;
     throw error instanceof Unconfirmed ? new UnknownOutcome(error.message) : error;
   }
 
   /** @param {Goal} goal */
-  async #persist({ wait = Infinity, patient = wait < Infinity, epoch, writer, run, hasLed,
+  async #persist({ wait = Infinity, awaitsDatabase = wait < Infinity, epoch, writer, job, hasLed,
     resumes }) {
-    const link = this.#link, lease = this.#lease, began = now();
+    const session = this.#session, lease = this.#lease, began = now();
     // A guess at a deadlock can be wrong, so it ends only a wait that nothing else would.
     const endless = wait === Infinity;
     for (let warned = false; ;) {
       /** @type {any} */
       let obstacle;
       try {
-        await link.open();
+        await session.pool.open(session.outage.proven, session.alone);
         if (epoch !== undefined) return await this.#claim(epoch, writer ?? randomUUID());
         obstacle = await this.#awaitCommit(began, endless);
         if (!obstacle) {
-          const answer = await this.#poll(began, run);
-          [link.proven, link.failing] = [true, false];
+          const answer = await this.#poll(began, job);
+          session.outage.proven = true;
+          session.outage.end();
           if (!answer) return false;
           obstacle = answer.owned ? await this.#start(this.#won.sent) : this.#wait(answer, endless);
         }
         if (!obstacle) return true;
       } catch (/** @type {any} */ error) {
         // Otherwise a wrong address, or one that leads to a standby, would never be reported.
-        const misled = !patient && !link.proven
+        const misled = !awaitsDatabase && !session.outage.proven
           && (error instanceof ConnectionLost && !this.#sent || error?.code === '25006');
-        const passes = isPassing(error) || error instanceof Contended && error !== this.#hopeless
-          || hasLed && isMisconfigured(error);
-        if (misled || !passes) throw error;
+        const transient = isTransient(error) || hasLed && isMisconfigured(error)
+          || error instanceof Contended && error !== this.#hopeless;
+        if (misled || !transient) throw error;
         obstacle = error;
       }
-      if (resumes && obstacle.detail?.failover && now() >= link.failoverToldUntil) {
-        link.failoverToldUntil = now() + obstacle.detail.remaining_ms + 1000;
+      if (resumes && obstacle.detail?.failover && now() >= session.failoverToldUntil) {
+        session.failoverToldUntil = now() + obstacle.detail.remaining_ms + 1000;
         this.#tell(obstacle);
       }
       if (now() >= began + wait) throw obstacle;
       if (!(obstacle instanceof Contended)) {
-        link.complain(`is waiting for ${lease}: ${obstacle.message}`);
-      } else if (!warned && now() >= Math.max(began + LONG_WAIT, link.failoverToldUntil)) {
+        session.outage.report(`is waiting for ${lease}: ${obstacle.message}`);
+      } else if (!warned && now() >= Math.max(began + LONG_WAIT, session.failoverToldUntil)) {
         warned = true;
         this.#tell(obstacle);
       }
@@ -110,34 +110,33 @@ class Campaign {
 
   /** @param {Error} obstacle */
   #tell(obstacle) {
-    const link = this.#link, lease = this.#lease;
-    link.log.warn('waiting', `${link.label} is waiting for ${lease}: ${obstacle.message}`,
-      { subject: lease, error: obstacle });
+    this.#session.logger.warn('waiting', `is waiting for ${this.#lease}: ${obstacle.message}`,
+      { subject: this.#lease, error: obstacle });
   }
 
-  /** Returns the answer, or null if the run is not due. @param {number} began @param {Run} [run] */
-  #poll(began, run) {
-    const link = this.#link, lease = this.#lease, { namespace, key } = lease;
-    lease.writer ??= randomUUID();
-    const campaign = () => link.calls.old ? this.#ask(SQL.tryAcquire, [namespace, key, link.lease])
-      : this.#ask(SQL.campaign, [namespace, key, lease.writer, link.lease, link.label]);
-    return run?.poll({ ask: this.#ask, campaign, waited: Math.floor(now() - began) }) ?? campaign();
+  /** Returns the answer, or null if the run is not due. @param {number} began @param {Job} [job] */
+  #poll(began, job) {
+    const lease = this.#lease, { namespace, key } = lease;
+    const { calls, label, lease: length } = this.#session;
+    if (!lease.writer) lease.identify(randomUUID());
+    const campaign = () => calls.old ? this.#ask(SQL.tryAcquire, [namespace, key, length])
+      : this.#ask(SQL.campaign, [namespace, key, lease.writer, length, label]);
+    return job?.poll({ ask: this.#ask, campaign, waited: Math.floor(now() - began) }) ?? campaign();
   }
 
   /** @type {(sql: Sql, values: unknown[]) => Promise<any>} */
   #ask = async (sql, values) => {
-    const link = this.#link, lease = this.#lease;
+    const session = this.#session, { calls } = session, lease = this.#lease;
     // A won campaign is never repeated, because after a loss that would take the key anew.
     if (lease.epoch) return this.#won.answer;
     let sent = 0;
-    const guard = () => { this.#limits.guard(); sent ||= now(); this.#sent ||= !link.calls.old; };
-    const answer = JSON.parse((await link.call(sql, values, { guard })).rows[0][0]);
-    link.proven = true;
+    const guard = () => { this.#limits.guard(); sent ||= now(); this.#sent ||= !calls.old; };
+    const answer = JSON.parse((await session.call(sql, values, { guard })).rows[0][0]);
+    session.outage.proven = true;
     if (answer.owned) {
       [this.#won, this.#sent] = [{ answer, sent }, true];
-      lease.epoch = BigInt(answer.epoch);
-      lease.writer = answer.writer ?? lease.writer;  // Fence 0.2 chooses it
-      lease.endsAt(answer.last);
+      // Fence 0.2 chooses the writer.
+      lease.identify(answer.writer ?? lease.writer, BigInt(answer.epoch), answer.last);
     } else if (answer.state && answer.state !== 'busy') {
       this.#sent = false;  // fence_once has resigned
     }
@@ -146,12 +145,12 @@ class Campaign {
 
   /** Returns the obstacle for a poll that lost. @param {any} polled @param {boolean} endless */
   #wait(polled, endless) {
-    const link = this.#link, lease = this.#lease, { position = 1, ...answer } = polled;
+    const session = this.#session, lease = this.#lease, { position = 1, ...answer } = polled;
     delete answer.owned;
     if (position !== this.#position) [this.#position, this.#movedAt] = [position, now()];
     // Another session may lead to another database, so its owner must also be the one in the way.
     const nested = scopes().some(({ lease: outer }) => `${outer}` === `${lease}` && !outer.loss
-      && (outer.link === link || outer.link.label === answer.label));
+      && (outer.session === session || outer.session.label === answer.label));
     const error = contended(lease, nested ? 'is already held by the caller'
       : answer.failover ? 'may have a lease that a failover or restore has lost, so it is held for'
         + ` another ${answer.remaining_ms} ms; an administrator can lower failover_wait`
@@ -163,24 +162,25 @@ class Campaign {
   /** @param {bigint} epoch @param {string} writer */
   async #claim(epoch, writer) {
     const lease = this.#lease;
-    [lease.epoch, lease.writer, this.#sent] = [epoch, writer, true];
-    const { rows } = await this.#link.call(SQL.claim, lease.me, this.#limits);
-    this.#link.proven = true;
-    lease.endsAt(rows[0][0]);
+    lease.identify(writer, epoch);
+    this.#sent = true;
+    const { rows } = await this.#session.call(SQL.claim, lease.me, this.#limits);
+    this.#session.outage.proven = true;
+    lease.identify(writer, epoch, rows[0][0]);
     await this.#start(-Infinity, true);
     return true;
   }
 
   /** Starts the lease's clock, with a renewal if one is due already. @param {number} sent */
   async #start(sent, claimed = false) {
-    const link = this.#link, lease = this.#lease;
-    if (now() - sent >= link.lease / 3) {
+    const session = this.#session, lease = this.#lease;
+    if (now() - sent >= renewalInterval(session.lease)) {
       const guard = () => { this.#limits.guard(); sent = now(); };
       try {
-        await link.call(SQL.renew, [...lease.me, link.lease], { guard });
+        await session.call(SQL.renew, [...lease.me, session.lease], { guard });
       } catch (error) {
         if (claimed || !(error instanceof Refused)) throw error;
-        [lease.epoch, lease.writer] = [0n, null];
+        lease.identify(null);
         return contended(lease, 'was taken over at once');
       }
     }
@@ -194,15 +194,16 @@ class Campaign {
    * @param {number} began @param {boolean} endless
    */
   async #awaitCommit(began, endless) {
-    const link = this.#link, name = `${this.#lease}`, earlier = handed.get(name);
-    if (!earlier || earlier.lease.link.sqlite !== link.sqlite) return null;
+    const session = this.#session, name = `${this.#lease}`, earlier = releasedInside.get(name);
+    if (!earlier || earlier.lease.session.sqlite !== session.sqlite) return null;
     const open = earlier.xid
-      ? await link.call(SQL.status, [earlier.xid]).then(({ rows }) => rows[0][0], () => null)
+      ? await session.call(SQL.status, [earlier.xid]).then(({ rows }) => rows[0][0], () => null)
         === 'in progress'
-      : await link.call(...Link.farewell(earlier.lease), { deadline: 1 }).then(() => false, isBusy);
+      : await session.call(...releaseOrResign(earlier.lease), { deadline: 1 })
+        .then(() => false, isBusy);
     if (!open) {
-      handed.delete(name);
-      if (earlier.xid) await link.giveUp(earlier.lease);  // in case of a rollback
+      releasedInside.delete(name);
+      if (earlier.xid) await session.releases.giveUp(earlier.lease);  // in case of a rollback
       return null;
     }
     const error = contended(this.#lease, 'was released in a transaction of this process that is'
@@ -218,10 +219,10 @@ class Campaign {
  * @property {number} [wait] @property {number} [maxHold] @property {AbortSignal} [signal]
  * @property {bigint} [epoch] claims the key at this epoch
  * @property {string} [writer] of that claim
- * @property {boolean} [patient] the wait covers the first connection; by default, if it is limited
+ * @property {boolean} [awaitsDatabase] even for the first connection; by default, with a limit
  * @property {boolean} [resumes] the key is for a leader or a fleet
  * @property {boolean} [hasLed] this call of `lead` has had the key before
- * @property {Run} [run] the key is needed only while this is due
+ * @property {Job} [job] the key is needed only while this is due
  */
 
 /**
@@ -229,8 +230,8 @@ class Campaign {
  * @type {<T>(lease: Lease, goal: Goal, adopt: () => T) => Promise<T | null>}
  */
 const take = async (lease, goal, adopt) => {
-  const { link } = lease, stop = new AbortController();
-  const signals = goal.signal ? [goal.signal, link.closing] : [link.closing];
+  const { session } = lease, stop = new AbortController();
+  const signals = goal.signal ? [goal.signal, session.closing] : [session.closing];
   const abort = () => stop.abort(signals.find((signal) => signal.aborted)?.reason);
   for (const signal of signals) signal.throwIfAborted();
   for (const signal of signals) signal.addEventListener('abort', abort);
@@ -238,16 +239,14 @@ const take = async (lease, goal, adopt) => {
     for (const signal of signals) signal.removeEventListener('abort', abort);
   }).then(async (won) => {
     if (!won) return null;
-    if (stop.signal.aborted) return link.giveUp(lease).then(() => null);
-    lease.stopAt = now() + (goal.maxHold ?? Infinity);
-    lease.resumes = Boolean(goal.resumes);
-    lease.progress.note();
-    link.keeper.add(lease);
+    if (stop.signal.aborted) return session.releases.giveUp(lease).then(() => null);
+    lease.hold(goal.maxHold, goal.resumes);
+    session.renewal.add(lease);
     return adopt();
   });
   // An aborted campaign resigns in the background, and `close` waits for that.
-  link.members.set(lease, () => ended);
-  ended.catch(() => null).then((owner) => owner || link.members.delete(lease));
+  session.leases.set(lease, () => ended);
+  ended.catch(() => null).then((owner) => owner || session.leases.delete(lease));
   return unlessAborted(ended, stop.signal);
 };
 

@@ -5,8 +5,7 @@ const { randomUUID } = require('node:crypto');
 const { FenceError } = require('../errors');
 const { asQuery, onPrimary, portable } = require('../connection/statements');
 const { after } = require('../clock');
-
-/** @import { Calls, Run } from './job' */
+/** @import { Calls, Job } from './job' */
 /** @import { Query } from '../connection/statements' */
 
 const TICK = 'fence.tick', STEP = 'fence.step';
@@ -17,17 +16,17 @@ const except = (/** @type {string} */ states) => "SELECT coalesce(string_agg(x, 
 const OPEN_ELSEWHERE = onPrimary(except("'committed', 'aborted'"));
 const UNCOMMITTED = onPrimary(except("'committed'"));
 
-/** A value of the key, or null. @type {(run: Run, query: Query, name: string) => any} */
-function valueOf({ lease: { link, namespace, key } }, query, name) {
-  const from = link.sqlite ? 'CAST(value AS TEXT) FROM '
+/** A value of the key, or null. @type {(job: Job, query: Query, name: string) => any} */
+function valueOf({ lease: { session, namespace, key } }, query, name) {
+  const from = session.sqlite ? 'CAST(value AS TEXT) FROM '
     : "pg_catalog.encode(value, 'escape') FROM fence.";
   const sql = `SELECT (SELECT ${from}fenced_values WHERE namespace = ? AND key = ?`
     + ' AND name = ?) AS value';
-  return after(query(link.sqlite ? sql : onPrimary(sql), [namespace, key, name]),
+  return after(query(session.sqlite ? sql : onPrimary(sql), [namespace, key, name]),
     ([value]) => value);
 }
 
-/** The answer for a run that is not due. @type {(run: Run, stored: string | null) => any} */
+/** The answer for a run that is not due. @type {(job: Job, stored: string | null) => any} */
 function skipped({ tick }, stored) {
   if (stored === null) return null;
   if (!/^-?\d+$/.test(stored)) throw new FenceError(`the key's value ${TICK} is not an integer`);
@@ -36,9 +35,9 @@ function skipped({ tick }, stored) {
 }
 
 /** @type {Calls['once']} */
-async function once(run, { campaign }) {
-  const { lease } = run, query = asQuery((sql, values) => lease.link.call(sql, values));
-  const look = async () => skipped(run, await valueOf(run, query, TICK));
+async function once(job, { campaign }) {
+  const { lease } = job, query = asQuery((sql, values) => lease.session.call(sql, values));
+  const look = async () => skipped(job, await valueOf(job, query, TICK));
   // If Fence is missing or not granted, the campaign says what to do.
   const answer = await look().catch((error) => {
     if (!/^(42|3F|SQLITE_ERROR)/.test(error.code)) throw error;
@@ -48,7 +47,7 @@ async function once(run, { campaign }) {
 
 /** @type {Calls['step']} */
 const step = ({ lease }, query, sent) => after(query(...portable(lease, 'fence_assert')), (row) => {
-  if (lease.link.sqlite) {
+  if (lease.session.sqlite) {
     const value = randomUUID();
     return after(query(...portable(lease, 'fenced_put_text', STEP, value)), () => [value]);
   }
@@ -58,15 +57,15 @@ const step = ({ lease }, query, sent) => after(query(...portable(lease, 'fence_a
 });
 
 /** @type {Calls['finish']} */
-function finish(run, query, steps = []) {
+function finish(job, query, steps = []) {
   const put = (/** @type {boolean} */ stand) => stand
-    && after(query(...portable(run.lease, 'fenced_put_text', TICK, `${run.tick}`)), () => true);
+    && after(query(...portable(job.lease, 'fenced_put_text', TICK, `${job.tick}`)), () => true);
   if (steps.length === 0) return put(true);
   if (steps.includes('failed')) {
-    return after(valueOf(run, query, TICK), (stored) => Boolean(skipped(run, stored)));
+    return after(valueOf(job, query, TICK), (stored) => Boolean(skipped(job, stored)));
   }
-  return run.lease.link.sqlite
-    ? after(valueOf(run, query, STEP), (stored) => put(steps.every((word) => word === stored)))
+  return job.lease.session.sqlite
+    ? after(valueOf(job, query, STEP), (stored) => put(steps.every((word) => word === stored)))
     : after(query(UNCOMMITTED, [steps.join(' ')]), ([left]) => put(!left));
 }
 

@@ -1,33 +1,29 @@
 'use strict';
 // Renews a session's leases together, and notices when one runs out.
-const { ConnectionLost, Refused, errorFor } = require('../errors');
-const { SQL } = require('../connection/statements');
 const { now } = require('../clock');
-
+const { SQL } = require('../connection/statements');
+const { ConnectionLost, Refused, errorFor } = require('../errors');
+const { RENEWAL_BATCH, renewalDeadline, renewalInterval, renewalPause } = require('../timing');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Lease } from './states' */
-/** @import { Link } from './session_state' */
 
-const BATCH = 2000;  // keys in one statement, so that its deadline need not grow with their number
-const QUIET = 10;  // leases without progress that are logged if there is no maxStall
-
-class Keeper {
+class Renewal {
   /** When there is next something to do. */
   wakeAt = Infinity;
-  #link; #limits; #quiet;
+  #session; #limits;
   /** @type {Set<Lease>} */
   #leases = new Set();
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
   /** @type {Promise<void> | undefined} */
-  #renewal;
+  #round;
+  /** The connection failed in the previous round. */
+  #broke = false;
 
-  /** @param {Link} link */
-  constructor(link) {
-    this.#link = link;
-    // Five twelfths of a lease pass between a renewal and the loss, which allows a second try.
-    this.#limits = { deadline: Math.max(link.lease / 5, 200) };
-    this.#quiet = QUIET * link.lease;
+  /** @param {import('./session_state').SessionState} session */
+  constructor(session) {
+    this.#session = session;
+    this.#limits = { deadline: renewalDeadline(session.lease) };
   }
 
   /** @param {Lease} lease */
@@ -43,18 +39,18 @@ class Keeper {
   }
 
   /**
-   * Starts a renewal that is due, and returns the one under way. A loop of calls on SQLite never
+   * On SQLite, starts a renewal that is due. Returns the one under way. A loop of calls there never
    * returns to the event loop, so no timer could renew for it.
    */
   catchUp() {
-    if (now() >= this.wakeAt) this.#wake();
-    return this.#renewal;
+    if (this.#session.sqlite && now() >= this.wakeAt) this.#wake();
+    return this.#round;
   }
 
   /** Renews every lease now, so that idle owners hear of a failover too. */
   hurry() {
     for (const lease of this.#leases) {
-      if (lease.renewAt < Infinity) lease.renewAt = Math.min(lease.renewAt, now());
+      if (lease.renewAt < Infinity) lease.reschedule(Math.min(lease.renewAt, now()));
     }
     this.#wake();
   }
@@ -70,66 +66,50 @@ class Keeper {
   }
 
   #wake() {
-    const time = now(), soon = time + this.#link.lease / 6;
+    const time = now(), soon = time + renewalInterval(this.#session.lease) / 2;
     let renewAt = Infinity, lostAt = Infinity;
     /** @type {Lease[]} */
     const due = [];
     for (const lease of this.#leases) {
-      if (time >= lease.stopAt) lease.renewAt = Infinity;
+      if (time >= lease.heldUntil || lease.stallWatch.stalled) lease.reschedule(Infinity);
       if (time >= lease.lostAt && lease.loss) continue;
       if (lease.renewAt <= soon) due.push(lease);
       renewAt = Math.min(renewAt, lease.renewAt);
       lostAt = Math.min(lostAt, lease.lostAt);
     }
-    if (renewAt <= time && !this.#renewal) {
-      const { renewals } = this.#link;
+    if (renewAt <= time && !this.#round) {
+      const { renewals } = this.#session.pool;
       due.sort((a, b) => a.lostAt - b.lostAt);
-      this.#renewal = renewals.queue.run(() => this.#renew(due, renewals)).finally(() => {
-        this.#renewal = undefined;
+      this.#round = renewals.queue.run(() => this.#renew(due, renewals)).finally(() => {
+        this.#round = undefined;
         this.#wake();
       });
     }
-    this.#sleepUntil(this.#renewal ? lostAt : Math.min(renewAt, lostAt));
-  }
-
-  /** Ends the renewals of stalled work, or without `maxStall` warns. @param {Lease} lease */
-  #checkProgress(lease) {
-    const { label, log, maxStall } = this.#link, { gap, working } = lease.progress;
-    if (gap < (maxStall ?? this.#quiet) || lease.loss) return;
-    const duration = `${(gap / 1000).toFixed(1)} s`;
-    if (maxStall) {
-      [lease.stalled, lease.renewAt] = [true, Infinity];
-      log.warn('stalled', `${label} stops renewing ${lease}, whose work has stalled for`
-        + ` ${duration}`, { subject: lease });
-    } else if (working) {
-      this.#quiet = 2 * gap;
-      log.warn('no-progress', `${label} keeps ${lease}, whose work has shown no progress for`
-        + ` ${duration}; set maxStall to give up the key of work that hangs, or to Infinity to end`
-        + ' this warning', { subject: lease });
-    }
+    this.#sleepUntil(this.#round ? lostAt : Math.min(renewAt, lostAt));
   }
 
   /** @param {Lease[]} leases @param {Connection} connection */
   async #renew(leases, connection) {
-    for (const lease of leases) this.#checkProgress(lease);
-    const due = leases.filter((lease) => !lease.stalled);
+    const due = leases.filter((lease) => !lease.stallWatch.check(lease));
     if (due.length === 0) return;
-    const { alone, lease: length } = this.#link, began = now();
+    const { alone, lease: length, outage, pool } = this.#session, began = now();
     try {
       await connection.prepare(this.#limits);
-      for (let at = 0; at < due.length; at += BATCH) {
-        const batch = due.slice(at, at + BATCH);
+      for (let at = 0; at < due.length; at += RENEWAL_BATCH) {
+        const batch = due.slice(at, at + RENEWAL_BATCH);
         const singly = connection.old || alone ? batch : await this.#renewMany(batch, connection);
         for (const lease of singly) await this.#renewOne(lease, connection);
       }
-      this.#link.failing = false;
+      this.#broke = false;
+      outage.end();
     } catch (error) {
-      if (error instanceof ConnectionLost && !this.#link.sqlite && !this.#link.failing) {
-        this.#link.closeIdle();
-      }
-      const left = due.filter((lease) => !lease.loss && lease.renewAt < began + length / 3);
-      for (const lease of left) this.#failed(lease, error);
-      if (left.length > 0) this.#link.complain(`could not renew its leases: ${error}`);
+      const broke = error instanceof ConnectionLost, atOnce = broke && !this.#broke;
+      this.#broke = broke;
+      if (broke && !this.#session.sqlite && !outage.ongoing) pool.closeIdle();
+      const renewed = began + renewalInterval(length);
+      const left = due.filter((lease) => !lease.loss && lease.renewAt < renewed);
+      for (const lease of left) this.#failed(lease, error, atOnce);
+      if (left.length > 0) outage.report(`could not renew its leases: ${error}`);
     }
   }
 
@@ -140,8 +120,8 @@ class Keeper {
   async #renewMany(batch, connection) {
     const owners = JSON.stringify(batch.map(({ namespace, key, epoch, writer }) =>
       ({ namespace, key, epoch: String(epoch), writer })));
-    const sent = now();
-    const { rows } = await connection.call(SQL.renewMany, [owners, this.#link.lease], this.#limits);
+    const sent = now(), length = this.#session.lease;
+    const { rows } = await connection.call(SQL.renewMany, [owners, length], this.#limits);
     /** @type {Map<number, string>} */
     const codes = new Map(JSON.parse(rows[0][0]).map((/** @type {any} */ e) => [e.index, e.code]));
     return batch.filter((lease, index) => {
@@ -159,7 +139,7 @@ class Keeper {
     if (lease.loss) return;
     const sent = now();
     try {
-      await connection.call(SQL.renew, [...lease.me, this.#link.lease], this.#limits);
+      await connection.call(SQL.renew, [...lease.me, this.#session.lease], this.#limits);
       lease.countFrom(sent);
     } catch (error) {
       if (error instanceof ConnectionLost) throw error;
@@ -168,11 +148,10 @@ class Keeper {
   }
 
   /** @param {Lease} lease @param {unknown} error */
-  #failed(lease, error) {
+  #failed(lease, error, atOnce = false) {
     if (error instanceof Refused) lease.lose(error);
-    lease.failure = error;
-    lease.renewAt = now() + Math.min(this.#link.lease / 40, 500);
+    lease.reschedule(now() + (atOnce ? 0 : renewalPause(this.#session.lease)), error);
   }
 }
 
-module.exports = { Keeper };
+module.exports = { Renewal };

@@ -27,10 +27,10 @@ const transacting = () => scopes().filter((scope) => scope.transaction).map(({ l
 
 /**
  * Throws if a transaction would wait for the write lock that the caller itself has.
- * @param {import('./session_state').Link} link @param {string} advice
+ * @param {import('./session_state').SessionState} session @param {string} advice
  */
-function refuseNesting(link, advice) {
-  if (link.sqlite && transacting().some((outer) => outer.link === link)) {
+function refuseNesting(session, advice) {
+  if (session.sqlite && transacting().some((outer) => outer.session === session)) {
     throw new Error(`on SQLite, transactions cannot be nested; ${advice}`);
   }
 }

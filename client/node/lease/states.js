@@ -1,76 +1,79 @@
 'use strict';
-// One ownership of one key: who holds it, until when, and why it ended.
+// One lease on one key: its states, and when it counts as lost. Only its methods change it.
 const { setMaxListeners } = require('node:events');
-const { Conflict, Refused, escape } = require('../errors');
-const { Progress } = require('./stall_watch');
-const { SQL } = require('../connection/statements');
 const { now, pause } = require('../clock');
-
-/** @import { FenceError } from '../errors' */
-/** @import { Group } from '../fleet/connection_limit' */
-/** @import { Link } from './session_state' */
+const { SQL } = require('../connection/statements');
+const { Conflict, Refused, quoted } = require('../errors');
+const { lossAfter, renewalInterval } = require('../timing');
+const { StallWatch } = require('./stall_watch');
+/** @import { Queue } from '../connection/queue' */
 /** @import { Sql } from '../connection/statements' */
+/** @import { FenceError } from '../errors' */
+/** @import { SessionState } from './session_state' */
+
+/**
+ * The last two are final. `released` is any end that this process chose, and is not logged.
+ * @typedef {'new' | 'held' | 'lost' | 'released'} State
+ */
+/**
+ * What the keys of one member of a fleet share.
+ * @typedef {{leaving: AbortSignal, turns: Queue, holders: Set<Lease>, watch: Function}} Group
+ */
 
 const EARLY = '; the lease had not expired, so the owner was deposed or superseded';
 
-/** @type {(name: string) => string} */
-const quoted = (name) => `"${escape(name.replace(/["\\]/g, '\\$&'))}"`;
-
 class Lease {
+  #state = /** @type {State} */ ('new');
   /** Null before the first poll. */
-  writer = /** @type {string | null} */ (null);
-  epoch = 0n;
-  /** The log's last idx, or null if it must be read again. @type {bigint | null} */
-  last = 0n;
-  /** An idx that is surely stored. An append in a transaction may be undone with its savepoint. */
-  stored = 0n;
-  renewAt = Infinity;
-  lostAt = Infinity;
-  /** When `maxHold` ends the renewals. */
-  stopAt = Infinity;
-  progress = new Progress();
-  /** `maxStall` has ended the renewals. */
-  stalled = false;
-  /** It was granted to a leader or a fleet, whose work somebody resumes after the release. */
-  resumes = false;
-  /** A call was refused with ZF001 or ZF003, even if that was not the first reason for the loss. */
-  superseded = false;
-  /** These may have reached the database, whether or not they were answered. */
-  claimSent = false;
-  releaseSent = false;
-  /** The release has had its last answer. */
-  released = false;
+  #writer = /** @type {string | null} */ (null);
+  #epoch = 0n; #lastIdx = 0n;
+  #renewAt = Infinity; #lostAt = Infinity; #heldUntil = Infinity;
+  #resumes = false; #superseded = false; #releaseSent = false; #releaseAnswered = false;
   /** Why the last renewal failed, until one succeeds. @type {unknown} */
-  failure;
-  /** Its loss has been logged. */
-  reported = false;
-  /** @type {FenceError | null} */
-  #loss = null;
+  #failure;
+  #loss = /** @type {FenceError | null} */ (null);
   /** Made on demand, because it is larger than all the rest. @type {AbortController | undefined} */
   #lost;
   limits = { guard: () => { if (this.loss) throw this.loss; } };
 
-  /** @param {Link} link @param {string} namespace @param {string} key @param {Group} [group] */
-  constructor(link, namespace, key, group) {
-    this.link = link;
+  /**
+   * @param {SessionState} session @param {string} namespace @param {string} key
+   * @param {Group} [group]
+   */
+  constructor(session, namespace, key, group, stallWatch = new StallWatch()) {
+    this.session = session;
     this.namespace = namespace;
     this.key = key;
     this.group = group;
+    this.stallWatch = stallWatch;
   }
 
-  get me() { return [this.namespace, this.key, this.epoch, this.writer]; }
+  get state() { return this.#state; }
   get ended() { return this.#loss !== null; }
+  get writer() { return this.#writer; }
+  get epoch() { return this.#epoch; }
+  get me() { return [this.namespace, this.key, this.#epoch, this.#writer]; }
+  /** Where the key's log ended at the grant. */
+  get lastIdx() { return this.#lastIdx; }
+  get renewAt() { return this.#renewAt; }
+  get lostAt() { return this.#lostAt; }
+  /** When `maxHold` ends the renewals. */
+  get heldUntil() { return this.#heldUntil; }
+  /** It was granted to a leader or a fleet, whose work another process resumes after a release. */
+  get resumes() { return this.#resumes; }
+  /** A call was refused with ZF001 or ZF003, even if that was not the first reason for the loss. */
+  get superseded() { return this.#superseded; }
+  /** A release may have reached the database, whether or not it was answered. */
+  get releaseSent() { return this.#releaseSent; }
+  get releaseAnswered() { return this.#releaseAnswered; }
   toString() { return `key ${quoted(this.key)} of ${quoted(this.namespace)}`; }
 
-  /** Notes that the log is committed up to this idx. @param {bigint | string | null} idx */
-  endsAt(idx) { return this.last = this.stored = BigInt(idx ?? 0); }
-
   get loss() {
-    if (!this.#loss && now() >= this.lostAt) {
-      const reason = this.stalled ? 'the work stalled for longer than maxStall'
-        : this.renewAt === Infinity ? 'the key was held for longer than maxHold'
+    if (!this.#loss && now() >= this.#lostAt) {
+      const reason = this.stallWatch.stalled ? 'the work stalled for longer than maxStall'
+        : this.#renewAt === Infinity ? 'the key was held for longer than maxHold'
           : 'the lease was not renewed in time and may expire';
-      this.lose(new Refused(reason, { cause: this.failure }));
+      this.lose(new Refused(reason, { cause: this.#failure }));
     }
     return this.#loss;
   }
@@ -88,39 +91,65 @@ class Lease {
   async wait(timeout, signal = this.signal) {
     const wait = this.#waitUntil(now() + timeout, signal);
     // An endless wait only watches other work, which may hang.
-    await (timeout < Infinity ? this.progress.during(wait) : wait);
+    await (timeout < Infinity ? this.stallWatch.during(wait) : wait);
   }
 
   /** @param {number} end @param {AbortSignal} signal */
   async #waitUntil(end, signal) {
-    do await pause(Math.min(end, this.lostAt) - now(), signal);
+    do await pause(Math.min(end, this.#lostAt) - now(), signal);
     while (!this.loss && !signal.aborted && now() < end);
+  }
+
+  /**
+   * Sets who the database may take a new lease for. Without an epoch, that is only a candidate.
+   * @param {string | null} writer @param {bigint | string | null} [lastIdx]
+   */
+  identify(writer, epoch = 0n, lastIdx) {
+    [this.#writer, this.#epoch, this.#lastIdx] = [writer, epoch, BigInt(lastIdx ?? 0)];
+  }
+
+  /** The key is granted, and its work begins. */
+  hold(maxHold = Infinity, resumes = false) {
+    if (this.#state === 'new') this.#state = 'held';
+    [this.#heldUntil, this.#resumes] = [now() + maxHold, resumes];
+    this.stallWatch.note();
   }
 
   /** @param {number} sent when the request was sent that started or renewed the lease */
   countFrom(sent) {
-    this.renewAt = sent + this.link.lease / 3;
-    this.lostAt = sent + this.link.lease * 3 / 4;
-    this.failure = undefined;
+    this.#renewAt = sent + renewalInterval(this.session.lease);
+    this.#lostAt = sent + lossAfter(this.session.lease);
+    this.#failure = undefined;
   }
 
-  /** Ends the ownership in this process. The first reason is kept. @param {FenceError} error */
-  lose(error, quietly = false) {
-    this.superseded ||= error.code === 'ZF001' || error.code === 'ZF003';
+  /** Moves the next renewal. @param {number} time @param {unknown} [failure] of the last one */
+  reschedule(time, failure = this.#failure) {
+    this.#renewAt = time;
+    this.#failure = failure;
+  }
+
+  noteReleaseSent() { this.#releaseSent = true; }
+  noteReleaseAnswered() { this.#releaseAnswered = true; }
+
+  /**
+   * Ends the ownership in this process. The first reason is kept.
+   * @param {FenceError} error @param {'lost' | 'released'} state
+   */
+  lose(error, state = 'lost') {
+    this.#superseded ||= error.code === 'ZF001' || error.code === 'ZF003';
     if (this.#loss) return error;
-    this.#loss = error;
-    this.reported = !quietly;
+    [this.#state, this.#loss] = [state, error];
     // Once there is a successor, the refusal no longer mentions a depose.
-    const early = error.code === 'ZF001' && now() < this.lostAt && this.lostAt < Infinity;
-    const message = `${this.link.label} lost ${this}: ${error.message}${early ? EARLY : ''}`;
-    if (!quietly) this.link.log.warn('lost', message, { subject: this, error });
-    this.link.keeper.remove(this);
+    const early = error.code === 'ZF001' && now() < this.#lostAt && this.#lostAt < Infinity;
+    const message = `lost ${this}: ${error.message}${early ? EARLY : ''}`;
+    if (state === 'lost') this.session.logger.warn('lost', message, { subject: this, error });
+    this.session.renewal.remove(this);
     this.#lost?.abort(error);
     return error;
   }
 
   /** Ends it at this process's own wish. */
-  drop() { if (!this.#loss) this.lose(new Refused('the key was released'), true); }
+  drop() { if (!this.#loss) this.lose(new Refused('the key was released'), 'released'); }
 
   /** Returns the error of a call as this owner, and notes a loss. @param {unknown} error */
   note(error) {
@@ -137,7 +166,8 @@ class Lease {
   /** A call that may be repeated. @param {Sql} sql @param {unknown[]} values */
   async call(sql, values) {
     this.limits.guard();
-    return this.link.call(sql, values, this.limits).catch((error) => { throw this.note(error); });
+    return this.session.call(sql, values, this.limits)
+      .catch((error) => { throw this.note(error); });
   }
 
   /**
@@ -151,4 +181,4 @@ class Lease {
   }
 }
 
-module.exports = { Lease, quoted };
+module.exports = { Lease };

@@ -1,10 +1,16 @@
 'use strict';
-// Runs statements in a transaction of the application's, whichever library began it.
-const { ConnectionLost, SetupError, driverError, hide, isBreak, refusalIn } = require('../errors');
-const { numbered } = require('../connection/statements');
-
-/** @import { Lease } from '../lease/states' */
+// Asserts the key in the application's own transactions, whichever library began them.
+const { after } = require('../clock');
+const { SQL, numbered, portable } = require('../connection/statements');
+const { isBreak } = require('../connection/transient_errors');
+const { ConnectionLost, FenceError, Refused, SetupError, driverError, hide, refusalIn } =
+  require('../errors');
+const { noteReleaseInside } = require('../lease/release_queue');
+const { JobSteps } = require('./job_steps');
 /** @import { Query } from '../connection/statements' */
+/** @import { Lease } from '../lease/states' */
+
+const REMEMBERED = 16;  // of the application's transactions
 
 /** Drizzle's transaction stands for the driver's connection. @type {(db: any) => any} */
 const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.client : db;
@@ -53,8 +59,8 @@ function runnerOf(db, sqlite) {
  * cannot await.
  * @type {(lease: Lease, db: any) => Query}
  */
-function foreign(lease, db) {
-  const run = runnerOf(unwrap(db), lease.link.sqlite);
+function queryOn(lease, db) {
+  const run = runnerOf(unwrap(db), lease.session.sqlite);
   /** @param {any} result */
   function first(result) {
     const row = (result?.rows ?? result)?.[0];
@@ -94,4 +100,131 @@ function foreign(lease, db) {
   };
 }
 
-module.exports = { WRAPPED, foreign, mayWrap };
+/** The transactions of one owner's work, which decide where its key is released. */
+class Transactions {
+  /** The open transactions that the client has begun. @type {Set<import('./own').Transaction>} */
+  own = new Set();
+  /** The application's. `xid` is undefined on SQLite. @type {{query: Query, xid?: string}[]} */
+  #asserted = [];
+  /** The application has asserted the key itself, or has taken the assertion to do so. */
+  #exposed = false;
+
+  /** @param {Lease} lease @param {import('../lease/job').Job} [job] */
+  constructor(lease, job) {
+    this.lease = lease;
+    this.steps = job && new JobSteps(job);
+  }
+
+  get assertion() {
+    const { lease } = this, [sql, values] = portable(lease, 'fence_assert');
+    lease.limits.guard();
+    lease.stallWatch.note();  // the client does not see it run
+    this.#exposed = true;
+    if (this.steps) this.steps.explicit = true;  // no step tells whether that transaction commits
+    const text = lease.session.sqlite ? sql : numbered(sql), strings = sql.split('?');
+    const toJSON = () => ({ text });  // hides the writer
+    return { text, sql, strings: Object.assign(strings, { raw: strings }), values,
+      toJSON, [Symbol.for('nodejs.util.inspect.custom')]: toJSON };
+  }
+
+  /** Asserts the key, and gives the transaction's ID. @param {Query} query */
+  assert(query) {
+    const row = this.steps?.step(query) ?? query(...portable(this.lease, 'fence_assert'));
+    return after(row, ([, xid]) => xid);
+  }
+
+  /** @param {unknown} db */
+  assertOn(db) {
+    const { lease } = this;
+    this.steps?.attempt();
+    const query = queryOn(lease, db);
+    /** @param {string | undefined} xid */
+    const remember = (xid) => {
+      lease.stallWatch.note();
+      if ([...this.own].some((own) => own.xid === xid)) return;
+      const others = this.#asserted.filter((other) => other.xid !== xid);
+      this.#asserted = [...others.slice(1 - REMEMBERED), { query, xid }];
+      this.#exposed = true;
+    };
+    if (lease.session.sqlite) {
+      lease.limits.guard();
+      return after(this.assert(query), remember);
+    }
+    return (async () => {
+      lease.limits.guard();
+      // Only the extension refuses an assertion outside a transaction block.
+      if (lease.session.calls.extension && !mayWrap(db)) return remember(await this.assert(query));
+      const [xid] = await query(SQL.xid.pg, []);
+      if (await this.assert(query) === xid) return remember(xid);
+      this.steps?.attempt();
+      throw new SetupError('ZF012 configuration: an assertion needs an open transaction',
+        { code: 'ZF012' });
+    })();
+  }
+
+  /** @param {unknown} db */
+  finish(db) {
+    const { steps } = this;
+    if (!steps) throw new TypeError('only an owner from once can finish a tick');
+    // Even if this fails, the end of the block must not mark the tick apart from the job.
+    steps.explicit = true;
+    const mark = () => steps.job.finish(queryOn(this.lease, db));
+    return after(after(this.assertOn(db), mark), () => {});
+  }
+
+  /** The application's transactions that are still open. */
+  async #open() {
+    const { lease } = this, { session } = lease, open = [];
+    for (const { query, xid } of this.#asserted) {
+      // SQLite refuses an assertion outside a transaction.
+      const isOpen = xid ? (await session.call(SQL.status, [xid])).rows[0][0] === 'in progress'
+        : !lease.loss && await (async () => query(...portable(lease, 'fence_assert')))()
+          .catch(() => false);
+      if (isOpen) open.push({ query, xid });
+    }
+    return open;
+  }
+
+  /**
+   * What to throw for an error that ended the work. An ORM wraps a refusal in its own way, and
+   * after an eviction it may report only its failed ROLLBACK, so the database is asked.
+   * @param {any} thrown
+   */
+  async explain(thrown) {
+    const { lease } = this;
+    hide(thrown, lease.writer);
+    if (thrown instanceof FenceError || !this.#exposed) return thrown;
+    const error = driverError(thrown), refusal = refusalIn(error);
+    if (refusal instanceof Refused) return lease.noteIfMine(refusal);
+    if (isBreak(error)) return lease.explain(thrown);
+    // The work may have released the key, or have thrown because it knows of the loss.
+    if (lease.loss && (lease.state !== 'lost' || thrown?.cause === lease.loss)) return thrown;
+    const reason = await lease.explain(thrown);
+    return reason === thrown ? thrown : new Refused(reason.message, { ...reason, cause: thrown });
+  }
+
+  /** Whether a release would wait for the write lock of the application's own transaction. */
+  async blocksRelease() { return this.lease.session.sqlite && (await this.#open()).length > 0; }
+
+  /**
+   * Marks the run, if there is one, once the work has ended normally. If a transaction of the
+   * application's is still open, the mark and the release go into it, and the result is true.
+   */
+  async settle() {
+    const { lease, steps } = this;
+    const open = lease.loss ? [] : await this.#open().catch((error) => {
+      if (steps) throw error;
+      return [];
+    });
+    const last = open.length === 1 && !lease.loss ? open[0] : undefined;
+    if (steps) await steps.end(last?.query);
+    if (!last) return false;
+    lease.limits.guard();
+    lease.noteReleaseSent();
+    await last.query(...portable(lease, 'fence_release'));
+    noteReleaseInside(lease, last.xid);
+    return true;
+  }
+}
+
+module.exports = { Transactions, WRAPPED };

@@ -1,10 +1,14 @@
 'use strict';
-// A transaction that the client begins and commits as an owner.
-const { ConnectionLost, FenceError, inDoubt } = require('../errors');
+// A transaction that the client begins and commits as an owner. It notices a silent rollback, and
+// reports an unknown outcome.
+const { setImmediate: nextTurn } = require('node:timers/promises');
+const { unlessAborted } = require('../clock');
 const { SQL, asQuery } = require('../connection/statements');
-
+const { ConnectionLost, FenceError, inDoubt } = require('../errors');
+const { transacting } = require('../lease/scope');
+const { commitDeadline } = require('../timing');
+const { Transactions } = require('./application');
 /** @import { Connection } from '../connection/connection' */
-/** @import { Job } from './job_steps' */
 /** @import { Sql } from '../connection/statements' */
 
 const endedEarly = () => new FenceError('the transaction has ended early, so its writes may not be'
@@ -16,27 +20,72 @@ class Transaction {
   committing = false;
   /** Null until it has asserted the key, and then undefined on SQLite. */
   xid = /** @type {string | null | undefined} */ (null);
-  #lease; #job; #connection; #giveBack;
+  #lease; #transactions; #giveBack;
   #over = false;
 
-  /** @param {Job} job @param {Connection} connection @param {() => void} [giveBack] */
-  constructor(job, connection, giveBack) {
-    this.#lease = job.lease;
-    this.#job = job;
-    this.#connection = connection;
+  /** Waits for a connection of the session. @param {Transactions} transactions */
+  static async borrow(transactions) {
+    const { lease } = transactions, { group, signal, session } = lease;
+    const { alone, calls, pool, renewal } = session;
+    // A fleet's nested transaction takes no turn, because it could wait for its caller's.
+    const shared = transacting().some((outer) => outer.group === group) ? undefined : group?.turns;
+    const turns = alone ? calls.queue : calls.sqlite ? pool.sqliteWriters : shared;
+    renewal.catchUp();
+    const turn = turns?.enter();
+    const wait = turn && unlessAborted(turn, signal).catch((error) => {
+      turn.then(() => turns?.leave());
+      throw error;
+    });
+    if (wait) group?.watch(wait);
+    await (wait && group ? lease.stallWatch.during(wait) : wait);
+    if (alone) return new Transaction(transactions, calls, () => turns?.leave());
+    // Busy shards would never leave the event loop to a poll, nor the file's lock to a release.
+    if (calls.sqlite && group) await nextTurn().then(() => calls.queue.run(() => {}));
+    if (calls.sqlite) await renewal.catchUp();
+    const connection = pool.take();
+    if (turns) group?.holders.add(lease);
+    return new Transaction(transactions, connection, () => {
+      group?.holders.delete(lease);
+      pool.giveBack(connection);
+      turns?.leave();
+    });
+  }
+
+  /**
+   * Commits one statement at READ COMMITTED. Like an append, it is no step of the owner's job.
+   * @param {Transactions['lease']} lease @param {Sql} sql @param {unknown[]} values
+   * @param {unknown[]} answers gets the result, even if the commit then fails
+   */
+  static async single(lease, sql, values, answers = []) {
+    const transaction = await Transaction.borrow(new Transactions(lease));
+    try {
+      await transaction.beginAsserted(SQL.beginReadCommitted);
+      answers.push((await transaction.call(sql, values)).rows[0][0]);
+      await transaction.commit();
+      return answers.at(-1);
+    } catch (error) {
+      throw await transaction.abort(error);
+    }
+  }
+
+  /** @param {Transactions} transactions @param {Connection} connection */
+  constructor(transactions, connection, giveBack = () => {}) {
+    this.#lease = transactions.lease;
+    this.#transactions = transactions;
+    this.connection = connection;
     this.#giveBack = giveBack;
-    job.own.add(this);
-    job.run?.attempt();
-    job.lease.signal.addEventListener('abort', this.#cut);
+    transactions.own.add(this);
+    transactions.steps?.attempt();
+    this.#lease.signal.addEventListener('abort', this.#cut);
   }
 
   /** At a loss, this frees the transaction's locks and ends a statement that hangs. */
   #cut = () => {
     if (this.committing) return;
-    const { group, link, stopAt } = this.#lease;
-    const limited = Math.min(link.maxStall ?? Infinity, stopAt) < Infinity;
-    if (group || limited) link.interrupt(this.#connection);
-    else this.#connection.close();
+    const { group, session, heldUntil } = this.#lease;
+    const limited = Math.min(session.maxStall ?? Infinity, heldUntil) < Infinity;
+    if (group || limited) session.pool.interrupt(this.connection);
+    else this.connection.close();
     this.#end();
   };
 
@@ -44,27 +93,24 @@ class Transaction {
     if (this.#over) return;
     this.#over = true;
     this.#lease.signal.removeEventListener('abort', this.#cut);
-    this.#job.own.delete(this);
-    this.#giveBack?.();
+    this.#transactions.own.delete(this);
+    this.#giveBack();
   }
 
   /** @param {Sql} sql @param {unknown[]} [values] */
-  async #run(sql, values, limits = this.#lease.limits) {
+  async run(sql, values) {
     this.#lease.limits.guard();
-    return this.#connection.run(sql, values, limits);
+    return this.connection.run(sql, values, this.#lease.limits);
   }
-
-  /** @param {Sql} sql */
-  begin(sql) { return this.#run(sql); }
 
   /** Connects if necessary, begins, and asserts the key. */
   async beginAsserted(begin = SQL.begin) {
     const lease = this.#lease;
     const attempt = async () => {
       lease.limits.guard();
-      await this.#connection.open();
-      let { pairing } = this.#connection;
-      if (!pairing) await this.begin(begin);
+      await this.connection.open();
+      let { pairing } = this.connection;
+      if (!pairing) await this.run(begin);
       await this.assert(async (sql, values) => {
         if (!pairing) return this.call(sql, values);
         lease.limits.guard();
@@ -81,22 +127,22 @@ class Transaction {
   }
 
   async assert(call = this.call.bind(this)) {
-    this.xid = await this.#job.assert(asQuery(call));
-    if (this.#connection.sqlite) await this.#run(SQL.savepoint);
+    this.xid = await this.#transactions.assert(asQuery(call));
+    if (this.connection.sqlite) await this.run(SQL.savepoint);
   }
 
   /** A call as the owner. @param {Sql} sql @param {unknown[]} values */
   async call(sql, values) {
     this.#lease.limits.guard();
     // The statement would commit by itself.
-    if (this.#connection.db && !this.#connection.inTransaction) throw endedEarly();
-    return this.#run(sql, values).catch((error) => { throw this.#lease.note(error); });
+    if (this.connection.db && !this.connection.inTransaction) throw endedEarly();
+    return this.run(sql, values).catch((error) => { throw this.#lease.note(error); });
   }
 
   /** Throws if other code has ended the transaction, whether or not it has begun another. */
   async verify() {
     try {
-      if (this.#connection.sqlite) await this.call(SQL.releaseSavepoint, []);
+      if (this.connection.sqlite) await this.call(SQL.releaseSavepoint, []);
       else if ((await this.call(SQL.xid, [])).rows[0][0] !== this.xid) throw endedEarly();
     } catch (/** @type {any} */ error) {
       if (/^no such savepoint/.test(error.message)) throw endedEarly();
@@ -104,15 +150,13 @@ class Transaction {
     }
   }
 
-  /** Deferred triggers can make a commit slow. */
   get #commitLimits() {
-    const { link, limits } = this.#lease;
-    return { ...limits, deadline: Math.max(link.deadline, Math.min(link.lease, 60_000)) };
+    return { ...this.#lease.limits, deadline: commitDeadline(this.#lease.session.lease) };
   }
 
   /** `verify` and `commit`, if possible in one round trip. */
   async commitVerified() {
-    const lease = this.#lease, { pairing } = this.#connection;
+    const lease = this.#lease, { pairing } = this.connection;
     if (!pairing) return this.verify().then(() => this.commit());
     lease.limits.guard();
     // Statements that the application has not awaited come first, and a loss must still cut them.
@@ -123,7 +167,7 @@ class Transaction {
       if (this.committing) return this.#committed(result);
     } catch (/** @type {any} */ error) {
       // Even a COMMIT that fails ends the transaction, so this one was skipped.
-      if (this.#connection.inTransaction) this.committing = false;
+      if (this.connection.inTransaction) this.committing = false;
       if (this.committing) throw error;
       if (error.code === '22P02') throw endedEarly();
       if (error.code !== '25P02') throw lease.note(error);
@@ -133,8 +177,8 @@ class Transaction {
 
   async commit() {
     this.#lease.limits.guard();
-    this.committing = Boolean(this.#connection.db);
-    return this.#committed(await this.#connection.run(SQL.commit, [], this.#commitLimits));
+    this.committing = Boolean(this.connection.db);
+    return this.#committed(await this.connection.run(SQL.commit, [], this.#commitLimits));
   }
 
   /** @param {{command?: string}} result of COMMIT */
@@ -148,14 +192,14 @@ class Transaction {
 
   async rollback() {
     // PostgreSQL has ended the transaction if its COMMIT failed.
-    const ended = this.#over || this.committing && !this.#connection.sqlite;
-    if (!ended) await this.#connection.rollback();
+    const ended = this.#over || this.committing && !this.connection.sqlite;
+    if (!ended) await this.connection.rollback();
     this.#end();
   }
 
   /** Rolls back, and returns what to throw for the error that ended the transaction. */
   async abort(/** @type {unknown} */ thrown) {
-    const error = this.#connection.convert(thrown, this.#over);
+    const error = this.connection.convert(thrown, this.#over);
     await this.rollback();
     if (!(error instanceof ConnectionLost)) return this.#lease.noteIfMine(error);
     const reason = await this.#lease.explain(error);

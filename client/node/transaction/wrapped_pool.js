@@ -5,8 +5,7 @@ const { ConnectionLost } = require('../errors');
 const { WRAPPED } = require('./application');
 const { unlessAborted } = require('../clock');
 const { Transaction } = require('./own');
-
-/** @import { Job } from './job_steps' */
+/** @import { Transactions } from './application' */
 
 /** A query's text without its leading comments. @type {(words: any[]) => string} */
 const textOf = ([query]) => String(query?.text ?? query).replace(/^(\s|--.*|\/\*[^]*?\*\/)+/, '');
@@ -33,7 +32,7 @@ const likePg = (query) => (/** @type {any[]} */ ...words) => {
 
 /** One client of the pool, from `connect` to `release`. */
 class Client {
-  #job; #connection;
+  #transactions; #lease; #connection;
   /** @type {Transaction | null} */
   #transaction = null;
   /** A text with several statements may have ended the transaction. */
@@ -41,9 +40,10 @@ class Client {
   /** Why the caller's transaction is gone, until the caller ends it too. @type {unknown} */
   #failure;
 
-  /** @param {Job} job @param {Connection} connection */
-  constructor(job, connection) {
-    this.#job = job;
+  /** @param {Transactions} transactions @param {Connection} connection */
+  constructor(transactions, connection) {
+    this.#transactions = transactions;
+    this.#lease = transactions.lease;
     this.#connection = connection;
   }
 
@@ -63,25 +63,25 @@ class Client {
       return { command: 'ROLLBACK', rowCount: null, rows: [], fields: [] };
     }
     if (failure && !begins) throw failure;
-    if (!open) this.#job.lease.limits.guard();
-    const transaction = this.#transaction = open ?? new Transaction(this.#job, this.#connection);
+    if (!open) this.#lease.limits.guard();
+    const transaction = this.#transaction ??= new Transaction(this.#transactions, this.#connection);
     try {
       let result;
       if (!open) {
         this.#doubtful = false;
-        result = await transaction.begin({ pg: begins ? text : 'BEGIN', sqlite: '' });
+        result = await transaction.run({ pg: begins ? text : 'BEGIN', sqlite: '' });
         if (begins) return result;
       }
       if (!commits) result = await this.#statement(transaction, words, text);
       if (open && !commits) return result;
       // Without a step, an empty transaction would count as a failure of the job.
-      if (this.#job.run && transaction.xid === null) await transaction.assert();
+      if (this.#transactions.steps && transaction.xid === null) await transaction.assert();
       if (this.#doubtful) await transaction.verify();
       const committed = await transaction.commit();
       this.#transaction = null;
       return commits ? committed : result;
     } catch (thrown) {
-      const error = this.#job.lease.noteIfMine(this.#connection.convert(thrown));
+      const error = this.#lease.noteIfMine(this.#connection.convert(thrown));
       // The caller may still roll back to a savepoint.
       if (open && !commits && this.#connection.db) throw error;
       this.#transaction = null;
@@ -93,11 +93,11 @@ class Client {
 
   /** @param {Transaction} transaction @param {any[]} words @param {string} text */
   async #statement(transaction, words, text) {
-    this.#job.lease.limits.guard();
+    this.#lease.limits.guard();
     // The isolation level must be set before the first query.
     if (transaction.xid === null && !/^set\s+transaction\b[^;]*;?\s*$/i.test(text)) {
       await transaction.assert();
-      this.#job.lease.progress.note();
+      this.#lease.stallWatch.note();
     }
     if (this.#doubtful) await transaction.verify();
     if (!this.#connection.db) throw new ConnectionLost('the connection broke');
@@ -114,23 +114,23 @@ class Client {
   }
 }
 
-/** @param {Job} job @param {any} pool */
-function wrap(job, pool) {
-  const { lease } = job;
-  if (lease.link.sqlite || typeof pool?.connect !== 'function' || !('totalCount' in pool)) {
+/** @param {Transactions} transactions @param {any} pool */
+function wrap(transactions, pool) {
+  const { lease } = transactions, { deadline, logger } = lease.session;
+  if (lease.session.sqlite || typeof pool?.connect !== 'function' || !('totalCount' in pool)) {
     throw new TypeError('wrap needs a pg.Pool, and an owner on PostgreSQL');
   }
 
   async function connect() {
     lease.limits.guard();
-    const connection = new Connection(() => pool.connect(), lease.link.deadline, lease.link.log);
+    const connection = new Connection(() => pool.connect(), deadline, logger);
     // The pool may be full, so only the key's loss ends this wait.
     await unlessAborted(connection.open(Infinity), lease.signal).catch((error) => {
-      job.run?.attempt();
+      transactions.steps?.attempt();
       connection.close();
       throw error;
     });
-    const client = new Client(job, connection), { queue } = connection;
+    const client = new Client(transactions, connection), { queue } = connection;
     let released = false;
     return overlay(connection.db, {
       [WRAPPED]: true,

@@ -1,0 +1,61 @@
+'use strict';
+// Keeps a member's shards at its quota: it stops those above it, and campaigns for free ones.
+const { Refused } = require('../errors');
+const { Drain } = require('./drain');
+const { ShardWork } = require('./shard_work');
+/** @import { Lease } from '../lease/states' */
+
+class Balance {
+  /** Its shards, oldest first, until they are released and drained. @type {Map<number, Drain>} */
+  drains = new Map();
+  /** That of the previous poll, if this process was a member then. @type {number | undefined} */
+  quota;
+  #member;
+  #work = new ShardWork();
+  /** Shards that it lost or whose work failed, until it wins them. @type {Map<string, Lease>} */
+  #former = new Map();
+
+  /** @param {import('./member').Member} member */
+  constructor(member) { this.#member = member; }
+
+  get active() { return [...this.drains.values()].filter(({ active }) => active); }
+  get numbers() { return this.active.map(({ number }) => number).sort((a, b) => a - b); }
+
+  /** @param {number} rank how many members are older @param {number} count of all members */
+  async adjust(rank, count) {
+    const { roster, leaving } = this.#member;
+    // Two polls must agree, or a member that is being replaced would move the others' shards.
+    const quota = Math.ceil((roster.shards - rank) / count), previous = this.quota;
+    const least = Math.min(quota, previous ?? 0), most = Math.max(quota, previous ?? Infinity);
+    this.quota = quota;
+    for (const drain of this.active.slice(most)) drain.stop();
+    // A former shard keeps its place until it is free, or the members would swap shards.
+    const pending = [...this.#former.values()].filter(({ releaseAnswered }) => !releaseAnswered);
+    const wanted = least - this.active.length - pending.length;
+    if (wanted <= 0) return;
+    const free = (await roster.freeShards(leaving))
+      .filter((key) => !this.drains.has(Number(key)) && !this.#work.isPaused(key));
+    await this.#member.campaign(free, this.#former, wanted, (lease) => this.#gain(lease));
+  }
+
+  /** @param {Lease} lease */
+  #gain(lease) {
+    const drain = new Drain(lease, this.#member), { work } = this.#member.options;
+    this.#former.delete(lease.key);
+    this.drains.set(drain.number, drain);
+    drain.ended.then(() => this.drains.delete(drain.number));
+    lease.signal.addEventListener('abort', () => lease.state === 'lost' && this.#lost(lease));
+    if (work) this.#work.start(drain, work, () => this.#former.set(lease.key, lease));
+  }
+
+  /** @param {Lease} lease */
+  #lost(lease) {
+    this.#former.set(lease.key, lease);
+    // The quotas give the shard back to this member, so one that cannot serve it must leave.
+    if (!this.#work.isStuck(lease)) return;
+    this.#member.stop(new Refused(`the work of the shard with ${lease} stalled while its earlier`
+      + ' work still runs; restart the process'));
+  }
+}
+
+module.exports = { Balance };

@@ -1,0 +1,112 @@
+'use strict';
+// Releases a key or resigns from its line, and repeats that in the background if it fails.
+const { setTimeout: sleep } = require('node:timers/promises');
+const { now } = require('../clock');
+const { SQL } = require('../connection/statements');
+const { isMisconfigured, mayBeTransient } = require('../connection/transient_errors');
+const { ConnectionLost } = require('../errors');
+const { RELEASE_DEADLINE, RELEASE_PAUSE } = require('../timing');
+const { endFailoverWait } = require('./failover_claim');
+/** @import { Connection, Limits } from '../connection/connection' */
+/** @import { Lease } from './states' */
+
+/**
+ * The keys that this process has lately released in a transaction of the application's.
+ * @type {Map<string, {lease: Lease, xid?: string, at: number}>}
+ */
+const releasedInside = new Map();
+
+/** @param {Lease} lease @param {string} [xid] */
+function noteReleaseInside(lease, xid) {
+  for (const [name, earlier] of releasedInside) {
+    if (earlier.at > now() - earlier.lease.session.lease) break;
+    releasedInside.delete(name);
+  }
+  releasedInside.delete(`${lease}`);
+  releasedInside.set(`${lease}`, { lease, xid, at: now() });
+}
+
+/** Whether to try again to give a lease up. @type {(lease: Lease, error: unknown) => boolean} */
+const mayRetry = (lease, error) =>
+  mayBeTransient(error) || lease.epoch > 0n && isMisconfigured(error);
+
+/** @type {(lease: Lease) => [import('../connection/statements').Sql, unknown[]]} */
+const releaseOrResign = (lease) => lease.epoch ? [SQL.release, lease.me]
+  : [SQL.resign, [lease.namespace, lease.key, lease.writer]];
+
+/** One attempt. @param {Lease} lease @param {Connection} connection @param {Limits} limits */
+async function send(lease, connection, limits) {
+  await endFailoverWait(lease, connection, limits);
+  lease.noteReleaseSent();
+  await connection.call(...releaseOrResign(lease), limits);
+}
+
+class ReleaseQueue {
+  #session;
+  /** Leases that could not be given up yet. @type {Lease[]} */
+  #pending = [];
+  /** The signals of a closing or leaving in which a release has failed. */
+  #unreachable = new WeakSet();
+
+  /** @param {import('./session_state').SessionState} session */
+  constructor(session) { this.#session = session; }
+
+  /** Gives a lease up, now or else in the background. Never throws. @param {Lease} lease */
+  async giveUp(lease) {
+    const { calls, closing, logger, pool, renewal } = this.#session;
+    // With many keys, `close` and `leave` must not wait for a dead server once for each.
+    const ending = lease.group?.leaving ?? closing, failed = this.#unreachable;
+    const guard = () => { if (failed.has(ending)) throw new ConnectionLost('no connection'); };
+    const limits = { deadline: RELEASE_DEADLINE, guard };
+    try {
+      renewal.catchUp();
+      await pool.inTurn(() => send(lease, calls, limits), limits);
+    } catch (error) {
+      if (lease.epoch && !failed.has(ending) && lease.state !== 'lost') {
+        logger.warn('not-released', `could not release ${lease}: ${error}`,
+          { subject: lease, error });
+      }
+      if (ending.aborted && mayBeTransient(error)) failed.add(ending);
+      if (mayRetry(lease, error)) return this.giveUpLater(lease);
+    }
+    lease.noteReleaseAnswered();
+  }
+
+  /** Ends an ownership at once, whatever its transactions are doing. @param {Lease} lease */
+  async release(lease) {
+    lease.drop();
+    await this.giveUp(lease);
+    this.#session.leases.delete(lease);
+  }
+
+  /** @param {Lease} lease */
+  giveUpLater(lease) {
+    if (this.#pending.push(lease) === 1) this.#retry();
+  }
+
+  /** Goes on while the session is open, and then for a lease, but keeps no process alive. */
+  async #retry() {
+    const { calls, closing, deadline, lease: length, pool } = this.#session;
+    const spare = pool.newConnection(RELEASE_DEADLINE), limits = { deadline: RELEASE_DEADLINE };
+    for (let end = now() + length; this.#pending.length > 0 && now() < end;) {
+      await sleep(RELEASE_PAUSE, undefined, { ref: false });
+      if (!closing.aborted) end = now() + length + deadline;
+      const connection = closing.aborted ? spare : calls;
+      while (this.#pending.length > 0) {
+        const [lease] = this.#pending;
+        const error = await connection.queue.run(() => send(lease, connection, limits))
+          .catch((thrown) => thrown);
+        if (mayRetry(lease, error)) {
+          // The refusal may concern only this key, which must not hold up the others.
+          if (isMisconfigured(error)) this.#pending.push(...this.#pending.splice(0, 1));
+          break;
+        }
+        lease.noteReleaseAnswered();
+        if (this.#pending.shift() && this.#pending.length === 0) return spare.close();
+      }
+      spare.close();
+    }
+  }
+}
+
+module.exports = { ReleaseQueue, noteReleaseInside, releaseOrResign, releasedInside };

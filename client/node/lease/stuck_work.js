@@ -1,0 +1,32 @@
+'use strict';
+// Notices a leader's work that goes on after the loss of its key, so that the process can restart.
+const { now, pause } = require('../clock');
+/** @import { Lease } from './states' */
+
+/**
+ * Settles like the term, but with `maxStall` throws the loss if the work does not end after it.
+ * @type {<T>(lease: Lease, term: Promise<T>) => Promise<T>}
+ */
+async function unlessStuck(lease, term) {
+  const { session, stallWatch } = lease, { maxStall = Infinity } = session;
+  if (maxStall === Infinity) return term;
+  const ended = new AbortController();
+  const running = () => stallWatch.working && !session.closing.aborted;
+  term.catch(() => {}).then(() => ended.abort());
+  await lease.wait(Infinity);
+  if (lease.state !== 'lost') return term;
+  // Work that waits for the database is not at fault, and a restart would not help it. On SQLite,
+  // the work itself may have the lock that the release needs.
+  while (running() && !session.sqlite && !lease.superseded && !lease.releaseAnswered) {
+    await pause(50, ended.signal);
+  }
+  await Promise.all(session.pool.cancels);  // only then does the work's statement fail
+  const end = now() + (stallWatch.stalled ? 0 : maxStall) + session.lease;
+  while (running() && now() < end) await pause(end - now(), ended.signal);
+  if (!running()) return term;
+  session.logger.warn('stuck', 'cannot lead again, because its work has not ended since the loss'
+    + ` of ${lease}; restart the process`, { subject: lease });
+  throw lease.loss;
+}
+
+module.exports = { unlessStuck };

@@ -1,0 +1,108 @@
+'use strict';
+// Appends to the log of an owner's key, and reads it.
+const { now } = require('../clock');
+const { SQL } = require('../connection/statements');
+const { ConnectionLost, FenceError, UnknownOutcome, inDoubt } = require('../errors');
+/** @import { Via } from './values' */
+
+class KeyLog {
+  #owner; #lease;
+  /** An idx that is surely stored. An append in a transaction may be undone with its savepoint. */
+  #stored;
+
+  /** @param {import('./owner_calls').OwnerCalls} owner */
+  constructor(owner) {
+    this.#owner = owner;
+    this.#lease = owner.lease;
+    /** The log's last idx, or null if it must be read again. @type {bigint | null} */
+    this.last = this.#stored = owner.lease.lastIdx;
+  }
+
+  /** @param {bigint | number} fromIdx */
+  async *read(fromIdx) {
+    for (let from = BigInt(fromIdx); from < 2n ** 63n;) {
+      const rows = await this.#owner.turn((via) => this.#page(via, from));
+      if (rows.length === 0) return;
+      for (const [idx, epoch, payload] of rows) {
+        if (payload === null) break;
+        yield { idx: BigInt(idx), epoch: epoch === null ? null : BigInt(epoch),
+          payload: typeof payload === 'string' ? Buffer.from(payload, 'base64') : payload };
+        from = BigInt(idx) + 1n;
+      }
+    }
+  }
+
+  /** Only a trim may end the log before a stored idx. @param {Via} via @param {bigint} from */
+  async #page(via, from) {
+    const lease = this.#lease, stored = this.#stored, { namespace, key } = lease;
+    const { rows } = await via.call(SQL.read, [namespace, key, from]);
+    if (rows.length > 0 || from > stored || stored === 0n) return rows;
+    if ((await via.call(SQL.trimmed, [namespace, key, stored, stored])).rows.length > 0) return [];
+    await via.call(SQL.check, lease.me);  // the key may have been deleted
+    throw new FenceError(`the log of ${lease} was not read up to idx ${stored}, which was stored;`
+      + ' send reads to the primary, and run fence_doctor there');
+  }
+
+  /** @param {string | Uint8Array} payload */
+  append(payload) {
+    const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload;
+    if (!(bytes instanceof Uint8Array)) {
+      return Promise.reject(new TypeError('payload must be a string or a Uint8Array'));
+    }
+    const lease = this.#lease, { calls, renewal } = lease.session;
+    // On SQLite, the promises of the general path would add a sixth to the cost.
+    if (calls.sqlite && this.#owner.queue.idle && calls.queue.idle && !lease.ended
+        && this.last !== null && now() < renewal.wakeAt) {
+      try {
+        calls.runOnSqlite(SQL.append,
+          [lease.namespace, lease.key, lease.epoch, lease.writer, this.last + 1n, bytes]);
+        lease.stallWatch.note();
+        return Promise.resolve(this.last = this.#stored = this.last + 1n);
+      } catch {
+        // The general path repeats the call, and waits or reports the error.
+      }
+    }
+    return this.#owner.turn(async (via) => {
+      const idx = await this.#append(via, bytes);
+      lease.stallWatch.note();
+      return idx;
+    });
+  }
+
+  /** @param {Via} via @param {Uint8Array} bytes */
+  async #append(via, bytes) {
+    const lease = this.#lease, { calls, renewal } = lease.session;
+    this.last ??= BigInt((await via.call(SQL.last, [lease.namespace, lease.key])).rows[0][0] ?? 0);
+    const idx = this.last + 1n, values = [...lease.me, idx, bytes];
+    if (via !== lease) return via.call(SQL.append, values).then(() => this.last = idx);
+    lease.limits.guard();
+    renewal.catchUp();
+    const turn = calls.queue.enter();
+    let sent = false;
+    try {
+      if (turn) await turn.then(lease.limits.guard);
+      if (!calls.ready) await calls.prepare();
+      sent = true;
+      await calls.call(SQL.append, values, lease.limits);
+      return this.last = this.#stored = idx;
+    } catch (error) {
+      if (!sent || !(error instanceof ConnectionLost)) throw lease.note(error);
+    } finally {
+      calls.queue.leave();
+    }
+    // The database stores a repeat only once.
+    await lease.call(SQL.append, values).catch((next) => { throw this.#doubt(inDoubt(next)); });
+    return this.last = this.#stored = idx;
+  }
+
+  /** Returns the error that has ended a transaction with appends. @param {unknown} error */
+  aborted(error) {
+    this.last = null;  // the callback may have committed some of them
+    return this.#doubt(error);
+  }
+
+  /** The log's end is unknown, so the next append could pass for a repeat. @param {any} error */
+  #doubt(error) { return error instanceof UnknownOutcome ? this.#lease.lose(error) : error; }
+}
+
+module.exports = { KeyLog };
