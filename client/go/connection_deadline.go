@@ -7,14 +7,6 @@ import (
 	"time"
 )
 
-// timeout limits each statement of this package, except renewals.
-func (s *Session) timeout() time.Duration {
-	if s.lease < 15*time.Second {
-		return 5 * time.Second
-	}
-	return 10 * time.Second
-}
-
 // timed returns what call returns, or an error as soon as ctx ends, the timeout passes or lost is
 // closed. It does not rely on the driver for that: lib/pq stays blocked on a silent connection.
 func timed[T any](ctx context.Context, timeout time.Duration, lost <-chan struct{},

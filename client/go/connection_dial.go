@@ -49,7 +49,7 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 		s.outage.pause = 0
 		s.outage.ended.Add(1)
 	} else if s.outage.pause = connectPause(s.outage.pause); urgent { // a short lease cannot wait long
-		s.outage.pause = shorter(s.outage.pause, s.lease/20)
+		s.outage.pause = shorter(s.outage.pause, renewalPause(s.lease))
 	}
 	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
 	close(a.done)
@@ -139,7 +139,7 @@ func (s *Session) checkConnection() checked {
 		}
 		return found, err
 	}
-	found, err := timed(context.Background(), s.timeout(), nil, check)
+	found, err := timed(context.Background(), s.deadline, nil, check)
 	if err == errSilent && !taken.Load() {
 		err = errNoneFree
 	}
@@ -167,7 +167,7 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 
 // lookUp runs a query whether or not there is an outage.
 func lookUp[T any](s *Session, query string) (T, error) {
-	return timed(context.Background(), s.timeout(), nil, func(ctx context.Context) (T, error) {
+	return timed(context.Background(), s.deadline, nil, func(ctx context.Context) (T, error) {
 		var result T
 		err := s.db.QueryRowContext(ctx, s.onPrimary(query)).Scan(&result)
 		return result, err

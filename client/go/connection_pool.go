@@ -55,7 +55,7 @@ func (s *Session) reserve(ctx context.Context, timeout time.Duration) (*sql.Conn
 // server that has just answered.
 func (s *Session) discard(conn *sql.Conn, answers bool) {
 	if answers { // another pool ignores ErrBadConn, but cannot reuse a connection in a transaction
-		ctx, cancel := context.WithTimeout(context.Background(), s.timeout())
+		ctx, cancel := context.WithTimeout(context.Background(), s.deadline)
 		defer cancel()
 		_, _ = conn.ExecContext(ctx, "BEGIN")
 	}
@@ -105,14 +105,14 @@ func (s *Session) idle() int {
 
 // repeated is bounded for a call on the pool that may be sent twice. Every idle connection may be
 // unusable unnoticed, so it tries until a new one has had its chance.
-func repeated[T any](ctx context.Context, s *Session, lost <-chan struct{},
+func repeated[T any](ctx context.Context, s *Session, timeout time.Duration, lost <-chan struct{},
 	call func(context.Context) (T, error)) (result T, err error) {
-	end := time.Now().Add(2 * s.timeout())
+	end := time.Now().Add(2 * timeout)
 	for left := s.idle() + 1; ; left-- {
 		if err = s.reach(ctx, lost); err != nil {
 			return result, err
 		}
-		if result, err = bounded(ctx, s, s.timeout(), lost, call); err == nil {
+		if result, err = bounded(ctx, s, timeout, lost, call); err == nil {
 			s.outage.logged.Store(false)
 		}
 		if isClosed(lost) || !s.suspect(err) || left == 0 || time.Now().After(end) {
@@ -123,9 +123,9 @@ func repeated[T any](ctx context.Context, s *Session, lost <-chan struct{},
 
 // onOneConnection is repeated for statements that must see their connection break. On the pool,
 // database/sql would hide that, and send them again.
-func onOneConnection[T any](ctx context.Context, s *Session,
+func onOneConnection[T any](ctx context.Context, s *Session, timeout time.Duration,
 	statements func(context.Context, *sql.Conn) (T, error)) (T, error) {
-	return repeated(ctx, s, nil, func(ctx context.Context) (none T, _ error) {
+	return repeated(ctx, s, timeout, nil, func(ctx context.Context) (none T, _ error) {
 		conn, err := s.db.Conn(ctx)
 		if err != nil {
 			return none, err

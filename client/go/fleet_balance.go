@@ -44,7 +44,7 @@ func newBalancer(f *Fleet) *balancer {
 
 // untilNext returns the time until the poll after this one is due.
 func (b *balancer) untilNext(poll roster) time.Duration {
-	interval := b.interval()
+	interval := b.interval
 	if !b.warm { // it must fill a gap before the others have seen that twice
 		interval /= 2
 	}

@@ -32,7 +32,7 @@ func (s *Session) refuseCitus(ctx context.Context) error {
 
 // run takes the result of readFirst.
 func (f *Fleet) run(first roster, err error) {
-	for isTransient(err) && sleep(f.ctx, f.interval()/2) {
+	for isTransient(err) && sleep(f.ctx, f.interval/2) {
 		first, err = f.readFirst(f.ctx)
 	}
 	b := newBalancer(f) // the warmup begins

@@ -74,7 +74,7 @@ func (sh *Shard) open(outer context.Context, r request) (*Owner, error) {
 	ctx, cancel := until(outer, sh.calls.Done())
 	defer cancel()
 	for began, pause := now(), time.Duration(0); ; {
-		found, err := repeated(ctx, s, nil, func(ctx context.Context) (standing, error) {
+		found, err := repeated(ctx, s, s.deadline, nil, func(ctx context.Context) (standing, error) {
 			return sh.acquire(ctx, r.name)
 		})
 		if err == nil {
@@ -82,7 +82,7 @@ func (sh *Shard) open(outer context.Context, r request) (*Owner, error) {
 			return newOwner(sh.ctx, sh.calls, r, found.Epoch, found.Writer, found.Last), nil
 		}
 		transient := errors.Is(err, ErrContended) || isTransient(err) && !isBroken(err)
-		if pause = connectPause(pause); !transient || began.elapsed() > s.timeout() {
+		if pause = connectPause(pause); !transient || began.elapsed() > s.deadline {
 			return nil, sh.explained(outer, withGrantAdvice(err, r.namespace))
 		} else if !sleep(ctx, pause) {
 			return nil, sh.explained(outer, ctx.Err())

@@ -74,7 +74,7 @@ func (p space) read(ctx context.Context, condition string, values ...any) (roste
 	}
 	query := "SELECT key, epoch, coalesce(label, ''), " + server + " FROM fence.fence_candidates" +
 		" WHERE namespace = $1 AND position = 0 AND " + condition + " ORDER BY since, key"
-	found, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (roster, error) {
+	read := func(ctx context.Context, conn *sql.Conn) (roster, error) {
 		found := roster{labels: map[int]string{}}
 		err := s.rows(ctx, conn, func(rows *sql.Rows) error {
 			var one member
@@ -95,7 +95,8 @@ func (p space) read(ctx context.Context, condition string, values ...any) (roste
 			return nil
 		}, s.onPrimary(query), append([]any{p.namespace}, values...)...)
 		return found, err
-	})
+	}
+	found, err := onOneConnection(ctx, s, s.deadline, read)
 	found.at = now()
 	return found, withGrantAdvice(err, p.namespace)
 }

@@ -75,12 +75,12 @@ func (sh *Shard) ended(cause any) {
 	sh.working.Store(false)
 	f.mu.Lock()
 	delete(f.works, sh)
-	if cause == nil || sh.began.elapsed() >= 32*f.interval() {
+	if cause == nil || sh.began.elapsed() >= 32*f.interval {
 		delete(f.failing, sh.number)
 	}
 	if cause != nil && !isTransient(err) && !errors.Is(err, ErrUnknownOutcome) {
 		intervals := shorter(longer(2*f.failing[sh.number].intervals, 2), 32)
-		f.failing[sh.number] = workPause{intervals, time.Now().Add(intervals * f.interval())}
+		f.failing[sh.number] = workPause{intervals, time.Now().Add(intervals * f.interval)}
 	}
 	f.mu.Unlock()
 	if cause == nil {

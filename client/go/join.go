@@ -14,6 +14,7 @@ type Fleet struct {
 	space
 	work          ShardWork
 	drain, warmup time.Duration
+	interval      time.Duration // between two polls
 	turns         chan struct{} // one element for each write under way
 	writing       sync.Map      // the *Owner of each of those writes, by its context
 	waiting       atomic.Int32  // for a turn
@@ -35,9 +36,6 @@ type Fleet struct {
 	failing map[int]workPause
 	running sync.WaitGroup // counts held
 }
-
-// interval is the time between two polls.
-func (f *Fleet) interval() time.Duration { return shorter(f.session.lease/10, time.Second) }
 
 // JoinOption configures Join.
 type JoinOption func(*Fleet)
@@ -68,8 +66,9 @@ func WithWarmup(warmup time.Duration) JoinOption { return func(f *Fleet) { f.war
 // occurs after Join has returned, Fleet.Wait returns it. The error can also be that of ctx.
 func (s *Session) Join(ctx context.Context, namespace string, shards int, work ShardWork,
 	options ...JoinOption) (*Fleet, error) {
-	f := &Fleet{space: space{s, namespace, shards}, work: work, drain: 10 * time.Second,
-		warmup: 10 * time.Second, resigned: make(chan struct{}), left: make(chan struct{}),
+	f := &Fleet{space: space{s, namespace, shards}, work: work, interval: fleetInterval(s.lease),
+		drain: 10 * time.Second, warmup: 10 * time.Second,
+		resigned: make(chan struct{}), left: make(chan struct{}),
 		held: map[int]*Shard{}, works: map[*Shard]struct{}{}, failing: map[int]workPause{}}
 	for _, option := range options {
 		option(f)

@@ -3,7 +3,6 @@ package fencedb // A leader's terms.
 import (
 	"context"
 	"errors"
-	"time"
 )
 
 // Lead campaigns for a key and calls work as its owner. It does both again whenever the key is
@@ -22,17 +21,15 @@ func (s *Session) Lead(ctx context.Context, namespace, key string, work Work,
 	var start goodStart
 	leading := func(r *request) { r.awaitsServer, r.resumes, r.start = true, true, &start }
 	options = append([]Option{leading}, options...)
-	for pause := 50 * time.Millisecond; ; {
+	for {
 		owner, err := s.Acquire(ctx, namespace, key, options...)
 		again := false
 		if err == nil {
 			start = goodStart{made: true}
 			again, err = owner.serve(ctx, work)
-			if pause = connectPause(pause); owner.began.elapsed() > time.Second {
-				pause = 100 * time.Millisecond
-			}
 		}
-		if ctx.Err() != nil || again && !sleep(ctx, pause) {
+		// Work that fails at once must not use up epochs at full speed.
+		if ctx.Err() != nil || again && !sleep(ctx, termInterval-owner.began.elapsed()) {
 			return nil
 		} else if !again {
 			return err

@@ -154,9 +154,9 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 		if owner != nil || !polled || last.skipped() {
 			return
 		} else if last.Owned {
-			_ = s.undo(release, r.namespace, r.key, last.Epoch, last.Writer)
+			s.undo(release, r.namespace, r.key, last.Epoch, last.Writer)
 		} else if s.campaigns.Load() { // also ends a win whose reply was not read
-			_ = s.undo(resign, r.namespace, r.key, writer)
+			s.undo(resign, r.namespace, r.key, writer)
 		}
 	}()
 	began, moved, told, retry := now(), time.Now(), false, time.Duration(0)
@@ -189,7 +189,7 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 			continue
 		case last.skipped():
 			return nil, nil
-		case last.Owned && s.campaigns.Load() && sent.elapsed() > s.lease/3:
+		case last.Owned && s.campaigns.Load() && sent.elapsed() > renewalInterval(s.lease):
 			continue // too little of the lease may be left, and a repeat renews it
 		case last.Owned:
 			return s.own(outer, r, last.Epoch, last.Writer, last.Last, sent)

@@ -22,13 +22,13 @@ func (o *Owner) endFailoverWait() error {
 	if s.sqlite || !o.mayClaim() {
 		return nil
 	}
-	ctx := context.Background()
-	_, err := onOneConnection(ctx, s, func(ctx context.Context, conn *sql.Conn) (any, error) {
+	send := func(ctx context.Context, conn *sql.Conn) (any, error) {
 		_, err := commit[any](ctx, s, conn, check, o.with()...)
 		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
 			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())
 		}
 		return nil, err
-	})
+	}
+	_, err := onOneConnection(context.Background(), s, releaseDeadline, send)
 	return err
 }

@@ -94,7 +94,7 @@ func (o *Owner) conclude(ctx context.Context) error {
 	ctx = detached{ctx}
 	var first error
 	for _, tx := range open {
-		done, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (bool, error) {
+		done, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (bool, error) {
 			return o.job.calls.finish(ctx, o, tx, steps)
 		})
 		if done && err == nil {
@@ -110,7 +110,7 @@ func (o *Owner) conclude(ctx context.Context) error {
 	}
 	o.stopWork(nil)
 	o.releaseIn(nil)
-	done, err := repeated(ctx, s, nil, func(ctx context.Context) (bool, error) {
+	done, err := repeated(ctx, s, s.deadline, nil, func(ctx context.Context) (bool, error) {
 		s.letRenewalFirst()
 		return committed(ctx, s, s.db, func(on querier) (bool, error) {
 			return o.job.calls.finish(ctx, o, on, steps)

@@ -1,9 +1,6 @@
 package fencedb // Releases and resignations, and their repetition.
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // Release stops renewing and gives the key up. Call it after a loss too. After a transient error,
 // the session keeps trying until Close.
@@ -35,7 +32,16 @@ func (o *Owner) sendRelease() error {
 		return err
 	}
 	o.releaseSent.Store(true)
-	_, err := ask[any](context.Background(), o.name.session, nil, release, o.with()...)
+	return o.name.session.giveUp(release, o.with()...)
+}
+
+// giveUp sends a release or a resignation.
+func (s *Session) giveUp(query string, values ...any) error {
+	send := func(ctx context.Context) (any, error) {
+		s.letRenewalFirst()
+		return commit[any](ctx, s, s.db, query, values...)
+	}
+	_, err := repeated(context.Background(), s, releaseDeadline, nil, send)
 	return err
 }
 
@@ -55,11 +61,8 @@ func (n queuedRelease) try() (again bool, err error) {
 }
 
 // undo ends a campaign that returns no owner.
-func (s *Session) undo(query string, values ...any) error {
-	return s.sendOrQueue(queuedRelease{send: func() error {
-		_, err := ask[any](context.Background(), s, nil, query, values...)
-		return err
-	}})
+func (s *Session) undo(query string, values ...any) {
+	_ = s.sendOrQueue(queuedRelease{send: func() error { return s.giveUp(query, values...) }})
 }
 
 // sendOrQueue returns the error of the first attempt. It goes on trying in the background, or this
@@ -79,7 +82,7 @@ func (s *Session) sendOrQueue(n queuedRelease) error {
 // repeatReleases sends one at a time, or each would open a connection. One that fails goes
 // behind the others.
 func (s *Session) repeatReleases(first queuedRelease) {
-	for again := true; !again || sleep(s.ctx, shorter(s.lease/10, 250*time.Millisecond)); {
+	for again := true; !again || sleep(s.ctx, releasePause); {
 		again, _ = first.try()
 		s.mu.Lock()
 		if s.releases = s.releases[1:]; again {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"sort"
 	"time"
 )
 
@@ -14,16 +15,16 @@ func (s *Session) renewUntilClose(conn *sql.Conn) {
 	if conn == nil {
 		select {
 		case <-s.connected:
-			conn, _ = s.reserve(s.ctx, s.timeout())
+			conn, _ = s.reserve(s.ctx, s.deadline)
 		case <-s.ctx.Done():
 		}
 	}
 	var rest []*Owner
-	for round := now(); ; {
+	for round, failing := now(), false; ; {
 		// No timer counts the machine's sleep, so the clock is read every second.
-		pause := shorter(s.lease/3-round.elapsed(), time.Second)
+		pause := shorter(renewalInterval(s.lease)-round.elapsed(), time.Second)
 		if len(rest) > 0 || conn == nil {
-			pause = shorter(pause, s.lease/20)
+			pause = shorter(pause, renewalPause(s.lease))
 		}
 		select {
 		case <-time.After(pause):
@@ -34,8 +35,8 @@ func (s *Session) renewUntilClose(conn *sql.Conn) {
 		if s.ctx.Err() != nil {
 			break
 		}
-		if round.elapsed() >= s.lease/3 {
-			round, rest = now(), s.all()
+		if round.elapsed() >= renewalInterval(s.lease) {
+			round, rest = now(), s.nearestToLossFirst()
 		}
 		rest = renewable(rest)
 		var err error
@@ -44,6 +45,7 @@ func (s *Session) renewUntilClose(conn *sql.Conn) {
 				err = s.runDiagnosis(conn, round)
 			}
 			if err == nil {
+				failing = false
 				continue
 			}
 			if s.warn("could not renew its leases", err); s.sqlite && isTransient(err) {
@@ -52,9 +54,10 @@ func (s *Session) renewUntilClose(conn *sql.Conn) {
 			s.suspect(err)
 			go s.discard(conn, !s.sqlite && !isBroken(err)) // it may lead to a former primary
 		}
-		if conn, _ = s.reserve(s.ctx, s.lease/5); conn != nil && isBroken(err) {
+		if conn, _ = s.reserve(s.ctx, renewalDeadline(s.lease)); conn != nil && isBroken(err) && !failing {
 			s.hurry()
 		}
+		failing = failing || err != nil
 	}
 	if conn != nil {
 		conn.Close()
@@ -67,6 +70,17 @@ func (s *Session) hurry() {
 	case s.hurried <- struct{}{}:
 	default:
 	}
+}
+
+func (s *Session) nearestToLossFirst() []*Owner {
+	owners, sent := s.all(), map[*Owner]time.Time{}
+	for _, o := range owners {
+		o.mu.Lock()
+		sent[o] = o.renewal.awake
+		o.mu.Unlock()
+	}
+	sort.Slice(owners, func(i, j int) bool { return sent[owners[i]].Before(sent[owners[j]]) })
+	return owners
 }
 
 func (s *Session) all() (owners []*Owner) {
@@ -97,16 +111,25 @@ func (s *Session) letRenewalFirst() {
 	}
 }
 
-// renew returns the owners that are to be tried again.
+// renew returns the owners that are to be tried again, in the same order.
 func (s *Session) renew(conn *sql.Conn, due []*Owner) (rest []*Owner, err error) {
-	if len(due) == 0 {
-		return nil, nil
-	}
 	s.renewing.Lock()
 	defer s.renewing.Unlock()
+	for len(due) > 0 && err == nil {
+		batch := due
+		if len(batch) > renewalBatch {
+			batch = batch[:renewalBatch]
+		}
+		due = due[len(batch):]
+		batch, err = s.renewBatch(conn, batch)
+		rest = append(rest, batch...)
+	}
+	return append(rest, due...), err
+}
+
+func (s *Session) renewBatch(conn *sql.Conn, due []*Owner) (rest []*Owner, err error) {
 	call := func(query string, values ...any) ([]byte, error) {
-		// A fifth of the lease leaves time for a second attempt before the key is given up.
-		return bounded(s.ctx, s, s.lease/5, nil, func(ctx context.Context) ([]byte, error) {
+		return bounded(s.ctx, s, renewalDeadline(s.lease), nil, func(ctx context.Context) ([]byte, error) {
 			return commit[[]byte](ctx, s, conn, query, append(values, s.lease.Milliseconds())...)
 		})
 	}

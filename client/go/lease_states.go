@@ -27,9 +27,8 @@ func (s *Session) own(ctx context.Context, r request, epoch int64, writer string
 	return o, nil
 }
 
-// left returns the time until only a quarter of the lease is left, when the key is given up. That
-// quarter is the time to stop work that the database cannot fence.
-func (o *Owner) left() time.Duration { return o.name.session.lease*3/4 - o.renewal.elapsed() }
+// left returns the time until the key is given up.
+func (o *Owner) left() time.Duration { return lossAfter(o.name.session.lease) - o.renewal.elapsed() }
 
 // renewed notes a lease that began after sent. It does not revive a key that was given up.
 func (o *Owner) renewed(sent instant) {

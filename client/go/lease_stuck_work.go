@@ -56,7 +56,7 @@ func (o *Owner) staysStuck(running context.Context) bool {
 			return false
 		}
 	}
-	if !awaits(o.ctx.Done()) || !o.isLost() || !sleep(running, s.lease/4) {
+	if !awaits(o.ctx.Done()) || !o.isLost() || !sleep(running, s.lease-lossAfter(s.lease)) {
 		return false
 	}
 	go o.release(false)

@@ -28,11 +28,12 @@ func SQLEdition() string { return sqlEdition }
 // Session renews the leases of any number of keys. It reserves one connection of the pool for
 // that, and borrows others for the length of a call. It is safe for concurrent use.
 type Session struct {
-	db    *sql.DB
-	lease time.Duration
-	label string
-	logf  func(format string, values ...any)
-	lazy  bool
+	db       *sql.DB
+	lease    time.Duration
+	deadline time.Duration // see callDeadline
+	label    string
+	logf     func(format string, values ...any)
+	lazy     bool
 
 	maxStall  time.Duration // 0 without WithMaxStall
 	warnAfter time.Duration // without progress; only the renewal uses it
@@ -101,7 +102,7 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 		return nil, failure(nil, "WithMaxStall must be at least the lease of %v, not %v", s.lease,
 			s.maxStall)
 	}
-	s.warnAfter = 10 * s.lease
+	s.deadline, s.warnAfter = callDeadline(s.lease), 10*s.lease
 	if db.Stats().MaxOpenConnections == 1 {
 		return nil, failure(ErrSetup,
 			"a session reserves a connection, so SetMaxOpenConns must allow two")
@@ -110,7 +111,7 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 	if !s.lazy {
 		err := s.reach(ctx, nil)
 		if err == nil {
-			conn, err = s.reserve(ctx, s.timeout())
+			conn, err = s.reserve(ctx, s.deadline)
 		}
 		if err != nil {
 			return nil, err

@@ -1,6 +1,36 @@
-package fencedb // The protocol's numbers; see docs/internals/client-protocol.md.
+package fencedb // The protocol's numbers; docs/internals/client-protocol.md says what each is for.
 
 import "time"
+
+const (
+	renewalBatch    = 2000 // keys in one fence_renew_many
+	releaseDeadline = 2 * time.Second
+	releasePause    = 200 * time.Millisecond
+	termInterval    = 250 * time.Millisecond
+)
+
+func renewalInterval(lease time.Duration) time.Duration { return lease / 3 }
+func renewalPause(lease time.Duration) time.Duration    { return shorter(lease/20, time.Second/2) }
+func fleetInterval(lease time.Duration) time.Duration   { return shorter(lease/10, time.Second) }
+
+// lossAfter leaves a quarter of the lease to stop work that the database cannot fence.
+func lossAfter(lease time.Duration) time.Duration { return lease * 3 / 4 }
+
+// renewalDeadline leaves time for a second attempt before the key is given up.
+func renewalDeadline(lease time.Duration) time.Duration { return longer(lease/5, time.Second/5) }
+
+// callDeadline limits connecting, and each statement that has no other deadline.
+func callDeadline(lease time.Duration) time.Duration {
+	return shorter(longer(lease*2/5, 5*time.Second), 30*time.Second)
+}
+
+// commitDeadline is for an owner's transaction, which may have deferred triggers.
+func commitDeadline(lease time.Duration) time.Duration { return longer(callDeadline(lease), lease) }
+
+// connectPause returns the pause that follows this one, after another failure.
+func connectPause(previous time.Duration) time.Duration {
+	return shorter(longer(2*previous, 50*time.Millisecond), time.Second)
+}
 
 func shorter(a, b time.Duration) time.Duration {
 	if a < b {
@@ -14,9 +44,4 @@ func longer(a, b time.Duration) time.Duration {
 		return a
 	}
 	return b
-}
-
-// connectPause returns the pause that follows this one, after another failure.
-func connectPause(pause time.Duration) time.Duration {
-	return shorter(longer(2*pause, 50*time.Millisecond), time.Second)
 }

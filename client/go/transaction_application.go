@@ -19,7 +19,7 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 		}
 		o.releaseIn(tx)
 		o.watch(tx)
-		_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
+		_, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (any, error) {
 			return nil, o.assert(ctx, tx)
 		})
 		return o.explained(ctx, err)
@@ -50,7 +50,7 @@ func (o *Owner) Assertion() (query string, values []any, err error) {
 // runIn runs a statement in the application's transaction.
 func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...any) error {
 	s := o.name.session
-	_, err := bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (any, error) {
+	_, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (any, error) {
 		return value[any](ctx, s, tx, query, values...)
 	})
 	return o.noted(err)

@@ -67,7 +67,7 @@ func (o *Owner) watch(tx *sql.Tx) (stop func() bool) {
 // it could. It goes on while one is busy, since that may still pause.
 func (o *Owner) nameBlockers() {
 	s := o.name.session
-	evictedAfter := s.lease/3 + longTransaction
+	evictedAfter := renewalInterval(s.lease) + longTransaction
 	for pause := evictedAfter - o.began.elapsed(); sleep(o.calls, pause); pause = evictedAfter {
 		type holder struct {
 			pid       int
@@ -160,7 +160,7 @@ func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, e
 	free, failed := s.borrow(waiting)
 	select {
 	case conn := <-free:
-		_ = run(conn, s.timeout())
+		_ = run(conn, s.deadline)
 		go conn.Close() // lib/pq may stay blocked
 	case s.diagnoses <- run:
 		stop()
@@ -178,7 +178,7 @@ func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, e
 // runDiagnosis lends the reserved connection to diagnose, if that must end before the next renewals
 // are due. It returns an error if the connection is unusable afterwards.
 func (s *Session) runDiagnosis(conn *sql.Conn, round instant) error {
-	if left := s.lease/3 - round.elapsed(); left >= s.lease/4 {
+	if left := renewalInterval(s.lease) - round.elapsed(); left >= s.lease/4 {
 		select {
 		case run := <-s.diagnoses:
 			if err := run(conn, left); isBroken(err) {

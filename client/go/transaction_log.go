@@ -33,7 +33,7 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	next := o.last.Load() + 1
 	s, values := o.name.session, o.with(next, payload)
 	var attempts atomic.Int32 // that may have stored it
-	_, err := repeated(ctx, s, o.calls.Done(), func(ctx context.Context) (int64, error) {
+	_, err := repeated(ctx, s, s.deadline, o.calls.Done(), func(ctx context.Context) (int64, error) {
 		attempts.Add(1)
 		s.letRenewalFirst()
 		idx, err := commit[int64](ctx, s, s.db,
@@ -71,7 +71,7 @@ func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) e
 	defer cancel()
 	for s := o.name.session; o.Err() == nil; {
 		values, last := []any{o.name.namespace, o.name.key, from}, o.last.Load()
-		page, err := repeated(ctx, s, o.calls.Done(), func(ctx context.Context) ([]Entry, error) {
+		page, err := repeated(ctx, s, s.deadline, o.calls.Done(), func(ctx context.Context) ([]Entry, error) {
 			var page []Entry
 			err := s.rows(ctx, s.db, func(rows *sql.Rows) error {
 				page = append(page, Entry{})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 )
 
 // transaction is what this package needs of a transaction of database/sql or of pgx. A call may
@@ -112,8 +113,8 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		return o.explained(ctx, err)
 	}
 	defer o.watch(tx.standard())()
-	send := func(ctx context.Context, call func(context.Context) error) error {
-		_, err := bounded(ctx, s, s.timeout(), lost, func(ctx context.Context) (any, error) {
+	send := func(ctx context.Context, limit time.Duration, call func(context.Context) error) error {
+		_, err := bounded(ctx, s, limit, lost, func(ctx context.Context) (any, error) {
 			return nil, call(ctx)
 		})
 		return err
@@ -124,13 +125,13 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		err = o.Err()
 	}
 	if err == nil && !s.sqlite {
-		err = send(life, tx.checkOpen)
+		err = send(life, s.deadline, tx.checkOpen)
 	}
 	if err != nil {
-		_ = send(detached{ctx}, func(context.Context) error { return tx.rollback() })
+		_ = send(detached{ctx}, s.deadline, func(context.Context) error { return tx.rollback() })
 		return o.explained(ctx, err)
 	}
-	if err = send(detached{ctx}, tx.commit); err == nil {
+	if err = send(detached{ctx}, commitDeadline(s.lease), tx.commit); err == nil {
 		o.Progress()
 	} else if !s.sqlite && is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
 		return failure(ErrUnknownOutcome,
@@ -141,7 +142,7 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 
 func beginAsserted[T transaction](life context.Context, o *Owner, open opener[T]) (T, error) {
 	s := o.name.session
-	return repeated(life, s, o.calls.Done(), func(ctx context.Context) (T, error) {
+	return repeated(life, s, s.deadline, o.calls.Done(), func(ctx context.Context) (T, error) {
 		s.letRenewalFirst()
 		tx, err := open(life, ctx)
 		if err != nil {

@@ -17,12 +17,12 @@ func callAsOwner[T any](ctx context.Context, o *Owner, tx *sql.Tx,
 	if err = o.Err(); err != nil {
 		return result, err
 	} else if tx != nil {
-		result, err = bounded(ctx, s, s.timeout(), nil, func(ctx context.Context) (T, error) {
+		result, err = bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (T, error) {
 			return statements(ctx, tx)
 		})
 		return result, o.explained(ctx, err)
 	}
-	result, err = repeated(ctx, s, lost, func(ctx context.Context) (T, error) {
+	result, err = repeated(ctx, s, s.deadline, lost, func(ctx context.Context) (T, error) {
 		return statements(ctx, s.db)
 	})
 	if o.noted(err) != nil && o.Err() != nil {
