@@ -1,9 +1,6 @@
 package fencedb // Which clocks are read.
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // instant is a moment on two clocks, because Go's monotonic one stops while the machine sleeps.
 type instant struct {
@@ -17,17 +14,5 @@ var clockWithSleep = systemClockWithSleep
 func now() instant { return instant{time.Now(), clockWithSleep()} }
 
 func (i instant) elapsed() time.Duration {
-	return longer(time.Since(i.awake), clockWithSleep()-i.total)
-}
-
-// sleep returns false if ctx ended first.
-func sleep(ctx context.Context, duration time.Duration) bool {
-	timer := time.NewTimer(duration)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return max(time.Since(i.awake), clockWithSleep()-i.total)
 }

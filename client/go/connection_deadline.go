@@ -55,11 +55,7 @@ func beginFor(life, attempt context.Context, db *sql.DB) (*sql.Tx, error) {
 	begun := make(chan struct{})
 	defer close(begun)
 	go func() {
-		select {
-		case <-attempt.Done():
-		case <-begun:
-		}
-		if !isClosed(begun) {
+		if await(attempt, begun); !isClosed(begun) {
 			abandon()
 		}
 	}()
@@ -75,15 +71,29 @@ func isClosed(channel <-chan struct{}) bool {
 	}
 }
 
+// await returns false if ctx ends before the event.
+func await[T any](ctx context.Context, event <-chan T) bool {
+	select {
+	case <-event:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// sleep returns false if ctx has ended.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	return await(ctx, timer.C) && ctx.Err() == nil
+}
+
 // until returns a context that ends with ctx, or when done is closed.
 func until(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		select {
-		case <-done:
-			cancel()
-		case <-ctx.Done():
-		}
+		await(ctx, done)
+		cancel()
 	}()
 	return ctx, cancel
 }

@@ -48,8 +48,8 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 	if s.outage.begun = err != nil; err == nil {
 		s.outage.pause = 0
 		s.outage.ended.Add(1)
-	} else if s.outage.pause = connectPause(s.outage.pause); urgent { // a short lease cannot wait long
-		s.outage.pause = shorter(s.outage.pause, renewalPause(s.lease))
+	} else if s.outage.pause = connectPause(s.outage.pause); urgent { // a lease cannot wait long
+		s.outage.pause = min(s.outage.pause, renewalPause(s.lease))
 	}
 	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
 	close(a.done)
@@ -58,10 +58,10 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 // isUrgent tells whether a lease depends on reaching the database soon.
 func (s *Session) isUrgent() bool {
 	s.mu.Lock()
-	urgent, pending := len(s.owners) > 0, append([]queuedRelease(nil), s.releases...)
-	s.mu.Unlock()
-	for _, n := range pending {
-		urgent = urgent || n.owner != nil && n.owner.mayClaim()
+	defer s.mu.Unlock()
+	urgent := len(s.owners) > 0
+	for _, queued := range s.releases {
+		urgent = urgent || queued.owner != nil && queued.owner.mayClaim()
 	}
 	return urgent
 }
@@ -168,9 +168,7 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 // lookUp runs a query whether or not there is an outage.
 func lookUp[T any](s *Session, query string) (T, error) {
 	return timed(context.Background(), s.deadline, nil, func(ctx context.Context) (T, error) {
-		var result T
-		err := s.db.QueryRowContext(ctx, s.onPrimary(query)).Scan(&result)
-		return result, err
+		return value[T](ctx, s, s.db, s.onPrimary(query))
 	})
 }
 

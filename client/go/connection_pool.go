@@ -124,7 +124,7 @@ func repeated[T any](ctx context.Context, s *Session, timeout time.Duration, los
 // onOneConnection is repeated for statements that must see their connection break. On the pool,
 // database/sql would hide that, and send them again.
 func onOneConnection[T any](ctx context.Context, s *Session, timeout time.Duration,
-	statements func(context.Context, *sql.Conn) (T, error)) (T, error) {
+	statements func(context.Context, runner) (T, error)) (T, error) {
 	return repeated(ctx, s, timeout, nil, func(ctx context.Context) (none T, _ error) {
 		conn, err := s.db.Conn(ctx)
 		if err != nil {

@@ -47,28 +47,34 @@ func (s server) onPrimary(query string) string {
 	return "WITH on_primary AS (" + query + ") SELECT * FROM on_primary FOR SHARE"
 }
 
-// rows runs a statement, and calls scan for each row. It reads to the end, because an autocommit
-// statement can still fail after its last row.
-func (s *Session) rows(ctx context.Context, on querier, scan func(*sql.Rows) error, query string,
-	values ...any) error {
-	rows, err := on.QueryContext(ctx, s.dialect(query), values...)
+// rows runs a statement, and scans each row into the fields of a T. It reads to the end, because an
+// autocommit statement can still fail after its last row.
+func rows[T any](ctx context.Context, s *Session, on querier, fields func(*T) []any, query string,
+	values ...any) (all []T, _ error) {
+	found, err := on.QueryContext(ctx, s.dialect(query), values...)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := scan(rows); err != nil {
-			return err
+	defer found.Close()
+	for found.Next() {
+		var one T
+		if err := found.Scan(fields(&one)...); err != nil {
+			return nil, err
 		}
+		all = append(all, one)
 	}
-	return rows.Err()
+	return all, found.Err()
 }
+
+func oneColumn[T any](value *T) []any { return []any{value} }
 
 // value returns the one value that a statement selects.
 func value[T any](ctx context.Context, s *Session, on querier, query string,
 	values ...any) (result T, err error) {
-	scan := func(rows *sql.Rows) error { return rows.Scan(&result) }
-	err = s.rows(ctx, on, scan, query, values...)
+	all, err := rows(ctx, s, on, oneColumn[T], query, values...)
+	if len(all) > 0 {
+		result = all[0]
+	}
 	return result, err
 }
 

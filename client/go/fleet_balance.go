@@ -106,10 +106,7 @@ func (b *balancer) follow(poll roster) error {
 	}
 	// Two polls must agree, so that a member which is being replaced moves no other shards.
 	quota := (b.shards - rank + len(poll.members) - 1) / len(poll.members)
-	least, most, ranked := b.quota, quota, b.ranked
-	if least > most {
-		least, most = most, least
-	}
+	least, most, ranked := min(b.quota, quota), max(b.quota, quota), b.ranked
 	b.quota, b.ranked = quota, true
 	shards := b.active()
 	if wanted := least - len(shards) - b.returning(); wanted > 0 {
@@ -159,15 +156,11 @@ func (b *balancer) take(wanted int, poll roster) error {
 	if err != nil {
 		return err
 	}
-	var former, others []int
-	for _, number := range b.random.Perm(b.shards) {
-		if b.isFormer(number) {
-			former = append(former, number)
-		} else {
-			others = append(others, number)
-		}
-	}
-	for _, number := range append(former, others...) {
+	numbers := b.random.Perm(b.shards)
+	sort.SliceStable(numbers, func(i, j int) bool {
+		return b.isFormer(numbers[i]) && !b.isFormer(numbers[j])
+	})
+	for _, number := range numbers {
 		b.mu.Lock()
 		barred := b.held[number] != nil || time.Now().Before(b.failing[number].until)
 		b.mu.Unlock()

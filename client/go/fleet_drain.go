@@ -11,7 +11,7 @@ func (sh *Shard) drain() {
 	limit := f.drain
 	if sh.Err() == errStalled {
 		// A quarter of its lease is left, within which it is to be taken again, after a poll.
-		limit = shorter(limit, f.session.lease/8)
+		limit = min(limit, f.session.lease/8)
 	}
 	f.mu.Lock() // no admission is added after this
 	drained, finish := context.WithTimeout(context.Background(), limit)
@@ -20,10 +20,7 @@ func (sh *Shard) drain() {
 		sh.users.Wait()
 		finish()
 	}()
-	select {
-	case <-drained.Done():
-	case <-sh.ctx.Done():
-	}
+	await(sh.ctx, drained.Done())
 	late := drained.Err() != nil && sh.busy.Load() > 0 // before the refusals end them
 	if sh.end(errReleased); sh.Err() == errStalled {
 		f.leaveIfStuck(sh)
@@ -66,12 +63,8 @@ func (o *Owner) pastStop(ctx context.Context) (context.Context, context.CancelFu
 	}
 	lasting, cancel := context.WithCancel(detached{ctx})
 	go func() {
-		select {
-		case <-ctx.Done():
-			if ctx.Err() == context.Canceled && sh.stopping.Err() == nil {
-				cancel()
-			}
-		case <-lasting.Done():
+		if await(lasting, ctx.Done()) && ctx.Err() == context.Canceled && sh.stopping.Err() == nil {
+			cancel()
 		}
 	}()
 	deadline, limited := ctx.Deadline()

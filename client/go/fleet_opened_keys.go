@@ -48,13 +48,10 @@ func (sh *Shard) Open(ctx context.Context, namespace, key string) (*Owner, error
 			}
 			return mine.owner, err
 		}
-		select {
-		case <-other.done:
-			if other.owner != nil && other.owner.Err() == nil {
-				return other.owner, nil
-			}
-		case <-ctx.Done():
+		if !await(ctx, other.done) {
 			return nil, ctx.Err()
+		} else if other.owner != nil && other.owner.Err() == nil {
+			return other.owner, nil
 		}
 	}
 	return nil, sh.Err()
@@ -73,13 +70,12 @@ func (sh *Shard) open(outer context.Context, r request) (*Owner, error) {
 	defer done()
 	ctx, cancel := until(outer, sh.calls.Done())
 	defer cancel()
+	acquire := func(ctx context.Context) (standing, error) { return sh.acquire(ctx, r.name) }
 	for began, pause := now(), time.Duration(0); ; {
-		found, err := repeated(ctx, s, s.deadline, nil, func(ctx context.Context) (standing, error) {
-			return sh.acquire(ctx, r.name)
-		})
+		found, err := repeated(ctx, s, s.deadline, nil, acquire)
 		if err == nil {
 			r.shard, r.parent = sh, sh.Owner
-			return newOwner(sh.ctx, sh.calls, r, found.Epoch, found.Writer, found.Last), nil
+			return newOwner(sh.ctx, sh.calls, r, found, instant{}), nil
 		}
 		transient := errors.Is(err, ErrContended) || isTransient(err) && !isBroken(err)
 		if pause = connectPause(pause); !transient || began.elapsed() > s.deadline {
@@ -102,7 +98,7 @@ func (sh *Shard) acquire(ctx context.Context, key name) (found standing, err err
 		return found, err
 	}
 	defer tx.Rollback()
-	if err = sh.assert(ctx, tx); err != nil {
+	if err = sh.assertIn(ctx, standardTx{s, tx}); err != nil {
 		return found, err
 	}
 	text, err := value[[]byte](ctx, s, tx, "SELECT fence.fence_acquire($1, $2, 0)",

@@ -2,7 +2,6 @@ package fencedb // Reading who is a member, and who owns a shard.
 
 import (
 	"context"
-	"database/sql"
 	"regexp"
 	"strconv"
 )
@@ -72,32 +71,32 @@ func (p space) read(ctx context.Context, condition string, values ...any) (roste
 	if s.sqlite {
 		server = "''"
 	}
-	query := "SELECT key, epoch, coalesce(label, ''), " + server + " FROM fence.fence_candidates" +
-		" WHERE namespace = $1 AND position = 0 AND " + condition + " ORDER BY since, key"
-	read := func(ctx context.Context, conn *sql.Conn) (roster, error) {
-		found := roster{labels: map[int]string{}}
-		err := s.rows(ctx, conn, func(rows *sql.Rows) error {
-			var one member
-			var label string
-			if err := rows.Scan(&one.key, &one.epoch, &label, &found.server); err != nil {
-				return err
-			}
-			number, _ := strconv.Atoi(one.key)
-			switch parts := memberKey.FindStringSubmatch(one.key); {
-			case strconv.Itoa(number) == one.key && number >= 0 && number < p.shards:
-				found.labels[number] = label
-			case parts != nil && parts[1] == size:
-				found.members = append(found.members, one)
-			case parts != nil && len(found.members) == 0:
-				return failure(ErrSetup, "the fleet %s has %s shards, not %s; to change the"+
-					" number, stop every member", quoted(p.namespace), parts[1], size)
-			}
-			return nil
-		}, s.onPrimary(query), append([]any{p.namespace}, values...)...)
-		return found, err
+	query := s.onPrimary("SELECT key, epoch, coalesce(label, ''), " + server +
+		" FROM fence.fence_candidates WHERE namespace = $1 AND position = 0 AND " + condition +
+		" ORDER BY since, key")
+	type row struct {
+		member
+		label, server string
 	}
-	found, err := onOneConnection(ctx, s, s.deadline, read)
-	found.at = now()
+	fields := func(one *row) []any { return []any{&one.key, &one.epoch, &one.label, &one.server} }
+	read := func(ctx context.Context, on runner) ([]row, error) {
+		return rows(ctx, s, on, fields, query, append([]any{p.namespace}, values...)...)
+	}
+	all, err := onOneConnection(ctx, s, s.deadline, read)
+	found := roster{labels: map[int]string{}, at: now()}
+	for _, one := range all {
+		found.server = one.server
+		number, _ := strconv.Atoi(one.key)
+		switch parts := memberKey.FindStringSubmatch(one.key); {
+		case strconv.Itoa(number) == one.key && number >= 0 && number < p.shards:
+			found.labels[number] = one.label
+		case parts != nil && parts[1] == size:
+			found.members = append(found.members, one.member)
+		case parts != nil && len(found.members) == 0:
+			return found, failure(ErrSetup, "the fleet %s has %s shards, not %s; to change the"+
+				" number, stop every member", quoted(p.namespace), parts[1], size)
+		}
+	}
 	return found, withGrantAdvice(err, p.namespace)
 }
 

@@ -79,7 +79,7 @@ func (sh *Shard) ended(cause any) {
 		delete(f.failing, sh.number)
 	}
 	if cause != nil && !isTransient(err) && !errors.Is(err, ErrUnknownOutcome) {
-		intervals := shorter(longer(2*f.failing[sh.number].intervals, 2), 32)
+		intervals := min(max(2*f.failing[sh.number].intervals, 2), 32)
 		f.failing[sh.number] = workPause{intervals, time.Now().Add(intervals * f.interval)}
 	}
 	f.mu.Unlock()

@@ -122,23 +122,16 @@ func (st standing) skipped() bool { return st.State == "done" || st.State == "ov
 func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
 	var owner *Owner
 	var err error
-	done := make(chan struct{})
+	waiting, end := context.WithCancel(context.Background())
 	go func() {
-		defer close(done)
+		defer end()
 		owner, err = s.waitInLine(ctx, r)
 	}()
-	select {
-	case <-done:
+	if !await(waiting, ctx.Done()) || !sleep(waiting, time.Second) {
 		return owner, err
-	case <-ctx.Done():
-	}
-	select {
-	case <-done:
-		return owner, err
-	case <-time.After(time.Second):
 	}
 	go func() {
-		if <-done; owner != nil {
+		if <-waiting.Done(); owner != nil {
 			_ = owner.Release()
 		}
 	}()
@@ -185,14 +178,14 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 				return nil, err
 			}
 			retry = connectPause(retry)
-			sleep(ctx, shorter(retry-sent.elapsed(), r.wait-began.elapsed()))
+			sleep(ctx, min(retry-sent.elapsed(), r.wait-began.elapsed()))
 			continue
 		case last.skipped():
 			return nil, nil
 		case last.Owned && s.campaigns.Load() && sent.elapsed() > renewalInterval(s.lease):
 			continue // too little of the lease may be left, and a repeat renews it
 		case last.Owned:
-			return s.own(outer, r, last.Epoch, last.Writer, last.Last, sent)
+			return s.own(outer, r, last, sent)
 		case over:
 			return nil, r.contended(last.Label, last.obstacle())
 		case last.Position != position:
@@ -201,8 +194,8 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 			told = true
 			s.log("fencedb: waiting for %v, which %s", r.name, last.obstacle())
 		}
-		pause := longer(time.Since(moved)/10, time.Duration(last.Position+1)*2*time.Millisecond)
-		sleep(ctx, shorter(shorter(pause, 500*time.Millisecond), r.wait-began.elapsed()))
+		pause := max(time.Since(moved)/10, time.Duration(last.Position+1)*2*time.Millisecond)
+		sleep(ctx, min(min(pause, 500*time.Millisecond), r.wait-began.elapsed()))
 		retry = 0
 	}
 }
@@ -258,24 +251,23 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 	if err != nil {
 		return nil, err
 	}
-	writer := r.writer
-	if writer == "" {
-		writer = newWriter()
+	if r.writer == "" {
+		r.writer = newWriter()
 	}
-	last, err := ask[sql.NullInt64](ctx, s, nil, claim, namespace, key, epoch, writer)
+	last, err := ask[sql.NullInt64](ctx, s, nil, claim, namespace, key, epoch, r.writer)
 	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks
 		_, err = ask[any](ctx, s, nil, "SELECT fence.fence_evict($1, $2, $3, $4)",
-			namespace, key, epoch, writer)
+			namespace, key, epoch, r.writer)
 	}
 	if err != nil {
 		return nil, err
 	}
 	sent := now()
 	if _, err = ask[any](ctx, s, nil, renew,
-		namespace, key, epoch, writer, s.lease.Milliseconds()); err != nil {
+		namespace, key, epoch, r.writer, s.lease.Milliseconds()); err != nil {
 		return nil, err
 	}
-	return s.own(ctx, r, epoch, writer, last.Int64, sent)
+	return s.own(ctx, r, standing{Epoch: epoch, Writer: r.writer, Last: last.Int64}, sent)
 }
 
 func newWriter() string {

@@ -1,14 +1,9 @@
 package fencedb // The claim that ends the wait after a failover, and when not to send it.
 
-import (
-	"context"
-	"database/sql"
-)
+import "context"
 
 // mayClaim tells whether the former primary of a failover cannot have leased the key to another.
 func (o *Owner) mayClaim() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	return o.resumes &&
 		o.left() > 0 &&
 		!o.releaseSent.Load() && // a successor may have followed
@@ -22,7 +17,7 @@ func (o *Owner) endFailoverWait() error {
 	if s.sqlite || !o.mayClaim() {
 		return nil
 	}
-	send := func(ctx context.Context, conn *sql.Conn) (any, error) {
+	send := func(ctx context.Context, conn runner) (any, error) {
 		_, err := commit[any](ctx, s, conn, check, o.with()...)
 		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
 			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())

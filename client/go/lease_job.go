@@ -109,7 +109,7 @@ func (o *Owner) conclude(ctx context.Context) error {
 		}
 	}
 	o.stopWork(nil)
-	o.releaseIn(nil)
+	o.asserted.Store(nil)
 	done, err := repeated(ctx, s, s.deadline, nil, func(ctx context.Context) (bool, error) {
 		s.letRenewalFirst()
 		return committed(ctx, s, s.db, func(on querier) (bool, error) {
@@ -145,7 +145,7 @@ func (o *Owner) Finish(ctx context.Context, tx *sql.Tx) error {
 	if o.job == nil {
 		return errNoJob
 	}
-	o.job.requireFinish()
+	o.job.explicit.Store(true)
 	if err := o.Assert(ctx, tx); err != nil {
 		return err
 	}

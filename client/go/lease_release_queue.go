@@ -11,11 +11,7 @@ func (o *Owner) Release() error { return o.release(true) }
 
 func (o *Owner) release(mayJoin bool) error {
 	o.end(errReleased)
-	o.mu.Lock()
-	again, tx := o.released, o.asserted
-	o.released = true
-	o.mu.Unlock()
-	if again {
+	if tx := o.asserted.Load(); o.released.Swap(true) {
 		return nil
 	} else if mayJoin && tx != nil && !hasEnded(tx) {
 		o.releaseSent.Store(true)
@@ -52,10 +48,11 @@ type queuedRelease struct {
 }
 
 // try returns whether it must be sent again.
-func (n queuedRelease) try() (again bool, err error) {
-	err = n.send()
-	if again = isTransient(err) || n.owner != nil && codeOf(err) == "ZF012"; !again && n.owner != nil {
-		close(n.owner.answered)
+func (r queuedRelease) try() (again bool, err error) {
+	err = r.send()
+	again = isTransient(err) || r.owner != nil && codeOf(err) == "ZF012"
+	if !again && r.owner != nil {
+		close(r.owner.answered)
 	}
 	return again, err
 }
@@ -67,13 +64,13 @@ func (s *Session) undo(query string, values ...any) {
 
 // sendOrQueue returns the error of the first attempt. It goes on trying in the background, or this
 // process would have to wait for its own lease.
-func (s *Session) sendOrQueue(n queuedRelease) error {
-	again, err := n.try()
+func (s *Session) sendOrQueue(r queuedRelease) error {
+	again, err := r.try()
 	if again {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.releases = append(s.releases, n); len(s.releases) == 1 {
-			go s.repeatReleases(n)
+		if s.releases = append(s.releases, r); len(s.releases) == 1 {
+			go s.repeatReleases(r)
 		}
 	}
 	return err

@@ -9,22 +9,18 @@ import (
 	"time"
 )
 
-// renewUntilClose renews every key after each third of the lease, and tries the rest again in between.
+// renewUntilClose renews every key once in each interval, and tries the rest again in between.
 func (s *Session) renewUntilClose(conn *sql.Conn) {
 	defer close(s.stopped)
-	if conn == nil {
-		select {
-		case <-s.connected:
-			conn, _ = s.reserve(s.ctx, s.deadline)
-		case <-s.ctx.Done():
-		}
+	if conn == nil && await(s.ctx, s.connected) {
+		conn, _ = s.reserve(s.ctx, s.deadline)
 	}
 	var rest []*Owner
 	for round, failing := now(), false; ; {
 		// No timer counts the machine's sleep, so the clock is read every second.
-		pause := shorter(renewalInterval(s.lease)-round.elapsed(), time.Second)
+		pause := min(renewalInterval(s.lease)-round.elapsed(), time.Second)
 		if len(rest) > 0 || conn == nil {
-			pause = shorter(pause, renewalPause(s.lease))
+			pause = min(pause, renewalPause(s.lease))
 		}
 		select {
 		case <-time.After(pause):
@@ -54,8 +50,9 @@ func (s *Session) renewUntilClose(conn *sql.Conn) {
 			s.suspect(err)
 			go s.discard(conn, !s.sqlite && !isBroken(err)) // it may lead to a former primary
 		}
-		if conn, _ = s.reserve(s.ctx, renewalDeadline(s.lease)); conn != nil && isBroken(err) && !failing {
-			s.hurry()
+		conn, _ = s.reserve(s.ctx, renewalDeadline(s.lease))
+		if conn != nil && isBroken(err) && !failing {
+			s.hurry() // only after the first failure in a row
 		}
 		failing = failing || err != nil
 	}
@@ -72,23 +69,15 @@ func (s *Session) hurry() {
 	}
 }
 
-func (s *Session) nearestToLossFirst() []*Owner {
-	owners, sent := s.all(), map[*Owner]time.Time{}
-	for _, o := range owners {
-		o.mu.Lock()
-		sent[o] = o.renewal.awake
-		o.mu.Unlock()
-	}
-	sort.Slice(owners, func(i, j int) bool { return sent[owners[i]].Before(sent[owners[j]]) })
-	return owners
-}
-
-func (s *Session) all() (owners []*Owner) {
+func (s *Session) nearestToLossFirst() (owners []*Owner) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	for owner := range s.owners {
 		owners = append(owners, owner)
 	}
+	s.mu.Unlock()
+	sort.Slice(owners, func(i, j int) bool {
+		return owners[i].renewal.Load().awake.Before(owners[j].renewal.Load().awake)
+	})
 	return owners
 }
 
@@ -116,10 +105,7 @@ func (s *Session) renew(conn *sql.Conn, due []*Owner) (rest []*Owner, err error)
 	s.renewing.Lock()
 	defer s.renewing.Unlock()
 	for len(due) > 0 && err == nil {
-		batch := due
-		if len(batch) > renewalBatch {
-			batch = batch[:renewalBatch]
-		}
+		batch := due[:min(len(due), renewalBatch)]
 		due = due[len(batch):]
 		batch, err = s.renewBatch(conn, batch)
 		rest = append(rest, batch...)
@@ -128,8 +114,9 @@ func (s *Session) renew(conn *sql.Conn, due []*Owner) (rest []*Owner, err error)
 }
 
 func (s *Session) renewBatch(conn *sql.Conn, due []*Owner) (rest []*Owner, err error) {
+	deadline := renewalDeadline(s.lease)
 	call := func(query string, values ...any) ([]byte, error) {
-		return bounded(s.ctx, s, renewalDeadline(s.lease), nil, func(ctx context.Context) ([]byte, error) {
+		return bounded(s.ctx, s, deadline, nil, func(ctx context.Context) ([]byte, error) {
 			return commit[[]byte](ctx, s, conn, query, append(values, s.lease.Milliseconds())...)
 		})
 	}

@@ -9,10 +9,8 @@ import (
 var errReleased = failure(ErrRefused, "the key was released")
 
 // own returns an owner whose lease the session renews.
-func (s *Session) own(ctx context.Context, r request, epoch int64, writer string, last int64,
-	sent instant) (*Owner, error) {
-	o := newOwner(detached{ctx}, context.Background(), r, epoch, writer, last)
-	o.began, o.renewal = sent, sent
+func (s *Session) own(ctx context.Context, r request, won standing, sent instant) (*Owner, error) {
+	o := newOwner(detached{ctx}, context.Background(), r, won, sent)
 	s.mu.Lock()
 	closed := s.owners == nil
 	if !closed {
@@ -28,7 +26,9 @@ func (s *Session) own(ctx context.Context, r request, epoch int64, writer string
 }
 
 // left returns the time until the key is given up.
-func (o *Owner) left() time.Duration { return lossAfter(o.name.session.lease) - o.renewal.elapsed() }
+func (o *Owner) left() time.Duration {
+	return lossAfter(o.name.session.lease) - o.renewal.Load().elapsed()
+}
 
 // renewed notes a lease that began after sent. It does not revive a key that was given up.
 func (o *Owner) renewed(sent instant) {
@@ -40,7 +40,7 @@ func (o *Owner) renewed(sent instant) {
 	if o.loss != nil || o.expiry != nil && !o.expiry.Stop() {
 		return
 	}
-	o.renewal = sent
+	o.renewal.Store(&sent)
 	o.expiry = time.AfterFunc(o.left(), o.expire)
 }
 
@@ -98,8 +98,6 @@ func (o *Owner) isLost() bool {
 
 // inferred adds to a refusal that names a successor, and so no longer mentions a depose.
 func (o *Owner) inferred(reason error) string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	if codeOf(reason) == "ZF001" && o.parent == nil && o.left() > 0 {
 		return "; the lease had not expired, so the owner was deposed or superseded"
 	}

@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 )
 
-// runUnlessStuck calls run on another goroutine, and ends as that does. It returns false if run is stuck.
+// runUnlessStuck calls run on another goroutine, and ends as that does, or else returns false.
 func (o *Owner) runUnlessStuck(run func()) bool {
 	running, end := context.WithCancel(context.Background())
 	abandoned, endings := make(chan struct{}), make(chan func())
@@ -48,21 +48,13 @@ func (s *Session) caught(run func()) (ending func()) {
 // staysStuck returns false when running ends, or true when the work has outlasted its key for long.
 func (o *Owner) staysStuck(running context.Context) bool {
 	s := o.name.session
-	awaits := func(event <-chan struct{}) bool {
-		select {
-		case <-event:
-			return true
-		case <-running.Done():
-			return false
-		}
-	}
-	if !awaits(o.ctx.Done()) || !o.isLost() || !sleep(running, s.lease-lossAfter(s.lease)) {
+	if !await(running, o.ctx.Done()) || !o.isLost() || !sleep(running, s.lease-lossAfter(s.lease)) {
 		return false
 	}
 	go o.release(false)
 	// Work that waits for the database is not at fault, and a restart would not help it. But on
 	// SQLite the work itself may have the write lock.
-	if !s.sqlite && !o.superseded.Load() && !awaits(o.answered) {
+	if !s.sqlite && !o.superseded.Load() && !await(running, o.answered) {
 		return false
 	}
 	return (o.Err() == errStalled || sleep(running, s.maxStall)) && sleep(running, s.lease)

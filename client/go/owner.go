@@ -35,6 +35,9 @@ type Owner struct {
 	working atomic.Bool // a leader's or a shard's work runs
 	stalled atomic.Bool
 
+	renewal     atomic.Pointer[instant] // when the last one was sent
+	asserted    atomic.Pointer[sql.Tx]  // the last one given to Assert; Release may join it
+	released    atomic.Bool
 	superseded  atomic.Bool // a call was refused with ZF001 or ZF003
 	claimSent   atomic.Bool // see endFailoverWait
 	releaseSent atomic.Bool
@@ -42,26 +45,23 @@ type Owner struct {
 
 	mu        sync.Mutex
 	stopWork  func(cause error) // cancels the context of Work
-	renewal   instant           // when the last one was sent
 	expiry    *time.Timer
 	loss      error
-	asserted  *sql.Tx // the last transaction that was given to Assert
-	outlasted bool    // the contexts end after that transaction; see outlast
-	released  bool
+	outlasted bool // the contexts end after the asserted transaction; see outlast
 }
 
 // newOwner derives the owner's two contexts from the given ones.
-func newOwner(ctx, calls context.Context, r request, epoch int64, writer string,
-	last int64) *Owner {
-	o := &Owner{name: r.name, epoch: epoch, writer: func() string { return writer },
+func newOwner(ctx, calls context.Context, r request, won standing, sent instant) *Owner {
+	o := &Owner{name: r.name, epoch: won.Epoch, writer: func() string { return won.Writer },
 		maxHold: r.maxHold, job: r.job, shard: r.shard, parent: r.parent, resumes: r.resumes,
-		answered: make(chan struct{}), stopWork: func(error) {}}
+		began: sent, answered: make(chan struct{}), stopWork: func(error) {}}
 	if o.parent != nil {
 		o.clock = o.parent.clock
 	} else if o.clock = (&stallClock{last: now()}); r.idle {
 		o.clock.restart(1)
 	}
-	o.last.Store(last)
+	o.last.Store(won.Last)
+	o.renewal.Store(&sent)
 	o.calls, o.stopCalls = context.WithCancel(calls)
 	o.ctx, o.cancel = withCancelCause(context.WithValue(ctx, r.name, o))
 	return o
@@ -114,7 +114,7 @@ func (o *Owner) orAbandon(do func() error) error {
 		if !succeeded {
 			o.stopCalls()
 			o.stopWork(nil)
-			o.releaseIn(nil)
+			o.asserted.Store(nil)
 		}
 	}()
 	err := do()

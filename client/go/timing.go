@@ -10,36 +10,37 @@ const (
 )
 
 func renewalInterval(lease time.Duration) time.Duration { return lease / 3 }
-func renewalPause(lease time.Duration) time.Duration    { return shorter(lease/20, time.Second/2) }
-func fleetInterval(lease time.Duration) time.Duration   { return shorter(lease/10, time.Second) }
+func renewalPause(lease time.Duration) time.Duration    { return min(lease/20, time.Second/2) }
+func fleetInterval(lease time.Duration) time.Duration   { return min(lease/10, time.Second) }
 
 // lossAfter leaves a quarter of the lease to stop work that the database cannot fence.
 func lossAfter(lease time.Duration) time.Duration { return lease * 3 / 4 }
 
 // renewalDeadline leaves time for a second attempt before the key is given up.
-func renewalDeadline(lease time.Duration) time.Duration { return longer(lease/5, time.Second/5) }
+func renewalDeadline(lease time.Duration) time.Duration { return max(lease/5, time.Second/5) }
 
 // callDeadline limits connecting, and each statement that has no other deadline.
 func callDeadline(lease time.Duration) time.Duration {
-	return shorter(longer(lease*2/5, 5*time.Second), 30*time.Second)
+	return min(max(lease*2/5, 5*time.Second), 30*time.Second)
 }
 
 // commitDeadline is for an owner's transaction, which may have deferred triggers.
-func commitDeadline(lease time.Duration) time.Duration { return longer(callDeadline(lease), lease) }
+func commitDeadline(lease time.Duration) time.Duration { return max(callDeadline(lease), lease) }
 
 // connectPause returns the pause that follows this one, after another failure.
 func connectPause(previous time.Duration) time.Duration {
-	return shorter(longer(2*previous, 50*time.Millisecond), time.Second)
+	return min(max(2*previous, 50*time.Millisecond), time.Second)
 }
 
-func shorter(a, b time.Duration) time.Duration {
+// min and max are built in from Go 1.21 on.
+func min[T ~int | ~int64](a, b T) T {
 	if a < b {
 		return a
 	}
 	return b
 }
 
-func longer(a, b time.Duration) time.Duration {
+func max[T ~int | ~int64](a, b T) T {
 	if a > b {
 		return a
 	}

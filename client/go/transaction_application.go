@@ -17,10 +17,10 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 		if loss := o.Err(); loss != nil {
 			return loss
 		}
-		o.releaseIn(tx)
+		o.asserted.Store(tx)
 		o.watch(tx)
 		_, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (any, error) {
-			return nil, o.assert(ctx, tx)
+			return nil, o.assertIn(ctx, standardTx{s, tx})
 		})
 		return o.explained(ctx, err)
 	})
@@ -37,7 +37,7 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 // Finish.
 func (o *Owner) Assertion() (query string, values []any, err error) {
 	if o.job != nil {
-		o.job.requireFinish()
+		o.job.explicit.Store(true)
 	}
 	if loss := o.Err(); loss != nil {
 		return "", nil, loss
@@ -56,19 +56,13 @@ func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...a
 	return o.noted(err)
 }
 
-// releaseIn chooses the transaction of Release, which may be nil.
-func (o *Owner) releaseIn(tx *sql.Tx) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.asserted = tx
-}
-
 // outlast makes the release a part of tx, and keeps the contexts alive, because database/sql rolls
 // a transaction back when its context ends.
 func (o *Owner) outlast(tx *sql.Tx) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.asserted, o.outlasted = tx, true
+	o.asserted.Store(tx)
+	o.outlasted = true
 	go func() {
 		for !hasEnded(tx) {
 			time.Sleep(100 * time.Millisecond)

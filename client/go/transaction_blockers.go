@@ -74,10 +74,9 @@ func (o *Owner) nameBlockers() {
 			paused    bool
 			installer string
 		}
-		holders, err := diagnose(o.calls, s, func(rows *sql.Rows) (one holder, _ error) {
-			err := rows.Scan(&one.pid, &one.paused, &one.installer)
-			return one, err
-		}, superseded, o.name.namespace, o.name.key, fmt.Sprint(evictedAfter.Milliseconds(), " ms"))
+		fields := func(one *holder) []any { return []any{&one.pid, &one.paused, &one.installer} }
+		holders, err := diagnose(o.calls, s, fields, superseded, o.name.namespace, o.name.key,
+			fmt.Sprint(evictedAfter.Milliseconds(), " ms"))
 		again := isBroken(err) || stateIn(err) == "57014"
 		for _, one := range holders {
 			// After a loss, the view shows this owner's own transactions.
@@ -110,10 +109,7 @@ func (o *Owner) logBlocker(pid int, installer string) {
 func (o *Owner) use(ctx context.Context) string {
 	text := "one is used for " + o.String()
 	if s := o.name.session; !s.sqlite {
-		found, _ := diagnose(ctx, s, func(rows *sql.Rows) (wait string, _ error) {
-			err := rows.Scan(&wait)
-			return wait, err
-		}, waitsFor, o.name.namespace, o.name.key)
+		found, _ := diagnose(ctx, s, oneColumn[string], waitsFor, o.name.namespace, o.name.key)
 		for _, wait := range found {
 			text += ", where " + wait
 		}
@@ -121,18 +117,18 @@ func (o *Owner) use(ctx context.Context) string {
 	return text
 }
 
-// diagnosis is a short use of a connection. Its error is that of the connection or of the statement.
+// diagnosis is a short use of a connection. Its error is the connection's or the statement's.
 type diagnosis func(on runner, timeout time.Duration) error
 
 // diagnose runs a query about blocked transactions, one at a time. They may have exhausted the
 // pool, and then it runs between two renewals, on their connection. ctx limits only the wait.
-func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, error), query string,
+func diagnose[T any](ctx context.Context, s *Session, fields func(*T) []any, query string,
 	values ...any) (found []T, err error) {
 	s.diagnosing.Lock()
 	defer s.diagnosing.Unlock()
 	done := make(chan error, 1)
 	run := func(on runner, timeout time.Duration) (err error) {
-		found, err = timed(s.ctx, timeout, nil, func(ctx context.Context) (all []T, _ error) {
+		found, err = timed(s.ctx, timeout, nil, func(ctx context.Context) ([]T, error) {
 			tx, err := begin(ctx, on, nil)
 			if err != nil {
 				return nil, err
@@ -140,14 +136,10 @@ func diagnose[T any](ctx context.Context, s *Session, scan func(*sql.Rows) (T, e
 			defer tx.Rollback()
 			// The server gives up first, because a driver that does so closes the connection.
 			limit := fmt.Sprint("SET LOCAL statement_timeout = ", timeout.Milliseconds()/2)
-			if _, err = tx.ExecContext(ctx, limit); err == nil {
-				err = s.rows(ctx, tx, func(rows *sql.Rows) error {
-					one, err := scan(rows)
-					all = append(all, one)
-					return err
-				}, s.onPrimary(query), values...)
+			if _, err = tx.ExecContext(ctx, limit); err != nil {
+				return nil, err
 			}
-			return all, err
+			return rows(ctx, s, tx, fields, s.onPrimary(query), values...)
 		})
 		done <- err
 		return err

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // job is one call of Once. It collects the steps from which the database decides whether the run
@@ -17,7 +18,7 @@ type job struct {
 
 	mu       sync.Mutex
 	steps    map[string]*sql.Tx // with the application's transaction, if a step was taken in one
-	explicit bool               // only Finish may mark the run
+	explicit atomic.Bool        // only Finish may mark the run
 }
 
 // failed is the step of an attempt that has not asserted the key. It never counts.
@@ -88,12 +89,6 @@ func (j *job) list() string {
 	return strings.Join(steps, " ")
 }
 
-func (j *job) requireFinish() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.explicit = true
-}
-
 // outcome returns the steps for fence_finish, and the application's transactions that may be open.
 func (j *job) outcome() (steps string, open []*sql.Tx, explicit bool) {
 	j.mu.Lock()
@@ -103,7 +98,7 @@ func (j *job) outcome() (steps string, open []*sql.Tx, explicit bool) {
 			open = append(open, tx)
 		}
 	}
-	if j.explicit {
+	if j.explicit.Load() {
 		return failed, open, true
 	}
 	return j.list(), open, false

@@ -31,9 +31,9 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 		payload = []byte{} // not NULL
 	}
 	next := o.last.Load() + 1
-	s, values := o.name.session, o.with(next, payload)
+	s, lost, values := o.name.session, o.calls.Done(), o.with(next, payload)
 	var attempts atomic.Int32 // that may have stored it
-	_, err := repeated(ctx, s, s.deadline, o.calls.Done(), func(ctx context.Context) (int64, error) {
+	_, err := repeated(ctx, s, s.deadline, lost, func(ctx context.Context) (int64, error) {
 		attempts.Add(1)
 		s.letRenewalFirst()
 		idx, err := commit[int64](ctx, s, s.db,
@@ -69,17 +69,12 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) error {
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()
-	for s := o.name.session; o.Err() == nil; {
+	fields := func(entry *Entry) []any { return []any{&entry.Idx, &entry.Epoch, &entry.Payload} }
+	for s, lost := o.name.session, o.calls.Done(); o.Err() == nil; {
 		values, last := []any{o.name.namespace, o.name.key, from}, o.last.Load()
-		page, err := repeated(ctx, s, s.deadline, o.calls.Done(), func(ctx context.Context) ([]Entry, error) {
-			var page []Entry
-			err := s.rows(ctx, s.db, func(rows *sql.Rows) error {
-				page = append(page, Entry{})
-				entry := &page[len(page)-1]
-				return rows.Scan(&entry.Idx, &entry.Epoch, &entry.Payload)
-			}, s.onPrimary("SELECT idx, coalesce(epoch, 0), payload"+
+		page, err := repeated(ctx, s, s.deadline, lost, func(ctx context.Context) ([]Entry, error) {
+			return rows(ctx, s, s.db, fields, s.onPrimary("SELECT idx, coalesce(epoch, 0), payload"+
 				" FROM fence.oplog_read($1, $2, $3, NULL, 100)"), values...)
-			return page, err
 		})
 		if err == nil && len(page) == 0 && from <= last && last > 0 {
 			return o.requireTrimmed(ctx, last)

@@ -39,10 +39,6 @@ func (t standardTx) commit(context.Context) error { return t.tx.Commit() }
 func (t standardTx) rollback() error              { return t.tx.Rollback() }
 func (t standardTx) standard() *sql.Tx            { return t.tx }
 
-func (o *Owner) assert(ctx context.Context, tx *sql.Tx) error {
-	return o.assertIn(ctx, standardTx{o.name.session, tx})
-}
-
 func (o *Owner) assertIn(ctx context.Context, tx transaction) (err error) {
 	if o.job != nil {
 		err = o.job.step(ctx, o, tx)

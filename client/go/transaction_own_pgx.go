@@ -96,7 +96,7 @@ func (c *nativeCall[Tag, Row]) rollBack(tx NativeTx[Tag, Row]) error {
 		return nil
 	}
 	s := c.owner.name.session
-	ctx, cancel := context.WithTimeout(c.detached, shorter(s.deadline, s.lease))
+	ctx, cancel := context.WithTimeout(c.detached, min(s.deadline, s.lease))
 	defer cancel()
 	return tx.Rollback(ctx)
 }
