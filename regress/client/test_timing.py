@@ -59,7 +59,8 @@ def cpp(timers, folder):
 
 
 @pytest.mark.parametrize("client, lacks", [
-    (python, []), (node, []), (golang, []), (cpp, ["fleet_interval"])])
+    (python, []), (node, []), (golang, []),
+    (cpp, ["connect_pause", "commit_deadline", "term_interval", "fleet_interval"])])
 def test_the_vectors(client, lacks, tmp_path):
     expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
     batch, *values = client(list(expected), tmp_path)

@@ -18,7 +18,7 @@ NODE = """
 const ts = require(process.argv[1]), fencedb = require('./client/node');
 const join = (type, member) => typeof member === 'string' ? `${type}.${member}`
   : `${type}[${member.description.replace('nodejs', 'Symbol')}]`;
-const classes = { ...fencedb, Fleet: require('./client/node/fleet').Fleet };
+const classes = { ...fencedb, Fleet: require('./client/node/join').Fleet };
 for (const [name, { prototype }] of Object.entries(classes)) {
   console.log(name);
   if (!['Session', 'Owner', 'Fleet'].includes(name)) continue;

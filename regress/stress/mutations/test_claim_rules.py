@@ -21,28 +21,32 @@ REFUSED, OTHER_KEYS = scene("after_a_refusal"), scene("for_other_keys")
 IN_PYTHON = "python/test_claim_after_failover.py", "postgresql"
 IN_GO = "go/test_go.py", "claim_after"
 IN_NODE = "node/test_node_client.py", "no_claim_after"
+CLAIM_PY = "_lease/failover_claim.py"
 
 # client: {condition: (file, what stands there, what is put in its place, the test)}
 RULES = {
     "python": {
-        "ZF007": ("_failover.py", 'code == "ZF007"', "True", NO_FAILOVER),
-        "trusted": ("_failover.py", "now() < lease.lost_at", "True", FROZEN),
-        "once": ("_failover.py", "lease.claim_ticket.acquire(blocking=False)", "True", SECOND),
-        "unreleased": ("_failover.py", "not lease.release_sent", "True", RELEASED),
-        "release in a transaction": ("_block.py", "lease.release_sent = True", "pass", IN_PYTHON),
-        "unrefused": ("_failover.py", "not lease.superseded", "True", IN_PYTHON),
-        "leader or fleet": ("_failover.py", "= lease.standing", "= True", OTHER_KEYS)},
+        "ZF007": (CLAIM_PY, 'code == "ZF007"', "True", NO_FAILOVER),
+        "trusted": (CLAIM_PY, "now() < lease.lost_at", "True", FROZEN),
+        "once": (CLAIM_PY, "lease.claim_ticket.acquire(blocking=False)", "True", SECOND),
+        "unreleased": (CLAIM_PY, "not lease.release_sent", "True", RELEASED),
+        "release in a transaction": ("_transaction/application.py", "lease.release_sent = True",
+                                     "pass", IN_PYTHON),
+        "unrefused": (CLAIM_PY, "not lease.superseded", "True", IN_PYTHON),
+        "leader or fleet": (CLAIM_PY, "= lease.standing", "= True", OTHER_KEYS)},
     "node": {
-        "ZF007": ("failover.js", "code !== 'ZF007'", "false", NO_FAILOVER),
-        "trusted": ("failover.js", "now() < lease.lostAt", "true", FROZEN),
-        "late answer": ("failover.js", "return;  // the answer may have come late", ";", IN_NODE),
-        "once": ("failover.js", "!lease.claimSent", "true", SECOND),
-        "unreleased": ("failover.js", "!lease.releaseSent", "true", RELEASED),
-        "release in a transaction": ("job.js", "lease.releaseSent = true;", "", IN_NODE),
-        "unrefused": ("failover.js", "!lease.superseded", "true", IN_NODE),
-        "refusal after the loss": ("lease.js", "this.superseded ||=",
-                                   "if (!this.#loss) this.superseded ||=", IN_NODE),
-        "leader or fleet": ("failover.js", "lease.resumes", "true", OTHER_KEYS)},
+        "ZF007": ("lease/failover_claim.js", "code !== 'ZF007'", "false", NO_FAILOVER),
+        "trusted": ("lease/failover_claim.js", "now() < lease.lostAt", "true", FROZEN),
+        "late answer": ("lease/failover_claim.js", "return;  // the answer may have come late",
+                        ";", IN_NODE),
+        "once": ("lease/failover_claim.js", "!claimSent.has(lease)", "true", SECOND),
+        "unreleased": ("lease/failover_claim.js", "!lease.releaseSent", "true", RELEASED),
+        "release in a transaction": ("transaction/application.js", "lease.noteReleaseSent();", "",
+                                     IN_NODE),
+        "unrefused": ("lease/failover_claim.js", "!lease.superseded", "true", IN_NODE),
+        "refusal after the loss": ("lease/states.js", "this.#superseded ||=",
+                                   "if (!this.#loss) this.#superseded ||=", IN_NODE),
+        "leader or fleet": ("lease/failover_claim.js", "lease.resumes", "true", OTHER_KEYS)},
     "go_pq": {
         "ZF007": ("lease_failover_claim.go", 'codeOf(err) == "ZF007"', "true", NO_FAILOVER),
         "trusted": ("lease_failover_claim.go", "o.left() > 0", "true", FROZEN),
