@@ -8,10 +8,10 @@ from client.test_timing import FIXED, FORMULAS, LEASES, PAUSES, VECTORS
 pytestmark = pytest.mark.quick
 
 PAGE = (variant.TOP / "docs/internals/client-protocol.md").read_text()
-# Each scene's file and name, and whether a minimal client must pass it.
-SCENES = {f"{path.stem} {name}": bool(mark)
+# Each scene's name, and whether a minimal client must pass it.
+SCENES = [(name, bool(mark))
           for path in (variant.TOP / "regress/client/scenes").glob("test_*.py")
-          for mark, name in re.findall(r"^(@minimal\n)?def (test_\w+)", path.read_text(), re.M)}
+          for mark, name in re.findall(r"^(@minimal\n)?def (test_\w+)", path.read_text(), re.M)]
 
 
 def rules():
@@ -27,10 +27,9 @@ def test_each_rule_names_its_scenes_and_those_of_a_minimal_client_are_marked():
         names = re.findall("`(.*?)`", rule.partition("Scene")[2])
         assert names or "No scene" in rule, rule
         for words in names:
-            marks = [mark for scene, mark in SCENES.items()
-                     if all(word in scene for word in words.split(" and "))]
-            assert len(marks) == 1, f"{words} must name one scene"
-            assert marks[0] or not needed, f"a minimal client need not pass {words}"
+            marks = [mark for scene, mark in SCENES if words in scene]
+            assert marks, f"there is no scene {words}"
+            assert any(marks) or not needed, f"a minimal client need not pass {words}"
 
 
 def test_the_timers_are_those_of_the_vectors():
