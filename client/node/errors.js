@@ -75,10 +75,7 @@ function refusalIn(error) {
 const errorFor = (code, problem, detail) => new (TYPES[code] ?? FenceError)(
   escape(`${code} ${problem}`), { code, detail: { code, ...detail } });
 
-/**
- * What to throw if a commit got no reply, and `error` followed.
- * @param {unknown} error
- */
+/** What to throw if a commit got no reply, and `error` followed. @param {unknown} error */
 const inDoubt = (error) => error instanceof Refused
   ? Object.assign(new Refused(error.message, error), { inDoubt: true })
   : new UnknownOutcome('the commit was not confirmed, so it may or may not have happened',

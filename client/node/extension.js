@@ -37,10 +37,7 @@ function loadablePath() {
   return library;
 }
 
-/**
- * @param {any} db
- * @returns {string | null}
- */
+/** @param {any} db @returns {string | null} */
 function loadedVersion(db) {
   try {
     return db.prepare('SELECT fence_version() AS version').get().version;

@@ -9,7 +9,7 @@ const { SessionState } = require('./lease/session_state');
 const { Lease } = require('./lease/states');
 const { Transactions } = require('./transaction/application');
 const { OwnerCalls } = require('./transaction/owner_calls');
-const { get, put, trim } = require('./transaction/values');
+const { get, put } = require('./transaction/values');
 const { wrap } = require('./transaction/wrapped_pool');
 /** @import { Key } from './index' */
 
@@ -88,8 +88,6 @@ class Owner {
 
   progress() { this.#lease.stallWatch.note(); }
 
-  // ---- the application's transactions ----------------------------------------------------
-
   get assertion() { return this.#transactions.assertion; }
   /** @param {unknown} db */
   assertOn(db) { return this.#transactions.assertOn(db); }
@@ -97,8 +95,6 @@ class Owner {
   finish(db) { return this.#transactions.finish(db); }
   /** @type {<Pool>(pool: Pool) => Pool} */
   wrap(pool) { return wrap(this.#transactions, pool); }
-
-  // ---- the end ---------------------------------------------------------------------------
 
   async release() {
     if (this.#calls.inner) throw new Error('cannot release the key inside its transaction');
@@ -140,8 +136,6 @@ class Owner {
     }
   }
 
-  // ---- calls as the owner ----------------------------------------------------------------
-
   async check() { await this.#calls.turn((via) => via.call(SQL.check, this.#lease.me)); }
   read(fromIdx = /** @type {bigint | number} */ (0n)) { return this.#calls.log.read(fromIdx); }
   /** @param {string | Uint8Array} payload */
@@ -151,7 +145,7 @@ class Owner {
   /** @param {string} name */
   async get(name) { return this.#calls.turn(get(this.#lease, name)); }
   /** @param {bigint | number} throughIdx */
-  async trim(throughIdx) { return this.#calls.turn(trim(this.#lease, throughIdx)); }
+  trim(throughIdx) { return this.#calls.log.trim(throughIdx); }
   /** @type {<T>(work: (db: Db) => T | PromiseLike<T>) => Promise<T>} */
   transaction(work) { return this.#calls.transaction(work); }
 }

@@ -39,7 +39,7 @@ class Pair {
    * @type {((error: any, result?: {rows: string[][], command: string}) => void) | undefined}
    */
   callback;
-  #first; #second; #proceeds;
+  #statements; #proceeds;
   /** @type {string[][]} */
   #rows = [];
   #result = { rows: this.#rows, command: '' };
@@ -59,14 +59,13 @@ class Pair {
    */
   constructor(first, second, proceeds) {
     this.text = `${first.text}; ${second.text}`;  // for tracers
-    this.#first = first;
-    this.#second = second;
+    this.#statements = [first, second];
     this.#proceeds = proceeds;
   }
 
   /** @param {any} connection */
   submit(connection) {
-    const statements = this.#proceeds() ? [this.#first, this.#second] : [this.#first];
+    const statements = this.#proceeds() ? this.#statements : this.#statements.slice(0, 1);
     connection.stream.cork?.();
     for (const { text, values } of statements) {
       connection.parse({ text });

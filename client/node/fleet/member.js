@@ -1,14 +1,9 @@
 'use strict';
 // One member of a fleet: it warms up, takes a member key, polls the roster, and leaves.
-const { randomInt } = require('node:crypto');
 const { now, pause } = require('../clock');
 const { isMisconfigured, isOutage, isTransient } = require('../connection/transient_errors');
-const { Contended } = require('../errors');
-const { take } = require('../lease/campaign');
-const { Lease } = require('../lease/states');
 const { fleetInterval } = require('../timing');
 const { Balance } = require('./balance');
-const { ConnectionLimit } = require('./connection_limit');
 /** @import { Entry, Roster } from './roster' */
 
 /**
@@ -23,13 +18,12 @@ const indexOf = (members, one) =>
   members.findIndex(({ key, epoch }) => key === one.key && epoch === `${one.epoch}`);
 
 class Member {
-  balance = new Balance(this);
-  #session; #group;
+  #session;
   #leaving = new AbortController();
   leaving = this.#leaving.signal;
   /** Why it leaves, if that is stuck work. @type {Error | undefined} */
   #stuck;
-  /** That of its member key. @type {Lease | undefined} */
+  /** That of its member key. @type {import('../lease/states').Lease | undefined} */
   #lease;
   /** The member key that it has held last, if any. @type {string | undefined} */
   #slot;
@@ -40,7 +34,7 @@ class Member {
   /** When the warmup ends, which begins at the first answer. @type {number | undefined} */
   #warmAt;
   /** When the next poll is due. */
-  #dueAt = 0;
+  dueAt = 0;
   /** @type {NodeJS.Timeout | undefined} */
   #abandon;
   #onClosing = () => this.stop();
@@ -61,7 +55,7 @@ class Member {
     const { closing, fleets, logger } = this.#session = roster.session;
     this.roster = roster;
     this.options = options;
-    this.#group = new ConnectionLimit(roster, this.leaving);
+    this.balance = new Balance(this);
     closing.addEventListener('abort', this.#onClosing);
     /** @type {Promise<void>} */
     this.left = this.#run(first).finally(() => fleets.delete(this.left));
@@ -114,7 +108,7 @@ class Member {
         const members = first ?? await (this.#warmAt === undefined ? roster.firstMembers(leaving)
           : roster.members(leaving));
         this.#warmAt ??= now() + (this.options.warmup ?? 10_000);
-        this.#dueAt = now() + interval;
+        this.dueAt = now() + interval;
         if (this.#slot && previousDb !== calls.db) renewal.hurry();
         previousDb = calls.db;
         const me = this.#lease, rank = me && !me.loss ? indexOf(members, me) : -1;
@@ -125,10 +119,10 @@ class Member {
         if (leaving.aborted) return;
         if (!isOutage(error) && !(this.#slot && isMisconfigured(error))) throw error;
         outage.report(`could not poll ${roster}: ${error}`);
-        [failed, this.#dueAt] = [true, now() + interval];
+        [failed, this.dueAt] = [true, now() + interval];
       }
       // A timer can be a little early.
-      do await pause(this.#dueAt - now(), leaving); while (!leaving.aborted && now() < this.#dueAt);
+      do await pause(this.dueAt - now(), leaving); while (!leaving.aborted && now() < this.dueAt);
     }
   }
 
@@ -144,39 +138,10 @@ class Member {
     // Its former key may be free by now, although the poll has listed it.
     const former = new Set(this.#slot ? [this.#slot] : []);
     const slots = new Set([...former, ...roster.freeSlots(members)]);
-    await this.campaign([...slots], former, 1, (lease) => {
+    await this.balance.campaign([...slots], former, 1, (lease) => {
       [this.#lease, this.#slot] = [lease, lease.key];
       this.#session.leases.set(lease, () => this.#resigned);
     });
-  }
-
-  /**
-   * Takes up to `wanted` of the keys until the next poll is due: first the former ones, and
-   * otherwise in random order.
-   * @param {string[]} keys @param {{has(key: string): boolean}} former @param {number} wanted
-   * @param {(lease: Lease) => void} adopt
-   */
-  async campaign(keys, former, wanted, adopt) {
-    const session = this.#session, goal = { wait: 0, signal: this.leaving, resumes: true };
-    const first = keys.filter((key) => former.has(key));
-    const others = keys.filter((key) => !former.has(key));
-    while (wanted > 0 && first.length + others.length > 0) {
-      const next = first.length > 0 ? first : others;
-      const [key] = next.splice(randomInt(next.length), 1);
-      const lease = new Lease(session, this.roster.namespace, key, this.#group);
-      lease.stallWatch.idle = true;
-      const taken = take(lease, goal, () => { adopt(lease); return true; });
-      const campaign = session.leases.get(lease);
-      try {
-        await taken;
-        wanted -= 1;
-      } catch (error) {
-        // An aborted campaign resigns in the background, which must be over when `leave` returns.
-        if (goal.signal.aborted) await campaign?.();
-        if (!(error instanceof Contended)) throw error;
-      }
-      if (now() >= this.#dueAt) return;
-    }
   }
 }
 

@@ -37,12 +37,12 @@ function skipped({ tick }, stored) {
 /** @type {Calls['once']} */
 async function once(job, { campaign }) {
   const { lease } = job, query = asQuery((sql, values) => lease.session.call(sql, values));
-  const look = async () => skipped(job, await valueOf(job, query, TICK));
+  const notDue = async () => skipped(job, await valueOf(job, query, TICK));
   // If Fence is missing or not granted, the campaign says what to do.
-  const answer = await look().catch((error) => {
+  const answer = await notDue().catch((error) => {
     if (!/^(42|3F|SQLITE_ERROR)/.test(error.code)) throw error;
   }) ?? await campaign();
-  return answer.owned && await look() || answer;  // the previous owner may have finished
+  return answer.owned && await notDue() || answer;  // the previous owner may have finished
 }
 
 /** @type {Calls['step']} */

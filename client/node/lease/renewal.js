@@ -71,7 +71,7 @@ class Renewal {
     /** @type {Lease[]} */
     const due = [];
     for (const lease of this.#leases) {
-      if (time >= lease.heldUntil || lease.stallWatch.stalled) lease.reschedule(Infinity);
+      if (time >= lease.heldUntil || lease.stallWatch.stalled) lease.stopRenewing();
       if (time >= lease.lostAt && lease.loss) continue;
       if (lease.renewAt <= soon) due.push(lease);
       renewAt = Math.min(renewAt, lease.renewAt);

@@ -12,8 +12,9 @@ const { StallWatch } = require('./stall_watch');
 /** @import { SessionState } from './session_state' */
 
 /**
- * The last two are final. `released` is any end that this process chose, and is not logged.
- * @typedef {'new' | 'held' | 'lost' | 'released'} State
+ * See docs/internals/client-protocol.md. Here a lease keeps the first of the last two that it
+ * reaches, and `released` is any end that this process chose.
+ * @typedef {'waiting' | 'held' | 'expiring' | 'lost' | 'released'} State
  */
 /**
  * What the keys of one member of a fleet share.
@@ -23,7 +24,7 @@ const { StallWatch } = require('./stall_watch');
 const EARLY = '; the lease had not expired, so the owner was deposed or superseded';
 
 class Lease {
-  #state = /** @type {State} */ ('new');
+  #state = /** @type {State} */ ('waiting');
   /** Null before the first poll. */
   #writer = /** @type {string | null} */ (null);
   #epoch = 0n; #lastIdx = 0n;
@@ -71,7 +72,7 @@ class Lease {
   get loss() {
     if (!this.#loss && now() >= this.#lostAt) {
       const reason = this.stallWatch.stalled ? 'the work stalled for longer than maxStall'
-        : this.#renewAt === Infinity ? 'the key was held for longer than maxHold'
+        : this.#state === 'expiring' ? 'the key was held for longer than maxHold'
           : 'the lease was not renewed in time and may expire';
       this.lose(new Refused(reason, { cause: this.#failure }));
     }
@@ -101,7 +102,7 @@ class Lease {
   }
 
   /**
-   * Sets who the database may take a new lease for. Without an epoch, that is only a candidate.
+   * Sets the writer of a campaign, and the epoch once that is claimed or granted.
    * @param {string | null} writer @param {bigint | string | null} [lastIdx]
    */
   identify(writer, epoch = 0n, lastIdx) {
@@ -110,7 +111,7 @@ class Lease {
 
   /** The key is granted, and its work begins. */
   hold(maxHold = Infinity, resumes = false) {
-    if (this.#state === 'new') this.#state = 'held';
+    if (this.#state === 'waiting') this.#state = 'held';
     [this.#heldUntil, this.#resumes] = [now() + maxHold, resumes];
     this.stallWatch.note();
   }
@@ -126,6 +127,11 @@ class Lease {
   reschedule(time, failure = this.#failure) {
     this.#renewAt = time;
     this.#failure = failure;
+  }
+
+  stopRenewing() {
+    if (this.#state === 'held') this.#state = 'expiring';
+    this.#renewAt = Infinity;
   }
 
   noteReleaseSent() { this.#releaseSent = true; }

@@ -1,8 +1,10 @@
 'use strict';
-// Appends to the log of an owner's key, and reads it.
+// Appends to the log of an owner's key, reads it, and trims it.
+const check = require('../arguments');
 const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
 const { ConnectionLost, FenceError, UnknownOutcome, inDoubt } = require('../errors');
+const { change } = require('./values');
 /** @import { Via } from './values' */
 
 class KeyLog {
@@ -93,6 +95,15 @@ class KeyLog {
     // The database stores a repeat only once.
     await lease.call(SQL.append, values).catch((next) => { throw this.#doubt(inDoubt(next)); });
     return this.last = this.#stored = idx;
+  }
+
+  /** @param {unknown} throughIdx */
+  async trim(throughIdx) {
+    const lease = this.#lease, idx = check.integer('throughIdx', throughIdx);
+    if (idx < 0n) throw new RangeError(`throughIdx must be at least 0, not ${idx}`);
+    const values = [...lease.me, idx];
+    const counts = await this.#owner.turn((via) => change(lease, via, SQL.trim, values));
+    return Math.max(...counts.map(Number));  // a repeat finds nothing if the first one was stored
   }
 
   /** Returns the error that has ended a transaction with appends. @param {unknown} error */

@@ -1,5 +1,5 @@
 'use strict';
-// An owner's named values, and the trim of its log.
+// An owner's named values.
 const check = require('../arguments');
 const { SQL } = require('../connection/statements');
 const { ConnectionLost, UnknownOutcome, inDoubt } = require('../errors');
@@ -30,15 +30,6 @@ function put(lease, name, value) {
   return async (via) => { await change(lease, via, SQL.put, values); };
 }
 
-/** @type {(lease: Lease, throughIdx: unknown) => Call} */
-function trim(lease, throughIdx) {
-  const idx = check.integer('throughIdx', throughIdx);
-  if (idx < 0n) throw new RangeError(`throughIdx must be at least 0, not ${idx}`);
-  // A repeat finds nothing to do if the first attempt was stored.
-  return async (via) =>
-    Math.max(...(await change(lease, via, SQL.trim, [...lease.me, idx])).map(Number));
-}
-
 /**
  * Gives the answer of each attempt. On PostgreSQL it is not in autocommit, where a call that is
  * stuck in the network could undo a later one. A stuck COMMIT cannot, because the later change
@@ -61,4 +52,4 @@ async function change(lease, via, sql, values) {
   return answers;
 }
 
-module.exports = { get, put, trim };
+module.exports = { change, get, put };

@@ -17,6 +17,17 @@ test('lead campaigns again after any error of work that has lost its key', async
   }), 2n);
 });
 
+test('terms that end at once are spaced', async () => {
+  const key = newKey(), starts = [];
+  await lead(connect, 'app', key, async (owner) => {
+    if (starts.push(performance.now()) === 3) return;
+    await ask(`SELECT fence.fence_depose('app', '${key}')`);
+    await owner.check();
+  });
+  // A timer can be a little early, and the work starts a little after its term.
+  assert.ok(starts[2] - starts[0] >= 400, `${starts}`);
+});
+
 test('lead takes a wait of its work that ran out for no outage', async (t) => {
   const { key } = await own(t);
   await assert.rejects(lead(connect, 'app', newKey(), () => own(t, { wait: 0 }, connect, key)),

@@ -135,10 +135,11 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
 
 def test_types(tmp_path):
     link_modules(tmp_path)
+    package = [path for path in sources.files(".js") if path.startswith("client/node/")]
     succeed(MODULES / ".bin/tsc", "--noEmit", "--checkJs", "--strict", "--target", "es2022",
             "--module", "node16", "--lib", "es2022", "--skipLibCheck", "--types", "node",
             "--typeRoots", MODULES / "@types", "--baseUrl", MODULES / "@types",
-            "client/node/index.js", HERE / "usage.ts", HERE / "written_for_0_5_0.ts",
+            *package, HERE / "usage.ts", HERE / "written_for_0_5_0.ts",
             shutil.copy(HERE / "postgres_js.mts", tmp_path))
 
 
