@@ -114,7 +114,7 @@ class Base:
     async def _enter(self) -> None:
         if self._wait is None:
             return self._ownership.require_key()
-        if self._lease.state is not State.NEW:
+        if self._lease.state is not State.WAITING:
             raise RuntimeError("an owner acquires only once; create a new one")
         session = self._ownership.session
         if session.closed:  # by a wait that ran out

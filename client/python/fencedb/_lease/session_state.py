@@ -1,4 +1,4 @@
-"""What the owners of a session share. _session.py offers it with and without asyncio."""
+"""What the leases of a session share. _session.py offers it with and without asyncio."""
 from __future__ import annotations
 
 import math

@@ -19,15 +19,15 @@ EARLY = "; the lease had not expired, so the owner was deposed or superseded"
 
 
 class State(Enum):
-    NEW = auto()
-    HELD = auto()
+    WAITING = auto()
+    HELD = auto()  # also while it is expiring, which `may_renew` tells
     LOST = auto()  # the database may still count this owner, so a release must follow
     RELEASED = auto()
     INHERITED = auto()  # a forked child's copy, which sends nothing
 
 
 class Settings(NamedTuple):
-    """What the leases of one session share."""
+    """What a lease must know of its session."""
 
     seconds: float
     label: str
@@ -46,7 +46,7 @@ class Lease:
 
     def __init__(self, namespace: str, key: str) -> None:
         self.name = namespace, key
-        self.state = State.NEW
+        self.state = State.WAITING
         self.me: tuple[Any, ...] = ()  # namespace, key, epoch and writer, once it is acquired
         self.holder: object = None  # the thread or task that acquired it
         self.renew_at = self.lost_at = self.held_until = math.inf
@@ -103,7 +103,7 @@ class Lease:
     def require(self) -> None:
         if loss := self.loss():
             raise loss.with_traceback(None)
-        if self.state is State.NEW:
+        if self.state is State.WAITING:
             raise RuntimeError("the key is not acquired yet; use the owner in a with statement")
 
     def note_refusal(self, code: str | None) -> None:
