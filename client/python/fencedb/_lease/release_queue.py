@@ -44,8 +44,8 @@ class ReleaseQueue:
         self.until = math.inf
 
     async def release(self, lease: Lease, at_once: bool) -> bool:
-        self.pending[message := Release(*lease.me)] = lease
-        return await self.submit(message, at_once)
+        self.pending[Release(*lease.me)] = lease
+        return await self.submit(Release(*lease.me), at_once)
 
     def is_releasing(self, lease: Lease) -> bool:
         return Release(*lease.me) in self.pending
