@@ -8,10 +8,8 @@ import variant
 from client.python.either import fencedb
 from commands import succeed
 from go_programs import go
+from timing_vectors import BATCH, FIXED, FORMULAS, LEASES, PAUSES
 
-VECTORS = json.loads((variant.TOP / "regress/conformance/vectors/timing.json").read_bytes())
-LEASES, FIXED, FORMULAS = VECTORS["leases"], VECTORS["fixed"], VECTORS["for_each_lease"]
-PAUSES = VECTORS["connect_pauses"]
 # A name, its argument if it is a function, and its value. The first pause follows one of 0.
 TIMERS = [*((name, None, ms) for name, ms in FIXED.items()),
           *(("connect_pause", *pair) for pair in zip([0, *PAUSES], PAUSES)),
@@ -65,5 +63,5 @@ def test_the_vectors(client, lacks, tmp_path):
     expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
     batch, *values = client(list(expected), tmp_path)
 
-    assert batch == VECTORS["renewal_batch"]
+    assert batch == BATCH
     assert dict(zip(expected, values)) == pytest.approx(expected)

@@ -3,7 +3,7 @@ import re
 
 import pytest
 import variant
-from client.test_timing import FIXED, FORMULAS, LEASES, PAUSES, VECTORS
+from timing_vectors import BATCH, FIXED, FORMULAS, LEASES, PAUSES
 
 pytestmark = pytest.mark.quick
 
@@ -38,5 +38,5 @@ def test_the_timers_are_those_of_the_vectors():
     text = " ".join(PAGE.split())
 
     assert timers == FIXED | {name: FORMULAS[name][LEASES.index(30000)] for name in FORMULAS}
-    assert f"at most {VECTORS['renewal_batch']:,} keys" in text
+    assert f"at most {BATCH:,} keys" in text
     assert re.search(rf"pauses for {PAUSES[0]} ms [^.]* up to {PAUSES[-1] / 1000:g} s", text)

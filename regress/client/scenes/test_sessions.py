@@ -4,8 +4,8 @@ import time
 import pytest
 from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for,
                                        minimal, plays, stage_on)
-from client.test_timing import VECTORS
 from program import wait_until
+from timing_vectors import BATCH
 
 
 @EVERYWHERE
@@ -38,18 +38,17 @@ def test_more_keys_than_a_batch_are_renewed_in_several(client, own, start):
     def largest_renewal():
         return max(line.count('"writer"') for line in own.log().splitlines())
 
-    batch = VECTORS["renewal_batch"]
     with stage_on(own, client, start) as stage:
         stage.database.rows(f"ALTER DATABASE {stage.address['dbname']} SET log_statement = 'all'")
         a = stage.actor(lease=18000)
-        assert a.ask(f"hold k {batch + 100}", 120) == "ok"
+        assert a.ask(f"hold k {BATCH + 100}", 120) == "ok"
 
         # Keys that are nearly due come along, so all are due together within two rounds.
-        wait_until(lambda: largest_renewal() >= batch)
+        wait_until(lambda: largest_renewal() >= BATCH)
         expiry = stage.one("SELECT max(now() + remaining_ms * interval '1 ms') FROM fence_leases")
         wait_until(lambda: stage.one("SELECT bool_and(now() + remaining_ms * interval '1 ms' > ?)"
                                      " FROM fence_leases", expiry))
-        assert (largest_renewal(), stage.leases(), a.losses()) == (batch, batch + 100, [])
+        assert (largest_renewal(), stage.leases(), a.losses()) == (BATCH, BATCH + 100, [])
 
 
 @ON_POSTGRESQL
