@@ -9,9 +9,9 @@ from ._errors import FenceError
 from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Base, Connection, Entry, as_bytes
 from ._runtime import Tasks
-from ._transaction import log, values
-from ._transaction.application import assert_on, finish_on, leave
-from ._transaction.own import Transaction
+from ._transaction import oplog, values
+from ._transaction.of_application import assert_on, finish_on, leave
+from ._transaction.of_owner import Transaction
 from ._transaction.owner_calls import Ownership
 
 
@@ -83,13 +83,13 @@ class AsyncOwner(Base, Generic[Connection]):
     async def append(self, payload: bytes | str) -> int:
         """`Owner.append` for asyncio."""
         async with self._turn.lock():
-            return await log.append(self._ownership, as_bytes(payload))
+            return await oplog.append(self._ownership, as_bytes(payload))
 
     async def read(self, from_idx: int = 0) -> AsyncIterator[Entry]:
         """`Owner.read` for asyncio."""
         while True:
             async with self._turn.lock():
-                page = await log.read_page(self._ownership, from_idx)
+                page = await oplog.read_page(self._ownership, from_idx)
             if not page:
                 return
             for row in page:
@@ -109,7 +109,7 @@ class AsyncOwner(Base, Generic[Connection]):
     async def trim(self, through_idx: int) -> int:
         """`Owner.trim` for asyncio."""
         async with self._turn.lock():
-            return await log.trim(self._ownership, through_idx)
+            return await oplog.trim(self._ownership, through_idx)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[Connection]:

@@ -22,7 +22,7 @@ from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg, owner_of
 from ._runtime import Result, Tasks, Threads, finish, never
 from ._signals import Interrupter, on_sigterm
 from ._timing import TERM_INTERVAL
-from ._transaction.application import leave
+from ._transaction.of_application import leave
 from ._transaction.owner_calls import Ownership
 
 AGAIN = object()  # the result of a term after which the leader campaigns again

@@ -17,9 +17,9 @@ from ._lease.session_state import SessionState
 from ._lease.states import State
 from ._logger import escape
 from ._runtime import Threads, Turn, finish
-from ._transaction import log, values
-from ._transaction.application import assert_on, finish_on, leave
-from ._transaction.own import Transaction, in_doubt
+from ._transaction import oplog, values
+from ._transaction.of_application import assert_on, finish_on, leave
+from ._transaction.of_owner import Transaction, in_doubt
 from ._transaction.owner_calls import Ownership
 from ._transaction.wrapped_pool import wrap
 
@@ -269,7 +269,7 @@ class Owner(Base, Generic[Connection]):
             own = getattr(session.pool.local, "connection", None)
             if (own is None or own.busy or own.db is None or lease.error or ownership.connection
                     or ownership.turns or now() >= session.renewal.due_at):
-                return finish(log.append(ownership, payload))
+                return finish(oplog.append(ownership, payload))
             # The usual case on SQLite, where the coroutines would add a sixth to the cost.
             idx = ownership.last + 1
             try:
@@ -294,7 +294,7 @@ class Owner(Base, Generic[Connection]):
         """
         while True:
             with self._turn:
-                page = finish(log.read_page(self._ownership, from_idx))
+                page = finish(oplog.read_page(self._ownership, from_idx))
             if not page:
                 return
             yield from map(Entry._make, page)
@@ -333,7 +333,7 @@ class Owner(Base, Generic[Connection]):
                 idx, even if no entry is left.
         """
         with self._turn:
-            return finish(log.trim(self._ownership, through_idx))
+            return finish(oplog.trim(self._ownership, through_idx))
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:

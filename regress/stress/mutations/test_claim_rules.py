@@ -30,7 +30,7 @@ RULES = {
         "trusted": (CLAIM_PY, "now() < lease.lost_at", "True", FROZEN),
         "once": (CLAIM_PY, "lease.claim_ticket.acquire(blocking=False)", "True", SECOND),
         "unreleased": (CLAIM_PY, "not lease.release_sent", "True", RELEASED),
-        "release in a transaction": ("_transaction/application.py", "lease.release_sent = True",
+        "release in a transaction": ("_transaction/of_application.py", "lease.release_sent = True",
                                      "pass", IN_PYTHON),
         "unrefused": (CLAIM_PY, "not lease.superseded", "True", IN_PYTHON),
         "leader or fleet": (CLAIM_PY, "= lease.standing", "= True", OTHER_KEYS)},

@@ -8,7 +8,7 @@ from .._connection import statements as sql
 from .._connection.transient_errors import is_contention
 from .._errors import Contended
 from .._runtime import never
-from .._transaction.own import run_alone
+from .._transaction.of_owner import run_alone
 from .._transaction.owner_calls import Ownership
 from .hash import shard_of
 from .shard import HeldShard

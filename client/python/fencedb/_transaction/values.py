@@ -6,7 +6,7 @@ from typing import Any
 from .._arguments import short_text
 from .._connection import statements as sql
 from .._errors import ConnectionLost, UnknownOutcome
-from .own import in_doubt, run_alone
+from .of_owner import in_doubt, run_alone
 from .owner_calls import Ownership
 
 PUT = sql.Sql("SELECT fenced_put(?, ?, ?, ?, ?, ?)")

@@ -17,7 +17,7 @@ from .._connection.transient_errors import is_disconnect
 from .._errors import ConnectionLost, FenceError
 from .._runtime import Turn, finish
 from .application_drivers import Joined
-from .own import IGNORED, in_doubt
+from .of_owner import IGNORED, in_doubt
 from .owner_calls import Ownership
 
 METHODS = "commit", "rollback", "transaction", "pipeline", "close"

@@ -5,7 +5,7 @@ from .._arguments import integer
 from .._connection import statements as sql
 from .._errors import ConnectionLost, FenceError
 from .._logger import describe
-from .own import in_doubt
+from .of_owner import in_doubt
 from .owner_calls import Ownership
 from .values import change
 

@@ -16,7 +16,7 @@ from .._lease.session_state import left_open
 from .._lease.states import State
 from .application_drivers import Joined, join_transaction
 from .job_steps import JobSteps
-from .own import doubted, in_doubt
+from .of_owner import doubted, in_doubt
 from .owner_calls import Ownership
 
 OUTDATED = ("the SQLite file is locked, or has changed since this transaction first read it;"
