@@ -6,7 +6,7 @@ const { isTransient } = require('../connection/transient_errors');
 const { ConnectionLost, Contended, Refused } = require('../errors');
 const { refuseNesting } = require('../lease/scope');
 const { Lease } = require('../lease/states');
-const { Transaction } = require('../transaction/own');
+const { Transaction } = require('../transaction/of_owner');
 
 class OpenedKey extends Lease {
   #shard; #forget;

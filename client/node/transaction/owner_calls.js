@@ -5,8 +5,8 @@ const { Queue } = require('../connection/queue');
 const { ConnectionLost } = require('../errors');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
 const { notDone } = require('./job_steps');
-const { KeyLog } = require('./log');
-const { Transaction } = require('./own');
+const { KeyLog } = require('./oplog');
+const { Transaction } = require('./of_owner');
 /** @import { Lease } from '../lease/states' */
 
 const LEFT_OPEN = 1000;  // how long a transaction may outlast the work of a scheduled job
@@ -19,7 +19,7 @@ class OwnerCalls {
   /** How many transactions are running or waiting for their turn. */
   #pending = 0;
 
-  /** @param {import('./application').Transactions} transactions */
+  /** @param {import('./of_application').Transactions} transactions */
   constructor(transactions) {
     this.transactions = transactions;
     this.lease = transactions.lease;

@@ -3,7 +3,7 @@
 const check = require('../arguments');
 const { SQL } = require('../connection/statements');
 const { ConnectionLost, UnknownOutcome, inDoubt } = require('../errors');
-const { Transaction } = require('./own');
+const { Transaction } = require('./of_owner');
 /** @import { Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
 

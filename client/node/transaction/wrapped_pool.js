@@ -2,10 +2,10 @@
 // A view of a pg.Pool in which every transaction asserts a key.
 const { Connection } = require('../connection/connection');
 const { ConnectionLost } = require('../errors');
-const { WRAPPED } = require('./application');
+const { WRAPPED } = require('./of_application');
 const { unlessAborted } = require('../clock');
-const { Transaction } = require('./own');
-/** @import { Transactions } from './application' */
+const { Transaction } = require('./of_owner');
+/** @import { Transactions } from './of_application' */
 
 /** A query's text without its leading comments. @type {(words: any[]) => string} */
 const textOf = ([query]) => String(query?.text ?? query).replace(/^(\s|--.*|\/\*[^]*?\*\/)+/, '');

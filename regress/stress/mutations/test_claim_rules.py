@@ -41,7 +41,7 @@ RULES = {
                         ";", IN_NODE),
         "once": ("lease/failover_claim.js", "!claimSent.has(lease)", "true", SECOND),
         "unreleased": ("lease/failover_claim.js", "!lease.releaseSent", "true", RELEASED),
-        "release in a transaction": ("transaction/application.js", "lease.noteReleaseSent();", "",
+        "release in a transaction": ("transaction/of_application.js", "lease.noteReleaseSent();", "",
                                      IN_NODE),
         "unrefused": ("lease/failover_claim.js", "!lease.superseded", "true", IN_NODE),
         "refusal after the loss": ("lease/states.js", "this.#superseded ||=",

@@ -7,7 +7,7 @@ const { SQL, asQuery } = require('../connection/statements');
 const { ConnectionLost, FenceError, inDoubt } = require('../errors');
 const { transacting } = require('../lease/scope');
 const { commitDeadline } = require('../timing');
-const { Transactions } = require('./application');
+const { Transactions } = require('./of_application');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Sql } from '../connection/statements' */
 
