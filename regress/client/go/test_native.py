@@ -116,8 +116,9 @@ def test_a_program_that_has_fence_through_a_library(tmp_path):
     shutil.copytree(variant.TOP / "client/go", tmp_path / "fence/client/go")
     in_library = module("library", 'package library; import "fencedb"; var F = fencedb.SQLEdition')
     go(*in_library, *add_fence)
-    in_program = module(
-        "program", 'package main; import "example.com/library"; func main() { print(library.F()) }')
+    # Go's own print stops where a signal interrupts its write to a full pipe.
+    in_program = module("program", 'package main; import ("example.com/library"; "fmt");'
+                        " func main() { fmt.Print(library.F()) }")
     go(*in_program, "mod", "edit", "-require=example.com/library@v0.0.0",
        "-replace=example.com/library=../library")
     error = 'malformed module path "fencedb"'
