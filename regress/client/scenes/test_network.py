@@ -58,7 +58,7 @@ def test_an_owner_keeps_its_key_when_a_full_pgxpool_falls_silent(stage, monkeypa
 def test_a_transaction_that_begins_on_a_silent_connection_frees_its_place(stage, monkeypatch):
     monkeypatch.setenv("MOST_CONNECTIONS", "2")
     port, proxy = stage.proxy()
-    a = stage.actor(lease=60000, port=port)
+    a = stage.actor(lease=30000, port=port)  # with less, the renewals would notice first
     assert a.ask("acquire k 0") == "1"
     proxy("silence")
     assert "ok" in (a.ask("write k x") for _ in range(2))
