@@ -1,7 +1,6 @@
 'use strict';
 // Checks of the public calls' arguments.
 const { inspect } = require('node:util');
-const { SetupError } = require('./errors');
 /** @import { JoinOptions, LeadOptions, OnceOptions } from './index' */
 
 const DAY = 86_400_000;
@@ -11,10 +10,6 @@ const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY };
 const PART = /(\d+(?:\.\d*)?)(ms|s|m|h|d)/g;
 const DURATION = new RegExp(`^(0|(${PART.source})+)$`);
 const FORMS = "milliseconds, as a number or as text such as '30s' or '1h30m'";
-
-/** @type {(value: unknown) => boolean} */
-const isInteger = (value) => Number.isSafeInteger(value)
-  || typeof value === 'bigint' && BigInt.asIntN(64, value) === value;
 
 /** @type {(name: string, value: unknown) => string} */
 function text(name, value) {
@@ -63,7 +58,8 @@ function shards(value, most = 4096) {
 /** @type {(name: string, value: any) => bigint} */
 function integer(name, value) {
   if (name === 'tick' && value instanceof Date) value = Math.floor(value.getTime() / 1000);
-  if (isInteger(value)) return BigInt(value);
+  if (Number.isSafeInteger(value)) return BigInt(value);
+  if (typeof value === 'bigint' && BigInt.asIntN(64, value) === value) return value;
   throw new TypeError(`${name} must be an integer${name === 'tick' ? ' or a valid Date' : ''},`
     + ` not ${inspect(value)}`);
 }
@@ -138,17 +134,6 @@ function options(given = {}, ...allowed) {
     .map((name) => [name, OPTIONS[name](name, given[name]) ?? given[name]]));
 }
 
-/** Refuses a connection to a supported engine through another driver. @param {any} db */
-function driver(db) {
-  const other = typeof db?.execProtocol === 'function' ? 'PGlite'
-    : typeof db?.loadExtension === 'function' && typeof db.pragma !== 'function'
-      && 'another SQLite driver, such as node:sqlite or bun:sqlite';
-  if (other) {
-    throw new SetupError('fencedb supports the drivers pg and better-sqlite3, but connect returned'
-      + ` a database of ${other}; use one of those two, or call Fence's SQL functions yourself`);
-  }
-}
-
 /**
  * Splits the last arguments of a call, `[options], [work]`.
  * @type {(rest: any[], needsWork?: boolean) => [unknown, (owner: any) => any]}
@@ -163,6 +148,5 @@ function optionsAndWork([first, second], needsWork = false) {
 }
 
 module.exports = {
-  SESSION, driver, integer, key, names, notGenerator, options, optionsAndWork, shards, shortText,
-  timeout,
+  SESSION, integer, key, names, notGenerator, options, optionsAndWork, shards, shortText, timeout,
 };

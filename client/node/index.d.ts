@@ -401,8 +401,7 @@ export class Owner<Db = any> {
    * @throws {SetupError} if Fence is missing or too old.
    * @throws {ConnectionLost} if the login is refused, or the wait ends during an outage.
    */
-  static acquire<Db extends Connection>(
-    connect: Connect<Db>, namespace: string, key: Key,
+  static acquire<Db extends Connection>(connect: Connect<Db>, namespace: string, key: Key,
     options?: Options<Duration>): Promise<Owner<Db>>;
 
   /**

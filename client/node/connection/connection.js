@@ -1,8 +1,9 @@
 'use strict';
 // One connection that is opened on demand, and opened again after it broke. Its engine is known
-// only once `connect` has returned. postgresql.js and sqlite.js have the two kinds.
-const check = require('../arguments');
-const { ConnectionLost, FenceError, driverError, refusalIn } = require('../errors');
+// only once `connect` has returned. postgresql.js and sqlite.js have the two kinds. `call` has the
+// rule that each call of the client commits by itself, at READ COMMITTED.
+const { ConnectionLost, FenceError, SetupError, driverError, refusalIn } = require('../errors');
+const { cancel } = require('./cancel_statement');
 const { Deadline } = require('./deadline');
 const { Dialer } = require('./dial');
 const { Postgresql } = require('./postgresql');
@@ -24,9 +25,20 @@ const FORMS = 'a new pg.Client or better-sqlite3 Database each time, or pool.con
 /** The connections in use. Sharing one would mix transactions. */
 const taken = new WeakSet();
 
-/** @param {Engine} engine */
+/** @param {Engine | null} engine */
 function discard(engine) {
-  if (engine.discard()) taken.delete(engine.db);
+  if (engine?.discard()) taken.delete(engine.db);
+}
+
+/** Refuses a connection to a supported engine through another driver. @param {any} db */
+function refuseOtherDriver(db) {
+  const other = typeof db?.execProtocol === 'function' ? 'PGlite'
+    : typeof db?.loadExtension === 'function' && typeof db.pragma !== 'function'
+      && 'another SQLite driver, such as node:sqlite or bun:sqlite';
+  if (other) {
+    throw new SetupError('fencedb supports the drivers pg and better-sqlite3, but connect returned'
+      + ` a database of ${other}; use one of those two, or call Fence's SQL functions yourself`);
+  }
 }
 
 class Connection {
@@ -105,7 +117,7 @@ class Connection {
 
   /** @param {any} db */
   async #adopt(db) {
-    check.driver(db);
+    refuseOtherDriver(db);
     this.sqlite = Sqlite.accepts(db);
     if (!this.sqlite && !Postgresql.accepts(db) || taken.has(db)) {
       throw new TypeError(`connect must return ${FORMS},`
@@ -146,13 +158,8 @@ class Connection {
    * Runs and commits a statement at READ COMMITTED. The caller has the queue's turn.
    * @param {Sql} sql @param {unknown[]} values @param {Limits} [limits]
    */
-  call(sql, values, limits) {
-    return this.ready ? this.run(sql, values, limits) : this.#callSlowly(sql, values, limits);
-  }
-
-  /** @param {Sql} sql @param {unknown[]} values @param {Limits} [limits] */
-  async #callSlowly(sql, values, limits) {
-    await this.prepare(limits);
+  async call(sql, values, limits) {
+    if (!this.ready) await this.prepare(limits);
     if (this.#readCommitted) return this.run(sql, values, limits);
     await this.run(SQL.beginReadCommitted, [], limits);
     const result = await this.run(sql, values, limits).catch(async (error) => {
@@ -206,25 +213,23 @@ class Connection {
     engine.db.release();
   }
 
-  close(message = 'it was closed') {
-    const engine = this.#engine;
-    this.#detach(message);
-    if (engine) discard(engine);
-  }
+  close(message = 'it was closed') { discard(this.#detach(message)); }
 
   /** Like `close`, but a running statement is cancelled first, in the background. */
   interrupt() {
-    const engine = this.#engine, cancelled = engine?.cancel();
-    if (!engine || !cancelled) return this.close();
-    this.#detach('it was closed');
+    const cancelled = cancel(this.db);
+    if (!cancelled) return this.close();
+    const engine = this.#detach('it was closed');
     return cancelled.then(() => discard(engine));
   }
 
-  /** @param {string} message */
+  /** Ends its wait, and returns the engine that it had. @param {string} message */
   #detach(message) {
-    this.#engine?.detach();
+    const engine = this.#engine;
+    engine?.detach();
     this.#engine = null;
     this.timer.fail(lost({ message }));
+    return engine;
   }
 
   /** Closes for good. */

@@ -1,13 +1,10 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
 const { SetupError, Unconfirmed, quoted, refusalIn } = require('../errors');
-const { cancel } = require('./cancel_statement');
 const { SQL } = require('./statements');
 const { isFatal, lost } = require('./transient_errors');
 /** @import { Connection, Limits } from './connection' */
 /** @import { Sql } from './statements' */
-
-/** @typedef {{text: string, values: unknown[]}} Statement its values are sent as text */
 
 // Results are read as text and skip the application's type parsers, which could round an epoch.
 const types = { getTypeParser: () => String };
@@ -45,21 +42,12 @@ class Pair {
   #result = { rows: this.#rows, command: '' };
 
   /**
-   * pg-native has no `connection`, and pipeline mode refuses submittables. Before pg 8.2, each
-   * message overwrites the buffer of the last one in `writer`, even if that is not sent yet.
-   * @param {any} db
-   */
-  static suits({ connection, pipeline }) {
-    return Boolean(connection?.parse) && !connection.writer && !pipeline;
-  }
-
-  /**
-   * @param {Statement} first @param {Statement} second
+   * @param {{text: string, values: unknown[]}[]} statements whose values are sent as text
    * @param {() => boolean} proceeds whether to send the second, once earlier queries have ended
    */
-  constructor(first, second, proceeds) {
-    this.text = `${first.text}; ${second.text}`;  // for tracers
-    this.#statements = [first, second];
+  constructor(statements, proceeds) {
+    this.text = statements.map(({ text }) => text).join('; ');  // for tracers
+    this.#statements = statements;
     this.#proceeds = proceeds;
   }
 
@@ -122,7 +110,14 @@ class Postgresql {
     return (this.db.connection ? this.#status : this.db.getTransactionStatus?.()) !== 'I';
   }
 
-  get canPair() { return Pair.suits(this.db); }
+  /**
+   * pg-native has no `connection`, and pipeline mode refuses submittables. Before pg 8.2, each
+   * message overwrites the buffer of the last one in `writer`, even if that is not sent yet.
+   */
+  get canPair() {
+    const { connection, pipeline } = this.db;
+    return Boolean(connection?.parse) && !connection.writer && !pipeline;
+  }
 
   async attach() {
     const { db } = this;
@@ -161,7 +156,7 @@ class Postgresql {
    * @param {Sql} begin @param {Sql} sql @param {unknown[]} values @param {Limits} limits
    */
   beginWith(begin, sql, values, limits) {
-    const pair = new Pair({ text: begin.pg, values: [] }, { text: sql.pg, values }, () => true);
+    const pair = new Pair([{ text: begin.pg, values: [] }, { text: sql.pg, values }], () => true);
     return this.#send(pair, sql, values, limits);
   }
 
@@ -172,7 +167,7 @@ class Postgresql {
    * @param {() => boolean} commits
    */
   commitAfter(sql, values, limits, commits) {
-    const pair = new Pair({ text: sql.pg, values }, { text: SQL.commit.pg, values: [] },
+    const pair = new Pair([{ text: sql.pg, values }, { text: SQL.commit.pg, values: [] }],
       () => this.#status === 'T' && commits());
     return this.#send(pair, sql, values, limits);
   }
@@ -217,8 +212,6 @@ class Postgresql {
     delete error.where;  // it can quote the parameters
     return refusalIn(error) ?? error;
   }
-
-  cancel() { return cancel(this.db); }
 
   detach() {
     for (const [source, event, listener] of this.#listeners) source?.off(event, listener);

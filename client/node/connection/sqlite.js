@@ -88,9 +88,6 @@ class Sqlite {
     return statement.reader ? { rows: statement.all(values) } : statement.run();
   }
 
-  /** Statements run on the event loop, so none is under way. @returns {undefined} */
-  cancel() {}
-
   /** It has no listeners to remove. */
   detach() {}
 

@@ -3,7 +3,6 @@
 const { Queue } = require('../connection/queue');
 const { SQL } = require('../connection/statements');
 /** @import { Lease } from '../lease/states' */
-/** @import { Roster } from './roster' */
 
 const CONNECTIONS = 2;
 const LONG_WAIT = 5000;
@@ -17,7 +16,7 @@ class ConnectionLimit {
   /** A long wait has been logged, and the line has not emptied since. */
   #reported = false;
 
-  /** @param {Roster} roster @param {AbortSignal} leaving */
+  /** @param {import('./roster').Roster} roster @param {AbortSignal} leaving */
   constructor(roster, leaving) {
     this.#roster = roster;
     this.leaving = leaving;

@@ -1,10 +1,7 @@
 'use strict';
 // Counts the work and admissions of one shard, waits for them when it stops, and then releases it.
-const { setMaxListeners } = require('node:events');
+const { once, setMaxListeners } = require('node:events');
 const { pause } = require('../clock');
-
-/** @type {(signal: AbortSignal) => Promise<unknown>} */
-const aborted = (signal) => new Promise((resolve) => signal.addEventListener('abort', resolve));
 
 class Drain {
   #shard;
@@ -22,7 +19,7 @@ class Drain {
     setMaxListeners(0, this.stopping);
     signal.addEventListener('abort', () => this.stop(signal.reason));
     this.#shard = new Shard(this, roster.shards);
-    const drained = aborted(this.stopping).then(async () => {
+    const drained = once(this.stopping, 'abort').then(async () => {
       // A stalled shard is lost with a quarter of its lease left, and is to be taken again within
       // that time, which includes a poll.
       if (stallWatch.stalled && lease.state === 'lost') drain = Math.min(drain, session.lease / 8);
@@ -31,7 +28,7 @@ class Drain {
       session.logger.warn('drain-expired', `gave up the shard with ${lease}, whose work or`
         + ` admissions did not end within its drain of ${drain} ms`, { subject: lease });
     });
-    this.released = Promise.race([drained, aborted(signal)])
+    this.released = Promise.race([drained, once(signal, 'abort')])
       .then(() => session.releases.release(lease));
     /** The work of a lost shard may still run, so only after this can it be taken again. */
     this.ended = this.released.then(() => drained);

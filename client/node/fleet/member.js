@@ -135,10 +135,13 @@ class Member {
     }
     this.#warming = null;
     this.#resign();
+    // There are few slots, because expired keys are never purged.
+    const slots = new Set(Array.from({ length: 2 * members.length + 16 },
+      (_, slot) => `member/${roster.shards}/${slot}`));
+    for (const { key } of members) slots.delete(key);
     // Its former key may be free by now, although the poll has listed it.
-    const former = new Set(this.#slot ? [this.#slot] : []);
-    const slots = new Set([...former, ...roster.freeSlots(members)]);
-    await this.balance.campaign([...slots], former, 1, (lease) => {
+    if (this.#slot) slots.add(this.#slot);
+    await this.balance.campaign([...slots], new Set([this.#slot]), 1, (lease) => {
       [this.#lease, this.#slot] = [lease, lease.key];
       this.#session.leases.set(lease, () => this.#resigned);
     });

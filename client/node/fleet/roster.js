@@ -61,13 +61,8 @@ class Roster {
 
   /** The keys of the shards that have no owner. @param {AbortSignal} signal */
   async freeShards(signal) {
-    const taken = await this.#read(SQL.takenShards, [this.namespace], signal);
-    return free('', this.shards, taken.map(([key]) => key));
-  }
-
-  /** Few, because expired keys are never purged. @param {Entry[]} members */
-  freeSlots(members) {
-    return free(`member/${this.shards}/`, 2 * members.length + 16, members.map(({ key }) => key));
+    const taken = new Set((await this.#read(SQL.takenShards, [this.namespace], signal)).flat());
+    return Array.from({ length: this.shards }, (_, at) => `${at}`).filter((key) => !taken.has(key));
   }
 
   /** The label of the shard's owner. @param {number} shard @returns {Promise<string | null>} */
@@ -77,13 +72,6 @@ class Roster {
     this.#ofThisSize(rows);
     return rows.find(([key]) => key === `${shard}`)?.[1] ?? null;
   }
-}
-
-/** @type {(prefix: string, count: number, taken: string[]) => string[]} */
-function free(prefix, count, taken) {
-  const keys = new Set(Array.from({ length: count }, (_, number) => prefix + number));
-  for (const key of taken) keys.delete(key);
-  return [...keys];
 }
 
 module.exports = { Roster };

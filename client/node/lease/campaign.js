@@ -9,7 +9,6 @@ const { ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFo
 const { renewalInterval } = require('../timing');
 const { releaseOrResign, releasedInside } = require('./release_queue');
 const { scopes } = require('./scope');
-/** @import { Sql } from '../connection/statements' */
 /** @import { Job } from './job' */
 /** @import { Lease } from './states' */
 
@@ -124,7 +123,7 @@ class Campaign {
     return job?.poll({ ask: this.#ask, campaign, waited: Math.floor(now() - began) }) ?? campaign();
   }
 
-  /** @type {(sql: Sql, values: unknown[]) => Promise<any>} */
+  /** @type {(sql: import('../connection/statements').Sql, values: unknown[]) => Promise<any>} */
   #ask = async (sql, values) => {
     const session = this.#session, { calls } = session, lease = this.#lease;
     // A won campaign is never repeated, because after a loss that would take the key anew.

@@ -2,9 +2,9 @@
 // fence_once, fence_step and fence_finish in plain statements, for Fence 0.2 and 0.3. They know no
 // interval, and on PostgreSQL no savepoints.
 const { randomUUID } = require('node:crypto');
-const { FenceError } = require('../errors');
-const { asQuery, onPrimary, portable } = require('../connection/statements');
 const { after } = require('../clock');
+const { asQuery, onPrimary, portable } = require('../connection/statements');
+const { FenceError } = require('../errors');
 /** @import { Calls, Job } from './job' */
 /** @import { Query } from '../connection/statements' */
 

@@ -1,11 +1,10 @@
 'use strict';
 // Notices a leader's work that goes on after the loss of its key, so that the process can restart.
 const { now, pause } = require('../clock');
-/** @import { Lease } from './states' */
 
 /**
  * Settles like the term, but with `maxStall` throws the loss if the work does not end after it.
- * @type {<T>(lease: Lease, term: Promise<T>) => Promise<T>}
+ * @type {<T>(lease: import('./states').Lease, term: Promise<T>) => Promise<T>}
  */
 async function unlessStuck(lease, term) {
   const { session, stallWatch } = lease, { maxStall = Infinity } = session;

@@ -102,7 +102,7 @@ function queryOn(lease, db) {
 
 /** The transactions of one owner's work, which decide where its key is released. */
 class Transactions {
-  /** The open transactions that the client has begun. @type {Set<import('./of_owner').Transaction>} */
+  /** The open ones that the client has begun. @type {Set<import('./of_owner').Transaction>} */
   own = new Set();
   /** The application's. `xid` is undefined on SQLite. @type {{query: Query, xid?: string}[]} */
   #asserted = [];

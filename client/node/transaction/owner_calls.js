@@ -5,16 +5,15 @@ const { Queue } = require('../connection/queue');
 const { ConnectionLost } = require('../errors');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
 const { notDone } = require('./job_steps');
-const { KeyLog } = require('./oplog');
 const { Transaction } = require('./of_owner');
-/** @import { Lease } from '../lease/states' */
+const { KeyLog } = require('./oplog');
 
 const LEFT_OPEN = 1000;  // how long a transaction may outlast the work of a scheduled job
 
 class OwnerCalls {
   // A transaction holds this queue, and the calls from inside its callback share its own.
   queue = new Queue();
-  /** @type {{transaction: Transaction, lease: Lease, queue: Queue} | null} */
+  /** @type {import('../lease/scope').Scope & {transaction: Transaction, queue: Queue} | null} */
   #scope = null;
   /** How many transactions are running or waiting for their turn. */
   #pending = 0;
@@ -29,7 +28,7 @@ class OwnerCalls {
   /** This owner's transaction, if the caller is inside its callback. */
   get inner() { return this.#scope && scopes().includes(this.#scope) ? this.#scope : null; }
 
-  /** @type {<T>(work: (via: Lease | Transaction) => Promise<T>) => Promise<T>} */
+  /** @type {<T>(work: (via: import('./values').Via) => Promise<T>) => Promise<T>} */
   turn(work) {
     const { queue, transaction } = this.inner ?? { queue: this.queue, transaction: null };
     if (queue.idle) return queue.run(() => work(transaction ?? this.lease));

@@ -1,9 +1,9 @@
 'use strict';
 // A view of a pg.Pool in which every transaction asserts a key.
+const { unlessAborted } = require('../clock');
 const { Connection } = require('../connection/connection');
 const { ConnectionLost } = require('../errors');
 const { WRAPPED } = require('./of_application');
-const { unlessAborted } = require('../clock');
 const { Transaction } = require('./of_owner');
 /** @import { Transactions } from './of_application' */
 
