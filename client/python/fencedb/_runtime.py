@@ -19,6 +19,7 @@ from typing import Any, AsyncIterator, Callable, Coroutine, TypeVar, Union
 
 Result = TypeVar("Result")
 Work = Callable[[], Coroutine[Any, Any, None]]
+GiveUp = Callable[[], object]  # ends a wait before its deadline, unless it is `never`
 
 
 def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:

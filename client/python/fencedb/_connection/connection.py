@@ -5,8 +5,7 @@ import sys
 from contextlib import nullcontext
 from typing import Any, ContextManager, Sequence
 
-from .._runtime import never
-from .deadline import GiveUp
+from .._runtime import GiveUp, never
 from .statements import Sql
 
 ENDED = "the transaction has already ended; do not commit it, roll it back or ignore its errors"

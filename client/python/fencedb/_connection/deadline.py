@@ -1,12 +1,10 @@
 """Ends a statement's wait for PostgreSQL at its deadline. _timing.py has the lengths."""
 import socket
-from typing import Any, Callable
+from typing import Any
 
 from .._clock import now
 from .._errors import ConnectionLost
-from .._runtime import Runtime
-
-GiveUp = Callable[[], object]  # ends a wait before its deadline
+from .._runtime import GiveUp, Runtime
 
 
 async def await_reply(runtime: Runtime, pgconn: Any, sock: socket.socket, limit: float,

@@ -6,10 +6,9 @@ from typing import Any, Callable
 
 from .._clock import now
 from .._errors import ConnectionLost
-from .._runtime import Runtime, Threads, never, wake
+from .._runtime import GiveUp, Runtime, Threads, never, wake
 from .._timing import LONGEST_CONNECT_PAUSE, connect_pause
 from .connection import Connection, is_a
-from .deadline import GiveUp
 from .postgresql import discard
 from .transient_errors import is_disconnect
 

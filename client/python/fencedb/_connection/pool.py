@@ -8,9 +8,8 @@ from typing import Any, Awaitable, Callable, Sequence
 
 from .._clock import now
 from .._errors import ConnectionLost, Locked
-from .._runtime import Result, Runtime, never
+from .._runtime import GiveUp, Result, Runtime, never
 from .connection import Connection, first
-from .deadline import GiveUp
 from .dial import Dialer
 from .outage import Outage
 from .postgresql import PostgresConnection

@@ -8,10 +8,10 @@ from typing import Any, Sequence
 
 from .._errors import ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed
 from .._logger import escape, warn_once
-from .._runtime import Runtime, never
+from .._runtime import GiveUp, Runtime, never
 from . import statements as sql
 from .connection import ENDED, Connection
-from .deadline import GiveUp, await_reply
+from .deadline import await_reply
 from .transient_errors import is_disconnect, refusal_in, sqlstate
 
 INSTALL = "install the server package postgresql-MAJOR-fence"

@@ -7,10 +7,9 @@ from typing import Any, Iterator, Sequence
 
 from .._errors import SetupError
 from .._extension import load
-from .._runtime import never
+from .._runtime import GiveUp, never
 from . import statements as sql
 from .connection import Connection
-from .deadline import GiveUp
 from .transient_errors import refusal_in
 
 unlockable: set[str] = set()  # files on which this process has inherited a connection in use

@@ -6,12 +6,11 @@ from typing import Any
 
 from .._arguments import Key, shard_count, text
 from .._connection import statements as sql
-from .._connection.deadline import GiveUp
 from .._connection.pool import Pool, twice
 from .._errors import SetupError
 from .._lease.session_state import SessionState
 from .._logger import escape
-from .._runtime import never
+from .._runtime import GiveUp, never
 from .hash import shard_of
 
 MEMBER = re.compile("member/([1-9][0-9]*)/(0|[1-9][0-9]*)")

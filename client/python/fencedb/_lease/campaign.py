@@ -12,13 +12,12 @@ from .._arguments import Duration, Key, key_text, seconds, text
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection, first
-from .._connection.deadline import GiveUp
 from .._connection.pool import twice
 from .._connection.transient_errors import is_contention, is_locked, is_misconfigured, is_transient
 from .._errors import (ConnectionLost, Contended, Locked, Refused, SetupError, Unconfirmed,
                        UnknownOutcome)
 from .._logger import LONG_WAIT, describe, escape, warn
-from .._runtime import never
+from .._runtime import GiveUp, never
 from .._timing import renewal_interval
 from .job import Answer, Calls, Job
 from .older_jobs import OlderCalls

@@ -9,10 +9,9 @@ from typing import Any, Callable
 
 from .._arguments import Duration, label_text, lease_seconds, stall_seconds
 from .._clock import now
-from .._connection.deadline import GiveUp
 from .._connection.pool import Pool
 from .._errors import ReadOnly, SetupError
-from .._runtime import Runtime, never, wake
+from .._runtime import GiveUp, Runtime, never, wake
 from .._timing import call_deadline
 from .renewal import Renewal
 from .stall_watch import StallWatch
