@@ -109,3 +109,7 @@ WAITS_FOR = Read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 
                  " WHERE namespace = ? AND key = ? AND state = 'current'"
                  " ORDER BY cardinality(blockers) DESC, since LIMIT 1")
 STATUS = Read("SELECT txid_status(?)")
+# Ends the statement of a transaction whose connection was cut, and so frees its locks.
+# Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
+CANCEL = Read("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
+              " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")

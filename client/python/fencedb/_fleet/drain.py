@@ -72,7 +72,7 @@ class Drain:
             if drained and member.held.pop(shard.number, None) is shard:
                 self.end_work(shard)
         self.overdue = [one for one in self.overdue + member.turns.take_back() if one.connection]
-        self.session.releases.start()  # their cuts have queued a Cancel each
+        self.session.releases.start()  # their cuts have queued a CANCEL each
 
     def handle_stall(self, shard: HeldShard) -> None:
         """The quotas give the shard back to this member, so one that cannot serve it must leave."""

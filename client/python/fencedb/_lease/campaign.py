@@ -21,7 +21,7 @@ from .._runtime import GiveUp, never
 from .._timing import renewal_interval
 from .job import Answer, Calls, Job
 from .older_jobs import OlderCalls
-from .release_queue import Message, Release, Resignation
+from .release_queue import Message, release_of
 from .session_state import SessionState, all_sessions, left_open
 from .states import Lease
 
@@ -75,7 +75,7 @@ async def claim(candidate: Candidate, epoch: int, writer: str | UUID | None) -> 
         await candidate.begin(epoch, me[3], last, sent=-math.inf)
     except BaseException as error:
         if isinstance(error, ConnectionLost) or not isinstance(error, Exception) or session.closed:
-            await session.releases.submit(Release(*me))
+            await session.releases.submit(release_of(me))
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
 
 
@@ -202,7 +202,7 @@ class Campaign:
     async def ask(self, connection: Connection, query: sql.Sql, *values: object) -> Any:
         entry = self.entry
         if query.writes and connection.has_line:
-            self.entry = Resignation(*self.who)
+            self.entry = Message(self.name, sql.RESIGN, self.who)
         try:
             return first(await self.pool.run(connection, query, values, 0, self.give_up))
         except Exception as error:
@@ -219,8 +219,8 @@ class Campaign:
 
     def noted(self, answer: Answer) -> Answer:
         if answer["owned"]:  # without a line, only the epoch can give the key up
-            self.entry = Release(*self.name, int(answer["epoch"]),
-                                 answer.get("writer", self.who[2]))
+            self.entry = release_of((*self.name, int(answer["epoch"]),
+                                     answer.get("writer", self.who[2])))
         return answer
 
     async def once(self, connection: Connection, job: Job) -> Answer:
@@ -251,7 +251,7 @@ class Campaign:
         """Keeps this process from waiting for a lease of its own that it meant to end."""
         releases = self.session.releases
         for message in list(releases.pending):
-            if (message.namespace, message.key) == self.name:
+            if message.name == self.name:
                 with suppress(Exception):
                     await releases.send(message)
         if not (left := left_open.get(where := (self.pool.place, *self.name))):
@@ -265,7 +265,7 @@ class Campaign:
                 return
         if status == "in progress" and self.endless and holder == self.session.runtime.me():
             raise await self.contended("the caller's open transaction holds it until it ends")
-        if status == "committed" or status == "aborted" and await releases.submit(Release(*me)):
+        if status == "committed" or status == "aborted" and await releases.submit(release_of(me)):
             left_open.pop(where, None)
 
     async def contended(self, obstacle: str) -> Contended:

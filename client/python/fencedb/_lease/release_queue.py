@@ -2,11 +2,10 @@
 from __future__ import annotations
 
 import math
-from typing import Callable, NamedTuple, Union
+from typing import Any, Callable, NamedTuple
 
 from .._clock import now
 from .._connection import statements as sql
-from .._connection.cancel_statement import CANCEL, Cancel
 from .._connection.pool import Pool, twice
 from .._connection.transient_errors import is_contention, is_misconfigured
 from .._errors import ConnectionLost, Locked
@@ -17,22 +16,16 @@ from .failover_claim import end_failover_wait
 from .states import Lease
 
 
-class Release(NamedTuple):
-    namespace: str
-    key: str
-    epoch: int
-    writer: str
+class Message(NamedTuple):
+    """A RELEASE, a CANCEL, or a RESIGN, which ends a campaign whether or not it has won the key."""
+
+    name: tuple[str, str]
+    query: sql.Sql
+    values: tuple[Any, ...]
 
 
-class Resignation(NamedTuple):
-    """Ends a campaign, whether or not it has won the key."""
-
-    namespace: str
-    key: str
-    writer: str
-
-
-Message = Union[Release, Resignation, Cancel]
+def release_of(me: tuple[Any, ...]) -> Message:
+    return Message(me[:2], sql.RELEASE, me)
 
 
 class ReleaseQueue:
@@ -44,11 +37,11 @@ class ReleaseQueue:
         self.until = math.inf
 
     async def release(self, lease: Lease, at_once: bool) -> bool:
-        self.pending[Release(*lease.me)] = lease
-        return await self.submit(Release(*lease.me), at_once)
+        self.pending[release_of(lease.me)] = lease
+        return await self.submit(release_of(lease.me), at_once)
 
     def is_releasing(self, lease: Lease) -> bool:
-        return Release(*lease.me) in self.pending
+        return release_of(lease.me) in self.pending
 
     def queue(self, message: Message) -> None:
         """Any thread may call it, even under asyncio. It is sent after the next `start`."""
@@ -62,7 +55,7 @@ class ReleaseQueue:
                 await twice(lambda: self.send(message))
         except Exception as error:
             if not isinstance(error, Locked):
-                self.pool.outage.report(f"give up {describe(*message[:2])}", error)
+                self.pool.outage.report(f"give up {describe(*message.name)}", error)
         finally:
             self.start()
         return message not in self.pending
@@ -73,10 +66,8 @@ class ReleaseQueue:
             self.pool.runtime.spawn(self.keep_sending)
 
     async def send(self, message: Message) -> None:
-        pool, action, lease = self.pool, "give up", self.pending.get(message)
-        query, values = sql.RELEASE if isinstance(message, Release) else sql.RESIGN, tuple(message)
-        if isinstance(message, Cancel):
-            action, query, values = "cancel the statement of", CANCEL, (message.pid, message.txid)
+        pool, lease = self.pool, self.pending.get(message)
+        action = "cancel the statement of" if message.query is sql.CANCEL else "give up"
         try:
             connection = await pool.take(RELEASE_DEADLINE)
             try:
@@ -85,7 +76,7 @@ class ReleaseQueue:
                     lease.release_sent = True
                 # The background can outwait this thread's own transaction.
                 with connection.waiting_at_most(0.5 if pool.may_block_itself() else None):
-                    await pool.run(connection, query, values, RELEASE_DEADLINE)
+                    await pool.run(connection, message.query, message.values, RELEASE_DEADLINE)
             finally:
                 await pool.give(connection)
             pool.outage.end()
@@ -93,10 +84,10 @@ class ReleaseQueue:
             if isinstance(error, (ConnectionLost, Locked)) or is_contention(error):
                 raise
             if is_misconfigured(error):  # it may last, so it must not hold up the others
-                pool.outage.report(f"{action} {describe(*message[:2])}", error)
+                pool.outage.report(f"{action} {describe(*message.name)}", error)
                 self.pending[message] = self.pending.pop(message, lease)
                 raise
-            warn("could not %s %s: %s", action, describe(*message[:2]), error)
+            warn("could not %s %s: %s", action, describe(*message.name), error)
         self.failure = None
         self.pending.pop(message, None)
 

@@ -82,7 +82,7 @@ class Renewal:
         try:
             while not self.stopped and connection in self.running:
                 await self.renew_due(connection)
-                self.releases.start()  # a loss may have queued a Cancel
+                self.releases.start()  # a loss may have queued a CANCEL
                 # Timers stand still while the machine is suspended, and new owners wake nobody.
                 await self.runtime.sleep(min(self.due_at - now(), self.seconds / 10, 1),
                                          self.sleepers, lambda: self.stopped)

@@ -5,12 +5,12 @@ from contextlib import suppress
 from typing import Any, Sequence
 
 from .._connection import statements as sql
-from .._connection.cancel_statement import Cancel
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
 from .._connection.postgresql import PostgresConnection
 from .._connection.transient_errors import is_disconnect, is_interrupted, sqlstate
 from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
+from .._lease.release_queue import Message
 from .._lease.states import Lease, State
 from .._timing import commit_deadline
 from .owner_calls import Ownership, require_transaction
@@ -70,7 +70,7 @@ class Transaction:
         try:
             if ownership.may_cancel():
                 pid, txid = await self.begin_with_backend()
-                ownership.cancel = Cancel(*self.lease.name, pid, txid)
+                ownership.cancel = Message(self.lease.name, sql.CANCEL, (pid, txid))
                 self.txid = txid if self.checked else None
             elif self.checked and not self.pool.sqlite:
                 _, self.txid = await self.begin_with(sql.ASSERT_WITH_ID, *self.lease.me)

@@ -6,12 +6,12 @@ from typing import Any, Protocol
 
 from .._arguments import Duration, Key, timeout_seconds
 from .._connection import statements as sql
-from .._connection.cancel_statement import Cancel
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
 from .._connection.transient_errors import is_disconnect, refusal_in
 from .._errors import Conflict, ConnectionLost, FenceError, Refused
 from .._lease.campaign import Candidate
+from .._lease.release_queue import Message
 from .._lease.session_state import SessionState
 from .._lease.states import State
 from .application_drivers import Joined
@@ -43,7 +43,7 @@ class Ownership(Candidate):
         self.joined: list[Joined] = []  # the application's last transaction, and any still open
         self.wrapped = False
         self.turns: Turns | None = None  # in a fleet
-        self.cancel: Cancel | None = None  # for its last transaction, if that `may_cancel`
+        self.cancel: Message | None = None  # for its last transaction, if that `may_cancel`
 
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
