@@ -2,7 +2,7 @@
 from __future__ import annotations
 
 import math
-from typing import Any, Protocol
+from typing import Any
 
 from .._arguments import Duration, Key, timeout_seconds
 from .._connection import statements as sql
@@ -25,14 +25,6 @@ def require_transaction(connection: Connection) -> None:
         raise FenceError(ENDED)
 
 
-class Turns(Protocol):
-    """A fleet's limit on its connections."""
-
-    async def take(self, taker: Ownership) -> None: ...
-
-    def give(self, taker: Ownership) -> None: ...
-
-
 class Ownership(Candidate):
     job: JobSteps | None
 
@@ -42,7 +34,7 @@ class Ownership(Candidate):
         self.connection: Connection | None = None  # of its own open transaction
         self.joined: list[Joined] = []  # the application's last transaction, and any still open
         self.wrapped = False
-        self.turns: Turns | None = None  # in a fleet
+        self.turns: Any = None  # in a fleet, its ConnectionLimit
         self.cancel: Message | None = None  # for its last transaction, if that `may_cancel`
 
     def may_cancel(self) -> bool:

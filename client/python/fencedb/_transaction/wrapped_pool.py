@@ -43,9 +43,8 @@ class Use:
     async def before(self) -> None:
         query = self.query
         if query is None:
-            if self.status == IDLE:
-                self.commits = True
-            else:  # a rollback to its savepoint must not undo the assertion
+            self.commits = self.status == IDLE
+            if not self.commits:  # a rollback to its savepoint must not undo the assertion
                 await self.assert_key()
             return
         if not isinstance(query, str):
@@ -107,10 +106,14 @@ class Use:
 class Guard:
     """Follows the transactions of one connection."""
 
-    turn: Any  # keeps one thread's or task's statement out of another's own transaction
+    # The subclasses run a method, or a context manager, as one Use with that query.
+    call: Callable[..., Any]
+    block: Callable[..., Any]
 
     def __init__(self, owner: Ownership, db: Any) -> None:
         self.owner, self.db, self.asserted = owner, db, False
+        # It keeps one thread's or task's statement out of another's own transaction.
+        self.turn: Any = Turn() if owner.session.runtime.awaits else threading.RLock()
         self.own = {name: getattr(db, name) for name in METHODS + FACTORIES}
         for name in METHODS:
             setattr(db, name, getattr(self, name))
@@ -125,12 +128,6 @@ class Guard:
                 delattr(db, name)
             for name in FACTORIES:
                 setattr(db, name, guard.own[name])
-
-    def call(self, query: Any, method: Callable[[], Any]) -> Any:
-        raise NotImplementedError
-
-    def block(self, query: Any, manager: Callable[[], Any]) -> Any:
-        raise NotImplementedError
 
     def commit(self) -> Any:
         return self.call("COMMIT", self.own["commit"])
@@ -153,10 +150,6 @@ class Guard:
 
 
 class SyncGuard(Guard):
-    def __init__(self, owner: Ownership, db: Any) -> None:
-        super().__init__(owner, db)
-        self.turn = threading.RLock()
-
     @contextmanager
     def use(self, query: Any) -> Iterator[Use]:
         use = Use(self, query)
@@ -185,10 +178,6 @@ class SyncGuard(Guard):
 
 
 class AsyncGuard(Guard):
-    def __init__(self, owner: Ownership, db: Any) -> None:
-        super().__init__(owner, db)
-        self.turn = Turn()
-
     @asynccontextmanager
     async def use(self, query: Any) -> AsyncIterator[Use]:
         use = Use(self, query)
