@@ -13,12 +13,12 @@ from .drain import Drain
 from .member import Member, MemberState
 from .roster import Roster, read
 from .shard import HeldShard
-from .shard_work import Workers
+from .shard_work import hold
 
 
 class Balancer:
     def __init__(self, member: Member, drain: Drain) -> None:
-        self.member, self.drain, self.workers = member, drain, Workers(member)
+        self.member, self.drain = member, drain
         self.polled_on: object = None  # the driver's connection, on PostgreSQL
 
     async def run(self, first: Roster | None) -> None:
@@ -115,10 +115,11 @@ class Balancer:
         """Takes up to `count` free shards."""
         member = self.member
         free = set((await self.read(sql.OWNERS)).free(member.shards))
-        keys = free - self.held_in_process() - self.workers.paused()
+        paused = {str(number) for number, (_, end) in member.pauses.copy().items() if now() < end}
+        keys = free - self.held_in_process() - paused
         former = {one.name[1] for one in member.former()}
         async for ownership in member.win(keys, former, count, due):
-            self.workers.begin(HeldShard(ownership, member.shards, member.turns, member.watchers))
+            hold(member, HeldShard(ownership, member.shards, member.turns, member.watchers))
 
     def held_in_process(self) -> set[str]:
         """A lost shard is free at once, but its work may still run."""

@@ -60,6 +60,7 @@ class Member:
         self.held: dict[int, HeldShard] = {}  # the oldest first, with those that still drain
         self.latest: dict[int, HeldShard] = {}  # of every shard that it has ever held
         self.working: set[HeldShard] = set()  # whose work still runs, even after the drain
+        self.pauses: dict[int, tuple[int, float]] = {}  # of failed shards: intervals, and the end
         self.reached = [MemberState.NEW]
         self.error: Exception | None = None  # why it leaves
         self.watchers: list[Callable[[], object]] = []  # woken when a drain may begin or end

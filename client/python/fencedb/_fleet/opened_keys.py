@@ -24,7 +24,8 @@ async def open_key(shard: HeldShard, namespace: str, key: Key, owner_of: OwnerOf
     if (number := shard_of(key, shard.shards)) != shard.number:
         raise ValueError(f"key {key!r} belongs to shard {number}, not to shard {shard.number}")
     end = now() + shard.session.pool.deadline
-    while not (owner := opened(shard, ownership)):
+    # What this call has opened counts even if another thread has released it by now.
+    while not (owner := ownership.lease.owner or opened(shard, ownership)):
         try:
             await open_once(shard, ownership, owner_of)
         except Exception as error:
@@ -33,8 +34,6 @@ async def open_key(shard: HeldShard, namespace: str, key: Key, owner_of: OwnerOf
                                     and not error.detail.get("remaining_ms")):
                 raise
             await shard.session.runtime.sleep(0.05, [], never)
-        if ownership.lease.me:  # even if another thread has released it by now
-            return ownership.lease.owner
     return owner
 
 
