@@ -13,7 +13,7 @@ from ._fleet.hash import shard_of
 from ._fleet.member import Member
 from ._fleet.opened_keys import open_key
 from ._fleet.shard import HeldShard
-from ._owner import Base, Connection, Owner, owner_of
+from ._owner import Base, Connection, Owner
 from ._runtime import finish
 from ._signals import on_sigterm
 
@@ -22,6 +22,12 @@ Kind = TypeVar("Kind", bound="BaseShard")
 
 class BaseShard(Base):
     _held: HeldShard
+
+    @classmethod
+    def _of_held(cls: type[Kind], held: HeldShard) -> Kind:
+        shard = cls._of(held.ownership)
+        shard._held = held
+        return shard
 
     @property
     def number(self) -> int:
@@ -33,12 +39,6 @@ class BaseShard(Base):
         """Whether the shard is draining or lost. While it drains, it can still write and open
         keys."""
         return self._held.is_stopping()
-
-
-def shard_for(kind: type[Kind], held: HeldShard) -> Kind:
-    shard = owner_of(kind, held.ownership)
-    shard._held = held
-    return shard
 
 
 class Shard(BaseShard, Owner[Connection]):
@@ -71,8 +71,7 @@ class Shard(BaseShard, Owner[Connection]):
             ValueError: for a key of another shard, or for the fleet's namespace.
             Contended: if the key has a lease.
         """
-        owner: Owner[Connection] = finish(
-            open_key(self._held, namespace, key, partial(owner_of, Owner)))
+        owner: Owner[Connection] = finish(open_key(self._held, namespace, key, Owner._of))
         return owner
 
 
@@ -85,8 +84,7 @@ class AsyncShard(BaseShard, AsyncOwner[Connection]):
 
     async def open(self, namespace: str, key: Key) -> AsyncOwner[Connection]:
         """`Shard.open` for asyncio."""
-        owner: AsyncOwner[Connection] = await open_key(
-            self._held, namespace, key, partial(owner_of, AsyncOwner))
+        owner: AsyncOwner[Connection] = await open_key(self._held, namespace, key, AsyncOwner._of)
         return owner
 
 

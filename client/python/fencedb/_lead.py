@@ -18,7 +18,7 @@ from ._lease.session_state import SessionState
 from ._lease.states import State
 from ._lease.stuck_work import Stuck, StuckWorkWatch
 from ._logger import describe, summary, warn
-from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg, owner_of
+from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg
 from ._runtime import Result, Tasks, Threads, finish, never
 from ._signals import Interrupter, on_sigterm
 from ._timing import TERM_INTERVAL
@@ -87,7 +87,7 @@ async def run_terms(session: SessionState, kind: type[Base], namespace: str, key
             ownership.lease.standing = True
             await acquire(ownership, math.inf, has_led)
             has_led = True
-            result = await serve(ownership, partial(work, owner_of(kind, ownership)), interrupter)
+            result = await serve(ownership, partial(work, kind._of(ownership)), interrupter)
             if result is not AGAIN:
                 return result
             if ownership.lease.state is State.INHERITED:

@@ -64,6 +64,13 @@ def as_bytes(payload: bytes | str, name: str = "payload") -> bytes:
 class Base:
     _wait: float | None = None  # set if the owner has a session of its own
 
+    @classmethod
+    def _of(cls: type[Self], ownership: Ownership) -> Self:
+        """An owner that shares a session."""
+        owner = cls.__new__(cls)
+        owner._adopt(ownership)
+        return owner
+
     def _adopt(self, ownership: Ownership) -> None:
         self._ownership, self._lease = ownership, ownership.lease
         self._turn: Any = Turn() if ownership.session.runtime.awaits else threading.RLock()
@@ -137,13 +144,6 @@ class Base:
         finally:
             if self._wait is not None:
                 await self._ownership.session.close()
-
-
-def owner_of(kind: type[Self], ownership: Ownership) -> Self:
-    """An owner that shares a session."""
-    owner = kind.__new__(kind)
-    owner._adopt(ownership)
-    return owner
 
 
 class Owner(Base, Generic[Connection]):

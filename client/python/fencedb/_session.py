@@ -3,7 +3,6 @@ from __future__ import annotations
 
 import inspect
 from contextlib import asynccontextmanager, contextmanager
-from functools import partial
 from typing import Any, AsyncIterator, Awaitable, Callable, Generator, Generic, Iterator, overload
 from uuid import UUID
 
@@ -11,12 +10,12 @@ from ._arguments import Duration, Key, Tick, integer, schedule, seconds
 from ._async_owner import AsyncOwner
 from ._fleet.member import Member
 from ._fleet.roster import locate
-from ._join import AsyncShard, Fleet, Joining, Shard, shard_for, start
+from ._join import AsyncShard, Fleet, Joining, Shard, start
 from ._lease.campaign import acquire, claim
 from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._logger import describe, warn
-from ._owner import AsyncPsycopg, Connection, Owner, Psycopg, owner_of
+from ._owner import AsyncPsycopg, Connection, Owner, Psycopg
 from ._runtime import Tasks, Threads, finish
 from ._transaction.job_steps import JobSteps
 from ._transaction.owner_calls import Ownership
@@ -105,7 +104,7 @@ class Session(Generic[Connection]):
         """
         ownership = Ownership(self._state, namespace, key, max_hold)
         finish(acquire(ownership, seconds("wait", wait)))
-        return owner_of(Owner, ownership)
+        return Owner._of(ownership)
 
     def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
               writer: str | UUID | None = None) -> Owner[Connection]:
@@ -126,7 +125,7 @@ class Session(Generic[Connection]):
         """
         ownership = Ownership(self._state, namespace, key, max_hold)
         finish(claim(ownership, integer("epoch", epoch), writer))
-        return owner_of(Owner, ownership)
+        return Owner._of(ownership)
 
     @contextmanager
     def once(self, namespace: str, key: Key, tick: Tick | None = None, wait: Duration | None = None,
@@ -158,7 +157,7 @@ class Session(Generic[Connection]):
         job = JobSteps(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if finish(is_due(ownership, wait, on_overtaken)):
-            with owner_of(Owner, ownership) as owner:
+            with Owner._of(ownership) as owner:
                 yield owner
         else:
             yield None
@@ -192,8 +191,7 @@ class Session(Generic[Connection]):
             SetupError: if the oldest member has another number of shards, the database's Fence is
                 older than 0.3, or Citus distributes the database.
         """
-        member = Member(self._state, namespace, shards, work, drain, warmup,
-                        partial(shard_for, Shard))
+        member = Member(self._state, namespace, shards, work, drain, warmup, Shard._of_held)
         finish(start(member))
         return Fleet(member)
 
@@ -219,7 +217,7 @@ class Acquiring(Generic[Connection]):
 
     def __init__(self, ownership: Ownership, get: Callable[[], Awaitable[object]]) -> None:
         self._lease, self._get = ownership.lease, get
-        self._owner: AsyncOwner[Connection] = owner_of(AsyncOwner, ownership)
+        self._owner: AsyncOwner[Connection] = AsyncOwner._of(ownership)
 
     def __await__(self) -> Generator[Any, None, AsyncOwner[Connection]]:
         return self.__aenter__().__await__()
@@ -288,7 +286,7 @@ class AsyncSession(Generic[Connection]):
         job = JobSteps(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if await is_due(ownership, wait, on_overtaken):
-            async with owner_of(AsyncOwner, ownership) as owner:
+            async with AsyncOwner._of(ownership) as owner:
                 yield owner
         else:
             yield None
@@ -304,7 +302,7 @@ class AsyncSession(Generic[Connection]):
                 error is handled as in `Session.join`.
         """
         return Joining(Member(self._state, namespace, shards, work, drain, warmup,
-                              partial(shard_for, AsyncShard)))
+                              AsyncShard._of_held))
 
     async def locate(self, namespace: str, shards: int, key: Key) -> str | None:
         """`Session.locate` for asyncio."""

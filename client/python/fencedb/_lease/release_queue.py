@@ -1,6 +1,4 @@
 """Releases keys, leaves lines and cancels statements, in the background after a failure."""
-from __future__ import annotations
-
 import math
 from typing import Any, Callable, NamedTuple
 

@@ -1,6 +1,4 @@
 """Renews the leases of a session, on a thread or a task."""
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -1,6 +1,4 @@
 """Calls a leader's work, and under max_stall ends it if it outlasts the loss of its key."""
-from __future__ import annotations
-
 import asyncio
 import inspect
 import math
