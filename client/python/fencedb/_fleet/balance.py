@@ -24,24 +24,19 @@ class Balancer:
     async def run(self, first: Roster | None) -> None:
         member = self.member
         try:
-            if first := first or await self.await_database():
-                await self.keep_polling(first)
+            while not first:  # the join has met an outage
+                await member.runtime.sleep(member.interval / 2, member.sleepers, member.must_leave)
+                if member.must_leave():
+                    return
+                try:
+                    first = await member.read_first()
+                except Exception as error:
+                    self.outlast(error)
+            await self.keep_polling(first)
         finally:
             member.start_leaving()
             await self.drain.settle()  # a poll may have won a key since the drain last did
             member.advance(MemberState.POLLS_ENDED)
-
-    async def await_database(self) -> Roster | None:
-        """Repeats the first poll until it is answered, or the member must leave."""
-        member = self.member
-        while True:
-            await member.runtime.sleep(member.interval / 2, member.sleepers, member.must_leave)
-            if member.must_leave():
-                return None
-            try:
-                return await member.read_first()
-            except Exception as error:
-                self.outlast(error)
 
     async def keep_polling(self, first: Roster) -> None:
         member = self.member

@@ -74,7 +74,7 @@ class SessionState:
         if self.closed:
             raise RuntimeError("the session is closed")
 
-    async def connect(self, give_up: GiveUp = never) -> Settings:
+    async def connect(self, give_up: GiveUp = never) -> None:
         self.require_open()
         self.renewal.follow_loop()
         asked_at = now()
@@ -85,7 +85,6 @@ class SessionState:
                 await self.pool.open(asked_at, give_up)
                 self.settings = Settings(self.seconds, self.label, self.pool.sqlite)
                 self.renewal.start()
-            return self.settings
         finally:
             self.opening.leave()
 
@@ -93,9 +92,9 @@ class SessionState:
         """What a caller gets for an error that is not tried again."""
         return error if self.settings or not isinstance(error, ReadOnly) else SetupError(str(error))
 
-    async def open(self) -> Settings:
+    async def open(self) -> None:
         try:
-            return await self.connect()
+            await self.connect()
         except ReadOnly as error:
             raise self.final(error) from None
 

@@ -31,8 +31,7 @@ async def append_now(ownership: Ownership, payload: bytes) -> int:
         ownership.last = idx
         lease.progress.restart()
         return idx
-    if pool.sqlite:
-        await ownership.session.renewal.make_way()
+    await ownership.session.renewal.make_way()
     ownership.require_key()
     try:  # a failure to connect leaves no doubt about the entry
         connection = await pool.take(0, lease.loss, spare=bool(ownership.turns))
