@@ -157,7 +157,7 @@ class Session(Generic[Connection]):
         job = JobSteps(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if finish(is_due(ownership, wait, on_overtaken)):
-            with Owner._of(ownership) as owner:
+            with Owner[Connection]._of(ownership) as owner:
                 yield owner
         else:
             yield None
@@ -286,7 +286,7 @@ class AsyncSession(Generic[Connection]):
         job = JobSteps(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if await is_due(ownership, wait, on_overtaken):
-            async with AsyncOwner._of(ownership) as owner:
+            async with AsyncOwner[Connection]._of(ownership) as owner:
                 yield owner
         else:
             yield None

@@ -33,8 +33,8 @@ DETAIL: dict[str, Any] = dict.fromkeys((
 class Candidate:
     """The part of an owner that a campaign or a claim fills in."""
 
-    def __init__(self, session: SessionState, namespace: str, key: Key, max_hold: Duration | None,
-                 job: Job | None) -> None:
+    def __init__(self, session: SessionState, namespace: str, key: Key,
+                 max_hold: Duration | None = None, job: Job | None = None) -> None:
         self.session, self.lease = session, Lease(text("namespace", namespace), key_text(key))
         self.max_hold = seconds("max_hold", max_hold)
         self.job = job  # under `once`, until the run is done

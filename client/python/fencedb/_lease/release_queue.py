@@ -17,7 +17,7 @@ from .states import Lease
 class Message(NamedTuple):
     """A RELEASE, a CANCEL, or a RESIGN, which ends a campaign whether or not it has won the key."""
 
-    name: tuple[str, str]
+    name: tuple[str, ...]  # namespace and key
     query: sql.Sql
     values: tuple[Any, ...]
 

@@ -130,7 +130,9 @@ async def conclude(ownership: Ownership, job: JobSteps, inside: Joined | None) -
     if not job.finished:  # or it may be done although the key is lost
         ownership.require_key()
     lease, pool = ownership.lease, ownership.session.pool
-    run: sql.Run = partial(run_in, ownership, inside) if inside else pool.ask
+    run: sql.Run = pool.ask
+    if inside:
+        run = partial(run_in, ownership, inside)
     try:
         if await job.conclude(run, lease.me):
             return

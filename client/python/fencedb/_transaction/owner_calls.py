@@ -2,9 +2,9 @@
 from __future__ import annotations
 
 import math
-from typing import Any
+from typing import Any, Sequence
 
-from .._arguments import Duration, Key, timeout_seconds
+from .._arguments import Duration, timeout_seconds
 from .._connection import statements as sql
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
@@ -12,7 +12,6 @@ from .._connection.transient_errors import is_disconnect, refusal_in
 from .._errors import Conflict, ConnectionLost, FenceError, Refused
 from .._lease.campaign import Candidate
 from .._lease.release_queue import Message
-from .._lease.session_state import SessionState
 from .._lease.states import State
 from .application_drivers import Joined
 from .job_steps import JobSteps
@@ -27,15 +26,11 @@ def require_transaction(connection: Connection) -> None:
 
 class Ownership(Candidate):
     job: JobSteps | None
-
-    def __init__(self, session: SessionState, namespace: str, key: Key,
-                 max_hold: Duration | None = None, job: JobSteps | None = None) -> None:
-        super().__init__(session, namespace, key, max_hold, job)
-        self.connection: Connection | None = None  # of its own open transaction
-        self.joined: list[Joined] = []  # the application's last transaction, and any still open
-        self.wrapped = False
-        self.turns: Any = None  # in a fleet, its ConnectionLimit
-        self.cancel: Message | None = None  # for its last transaction, if that `may_cancel`
+    connection: Connection | None = None  # of its own open transaction
+    joined: Sequence[Joined] = ()  # the application's last transaction, and any still open
+    wrapped = False
+    turns: Any = None  # in a fleet, its ConnectionLimit
+    cancel: Message | None = None  # for its last transaction, if that `may_cancel`
 
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
