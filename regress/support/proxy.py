@@ -10,11 +10,15 @@ input. The first four orders are spent on the next request with TEXT in it:
     cut-after TEXT    it ends when the server has answered, and the client never sees the answer
     hold TEXT         the request stays here, also when its client has gone
     fatal STATE MESSAGE at TEXT
-                      as cut-before, but the client is first sent that error
+                      as cut-before, but the client is first sent that error. With PANIC:STATE,
+                      that is its severity
     refuse STATE MESSAGE
                       every login is answered with that error, until `admit`
+    refused           how many logins that has met
     bar TEXT          as cut-before, for every such request until `admit`
-    barred            how many requests that has met
+    fail STATE MESSAGE at TEXT
+                      the server raises that error instead of running such a request, until `admit`
+    barred            how many requests those two orders have met
     free              sends what is held, and waits for the server's answer
     silence           every existing connection stays open, but passes nothing more, not even its end
     cut               every existing connection ends, also a silent one
@@ -37,10 +41,21 @@ def in_background(work, *arguments):
     threading.Thread(target=work, args=arguments, daemon=True).start()
 
 
+def message(kind, body):
+    return kind + (len(body.encode()) + 4).to_bytes(4, "big") + body.encode()
+
+
 def fatal(error):
     """The server's message for "STATE MESSAGE"."""
-    fields = "SFATAL\0VFATAL\0C{}\0M{}\0\0".format(*error.split(" ", 1)).encode()
-    return b"E" + (len(fields) + 4).to_bytes(4, "big") + fields
+    state, text = error.split(" ", 1)
+    severity, _, state = state.rpartition(":")
+    return message(b"E", "S{0}\0V{0}\0C{1}\0M{2}\0\0".format(severity or "FATAL", state, text))
+
+
+def raising(error):
+    """A query that fails with "STATE MESSAGE"."""
+    return message(b"Q", "DO $$ BEGIN RAISE SQLSTATE '{}' USING MESSAGE = $m${}$m$; END $$\0"
+                   .format(*error.split(" ", 1)))
 
 
 class Link:
@@ -74,7 +89,7 @@ class Proxy:
     def __init__(self, target):
         self.target = target
         self.orders, self.held, self.syncs, self.trips = [], [], 0, 0
-        self.links, self.refusal, self.bars, self.barred = set(), None, [], 0
+        self.links, self.refusal, self.bars, self.barred, self.refused = set(), None, {}, 0, 0
         self.lock = threading.Lock()
 
     def accept(self, listener):
@@ -89,9 +104,10 @@ class Proxy:
             self.syncs += request.count(SYNC)
             self.trips += not link.asking
             link.asking = True
-            if any(text in request for text in self.bars):
-                self.barred += 1
-                return "cut-before"
+            for text, fate in self.bars.items():
+                if text in request:
+                    self.barred += 1
+                    return fate
             for fate, text in self.orders:
                 if text in request:
                     self.orders.remove((fate, text))
@@ -106,6 +122,7 @@ class Proxy:
             if refusal := self.refusal:
                 link.client.recv(1 << 16)
                 link.client.sendall(refusal)
+                self.refused += 1
                 raise ConnectionRefusedError
             link.server.connect(self.target)
             in_background(link.pass_answers)
@@ -113,6 +130,8 @@ class Proxy:
                 if link.silent:
                     continue
                 fate = self.fate_of(request, link)
+                if isinstance(fate, bytes) and fate.startswith(b"Q"):
+                    request, fate = fate, None
                 if isinstance(fate, bytes):
                     link.client.sendall(fate)
                     break
@@ -141,15 +160,19 @@ class Proxy:
                     link.silent = order == "silence"
                     link.pass_end()
             elif order in ("refuse", "admit"):
-                self.refusal, self.bars = text and fatal(text), []
+                self.refusal, self.bars = text and fatal(text), {}
             elif order == "bar":
-                self.bars.append(text.encode())
+                self.bars[text.encode()] = "cut-before"
+            elif order == "fail":
+                error, _, text = text.rpartition(" at ")
+                self.bars[text.encode()] = raising(error)
             elif order == "fatal":
                 error, _, text = text.rpartition(" at ")
                 self.orders.append((fatal(error), text.encode()))
             elif text:
                 self.orders.append((order, text.encode()))
-            counts = {"syncs": self.syncs, "trips": self.trips, "barred": self.barred}
+            counts = {"syncs": self.syncs, "trips": self.trips, "barred": self.barred,
+                      "refused": self.refused}
             return counts.get(order, len(self.orders))
 
 

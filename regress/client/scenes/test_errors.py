@@ -16,8 +16,8 @@ ON_THE_EDITION = plays("sql", without={"python_async"})
 ONE_HOST = {"node", "go_pq"}
 KINDS = {"lost": "refused", "contended": "contended"}
 STATUSES = {"refused": 3, "contended": 5}
-# Each client's words for a failure that it outlasts.
-RETRIES = re.compile('try again|tries again|is waiting for|keeps trying|{"warning"')
+# What is logged of a failure that a wait outlasts.
+RETRIES = re.compile('cannot use the database|is waiting for|{"warning"')
 
 
 @pytest.fixture(name="own")
@@ -105,10 +105,11 @@ def test_the_codes_of_fence_and_an_unknown_outcome(client, stage, place_server):
     port, order = stage.proxy()
     actor = stage.actor(lease=600000, port=port)
     case, = (case for case in CASES if case.kind == "unknown")
-    assert actor.ask("acquire k 0") == "1"
-    write = actor.send("write k note pause").paused()
-    order(f"fatal {case.state} {case.message} at {stage.commit}")
-    assert write.go() == "unknown_outcome"
+    for key, state in enumerate([case.state, "XX000", "23505", "PANIC:53100"]):
+        assert actor.ask(f"acquire k{key} 0") == "1"
+        write = actor.send(f"write k{key} note pause").paused()
+        order(f"fatal {state} {case.message} at {stage.commit}")
+        assert write.go() == "unknown_outcome", state
 
     plan = raising(stage, place_server, "work")
     for number, (case, shape) in enumerate(cases_of("statement", "wrapped")):
@@ -157,7 +158,7 @@ def test_the_command(own, start):
 
 
 def states_in(text):
-    states = set(re.findall(r"\b(?:ZF|\d[\dA-Z])[\dA-Z]\d\d\b", text))
+    states = set(re.findall(r"\b(?:ZF|XX|\d[\dA-Z])[\dA-Z]\d\d\b", text))
     for prefix, first, last in re.findall(r"\b(\w{3})(\d\d) to \1(\d\d)\b", text):
         states |= {f"{prefix}{number:02}" for number in range(int(first), int(last) + 1)}
     return states

@@ -63,6 +63,16 @@ def test_an_owner_paused_in_its_transaction_blocks_nobody_and_is_refused(stage):
 
 @EVERYWHERE
 @minimal
+def test_a_transaction_that_the_application_has_replaced_is_no_success(stage):
+    a = stage.actor(lease=30000)
+
+    assert [a.ask(order) for order in ("acquire k 0", "write k lost restart", "write k kept")] == [
+        "1", "other", "ok"]
+    assert stage.notes() == ["kept"]
+
+
+@EVERYWHERE
+@minimal
 def test_a_killed_owner_and_a_killed_waiter_are_passed(stage):
     a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
     assert a.ask("acquire k 0") == "1"

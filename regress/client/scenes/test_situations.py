@@ -40,6 +40,7 @@ ON_EVERY_ENGINE = {
     "it outlasts the job and commits": (f"{A} end commit:a", "ran", DONE, 1),
     "it outlasts the job after finish": (f"{A} finish:a end commit:a", "ran", DONE, 1),
     "it outlasts the job and rolls back": (f"{A} end rollback:a", "ran", OPEN, 0),
+    "an own one is ended early": ("own[ insert:o restart:o ]", "other", OPEN, 0),
     "an own one is left open": ("own-open", "other", OPEN, 0),
     "a failure follows finish": ("own[ insert:o finish:o ] own[ insert:o fail ]", "ran", DONE, 1),
     "a loss follows finish": ("own[ insert:o finish:o ] pause own[ insert:o ]", "ran", DONE, 1),
