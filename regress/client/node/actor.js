@@ -1,5 +1,6 @@
 'use strict';
 // The Node client's actor for the scenes: see ../scenes/README.md.
+const { existsSync } = require('node:fs');
 const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Session, lead, load, shardOf } = require('fencedb');
@@ -12,12 +13,20 @@ const database = new URLSearchParams(url.split('?')[1]).get('dbname');
 const timeout = Number(process.env.BUSY_MS ?? 20_000);
 const library = process.env.ACTOR_SQLITE_LIBRARY;  // in place of the package's own
 const loaded = (db) => library ? db.loadExtension(library) : db;
-const connect = () => file ? loaded(new (require('better-sqlite3'))(file, { timeout }))
-  : new (require('pg').Client)(database ? url.replace('://?', `:///${database}?`) : url);
+
+function connect() {
+  if (process.env.CONNECT_FAILS && existsSync(process.env.CONNECT_FAILS)) throw new Error('thrown');
+  return file ? loaded(new (require('better-sqlite3'))(file, { timeout }))
+    : new (require('pg').Client)(database ? url.replace('://?', `:///${database}?`) : url);
+}
+
+const printer = (level) => ({ durationMs, ...fields }) =>
+  console.log('event', JSON.stringify({ ...fields, duration_ms: durationMs, level }));
+const logger = process.env.EVENTS && { info: printer('info'), warn: printer('warning') };
 
 const stall = process.env.MAX_STALL_MS;
 const maxStall = stall ? Number(stall.replace('inf', 'Infinity')) : undefined;
-const options = { lease: Number(lease), label, maxStall };
+const options = { lease: Number(lease), label, maxStall, ...logger && { logger } };
 const session = new Session(connect, options);
 const owners = new Map(), cancels = new Map(), paused = new Map(), hangs = new Map();
 const KINDS = { Refused: 'refused', Contended: 'contended', Conflict: 'conflict',
@@ -55,10 +64,15 @@ function pauseOf(id) {
   return new Promise((resolve) => paused.set(id, resolve));
 }
 
-const write = (id, owner, note, pause, finish) => owner.transaction(async (db) => {
+async function restart(db) {
+  await execute(db, 'ROLLBACK');
+  await execute(db, 'BEGIN');
+}
+
+const write = (id, owner, note, then, finish) => owner.transaction(async (db) => {
   await insert(db, owner, note);
   if (finish) await owner.finish(db);
-  if (pause) await pauseOf(id);
+  if (then) await (then === 'restart' ? restart(db) : pauseOf(id));
 });
 
 const SLOW = !file ? 'SELECT pg_sleep(600)'
@@ -127,6 +141,7 @@ async function job(id, key, tick, interval, wait, ...steps) {
       });
     }
     if (verb === 'pause') return pauseOf(id);
+    if (verb === 'restart') return restart(db);
     if (verb === 'slow') return slow(id, db);
     if (verb === 'assert') return owner.assertOn(db);
     if (verb === 'finish') return owner.finish(db);
@@ -212,7 +227,7 @@ const verbs = {
     if (end === 'pause') await pauseOf(id);
     return answer.join();
   }),
-  write: (id, key, note, pause) => write(id, owners.get(key), note, pause),
+  write: (id, key, note, then) => write(id, owners.get(key), note, then),
   once: async (id, key, tick, wait, pause) =>
     await session.once('scene', key, BigInt(tick), { wait: limit(wait) },
       (owner) => write(id, owner, tick, pause, true).then(() => 'ran')) ?? 'skipped',
@@ -222,10 +237,11 @@ const verbs = {
   progress: (id, key) => owners.get(key).progress(),
   rest: async (id, key, ms) => await owners.get(key).waitForLoss(limit(ms)) ? 'lost' : '-',
   hang: (id, key, how) => void hangs.set(key, { id, how }),
-  async lead(id, key, quiet) {
-    await lead(connect, 'scene', key, options, async (owner) => {
+  async lead(id, key, how) {
+    const given = { ...options, ...how === 'retry' && { retry: true } };
+    await lead(connect, 'scene', key, given, async (owner) => {
       console.log('leading', key, String(keep(owner)));
-      while (quiet) if (await owner.waitForLoss(50)) return;
+      while (how === 'quiet') if (await owner.waitForLoss(50)) return;
       for (;;) {
         await turn(owner);
         await sleep(50, undefined, { signal: owner.signal });
