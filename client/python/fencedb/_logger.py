@@ -28,6 +28,15 @@ def warn(message: str, *values: object) -> None:
     logger.warning(message, *(escape(str(value)) for value in values), stacklevel=2)
 
 
+def log_event(level: int, event: str, fields: dict[str, object], message: str, *values: object,
+              exc_info: BaseException | None = None) -> None:
+    """An event of docs/operations/monitoring.md#the-clients-log. Fields that are None are left out.
+    For the events of a key that is or was owned, use `Lease.log`."""
+    known = {name: value for name, value in fields.items() if value is not None}
+    logger.log(level, message, *(escape(str(value)) for value in values), exc_info=exc_info,
+               extra={"fence": {"event": event, **known}}, stacklevel=2)
+
+
 def warn_once(message: str, remedy: str) -> None:
     """For what every connection or call repeats. This takes no lock, which a fork could copy."""
     if len(told) >= MOST_TOLD:

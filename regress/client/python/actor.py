@@ -17,7 +17,7 @@ import psycopg
 from actor_base import (AWAITS, LABEL, LATE, MARK, OPTIONS, Event, block_on, connect, deaf_waits,
                         do, inside, keep, kind_of, limit, owners, pauses, say, session, wait_deafly,
                         watched)
-from actor_work import Hang, Job, Work, hang_if_told, hangs
+from actor_work import Hang, Job, Work, hang_if_told, hangs, restart
 
 tasks, fleets = {}, []
 
@@ -50,7 +50,9 @@ class Order:
                 raise
             from django.db import DatabaseError
             raise DatabaseError(*error.args) from error
-        if pause:
+        if pause == "restart":
+            await restart(db)
+        elif pause:
             await self.pause()
 
     async def pause(self, deaf=False):
@@ -145,18 +147,19 @@ class Order:
     async def hang(self, key, how):
         hangs[key] = Hang(self, how)
 
-    async def lead(self, key, quiet=None):
+    async def lead(self, key, how=None):
         async def work(owner):
             say("leading", key, keep(owner))
             while not await do(owner.wait_for_loss(0.05)):
-                if not quiet:
+                if how != "quiet":
                     async with inside(owner.transaction()) as db:
                         await self.insert(db, owner, LABEL)
                     await hang_if_told(owner, owner.wait_for_loss)
+        options = OPTIONS | ({"retry": True} if how == "retry" else {})
         if AWAITS:
-            await fencedb.lead_async(connect, "scene", key, work, **OPTIONS)
+            await fencedb.lead_async(connect, "scene", key, work, **options)
         else:
-            fencedb.lead(connect, "scene", key, lambda owner: block_on(work(owner)), **OPTIONS)
+            fencedb.lead(connect, "scene", key, lambda owner: block_on(work(owner)), **options)
 
     async def join(self, shards, drain, warmup, kind):
         run = Work(self, kind).run

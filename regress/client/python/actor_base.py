@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import functools
 import inspect
+import json
+import logging
 import os
 import sqlite3
 import sys
@@ -33,9 +35,27 @@ if SQLITE := URL.startswith("sqlite:"):
 else:
     driver = psycopg.AsyncConnection if AWAITS else psycopg.Connection
     connect, MARK = functools.partial(driver.connect, URL), "%s"
+if CONNECT_FAILS := os.environ.get("CONNECT_FAILS"):
+    def connect(connect=connect, **options):
+        if os.path.exists(CONNECT_FAILS):
+            raise RuntimeError("thrown")
+        return connect(**options)
 session = (fencedb.AsyncSession if AWAITS else fencedb.Session)(connect, **OPTIONS)
 owners, watched, pauses, deaf_waits = {}, set(), {}, []
 Event = asyncio.Event if AWAITS else threading.Event
+
+
+class EventFormatter(logging.Formatter):
+    def format(self, record):
+        if not hasattr(record, "fence"):
+            return super().format(record)
+        return "event " + json.dumps(
+            {**record.fence, "level": record.levelname.lower(), "message": record.getMessage()})
+
+
+if os.environ.get("EVENTS"):
+    (handler := logging.StreamHandler()).setFormatter(EventFormatter())
+    logging.basicConfig(level=logging.INFO, handlers=[handler])
 
 
 def say(*words):

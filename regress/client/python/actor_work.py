@@ -44,6 +44,11 @@ async def run_slowly(order, db):
     await do(db.execute(SLOW))
 
 
+async def restart(db):
+    for statement in "ROLLBACK", "BEGIN":
+        await do(db.execute(statement))
+
+
 class Job:
     """The steps of the verb `job`."""
 
@@ -76,6 +81,8 @@ class Job:
             await do(db.execute(statements[step]))
         elif step == "insert":
             await self.order.insert(db, self.owner, self.tick)
+        elif step == "restart":
+            await restart(db)
         elif step == "pause":
             await self.order.pause()
         elif step == "slow":

@@ -57,6 +57,12 @@ def is_interrupted(error: BaseException) -> bool:
     return type(error).__module__ == "sqlite3" and str(error) == "interrupted"
 
 
+def is_disk_full(error: BaseException) -> bool:
+    error = driver_error(error)
+    return sqlstate(error) == "53100" or (
+        type(error).__module__ == "sqlite3" and str(error) == "database or disk is full")
+
+
 def is_contention(error: BaseException) -> bool:
     """Whether a statement failed only because of other transactions, or of a timeout."""
     error = driver_error(error)

@@ -80,7 +80,10 @@ async def claim(candidate: Candidate, epoch: int, writer: str | UUID | None) -> 
 
 
 async def acquire(candidate: Candidate, wait: float, has_led: bool = False) -> Answer:
-    """Returns the last poll's answer. The key is then owned, unless the owner's job is not due."""
+    """Returns the last poll's answer. The key is then owned, unless the owner's job is not due.
+
+    Once a campaign has been answered, no error of the database ends the call. `lead` carries that
+    from term to term by passing `has_led`, and needs to keep nothing else."""
     campaign = Campaign(candidate, wait, has_led)
     try:
         return await campaign.run()

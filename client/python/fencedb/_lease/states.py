@@ -1,6 +1,7 @@
 """What this process knows about its lease on one key. Nothing here asks the database."""
 from __future__ import annotations
 
+import logging
 import math
 import threading
 from contextlib import nullcontext
@@ -9,7 +10,7 @@ from typing import Any, Callable, NamedTuple
 
 from .._clock import now
 from .._errors import FenceError, Refused
-from .._logger import describe, warn
+from .._logger import describe, log_event
 from .._runtime import Runtime, wake
 from .._timing import loss_after, renewal_interval
 from .stall_watch import Progress
@@ -70,6 +71,14 @@ class Lease:
         self.shard, self.owner, shard.opened[self.name] = shard, owner, self
         self.loss()  # the shard may have ended just now
 
+    def log(self, level: int, event: str, message: str, *values: object,
+            exc_info: BaseException | None = None) -> None:
+        """Logs an event with the key's fields. The lease itself logs `acquired`, `released` and
+        `lost`."""
+        fields = {"label": self.settings.label, "namespace": self.name[0], "key": self.name[1],
+                  "epoch": self.me[2]}
+        log_event(level, event, fields, message, *values, exc_info=exc_info)
+
     def shortest_ms(self) -> int:
         """For a renewal that is only a check. On an opened key, it must not start a lease."""
         return 0 if self.shard else 100
@@ -117,8 +126,8 @@ class Lease:
             self.lost, self.error, self.state = True, error, State.LOST
             # Once there is a successor, the refusal no longer mentions a depose.
             early = error.code == "ZF001" and now() < self.lost_at < math.inf
-            warn("%s lost %s: %s%s", self.settings.label, describe(*self.name), error,
-                 EARLY if early else "")
+            self.log(logging.WARNING, "lost", "%s lost %s: %s%s", self.settings.label,
+                     describe(*self.name), error, EARLY if early else "")
             if cut and (on_cut := self.on_cut):
                 on_cut()
             self.announce_end()
