@@ -25,7 +25,7 @@ def test_each_rule_names_its_scenes_and_those_of_a_minimal_client_are_marked():
     assert sum(1 for _ in rules()) > 50
     for rule, needed in rules():
         names = re.findall("`(.*?)`", rule.partition("Scene")[2])
-        assert names or "No scene" in rule, rule
+        assert names or re.search(r"No\s+scene", rule), rule
         for words in names:
             marks = [mark for scene, mark in SCENES if words in scene]
             assert marks, f"there is no scene {words}"

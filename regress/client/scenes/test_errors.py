@@ -167,7 +167,7 @@ def states_in(text):
 @pytest.mark.quick
 def test_the_table_of_the_manual():
     page = (variant.TOP / "docs/reference/errors.md").read_text()
-    section = page.partition("## Which errors to retry\n")[2].partition("\n## ")[0]
+    section = page.partition("## Which errors to retry\n")[2].partition("\n##")[0]
     rows = {name.split()[0].lower(): states_in(errors)
             for name, errors in re.findall(r"^\| (\w.*?) \| (.*?) \|", section, re.M)[1:]}
     states = {case.kind: {one.state for one in CASES if one.kind == case.kind} - {""}

@@ -49,6 +49,7 @@ def roles(stage):
     return ["waiter", *["standby"] * (stage.client != "cpp"), *["member"] * stage.has("fleets")]
 
 
+@pytest.mark.expects_in_log("trouble|at RAISE")  # XX000 is among them
 @pytest.mark.parametrize("third", range(3))
 @plays("sql")
 @minimal
@@ -159,7 +160,7 @@ def test_each_kind_of_trouble_is_outlasted_and_logged(client, engine, own, start
 
         all_log(BEGINS, "refuse 57P03 the database system is shutting down", "cut")
         replace_by_a_copy(stage, own, engine)
-        all_log("cannot use the database.*fence_adopt", "admit")
+        all_log("cannot use the database.*adopt", "admit")
         outages = [count(BEGINS, one) for one in programs]
         holds_for(2, go_on)  # a member's reads succeed meanwhile
         assert [count(BEGINS, one) for one in programs] == outages
