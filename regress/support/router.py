@@ -13,11 +13,18 @@ from typing import Any
 
 import psycopg
 import pytest
-from pgserver import USER, Server, quoted
+from pgserver import TOP, USER, Server, quoted
 from program import LONGEST, wait_until
+from psycopg.rows import dict_row
 from replica import Replica
 
 PROGRAM = shutil.which("pgpool") or shutil.which("pgpool", path="/usr/sbin")
+PAGE = TOP / "docs/operations/poolers.md"
+
+
+def manual_s_settings() -> dict[str, str]:
+    block, = re.findall(r"`pgpool.conf`.*?```text\n(.*?)```", PAGE.read_text("utf-8"), re.S)
+    return dict(line.split(" = ") for line in block.replace("'", "").splitlines())
 
 
 class Router:
@@ -30,6 +37,7 @@ class Router:
         assert server.folder
         self.server, self.folder, self.settings = server, server.folder, settings
         self.started, self.read_up_to = contextlib.ExitStack(), 0
+        self.log = self.folder / "pgpool.log"
 
     def __enter__(self) -> "Router":
         if not PROGRAM:
@@ -40,8 +48,7 @@ class Router:
                 # After a pause, replay would otherwise cancel the query that resumes it.
                 conf.write("log_statement = all\nmax_standby_streaming_delay = -1\n")
             started.callback(self.standby.start().stop)
-            log = self.folder / "pgpool.log"
-            with log.open("wb") as output:
+            with self.log.open("wb") as output:
                 process = subprocess.Popen(
                     ["setpriv", "--pdeathsig=INT", PROGRAM, "-n", *self.configure()],
                     stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd=self.folder,
@@ -49,8 +56,8 @@ class Router:
             started.callback(process.wait, LONGEST)
             # SIGTERM would wait for its clients, and SIGKILL would leave its children and memory.
             started.callback(process.send_signal, signal.SIGINT)
-            wait_until(lambda: process.poll() is not None or self.answers())
-            assert process.poll() is None, log.read_text()
+            wait_until(lambda: process.poll() is not None or self.attached())
+            assert process.poll() is None, self.log.read_text()
             self.started = started.pop_all()
         return self
 
@@ -69,17 +76,19 @@ class Router:
             "backend_hostname1": folder, "backend_port1": self.standby.port, "backend_weight1": 1,
             "sr_check_user": USER, "num_init_children": 16,
             "connection_cache": "off",  # the tests drop their databases
-            "failover_on_backend_shutdown": "off",  # or an eviction detaches the primary
-            **self.settings}
+            **manual_s_settings(), "health_check_user": USER, **self.settings}
         (folder / "pgpool.conf").write_text(
             "".join(f"{name} = {quoted(value)}\n" for name, value in settings.items()))
         (folder / "pcp.conf").touch()
         return ["-f", f"{folder}/pgpool.conf", "-F", f"{folder}/pcp.conf"]
 
-    def answers(self) -> bool:
-        with contextlib.suppress(psycopg.OperationalError), self.server.connect(port=self.port):
-            return True
-        return False
+    def attached(self) -> list[str]:
+        """The roles of the servers that it uses, or none while it does not answer."""
+        with contextlib.suppress(psycopg.OperationalError), \
+                self.server.connect(port=self.port, connect_timeout=LONGEST) as db:
+            nodes = db.cursor(row_factory=dict_row).execute("SHOW pool_nodes")
+            return [node["role"] for node in nodes if node["status"] != "down"]
+        return []
 
     def lag(self) -> None:
         """The standby shows all that is committed now, and nothing more until the next call."""

@@ -1,15 +1,19 @@
 """Behind pgpool-II, which sends reads to a standby that has seen nothing of the scene."""
 import re
+import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
+import psycopg
 import pytest
 import variant
 from client.command import answer, fence, fence_run
 from client.scenes.fleet_stage import Fleet
 from client.scenes.router_stage import stage_behind
-from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, minimal, plays
+from client.scenes.scene_stage import EVICTS, ON_POSTGRESQL, SHORT, minimal, plays
 from pgserver import USER
 from places import NOT_ON_SQLITE
+from program import LONGEST, wait_until
 from router import Router
 
 RELEASES = pytest.mark.parametrize("version", [None, "0.4.0"])
@@ -85,6 +89,37 @@ def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
     a.program.thaw()
 
     assert (late.go(), stage.notes()) == ("refused", ["new"])
+
+
+@EVICTS
+@NOT_ON_SQLITE
+def test_only_a_dead_server_is_detached(own, start):
+    """The evicted owner's COMMIT arrives while its backend exits, which resets pgpool-II's
+    connection. A lock on the backend's temporary table makes that moment last."""
+    with ThreadPoolExecutor() as threads, Router(own, log_per_node_statement="on") as router:
+        with stage_behind(router, "cpp", start) as stage, own.connect(**stage.address) as old, \
+                own.connect(dbname=stage.address["dbname"]) as brake:
+            me = f"'scene', 'k', 1, '{uuid.uuid4()}'"
+            for sql in (f"SELECT fence.oplog_metadata_upsert({me})", "CREATE TEMP TABLE brake()",
+                        "BEGIN", f"SELECT fence.fence_assert({me})"):
+                old.execute(sql)
+            pid, schema = old.execute(
+                "INSERT INTO work VALUES ('k', 1, 'late')"
+                " RETURNING pg_backend_pid(), pg_my_temp_schema()::regnamespace::text").fetchone()
+            with brake.transaction():
+                brake.execute(f"LOCK {schema}.brake")
+                new = stage.actor("b", 60000)
+                assert [new.ask("claim k 2"), new.ask("write k new")] == ["2", "ok"]
+                wait_until(lambda: "shutdown by administrative command" in router.log.read_text())
+                commit = threads.submit(old.execute, "COMMIT")
+                wait_until(lambda: f"pid: {pid} statement: COMMIT" in router.log.read_text())
+
+            assert isinstance(commit.exception(LONGEST), psycopg.Error)
+            assert not re.findall(r"received degenerate backend request.*", router.log.read_text())
+            assert (router.attached(), stage.notes()) == (["primary", "standby"], ["new"])
+
+        router.standby.stop()
+        wait_until(lambda: time.sleep(0.1) or router.attached() == ["primary"])
 
 
 @NOT_ON_SQLITE
