@@ -92,7 +92,7 @@ class Base:
     @property
     def writer(self) -> str:
         """The secret that identifies this owner in SQL. Pass it only as a parameter."""
-        return str(self._acquired(3))
+        return str.__str__(self._acquired(3))  # a plain str, and no Secret
 
     @property
     def loss(self) -> FenceError | None:

@@ -2,6 +2,7 @@
 import asyncio
 import math
 import threading
+import uuid
 from datetime import timedelta
 
 import psycopg
@@ -111,6 +112,30 @@ async def test_release_ends_the_statement_of_another_thread_or_task(own, databas
             await writer
     await until(lambda: not leases(database) and (engine == "sqlite" or not sleepers()))
     assert stored(database) == ([], [])
+
+
+@pytest.mark.parametrize("engine, awaits", [("postgresql", False), ("postgresql", True)])
+@in_loop
+async def test_a_statement_is_cancelled_although_the_login_sets_a_role(own, database, awaits):
+    async def hang(owner):
+        async with inside(owner.transaction()) as db:
+            await do(db.execute(f"SELECT pg_sleep({NEVER})"))
+
+    def sleepers():
+        return database.rows("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+                             " AND usename = ?", login)
+
+    role, login = (f"{name}_{uuid.uuid4().hex}" for name in ("app", "login"))
+    database.connection.execute(f"CREATE ROLE {role}; CREATE ROLE {login} LOGIN IN ROLE {role};"
+                                f" ALTER ROLE {login} SET role = {role}")
+    database.rows("SELECT fence_grant_writer(?)", role)
+    async with own(driver={"user": login}, lease=NEVER, max_stall=NEVER) as owner:
+        hanging = in_background(awaits, hang(owner))
+        await until(sleepers)
+        await do(owner.release())  # ends the transaction as a stall does
+        with pytest.raises(fencedb.Refused, match="released"):
+            await hanging
+    await until(lambda: not sleepers() and not leases(database))
 
 
 @pytest.mark.parametrize("engine, awaits", [("postgresql", False), ("postgresql", True)])

@@ -31,9 +31,6 @@ class Secret(Hidden, str):
         """For the frames of psycopg, which hold the encoded parameters."""
         return SecretBytes(self, encoding, errors)
 
-    def reveal(self) -> str:
-        return str.__str__(self)
-
 
 def new_writer(given: str | UUID | None = None) -> Secret:
     return Secret(given or uuid4())

@@ -69,6 +69,7 @@ READ = Read("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)",
 # Gives a row if the log has reached an idx, and has been trimmed through it.
 TRIMMED = Read("SELECT key FROM oplog_status WHERE namespace = ? AND key = ? AND last_idx >= ?"
                " AND coalesce(first_idx > ?, true)")
+LAST = Read("SELECT last_idx FROM oplog_status WHERE namespace = ? AND key = ?")
 
 BEGIN = Sql("BEGIN IMMEDIATE", "BEGIN")
 BEGIN_READ_COMMITTED = Sql("BEGIN IMMEDIATE", "BEGIN ISOLATION LEVEL READ COMMITTED")
@@ -111,5 +112,7 @@ WAITS_FOR = Read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 
 STATUS = Read("SELECT txid_status(?)")
 # Ends the statement of a transaction whose connection was cut, and so frees its locks.
 # Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
-CANCEL = Read("SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
+# The process belongs to the login, whose rights another role may lack, so this statement drops it.
+CANCEL = Read("SELECT CASE WHEN set_config('role', 'none', true) IS NOT NULL"
+              " THEN pg_cancel_backend(pid) END FROM pg_catalog.pg_stat_activity"
               " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")

@@ -51,7 +51,8 @@ class Joined:
         text = query.marked.replace("?", "%s")
         if not hasattr(db, "pgconn"):
             with db.cursor(cursor_factory=sys.modules["psycopg2.extensions"].cursor) as cursor:
-                cursor.execute(text, values)
+                # It puts the values into the text, and an error quotes the line that is at fault.
+                cursor.execute(text.replace("%s", "\n%s\n"), values)
                 return first(cursor.fetchall())
         import psycopg  # plain cursors, whatever factories the connection has
         rows_as, selects = psycopg.rows.tuple_row, text.startswith(("SELECT", "WITH"))

@@ -13,6 +13,7 @@ from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.release_queue import Message
 from .._lease.states import Lease, State
 from .._timing import commit_deadline
+from .early_end import CommitWatch, was_closed
 from .owner_calls import Ownership, require_transaction
 
 IGNORED = "the transaction was rolled back after an ignored error"
@@ -41,9 +42,9 @@ class Transaction:
         self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.session.pool
         self.opening, self.last_at_begin = opening, ownership.last
         # How the commit tells that the application has ended this transaction and begun another.
-        # A job's steps tell that already.
-        self.checked = not opening and not ownership.job
+        self.checked = not opening
         self.txid: int | None = None
+        self.watch: CommitWatch | None = None
 
     async def begin(self) -> Connection:
         ownership = self.ownership
@@ -60,6 +61,8 @@ class Transaction:
                 raise await self.abort(error)
             ownership.end_turn()
             raise (self.lease.error or error) if isinstance(error, ConnectionLost) else error
+        if self.checked and not self.pool.sqlite:
+            self.watch = CommitWatch(self.connection.db)
         return self.connection
 
     async def borrow(self) -> None:
@@ -72,11 +75,11 @@ class Transaction:
                 pid, txid = await self.begin_with_backend()
                 ownership.cancel = Message(self.lease.name, sql.CANCEL, (pid, txid))
                 self.txid = txid if self.checked else None
-            elif self.checked and not self.pool.sqlite:
+            elif self.checked and not self.pool.sqlite and not ownership.job:
                 _, self.txid = await self.begin_with(sql.ASSERT_WITH_ID, *self.lease.me)
             else:
-                await ownership.assert_with(self.begin_with)
-                if self.checked:
+                self.txid = await ownership.assert_with(self.begin_with)
+                if self.checked and self.pool.sqlite:
                     await self.connection.run(sql.SAVEPOINT, (), 0)
         except ConnectionLost:
             ownership.connection = None
@@ -109,6 +112,8 @@ class Transaction:
 
     async def give_back(self, close: bool = False) -> None:
         try:
+            if self.watch:
+                self.watch.remove()
             if close:
                 await self.connection.close()
             await self.pool.give(self.connection)
@@ -149,7 +154,14 @@ class Transaction:
             return error
         appended = ownership.last != self.last_at_begin
         ownership.connection, ownership.last = None, self.last_at_begin
+        if closed := was_closed(connection):
+            await connection.close()
         broke = connection.is_broken() and is_disconnect(error)
+        if broke and (closed or self.watch and self.watch.seen):
+            # Its writes may be stored, so this error must not invite a retry.
+            error, broke, committing = FenceError(ENDED), False, False
+        if ended := isinstance(error, FenceError) and str(error) == ENDED:
+            ownership.attempt()  # its step may be stored, although later writes are not
         if ownership.cancel and not committing and not isinstance(error, Exception):
             # After SIGTERM or a cancellation, its statement would run on with its locks.
             ownership.session.releases.queue(ownership.cancel)
@@ -164,12 +176,22 @@ class Transaction:
                                  or sqlstate(error) == "25006")
         if not isinstance(error, Exception):
             return in_doubt(self.lease, error, appended) if committing else error
+        if ended and appended:
+            await self.find_end_of_log()
         if self.lease.error and is_interrupted(error):
             return self.lease.error
         if broke and not isinstance(error, FenceError):
             error = ConnectionLost(f"no connection to the database: {error}")
         error = await ownership.explain(error)
         return in_doubt(self.lease, error, appended) if committing and broke else error
+
+    async def find_end_of_log(self) -> None:
+        """The application may have committed appends, and the next could pass for a repeat."""
+        try:
+            last, = await self.pool.ask(sql.LAST, *self.lease.name)
+            self.ownership.last = int(last or 0)
+        except Exception:
+            self.lease.lose(UnknownOutcome("the end of the key's log is unknown"))
 
 
 async def run_alone(ownership: Ownership, query: sql.Sql, values: Sequence[object],

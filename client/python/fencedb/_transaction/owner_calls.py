@@ -14,10 +14,13 @@ from .._lease.campaign import Candidate
 from .._lease.release_queue import Message
 from .._lease.states import State
 from .application_drivers import Joined
+from .early_end import was_closed
 from .job_steps import JobSteps
 
 
 def require_transaction(connection: Connection) -> None:
+    if was_closed(connection):
+        raise FenceError(ENDED)
     if connection.is_broken():
         raise ConnectionLost("the connection of this transaction broke")
     if not connection.in_transaction():
@@ -87,9 +90,15 @@ class Ownership(Candidate):
         if self.job:
             self.job.attempt()
 
-    async def assert_with(self, run: sql.Run) -> None:
-        await (self.job.step(run, self.lease.me) if self.job else run(sql.ASSERT, *self.lease.me))
+    async def assert_with(self, run: sql.Run) -> int | None:
+        """For a job on PostgreSQL, it returns the transaction's ID."""
+        txid = None
+        if self.job:
+            txid = await self.job.step(run, self.lease.me)
+        else:
+            await run(sql.ASSERT, *self.lease.me)
         self.lease.progress.restart()
+        return txid
 
     def end_turn(self) -> None:
         if self.turns and self.lease.state is not State.INHERITED:

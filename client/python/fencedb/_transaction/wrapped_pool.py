@@ -4,28 +4,24 @@ While a connection is lent, its cursor factories and some of its methods are rep
 same object, so the checks of libraries and of the pool still hold."""
 from __future__ import annotations
 
-import re
 import threading
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import lru_cache
 from typing import Any, AsyncIterator, Callable, Iterator
 
 from .._connection import statements as sql
-from .._connection.connection import is_a
+from .._connection.connection import ENDED, is_a
 from .._connection.postgresql import IDLE, INERROR
 from .._connection.transient_errors import is_disconnect
 from .._errors import ConnectionLost, FenceError
 from .._runtime import Turn, finish
 from .application_drivers import Joined
+from .early_end import CONTROL, text_of
 from .of_owner import IGNORED, in_doubt
 from .owner_calls import Ownership
 
 METHODS = "commit", "rollback", "transaction", "pipeline", "close"
 FACTORIES = "cursor_factory", "server_cursor_factory"
-# These must come before the assertion, or need none.
-CONTROL = re.compile(r"(?:\s|--.*\n|/\*(?:[^*]|\*(?!/))*\*/)*(?:(?P<commit>COMMIT|END)"
-                     r"|(?P<undo>ROLLBACK|ABORT)|BEGIN|START|SET\s+TRANSACTION)\b"
-                     r"(?P<more>[^;]*;\s*\S)?", re.I)
 
 
 class Use:
@@ -41,18 +37,18 @@ class Use:
         return int(self.db.pgconn.transaction_status)
 
     async def before(self) -> None:
-        query = self.query
-        if query is None:
+        if self.query is None:
             self.commits = self.status == IDLE
-            if not self.commits:  # a rollback to its savepoint must not undo the assertion
+            if self.commits:
+                self.guard.rolled_back = False
+            else:  # a rollback to its savepoint must not undo the assertion
                 await self.assert_key()
             return
-        if not isinstance(query, str):
-            query = str(query if isinstance(query, bytes) else query.as_bytes(self.db), "latin1")
-        if control := CONTROL.match(query):
+        if control := CONTROL.match(text_of(self.query, self.db)):
             if control["more"]:
                 raise FenceError("send BEGIN, COMMIT and ROLLBACK as statements of their own")
             self.commits, self.undoes = bool(control["commit"]), bool(control["undo"])
+            self.guard.rolled_back |= self.undoes and not control["partly"]
             if self.commits:
                 await self.require_commit()
             return
@@ -71,6 +67,9 @@ class Use:
 
     async def require_commit(self) -> None:
         """In each of these cases, psycopg would report a success."""
+        if self.query is None and self.guard.rolled_back:
+            self.guard.asserted = False  # so a job counts the block as failed
+            raise FenceError(ENDED)
         if self.db.closed:
             if self.guard.asserted:
                 raise ConnectionLost("the connection of this transaction broke")
@@ -78,7 +77,10 @@ class Use:
             raise FenceError(IGNORED)
         elif self.status != IDLE:
             self.owner.require_key()
-            await self.assert_key()
+            if not self.guard.asserted:
+                # It is no step of a job, where an empty transaction would make up for a failed one.
+                await Joined(self.db).run(sql.ASSERT, *self.owner.lease.me)
+                self.owner.lease.progress.restart()
 
     async def after(self) -> None:
         if self.began:
@@ -112,6 +114,7 @@ class Guard:
 
     def __init__(self, owner: Ownership, db: Any) -> None:
         self.owner, self.db, self.asserted = owner, db, False
+        self.rolled_back = False  # since the outermost transaction() block began
         # It keeps one thread's or task's statement out of another's own transaction.
         self.turn: Any = Turn() if owner.session.runtime.awaits else threading.RLock()
         self.own = {name: getattr(db, name) for name in METHODS + FACTORIES}

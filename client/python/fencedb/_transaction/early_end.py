@@ -1,0 +1,73 @@
+"""Notices that the application has committed an owner's transaction, or closed its connection.
+
+A broken connection no longer tells whether its transaction had ended. Nor can the server be asked:
+it may be down, and after a crash it gives the transaction's ID to another."""
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import Any
+
+from .._connection.connection import Connection
+
+# These must come before an assertion, or need none.
+CONTROL = re.compile(r"(?:\s|--.*\n|/\*(?:[^*]|\*(?!/))*\*/)*(?:(?P<commit>COMMIT|END)"
+                     r"|(?P<undo>ROLLBACK|ABORT)(?P<partly>\s+(?:\w+\s+)?TO)?"
+                     r"|BEGIN|START|SET\s+TRANSACTION)\b(?P<more>[^;]*;\s*\S)?", re.I)
+LATER_COMMIT = re.compile(r";\s*(?:COMMIT\b|END\s*;?\s*\Z)", re.I)
+
+
+def text_of(query: Any, db: Any) -> str:
+    """A query in any of psycopg's forms. Of a template, only the text before its first value."""
+    if isinstance(query, str):
+        return query
+    if hasattr(query, "interpolations"):
+        return str(query.strings[0])
+    return str(query if isinstance(query, bytes) else query.as_bytes(db), "latin1")
+
+
+def was_closed(connection: Connection) -> bool:
+    """Whether the application has closed the driver's connection, as psycopg's `with` does."""
+    if (db := connection.db) is None:
+        return False
+    if hasattr(db, "pgconn"):
+        return bool(db.closed and not db.broken)
+    try:
+        connection.in_transaction()
+    except db.ProgrammingError:
+        return True
+    return False
+
+
+class CommitWatch:
+    """Stands in for `commit` and the cursors of psycopg's connection, until `remove`."""
+
+    def __init__(self, db: Any) -> None:
+        self.db, self.seen = db, False  # seen: a COMMIT may have reached the database
+        self.factory, self.own_commit = db.cursor_factory, db.commit
+        db.cursor_factory, db.commit, db._fence_watch = watched(self.factory), self.commit, self
+
+    def remove(self) -> None:
+        db = self.db
+        del db.commit, db._fence_watch
+        if db.cursor_factory is watched(self.factory):
+            db.cursor_factory = self.factory
+
+    def commit(self) -> Any:
+        self.note_commit()
+        return self.own_commit()
+
+    def note_commit(self) -> None:
+        self.seen = self.seen or not self.db.closed
+
+
+@lru_cache(maxsize=None)
+def watched(base: Any) -> type:
+    class Cursor(base):  # type: ignore[misc]
+        def execute(self, query: Any, *rest: Any, **options: Any) -> Any:
+            if watch := getattr(self.connection, "_fence_watch", None):
+                control = CONTROL.match(text := text_of(query, watch.db))
+                if control and control["commit"] or LATER_COMMIT.search(text):
+                    watch.note_commit()
+            return super().execute(query, *rest, **options)
+    return Cursor

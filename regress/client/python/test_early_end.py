@@ -1,0 +1,106 @@
+"""The application itself ends a transaction that it was only meant to fill."""
+import contextlib
+
+import psycopg
+import pytest
+from client.python.either import (do, everywhere, fencedb, in_loop, inside, on_postgresql, stored,
+                                  terminate_others, tick)
+
+pytestmark = pytest.mark.with_newest
+
+
+def already_ended():
+    return pytest.raises(fencedb.FenceError, match="already ended")
+
+
+def not_done():
+    return pytest.raises(fencedb.FenceError, match="tick 1 is not done")
+
+
+async def send(db, *statements):
+    """A number stands for a deposit."""
+    for one in statements:
+        await do(db.execute(f"INSERT INTO account VALUES (7, {one})" if type(one) is int else one))
+
+
+@everywhere
+@pytest.mark.parametrize("max_hold", [None, 3600])  # with it, a transaction begins in another way
+@in_loop
+async def test_a_job_whose_transaction_was_replaced_stays_due(open_session, database, max_hold):
+    async with open_session() as session:
+        for ending in "ROLLBACK", "COMMIT":
+            with not_done():
+                async with inside(session.once("bank", 7, 1, max_hold=max_hold)) as owner:
+                    with already_ended():
+                        async with inside(owner.transaction()) as db:
+                            await send(db, 1, ending, "BEGIN")
+        assert (tick(database), stored(database)[0]) == (None, [(1,)])
+
+
+@on_postgresql
+@pytest.mark.parametrize("autocommit", [False, True])
+@in_loop
+async def test_a_wrapped_pool_takes_no_empty_transaction_for_a_retry(open_session, open_pool,
+                                                                     database, autocommit):
+    restart = ["ROLLBACK", "BEGIN" if autocommit else "SET TRANSACTION READ WRITE"]
+    async with open_pool(autocommit=autocommit) as pool, open_session() as session:
+        with not_done():
+            async with inside(session.once("bank", 7, 1)) as owner:
+                async with inside(owner.wrap(pool).connection()) as db:
+                    await send(db, restart[1], 1, *restart)
+        with not_done():
+            async with inside(session.once("bank", 7, 1)) as owner:
+                async with inside(owner.wrap(pool).connection()) as db:
+                    with already_ended():
+                        async with inside(db.transaction()):
+                            await send(db, 2, *restart, 3)
+        async with inside(session.once("bank", 7, 1)) as owner:
+            async with inside(owner.wrap(pool).connection()) as db:
+                await send(db, restart[1], 4, "ROLLBACK")
+                async with inside(db.transaction()):
+                    await send(db, 5, "SAVEPOINT s", 6, "ROLLBACK WORK TO s")
+    assert (tick(database), stored(database)[0]) == (1, [(5,)])
+
+
+@everywhere
+@in_loop
+async def test_a_connection_that_the_block_has_closed_is_a_final_error(own, database, engine):
+    async with own() as owner:
+        afterwards = [lambda: None, lambda: owner.append("late")]
+        if engine != "sqlite":  # where it would raise sqlite3's ProgrammingError
+            afterwards.append(lambda: db.execute("SELECT 1"))
+        for cents, then in enumerate(afterwards):
+            with already_ended():
+                async with inside(owner.transaction()) as db:
+                    async with inside(db):
+                        await send(db, cents)
+                        assert await do(owner.append("same")) == cents + 1
+                    await do(db.close())
+                    await do(then())
+    count = len(afterwards)
+    assert stored(database) == ([(cents,) for cents in range(count)], [b"same"] * count)
+
+
+@on_postgresql
+@in_loop
+async def test_a_break_after_the_blocks_own_commit_is_a_final_error(own, database, proxy):
+    async def write(cents, ending, ignores=False):
+        async with inside(owner.transaction()) as db:
+            await send(db, cents)
+            await do(db.commit() if ending is None else db.execute(ending))
+            terminate_others(database)
+            with contextlib.suppress(psycopg.OperationalError if ignores else ()):
+                await send(db, "SELECT 1")
+
+    endings = [None, "/* now */ commit", b"END", psycopg.sql.SQL("COMMIT AND CHAIN"),
+               "SELECT 1; COMMIT; BEGIN"]
+    async with own(proxy.dsn) as owner:
+        for cents, ending in enumerate(endings):
+            with already_ended():
+                await write(cents, ending, ignores=cents % 2)
+        proxy.obey("cut-after COMMIT")
+        with already_ended():
+            await write(5, None)
+        with pytest.raises(fencedb.ConnectionLost):
+            await write(6, "SELECT 'COMMIT'")
+    assert stored(database)[0] == [(cents,) for cents in range(6)]
