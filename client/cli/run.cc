@@ -8,6 +8,7 @@
 #include "client/cli/process_group.h"
 #include "client/cli/progress_file.h"
 #include "client/cli/views.h"
+#include "client/src/access.h"
 #include "client/src/attempts.h"
 #include "client/src/failure.h"
 #include "client/src/lease/timing.h"
@@ -29,7 +30,22 @@ void warn(const Arguments& arguments, const std::string& text) {
   std::fprintf(stderr, "%s\n", line.c_str());
 }
 
-// During an outage, each retry fails in the same way.
+void warn_of_outage(const Arguments& arguments, const OutageEvent& event) {
+  if (!arguments.has("json")) {
+    warn(arguments, event.message);
+    return;
+  }
+  std::vector<std::string> names = {"warning", "event", "label", "host", "duration_ms"};
+  Values fields = {printable(event.message), event.name, event.label, event.host,
+                   event.duration.count()};
+  if (!event.code.empty()) {
+    names.emplace_back("code");
+    fields.emplace_back(event.code);
+  }
+  std::fprintf(stderr, "%s\n", json_line(names, fields).c_str());
+}
+
+// Each retry of a release fails in the same way.
 void warn_anew(const Arguments& arguments, const std::exception& error) {
   static std::mutex mutex;
   static std::string last;
@@ -214,7 +230,7 @@ void record_success(const Owner& owner, Duration lease) {
   };
   try {
     attempt({INT32_MAX, Duration(10), Duration(500)}, finish,
-            [&](const Error& error) { return error.passing() && now() < end; });
+            [&](const Error& error) { return error.kind() != ErrorKind::refused && now() < end; });
   } catch (const Error& error) {
     Error(error.kind(), "the command succeeded, but that may not be recorded: " + problem_of(error),
           error.detail())
@@ -294,6 +310,9 @@ Exit wait_and_run(const Arguments& arguments) {
   ProcessGroup group;
   const Database database = arguments.open_to_run();
   session.emplace(database, plan.session, plan.max_stall);
+  Access::state(*session)->on_outage = [&arguments](const OutageEvent& event) {
+    warn_of_outage(arguments, event);
+  };
   require_not_nested(database, arguments, plan);
   owner = await_turn(*session, arguments, plan);
   tells_wait = false;

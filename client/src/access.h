@@ -2,6 +2,7 @@
 #ifndef FENCE_CLIENT_ACCESS_H
 #define FENCE_CLIENT_ACCESS_H
 
+#include "client/src/lease/session_state.h"
 #include "client/src/oplog/log_state.h"
 #include "client/src/pool.h"
 #include "fence/log.h"
@@ -12,6 +13,9 @@ inline namespace client {
 struct Access {
   static std::shared_ptr<Pool> pool(const Database& database) { return usable(database.pool_); }
   static std::shared_ptr<LogState> state(const Log& log) { return usable(log.state_); }
+  static std::shared_ptr<SessionState> state(const Session& session) {
+    return usable(session.state_);
+  }
   static void on_failure(Transaction* transaction, std::function<void(const Error&)> listener) {
     transaction->listeners_.push_back(std::move(listener));
   }

@@ -33,6 +33,12 @@ enum class Effect {
   commits,  // whether it was committed
 };
 
+// The ConnectionError of an attempt to connect.
+class ConnectFailure : public ConnectionError {
+ public:
+  using ConnectionError::ConnectionError;
+};
+
 class Connection {
  public:
   virtual ~Connection() = default;
@@ -45,6 +51,8 @@ class Connection {
   // Whether it can be used again, as far as that shows without a round trip.
   virtual bool is_sound() = 0;
   virtual bool in_transaction() const = 0;
+  // As HOST:PORT. Empty for a file.
+  virtual std::string host() const { return ""; }
 
   // Subscribes to recalls, and returns the socket on which they come; -1: here they cannot.
   virtual int listen(Instant /*deadline*/) { return -1; }

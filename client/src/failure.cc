@@ -159,6 +159,9 @@ bool Error::passing() const noexcept {
   if (detail_.state.empty()) {
     return kind_ == ErrorKind::connection || kind_ == ErrorKind::unknown;
   }
+  if (kind_ == ErrorKind::connection && detail_.state == "XX000") {
+    return true;  // a provider's proxy refuses the login with it while the server is away
+  }
   return kind_ != ErrorKind::programming &&
          begins_with_any(detail_.state,
                          {"08", "25006", "25P03", "25P04", "53300", "55P03", "57014", "57P0"});

@@ -4,6 +4,7 @@
 
 #include "client/src/access.h"
 #include "client/src/attempts.h"
+#include "client/src/ending.h"
 #include "client/src/loan.h"
 
 namespace fence {
@@ -70,10 +71,10 @@ class Pool::OpenTransaction final : public Transaction {
 
   Result query(const std::string& sql, const Values& values) override {
     const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { arm(); });
-    return send({sql, values}, Effect::none);
+    return send({sql, values}, true);
   }
 
-  void commit() { send({"COMMIT", {}}, Effect::commits); }
+  void commit() { send({"COMMIT", {}}, false); }
 
   // PostgreSQL answers the COMMIT of a failed transaction without an error.
   void require_unbroken() const {
@@ -102,12 +103,14 @@ class Pool::OpenTransaction final : public Transaction {
     }
   }
 
-  Result send(const Statement& statement, Effect effect) {
+  Result send(const Statement& statement, bool is_of_work) {
     disarm();
     require_unbroken();
+    const Ending ending = ending_of(statement.sql);
+    const Effect effect = ending == Ending::commit ? Effect::commits : Effect::none;
     try {
       std::vector<Result> results = loan_.run({statement}, effect, pool_->options.timeout);
-      if (effect == Effect::none && !loan_->in_transaction()) {
+      if (is_of_work && (ending != Ending::none || !loan_->in_transaction())) {
         throw ProgrammingError(
             "a statement ended the transaction inside transact(); hint: return from the callback "
             "to commit, or throw to roll back");
@@ -240,9 +243,21 @@ void Pool::take_back(std::unique_ptr<Connection> connection) {
   }
 }
 
-std::unique_ptr<Connection> Pool::connect(Instant deadline) const {
-  return (engine == Engine::postgresql ? connect_postgresql : connect_sqlite)(place_, options,
-                                                                              deadline);
+std::unique_ptr<Connection> Pool::connect(Instant deadline) {
+  const auto to_engine = engine == Engine::postgresql ? connect_postgresql : connect_sqlite;
+  try {
+    std::unique_ptr<Connection> connection = to_engine(place_, options, deadline);
+    const std::lock_guard lock(mutex_);
+    host_ = connection->host();
+    return connection;
+  } catch (const ConnectionError& error) {
+    throw ConnectFailure(error.what(), error.detail());
+  }
+}
+
+std::string Pool::host() {
+  const std::lock_guard lock(mutex_);
+  return host_;
 }
 
 void Pool::drop_idle() {

@@ -86,7 +86,9 @@ class Pool : public ProcessLocal {
   void take_back(std::unique_ptr<Connection> connection);
 
   // One that is not pooled.
-  std::unique_ptr<Connection> connect(Instant deadline) const;
+  std::unique_ptr<Connection> connect(Instant deadline);
+  // That of the last connection that was made.
+  std::string host();
 
   // After one connection has failed: the others lead to the same server, and would each fail once.
   void drop_idle();
@@ -114,6 +116,7 @@ class Pool : public ProcessLocal {
   std::mutex mutex_;
   std::vector<std::unique_ptr<Connection>> idle_;
   std::set<ServerTransaction> stranded_;
+  std::string host_;
 };
 
 }  // namespace client

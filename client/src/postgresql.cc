@@ -138,6 +138,13 @@ class Postgresql final : public Connection {
 
   bool in_transaction() const override { return PQtransactionStatus(pq()) != PQTRANS_IDLE; }
 
+  std::string host() const override {
+    const std::string name = Value(PQhost(pq())).text();
+    const std::string port = Value(PQport(pq())).text();  // empty for a list of hosts without ports
+    return (name.find(':') == std::string::npos ? name : "[" + name + "]") +
+           (port.empty() ? "" : ":" + port);
+  }
+
   int listen(Instant deadline) override {
     // A pooler greets with a process number of its own making.
     const Value backend =
@@ -164,7 +171,8 @@ class Postgresql final : public Connection {
   // wait for standbys, which has no SQLSTATE and a translated text.
   static void take_notice(void* self, const PGresult* notice) noexcept {
     const char* severity = PQresultErrorField(notice, PG_DIAG_SEVERITY_NONLOCALIZED);
-    if (severity != nullptr && std::string_view(severity) == "FATAL") {
+    if (severity != nullptr &&
+        (std::string_view(severity) == "FATAL" || std::string_view(severity) == "PANIC")) {
       static_cast<Postgresql*>(self)->ended_ = true;
     }
     const char* source = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);

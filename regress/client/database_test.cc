@@ -108,10 +108,18 @@ TEST_P(Databases, NothingIsCommittedBehindAnError) {
   };
   EXPECT_EQ(behind_insert([](Transaction& t) { OUTCOME(t.query("INSERT INTO t VALUES (1)")); }),
             "database");
-  EXPECT_EQ(behind_insert([](Transaction& t) { t.query("ROLLBACK"); }), "programming");
+  for (const char* sql :
+       {"ROLLBACK", "ROLLBACK AND CHAIN", "/* a /* b */ c */ -- d\n abort AND CHAIN"}) {
+    EXPECT_EQ(behind_insert([&](Transaction& t) { OUTCOME(t.query(sql)); }), "programming") << sql;
+  }
   EXPECT_EQ(behind_insert([&](Transaction&) { admin.query("SELECT 1"); }), "programming");
   EXPECT_THROW(behind_insert([](Transaction&) { throw 7; }), int);
   EXPECT_EQ(ask("SELECT count(*) FROM t"), "0");
+  const auto undo_nothing = [](Transaction& t) {
+    t.query("SAVEPOINT s");
+    t.query("ROLLBACK TRANSACTION TO s");
+  };
+  EXPECT_EQ(behind_insert(undo_nothing), "ok");
 }
 
 TEST_P(Databases, BusyIsNoRefusalAndTheAppendMayBeRepeated) {  // pain 54

@@ -223,7 +223,8 @@ TEST_P(SessionsOnAServer, ReadOnlyServerIsWaitedForAndLoggedOnce) {
   AWAIT(sent.count("fence_campaign") > 3);
   set_read_only("off");
   EXPECT_EQ(waiter.get(), "ok");
-  EXPECT_EQ(logged.count("me cannot use the database, and keeps trying: 25006"), 1);
+  EXPECT_EQ(logged.count(", and will try again: 25006"), 1);
+  EXPECT_EQ(logged.count("me can use the database at "), 1);
 }
 
 TEST_P(SessionsOnAServer, WaitersTakeTurnsToRetry) {
@@ -289,6 +290,58 @@ TEST_P(CutOffSessions, FailedReleaseIsRepeated) {
   proxy.order("cut-before fence_release");
   EXPECT_EQ(OUTCOME(Owner::acquire(database, "n", "k", {}, 1s).release()), "unknown");
   EXPECT_EQ(Owner::acquire(database, "n", "k", {}, 10s).epoch(), 3);
+}
+
+TEST_P(CutOffSessions, ReleaseThatKeepsFailingIsAnOutage) {
+  const Session session = open(watched({}, through(proxy)));
+  proxy.order("bar fence_release");
+  EXPECT_EQ(OUTCOME(session.acquire("n", "k").release()), "unknown");
+  AWAIT(logged.count("will try again") == 1);
+  const Owner other_key = session.acquire("n", "j");
+  EXPECT_EQ(logged.count("can use"), 0);
+  proxy.order("admit");
+  AWAIT(logged.count("can use") == 1);
+}
+
+TEST_P(CutOffSessions, OnlyARenewalThatFailsAgainIsAnOutage) {
+  const Session session = open(watched({}, through(proxy)), 6s);
+  proxy.order("cut-before fence_renew_many");
+  const Owner owner = session.acquire("n", "k");
+  AWAIT(sent.count("fence_renew_many") >= 2);
+  EXPECT_EQ(logged.all(), Texts{});
+  proxy.order("fail 53100 full at fence_renew_many");
+  AWAIT(logged.count("53100 full") > 0);
+  proxy.order("admit");
+  AWAIT(logged.count("can use") + logged.count("lost the key") > 0);
+}
+
+TEST_P(CutOffSessions, LeaderStaysStartedBetweenItsWaits) {
+  Events errors;
+  SessionOptions reporting;
+  reporting.log = [&](const std::string& line) { logged.add(line); };
+  reporting.on_error = [&](const std::exception& error) { errors.add(error.what()); };
+  const Session session(watched({}, through(proxy)), reporting);
+  AcquireOptions leading;
+  leading.wait = AcquireOptions::forever;
+  session.acquire("n", "k", leading);
+  proxy.order("fail 53100 full at fence_campaign");
+  EXPECT_EQ(OUTCOME(session.acquire("n", "j", leading)), "database");
+  EXPECT_EQ(OUTCOME(session.acquire("n", "k")), "database");
+
+  auto leader = meanwhile([&] { session.acquire("n", "k", leading); });
+  AWAIT(errors.count("53100 full") > 2);
+  proxy.order("admit");
+  EXPECT_EQ(leader.get(), "ok");
+  EXPECT_EQ(logged.count("use the database"), 0) << "on_error is set";
+}
+
+TEST_P(CutOffSessions, WorkThatCommitsIsNeverToldToRepeat) {
+  const Session session = open(watched({}, through(proxy)));
+  const Owner owner = session.acquire("n", "k");
+  const auto commit = [](Transaction& transaction) { transaction.query("COMMIT"); };
+  EXPECT_EQ(OUTCOME(owner.transact(commit)), "programming");
+  proxy.order("cut-after COMMIT");
+  EXPECT_EQ(OUTCOME(owner.transact(commit)), "unknown");
 }
 
 TEST_P(CutOffSessions, LastAttemptToReleaseMayTakeLonger) {

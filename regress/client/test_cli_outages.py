@@ -1,9 +1,12 @@
 """`fence run` when the database is down, or refuses the login."""
+import json
+
 import pytest
-from client.command import FENCE, fence_run, status_of
+from client.command import FENCE, LOOP, await_waiters, fence_run, started, status_of
 from pgserver import Server
 from places import ON_SQLITE
 from pooler import Pooler
+from program import wait_until
 
 
 def test_a_wait_covers_a_database_that_starts_late(start):
@@ -55,3 +58,38 @@ def test_a_wait_outlasts_the_timeout_on_a_locked_file(run, database):
     waiter.wait_until_it_says("locked")
     database.rows("COMMIT")
     assert status_of(waiter) == 0
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_the_events_of_an_outage_in_json(run, proxied, database, tmp_path):
+    proxy, url = proxied
+    started(run(LOOP))
+    waiter = run("true", "--json", "--label=me", "--skip-status=9", f"--url={url}")
+    await_waiters(database, 1)
+    trips = int(proxy.ask("trips"))
+    wait_until(lambda: int(proxy.ask("trips")) > trips)  # so the first poll was answered
+    for error in "53100 full", "42501 denied":
+        proxy.ask(f"fail {error} at fence_campaign")
+        waiter.wait_until_it_says(error)
+    proxy.ask("admit")
+    (tmp_path / "go").touch()
+
+    assert status_of(waiter) == 0
+    events = list(map(json.loads, waiter.said().splitlines()))
+    assert [(one["event"], one["label"], one.get("code")) for one in events] == [
+        ("outage", "me", "53100"), ("outage-continues", "me", "42501"),
+        ("outage-ended", "me", None)]
+    for one in events:
+        assert one["host"].endswith(url.rpartition("=")[2]) and one["host"] in one["warning"]
+    assert 0 == events[0]["duration_ms"] <= events[1]["duration_ms"] <= events[2]["duration_ms"]
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_success_is_recorded_after_a_full_disk(run, proxied):
+    proxy, url = proxied
+    proxy.ask("fail 53100 full at fence_finish")
+    job = run("true", "--tick=1", f"--url={url}")
+    wait_until(lambda: int(proxy.ask("barred")) > 1 or job.process.poll())
+    proxy.ask("admit")
+
+    assert status_of(job) == 0 and status_of(run("false", "--tick=1")) == 0

@@ -25,8 +25,9 @@ struct SessionOptions {
   // empty label, means host:pid.
   std::string label;
   // Gets one line for each stall, loss, overtaken tick, long wait and session that cannot be
-  // evicted. If on_error is empty, it also gets the first failure of an outage. Any thread may call
-  // it, and it must not call this session. By default the lines go to standard error.
+  // evicted. If on_error is empty, it also gets the start, the course and the end of each outage.
+  // Any thread may call it, and it must not call this session. By default the lines go to standard
+  // error.
   std::function<void(const std::string&)> log;
   // Gets failures that are retried or cannot be thrown, and exceptions that a callback throws. Any
   // thread may call it, and it must not block.
@@ -138,7 +139,11 @@ class Session {
   //   - Cancelled if the wait is cancelled;
   //   - ProgrammingError for an argument out of range, a closed session, or a wait without a limit
   //     for a key that this thread has acquired and still owns;
-  //   - an error for which Error::passing is true, but only if the wait ends during that failure.
+  //   - the last error, if the wait runs out during an outage;
+  //   - ConnectionError if logins are refused for ten leases, or at the Database's first
+  //   connection;
+  //   - any other error for which Error::passing is false, but only until a poll has been answered.
+  //     With AcquireOptions::forever, a poll of an earlier such wait for this key counts too.
   Owner acquire(const std::string& ns, const std::string& key,
                 const AcquireOptions& options = {}) const;
   // Like Session::acquire, but returns none instead of throwing ZF016, and by default does not
@@ -182,6 +187,7 @@ class Session {
   void close() const;
 
  private:
+  friend struct Access;
   std::shared_ptr<SessionState> state_;
 };
 

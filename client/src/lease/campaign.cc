@@ -111,12 +111,16 @@ std::optional<Owner> Campaign::try_acquire() {
       }
     } catch (const Error& error) {
       require_uncancelled();
-      const bool may_be_mistyped = !options_.wait && !pool_->is_open();
-      if (!error.passing() || may_be_mistyped || now() >= end_) {
+      if (now() >= end_ || !outlasts(error)) {
         throw;
       }
-      session_->report_outage(error);
+      error.code() == Code::contended ? session_->report(error)
+                                      : session_->report_outage(this, error);
       await_retry(++failures);
+      require_uncancelled();
+      if (now() >= end_) {
+        throw;
+      }
       continue;
     }
     failures = 0;
@@ -129,11 +133,37 @@ std::optional<Owner> Campaign::try_acquire() {
   }
 }
 
+// Until an answer has shown that the arguments and the rights are good, an error may be the
+// caller's.
+bool Campaign::outlasts(const Error& error) {
+  if (!pool_->is_open()) {
+    return error.passing() && options_.wait;  // or a mistyped address would look like a busy key
+  }
+  if (error.passing() || dynamic_cast<const ConnectFailure*>(&error) == nullptr) {
+    refused_since_.reset();
+    return error.passing() || answered_ || (is_leader() && session_->knows_leader(ns_, key_));
+  }
+  refused_since_ = refused_since_.value_or(now());
+  return now() < *refused_since_ + refusal_limit(session_->options.lease);
+}
+
+bool Campaign::is_leader() const {
+  return options_.wait == AcquireOptions::forever && !schedule_.tick && !schedule_.min_interval;
+}
+
+void Campaign::note_answer() {
+  if (!std::exchange(answered_, true) && is_leader()) {
+    session_->note_leader(ns_, key_);
+  }
+  refused_since_.reset();
+  session_->report_end(this, true);
+}
+
 std::optional<Owner> Campaign::poll() {
   session_->prepare();
   const Instant sent = now();
   const Json answer = schedule_.tick || schedule_.min_interval ? ask_once() : ask();
-  session_->outage.end();
+  note_answer();
   const std::string state = answer["state"].text();
   if (state == "done" || state == "overtaken") {
     skipped_ = true;

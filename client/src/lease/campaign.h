@@ -27,6 +27,9 @@ class Campaign {
 
  private:
   void require_no_self_deadlock() const;
+  bool outlasts(const Error& error);
+  bool is_leader() const;
+  void note_answer();
   std::optional<Owner> poll();
   Json ask_once();
   Json ask();
@@ -58,7 +61,9 @@ class Campaign {
   std::string writer_ = random_uuid();
   std::optional<Statement> undo_;  // while the writer may have a place or the key
   Waiting waiting_;
-  Instant moved_ = began_;  // when the position last changed
+  Instant moved_ = began_;                // when the position last changed
+  bool answered_ = false;                 // any poll was
+  std::optional<Instant> refused_since_;  // the first of the logins that were refused in a row
   bool logged_ = false;
   bool failover_ = false;  // is why the last poll lost
   bool logged_failover_ = false;

@@ -24,6 +24,9 @@ bool OwnerState::release() {
 }
 
 Campaign::~Campaign() {
+  if (!session_->inherited()) {
+    run_reported([this] { session_->report_end(this, false); }, nullptr);
+  }
   if (undo_ && !session_->inherited()) {
     const Duration lasts = std::max(session_->options.lease, Duration(place_lasts_ms));
     const auto report = [this](const std::exception& failure) {
@@ -77,7 +80,17 @@ void SessionState::retry_releases() {
     has_queued_releases_ = !next.empty();
     lock.unlock();
     const auto send = [&] { send_releases(next, [this] { return is_closed(); }); };
-    failed = !next.empty() && !run_reported(send, options.on_error);
+    const Outage::Task task = &pool->release_queue;
+    const auto on_failure = [&](const std::exception& why) {
+      const auto* error = dynamic_cast<const Error*>(&why);
+      const bool is_outage =
+          error != nullptr && is_unanswered(*error) && error->kind() != ErrorKind::busy;
+      is_outage ? report_outage(task, why) : report(why);
+    };
+    failed = !next.empty() && !run_reported(send, on_failure);
+    if (!failed) {
+      run_reported([&] { report_end(task, !next.empty()); }, nullptr);
+    }
   }
 }
 

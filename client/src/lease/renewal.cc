@@ -22,6 +22,13 @@ Error error_of(const std::string& code, const LogState& log) {
       describe(log).set("asserted_epoch", Json(json_integer(log.epoch))).dump());
 }
 
+// Whether a connection that was open has failed.
+bool is_break(const std::exception& error) {
+  return dynamic_cast<const ConnectFailure*>(&error) == nullptr &&
+         (dynamic_cast<const ConnectionError*>(&error) != nullptr ||
+          dynamic_cast<const UnknownOutcome*>(&error) != nullptr);
+}
+
 }  // namespace
 
 Statement OwnerState::renewal() const {
@@ -41,9 +48,16 @@ void SessionState::renew_keys() {
     const Owners due = await_due(now() + pause);
     const bool was_answered = answered;
     bool settled = false;
-    answered = run_reported([&] { settled = renew_in_batches(due); },
-                            [this](const auto& why) { report_outage(why); });
-    // The connection may merely have been stale, so its first failure is retried at once.
+    // The connection may merely have been stale, so its first failure is no outage, and is retried
+    // at once.
+    const auto on_failure = [&](const std::exception& why) {
+      if (!was_answered || !is_break(why)) {
+        report_outage(&connection_, why);
+      } else if (!on_outage) {
+        report(why);
+      }
+    };
+    answered = run_reported([&] { settled = renew_in_batches(due); }, on_failure);
     pause = settled || (was_answered && !answered) ? Duration(0) : renewal_pause(options.lease);
   }
   const std::lock_guard lock(renewing_);
@@ -78,6 +92,7 @@ bool SessionState::renew_in_batches(Owners due) {
   std::sort(due.begin(), due.end(),
             [](const auto& a, const auto& b) { return a->loss_time() < b->loss_time(); });
   bool settled = true;
+  bool sent = false;
   Owners batch;
   for (const auto& owner : due) {
     if (now() < owner->loss_time() && !owner->watch_for_stall()) {
@@ -85,8 +100,11 @@ bool SessionState::renew_in_batches(Owners due) {
     }
     if (batch.size() == renewal_batch || (owner == due.back() && !batch.empty())) {
       settled = renew(std::exchange(batch, {})) && settled;
-      outage.end();
+      sent = true;
     }
+  }
+  if (settled) {
+    report_end(&connection_, sent);
   }
   return settled;
 }
@@ -149,7 +167,8 @@ bool SessionState::renew_singly(OwnerState* owner) {
   } catch (const ConnectionError&) {
     throw;  // each of the other keys would wait for the same server
   } catch (const Error& error) {
-    report(error);
+    const bool is_locked = error.kind() == ErrorKind::contended || error.kind() == ErrorKind::busy;
+    is_locked ? report(error) : report_outage(&connection_, error);
     return false;
   }
   return true;

@@ -14,6 +14,7 @@ inline namespace client {
 namespace {
 
 constexpr size_t longest_label = 255;
+constexpr size_t most_leaders = 1000;
 
 std::string host_and_pid() {
   char host[HOST_NAME_MAX + 1] = "";
@@ -78,8 +79,8 @@ SessionState::SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_op
       max_stall(with_max_stall),
       for_one_key(is_for_one_key),
       // The log of a lone Owner's session may discard its lines.
-      channel(std::make_shared<Channel>(pool, options.lease, for_one_key ? nullptr : options.log)) {
-}
+      channel(std::make_shared<Channel>(pool, options.lease, for_one_key ? nullptr : options.log)),
+      outage(options.label) {}
 
 bool SessionState::adopt(const std::shared_ptr<OwnerState>& owner) {
   {
@@ -133,11 +134,38 @@ void SessionState::report(const std::exception& error) const {
   }
 }
 
-void SessionState::report_outage(const std::exception& error) {
-  if (outage.note_failure() && !options.on_error && !closed_) {
-    log(escaped(options.label) + " cannot use the database, and keeps trying: " + error.what());
+void SessionState::report_outage(Outage::Task task, const std::exception& error) {
+  log_event(outage.note_failure(task, error, pool->host()));
+  if (!on_outage) {
+    report(error);
   }
-  report(error);
+}
+
+void SessionState::report_end(Outage::Task task, bool succeeded) {
+  log_event(outage.note_end(task, succeeded, pool->host()));
+}
+
+void SessionState::log_event(const std::optional<OutageEvent>& event) const {
+  if (!event || closed_) {
+    return;
+  }
+  if (on_outage) {
+    run_reported([&] { on_outage(*event); }, nullptr);
+  } else if (!options.on_error) {
+    log(event->message);
+  }
+}
+
+void SessionState::note_leader(const std::string& ns, const std::string& key) {
+  const std::lock_guard lock(mutex_);
+  if (leaders_.size() < most_leaders) {
+    leaders_.emplace(ns, key);
+  }
+}
+
+bool SessionState::knows_leader(const std::string& ns, const std::string& key) {
+  const std::lock_guard lock(mutex_);
+  return leaders_.count({ns, key}) > 0;
 }
 
 }  // namespace client

@@ -42,8 +42,16 @@ class SessionState : public ProcessLocal {
 
   void log(const std::string& line) const;
   void report(const std::exception& error) const;
-  // For a poll or renewal that will be repeated.
-  void report_outage(const std::exception& error);
+  // These are Outage::note_failure and Outage::note_end, and log their events.
+  void report_outage(Outage::Task task, const std::exception& error);
+  void report_end(Outage::Task task, bool succeeded);
+  // For `fence run`, before the first call: it gets the events, and on_error none of their errors.
+  std::function<void(const OutageEvent&)> on_outage;
+
+  // A leader is a loop of waits, so it has started once any of them was answered.
+  void note_leader(const std::string& ns, const std::string& key);
+  bool knows_leader(const std::string& ns, const std::string& key);
+
   bool is_closed() const noexcept { return closed_; }
   void close();
 
@@ -63,6 +71,7 @@ class SessionState : public ProcessLocal {
   Value send_renewal(const Statement& statement);
   Error explained(const Error& refusal, const OwnerState& owner);
 
+  void log_event(const std::optional<OutageEvent>& event) const;
   void note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why);
   void report_loss(OwnerState* owner, const std::string& why) const;
   void send_queued_releases();
@@ -76,6 +85,7 @@ class SessionState : public ProcessLocal {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::set<std::shared_ptr<OwnerState>> owned_;
+  std::set<std::pair<std::string, std::string>> leaders_;  // namespaces and keys
   // No key is due before these times, so the threads need not look at the keys until then.
   Instant next_renewal_ = Instant::max();
   Instant next_loss_ = Instant::max();

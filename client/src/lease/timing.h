@@ -25,6 +25,16 @@ constexpr Duration call_deadline(Duration lease) {
   return std::clamp(lease * 2 / 5, Duration(5000), Duration(30000));
 }
 
+// Logins that are refused for this long end a wait: some programs get a new password only by a
+// restart.
+constexpr Duration refusal_limit(Duration lease) { return lease * 10; }
+
+// These two count from the start of an outage.
+constexpr Duration first_outage_reminder{10000};
+constexpr Duration next_outage_reminder(Duration last) {
+  return std::min<Duration>(last * 3, last + std::chrono::hours(1));
+}
+
 }  // namespace client
 }  // namespace fence
 

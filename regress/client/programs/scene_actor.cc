@@ -70,6 +70,20 @@ void insert(fence::Transaction& transaction, const fence::Log& log, const std::s
   transaction.query("INSERT INTO work VALUES ($1, $2, $3)", {log.key(), log.epoch(), note});
 }
 
+void ignoring_errors(const std::function<void()>& step) {
+  try {
+    step();
+  } catch (const fence::Error& error) {
+    say(std::string("step failed: ") + error.what());
+  }
+}
+
+void restart(fence::Transaction& transaction) {
+  for (const char* sql : {"ROLLBACK", "BEGIN"}) {
+    ignoring_errors([&] { transaction.query(sql); });
+  }
+}
+
 void await(const fence::Cancellation& event) {
   while (!event.cancelled()) {
     std::this_thread::sleep_for(Duration(5));
@@ -135,14 +149,6 @@ class Job {
   }
 
  private:
-  static void ignoring_errors(const std::function<void()>& step) {
-    try {
-      step();
-    } catch (const fence::Error& error) {
-      say(std::string("step failed: ") + error.what());
-    }
-  }
-
   void transact(const Owner& owner, const Words& steps) const {
     const auto work = [&](fence::Transaction& transaction) {
       for (const std::string& step : steps) {
@@ -162,6 +168,8 @@ class Job {
       insert(transaction, owner.log(), order_.words[1]);
     } else if (step == "finish:o") {
       owner.finish(transaction);
+    } else if (step == "restart:o") {
+      restart(transaction);
     } else if (step == "slow:o") {
       say(order_.id + " paused");
       transaction.query(slow_statement(engine_));
@@ -290,6 +298,9 @@ class Actor {
       const auto owner = owner_of(key);
       owner->transact([&](fence::Transaction& transaction) {
         insert(transaction, owner->log(), words.at(1));
+        if (words.back() == "restart") {
+          restart(transaction);
+        }
         pause_if_asked(order);
       });
     } else if (verb == "release") {
@@ -345,7 +356,7 @@ class Actor {
         try {
           owner.transact([&](fence::Transaction& open) { insert(open, owner.log(), label_); });
         } catch (const fence::Error& error) {
-          if (!error.passing() && !owner.loss()) {
+          if (!error.passing() && !error.transient() && !owner.loss()) {
             throw;
           }
         }
