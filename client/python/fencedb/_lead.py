@@ -1,9 +1,11 @@
-"""A leader that campaigns again after a loss, and steps down on a signal."""
+"""A leader that campaigns again after a loss or a failure of its work."""
 from __future__ import annotations
 
 import asyncio
 import inspect
+import logging
 import math
+import sys
 from contextlib import suppress
 from functools import partial
 from typing import Any, Awaitable, Callable, overload
@@ -11,25 +13,23 @@ from typing import Any, Awaitable, Callable, overload
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
 from ._clock import now
-from ._connection.transient_errors import has_transient_cause, is_misconfigured
-from ._errors import Conflict, Refused, UnknownOutcome
+from ._connection.transient_errors import has_transient_cause
+from ._errors import Conflict, ConnectionLost, Refused, UnknownOutcome
 from ._lease.campaign import acquire
 from ._lease.session_state import SessionState
-from ._lease.states import State
+from ._lease.states import Lease, State
 from ._lease.stuck_work import Stuck, StuckWorkWatch
-from ._logger import describe, summary, warn
+from ._lease.work_pause import NO_PAUSE, doubled_pause, has_full_disk, kept_pause
+from ._logger import describe, summary
 from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg
 from ._runtime import Result, Tasks, Threads, finish, never
-from ._signals import Interrupter, on_sigterm
-from ._timing import TERM_INTERVAL
+from ._signals import interrupter_of_caller, may_handle_signals, on_sigint, on_sigterm
+from ._step_down import AsyncStepDown, StepDown, Terminated
+from ._timing import TERM_INTERVAL, fleet_interval
 from ._transaction.of_application import leave
 from ._transaction.owner_calls import Ownership
 
 AGAIN = object()  # the result of a term after which the leader campaigns again
-
-
-class Terminated(SystemExit):
-    """Interrupts the work on SIGTERM, as KeyboardInterrupt does on SIGINT."""
 
 
 def campaign(namespace: str, key: Key) -> str:
@@ -37,98 +37,162 @@ def campaign(namespace: str, key: Key) -> str:
 
 
 async def is_survivable(ownership: Ownership, error: Exception) -> bool:
-    """Whether the leader campaigns again after this error of its work."""
-    if isinstance(error, (Refused, Conflict, UnknownOutcome)) or has_transient_cause(error):
+    """Whether this error of the work is no fault of the work's own."""
+    if isinstance(error, (Refused, Conflict, ConnectionLost, UnknownOutcome)) or (
+            has_transient_cause(error)):
         return True
-    if ownership.lease.state is State.RELEASED:
-        return False
-    answer = await ownership.probe()  # a refusal can hide in any error
-    return has_transient_cause(answer) or ownership.lease.state is State.LOST or (
-        is_misconfigured(error) and is_misconfigured(answer))  # not a mistake of the work's own
+    # A refusal can hide in any error, and so can an outage.
+    return ownership.lease.state is not State.RELEASED and await ownership.probe() is not None
 
 
-async def serve(ownership: Ownership, work: Callable[[], Any], interrupter: Interrupter) -> Any:
-    """One term. Returns the work's result if it ended while the key was owned, and else AGAIN."""
-    lease, survivable = ownership.lease, False
-    try:
+def is_news(lease: Lease, error: Exception) -> bool:
+    """A loss has its own event."""
+    return error is not lease.error and not isinstance(error, Refused)
+
+
+class Leader:
+    def __init__(self, session: SessionState, step_down: StepDown, retry: bool) -> None:
+        if not isinstance(retry, bool):
+            raise TypeError(f"retry must be True or False, not {type(retry).__name__}")
+        self.session, self.step_down, self.retry = session, step_down, retry
+        self.interval, self.pause = fleet_interval(session.seconds), NO_PAUSE
+        self.callers_error = sys.exc_info()[1]  # if `lead` was called while it is handled
+
+    async def run(self, kind: type[Base], namespace: str, key: Key, work: Callable[[Any], Any],
+                  max_hold: Duration | None, handle_signals: bool) -> Any:
+        session, step_down, has_led = self.session, self.step_down, False
+        if not callable(work) or inspect.iscoroutinefunction(work) and not session.runtime.awaits:
+            raise TypeError("work must be a function; for an async one, use lead_async")
         try:
-            result = await StuckWorkWatch(ownership.session, lease, interrupter).run(work)
-        except BaseException as error:
-            try:  # only possible before the release
-                survivable = isinstance(error, Exception) and await is_survivable(ownership, error)
-            finally:
-                await leave(ownership, error)
-            raise
-        ended = lease.state is State.RELEASED or not lease.loss()
-        await leave(ownership, None)
-        return result if ended else AGAIN
-    except Stuck as stuck:
-        assert lease.error
-        raise lease.error from stuck
-    except Exception as error:
-        if lease.state is State.INHERITED or not (
-                survivable or await is_survivable(ownership, error)):
-            raise
-        if error is not lease.error and not isinstance(error, Refused):
-            warn("campaigning again for %s after an error: %s", describe(*lease.name),
-                 summary(error))
-        return AGAIN
+            if handle_signals and may_handle_signals():
+                session.runtime.spawn(partial(step_down.watch, session.runtime))
+            while True:
+                ownership, began = Ownership(session, namespace, key, max_hold), now()
+                ownership.lease.standing = True
+                await acquire(ownership, math.inf, has_led)
+                has_led = True
+                step_down.check()
+                result = await self.serve(ownership, partial(work, kind._of(ownership)))
+                if result is not AGAIN:
+                    return result
+                step_down.check()
+                if ownership.lease.state is State.INHERITED:
+                    raise RuntimeError("the campaign belongs to the parent process;"
+                                       " call lead again")
+                # Work that fails at once must not use up epochs at full speed.
+                await session.runtime.sleep(max(began + TERM_INTERVAL, self.pause[1]) - now(), [],
+                                            never)
+        finally:
+            step_down.end()
+            await session.close()
 
+    async def serve(self, ownership: Ownership, work: Callable[[], Any]) -> Any:
+        """One term. Returns the work's result if it ended while the key was owned, or AGAIN."""
+        lease, began, survivable = ownership.lease, now(), False
+        watch = StuckWorkWatch(self.session, lease, self.step_down.interrupter)
+        try:
+            try:
+                result = await self.call(watch, work)
+            except BaseException as error:
+                try:  # only possible before the release
+                    survivable = isinstance(error, Exception) and await is_survivable(ownership,
+                                                                                      error)
+                finally:
+                    await leave(ownership, error)
+                raise
+            ended = lease.state is State.RELEASED or not lease.loss()
+            await leave(ownership, None)
+            self.pause = NO_PAUSE
+            return result if ended else AGAIN
+        except Stuck as stuck:
+            assert lease.error
+            raise lease.error from stuck
+        except Exception as error:
+            if lease.state is State.INHERITED or watch.is_wrong_kind:
+                raise
+            pauses = has_full_disk(error)
+            if not (pauses or survivable or await is_survivable(ownership, error)):
+                if not (pauses := self.retry):
+                    raise
+            self.raise_replaced_exit(error)
+            self.pause = kept_pause(self.pause, began, self.interval)
+            if pauses:
+                self.pause = doubled_pause(self.pause, self.interval)
+                lease.log(logging.ERROR, "work-failed",
+                          "campaigning again for %s in %s s, after an error: %s",
+                          describe(*lease.name), f"{self.pause[0] * self.interval:.3g}",
+                          summary(error), exc_info=error)
+            elif is_news(lease, error):
+                lease.log(logging.WARNING, "work-failed", "campaigning again for %s after an error:"
+                          " %s", describe(*lease.name), summary(error))
+            return AGAIN
 
-async def run_terms(session: SessionState, kind: type[Base], namespace: str, key: Key,
-                    work: Callable[[Any], Any], max_hold: Duration | None,
-                    interrupter: Interrupter) -> Any:
-    if not callable(work) or inspect.iscoroutinefunction(work) and not session.runtime.awaits:
-        raise TypeError("work must be a function; for an async one, use lead_async")
-    has_led = False
-    try:
-        while True:
-            ownership, began = Ownership(session, namespace, key, max_hold), now()
-            ownership.lease.standing = True
-            await acquire(ownership, math.inf, has_led)
-            has_led = True
-            result = await serve(ownership, partial(work, kind._of(ownership)), interrupter)
-            if result is not AGAIN:
-                return result
-            if ownership.lease.state is State.INHERITED:
-                raise RuntimeError("the campaign belongs to the parent process; call lead again")
-            # Work that fails at once must not use up epochs at full speed.
-            await session.runtime.sleep(began + TERM_INTERVAL - now(), [], never)
-    finally:
-        await session.close()
+    async def call(self, watch: StuckWorkWatch, work: Callable[[], Any]) -> Any:
+        """Calls the work, whose clean-up may replace a signal's exception, as psycopg's does."""
+        try:
+            return await watch.run(work)
+        except Exception as error:
+            if not (cause := self.step_down.cause()):
+                raise
+            if is_news(watch.lease, error):
+                watch.lease.log(logging.WARNING, "work-failed", "the work for %s failed while it"
+                                " was being stopped: %s", describe(*watch.lease.name),
+                                summary(error))
+            raise cause from error
+        finally:
+            if self.step_down.cause():
+                self.step_down.end()
+
+    def raise_replaced_exit(self, error: BaseException | None) -> None:
+        """The application's own handler of a signal has raised it, unknown to StepDown."""
+        seen = [self.callers_error]
+        while error and error not in seen:
+            if isinstance(error, (KeyboardInterrupt, SystemExit)):
+                raise error
+            seen.append(error)
+            error = error.__context__
 
 
 @overload
 def lead(connect: Callable[[], Connection], namespace: str, key: Key,
          work: Callable[[Owner[Connection]], Result], *, lease: Duration = ...,
          label: str | None = ..., max_hold: Duration | None = ...,
-         max_stall: Duration | None = ..., handle_signals: bool = ...) -> Result | None: ...
+         max_stall: Duration | None = ..., handle_signals: bool = ...,
+         retry: bool = ...) -> Result | None: ...
 
 
 @overload
 def lead(connect: Callable[[], Psycopg], namespace: str, key: Key,
          work: Callable[[Owner[Psycopg]], Result], *, lease: Duration = ...,
          label: str | None = ..., max_hold: Duration | None = ...,
-         max_stall: Duration | None = ..., handle_signals: bool = ...) -> Result | None: ...
+         max_stall: Duration | None = ..., handle_signals: bool = ...,
+         retry: bool = ...) -> Result | None: ...
 
 
 def lead(connect: Callable[[], Connection], namespace: str, key: Key,
          work: Callable[[Owner[Connection]], Result], *, lease: Duration = 30,
          label: str | None = None, max_hold: Duration | None = None,
-         max_stall: Duration | None = None, handle_signals: bool = True) -> Result | None:
+         max_stall: Duration | None = None, handle_signals: bool = True,
+         retry: bool = False) -> Result | None:
     """Waits for the database and the key, and calls `work(owner)` as the key's owner.
 
-    When `work` ends, `lead` campaigns again in two cases: the key has been lost, or `work` has
-    raised a transient error, such as a broken connection. Otherwise it releases the key, and
+    When `work` ends, `lead` campaigns again if the key has been lost. It does so too if `work` has
+    raised a transient error, such as a broken connection, or any error while the key cannot be
+    checked. After a full disk it first pauses, as with `retry`. Otherwise it releases the key, and
     returns the result of `work` or raises its error.
 
+    Once one campaign has been answered, no error of the database ends the wait for the key, except
+    logins that are refused for ten leases.
+
     In the main thread, SIGTERM interrupts `work`, releases the key and makes `lead` return None.
-    SIGINT also interrupts `work` and releases the key, but raises KeyboardInterrupt.
+    SIGINT also interrupts `work` and releases the key, but raises KeyboardInterrupt. Both hold
+    even if `work` replaces the signal's exception. Work that drops it and goes on is interrupted
+    again every 5 seconds.
 
     With `max_stall`, if `work` stays stuck after the key is lost, `lead` raises the loss, so that a
     supervisor can restart the process (see docs/guide/leases.md#stalls). To do so it must interrupt
-    `work`, which needs the main thread and the SIGTERM handler of `lead`. Without them it logs an
-    error, and goes on waiting for `work`.
+    `work`, which needs gevent, or the main thread and the SIGTERM handler of `lead`. Without them
+    it logs an error, and goes on waiting for `work`.
 
     Args:
         connect: Returns a new psycopg 3 or sqlite3 connection each time it is called.
@@ -141,16 +205,20 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
             None means no limit.
         max_stall: Seconds without progress after which the key is no longer renewed. None means no
             limit. `Session` has the rules.
-        handle_signals: False leaves SIGTERM to the application.
+        handle_signals: False leaves SIGTERM and SIGINT to the application.
+        retry: True outlasts any Exception of `work`: `lead` releases the key, logs the error,
+            pauses, and campaigns again. The pause doubles from 2 to 32 seconds, and is shorter in
+            proportion for a lease under 10 seconds. It starts afresh after work that has returned,
+            or has run for as long as the longest pause.
     """
-    def stop() -> None:
-        raise Terminated
     session = SessionState(connect, Threads, lease, label, max_stall, single=True)
-    interrupter = Interrupter()
-    with on_sigterm(stop, handle_signals, campaign(namespace, key), "lead", interrupter):
+    step_down = StepDown(campaign(namespace, key), interrupter_of_caller())
+    leader = Leader(session, step_down, retry)
+    with on_sigterm(step_down.on_sigterm, handle_signals, step_down.what, "lead",
+                    step_down.interrupter), on_sigint(step_down.on_sigint, handle_signals):
         with suppress(Terminated):
             result: Result = finish(
-                run_terms(session, Owner, namespace, key, work, max_hold, interrupter))
+                leader.run(Owner, namespace, key, work, max_hold, handle_signals))
             return result
     return None
 
@@ -160,7 +228,7 @@ async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: st
                      work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *,
                      lease: Duration = ..., label: str | None = ...,
                      max_hold: Duration | None = ..., max_stall: Duration | None = ...,
-                     handle_signals: bool = ...) -> Result | None: ...
+                     handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
 
 
 @overload
@@ -168,14 +236,14 @@ async def lead_async(connect: Callable[[], Awaitable[AsyncPsycopg]], namespace: 
                      work: Callable[[AsyncOwner[AsyncPsycopg]], Awaitable[Result]], *,
                      lease: Duration = ..., label: str | None = ...,
                      max_hold: Duration | None = ..., max_stall: Duration | None = ...,
-                     handle_signals: bool = ...) -> Result | None: ...
+                     handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
 
 
 async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
                      work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *,
                      lease: Duration = 30, label: str | None = None,
                      max_hold: Duration | None = None, max_stall: Duration | None = None,
-                     handle_signals: bool = True) -> Result | None:
+                     handle_signals: bool = True, retry: bool = False) -> Result | None:
     """`lead` for asyncio. SIGTERM cancels `work`.
 
     Cancelling this call releases the key too. So to run it as a task beside a server, pass
@@ -189,10 +257,11 @@ async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: st
         connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
     """
     session = SessionState(connect, Tasks, lease, label, max_stall, single=True)
-    task: asyncio.Task[Result] = asyncio.create_task(
-        run_terms(session, AsyncOwner, namespace, key, work, max_hold, Interrupter()))
-    with on_sigterm(lambda: task.get_loop().call_soon_threadsafe(task.cancel), handle_signals,
-                    campaign(namespace, key), "lead") as caught:
+    step_down = AsyncStepDown(campaign(namespace, key))
+    task: asyncio.Task[Result] = asyncio.create_task(Leader(session, step_down, retry).run(
+        AsyncOwner, namespace, key, work, max_hold, handle_signals))
+    step_down.task = task
+    with on_sigterm(step_down.on_sigterm, handle_signals, step_down.what, "lead") as caught:
         try:
             return await task
         except asyncio.CancelledError:

@@ -1,14 +1,15 @@
-"""SIGTERM, for a leader and for a member of a fleet."""
+"""Signals, for a leader and for a member of a fleet."""
 from __future__ import annotations
 
 import signal
+import sys
 import threading
 from contextlib import contextmanager
 from typing import Any, Callable, Iterator
 
 from ._logger import warn
 
-LINGER = 5  # seconds after SIGTERM until a process that still runs is told why it does no work
+LINGER = 5  # seconds for which a signal may take effect, before Fence says that it has not
 
 
 class Interrupter:
@@ -26,13 +27,68 @@ class Interrupter:
         signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
         return True
 
+    def from_handler(self, action: Callable[[], object]) -> None:
+        """Like `interrupt`, for a signal's handler."""
+        action()
+
+
+class GreenletInterrupter(Interrupter):
+    """Raises the function's exception in the greenlet that made this object.
+
+    Under gevent, a signal's handler runs in any greenlet, and a thread's ident is an address, on
+    which pthread_kill hangs."""
+
+    def __init__(self, gevent: Any) -> None:
+        self.current, self.greenlet = gevent.getcurrent, gevent.getcurrent()
+        self.loop = gevent.get_hub().loop
+
+    def interrupt(self, action: Callable[[], object]) -> bool:
+        def in_hub() -> None:
+            try:
+                action()
+            except BaseException as error:
+                self.greenlet.throw(error.with_traceback(None))
+        self.loop.run_callback_threadsafe(in_hub)  # it also wakes a hub that a signal found asleep
+        return True
+
+    def from_handler(self, action: Callable[[], object]) -> None:
+        if self.current() is self.greenlet:  # it may never yield to the hub
+            action()
+        else:
+            self.interrupt(action)
+
+
+def interrupter_of_caller() -> Interrupter:
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey and monkey.is_module_patched("threading"):
+        return GreenletInterrupter(sys.modules["gevent"])
+    return Interrupter()
+
+
+def may_handle_signals() -> bool:
+    return threading.current_thread() is threading.main_thread()
+
+
+@contextmanager
+def on_sigint(handle: Callable[..., object], wanted: bool) -> Iterator[None]:
+    """Replaces only Python's own handler."""
+    default = signal.default_int_handler
+    if wanted and may_handle_signals() and signal.getsignal(signal.SIGINT) is default:
+        signal.signal(signal.SIGINT, handle)
+    try:
+        yield
+    finally:
+        if signal.getsignal(signal.SIGINT) is handle:
+            signal.signal(signal.SIGINT, default)
+
 
 @contextmanager
 def on_sigterm(stop: Callable[[], object], wanted: bool, what: str, call: str,
                interrupter: Interrupter | None = None) -> Iterator[list[Any]]:
-    """Yields a list that is filled by the signal. The application's own handler runs afterwards."""
+    """Calls `stop` for each signal, and yields a list that the first one fills. The application's
+    own handler runs afterwards."""
     caught: list[Any] = []
-    if not wanted or threading.current_thread() is not threading.main_thread():
+    if not wanted or not may_handle_signals():
         yield caught
         return
     before, ended = signal.getsignal(signal.SIGTERM) or signal.SIG_DFL, False
@@ -44,8 +100,8 @@ def on_sigterm(stop: Callable[[], object], wanted: bool, what: str, call: str,
         elif ended:  # a call that began later and ended later has put this handler back
             signal.signal(signal.SIGTERM, before)
             signal.raise_signal(signal.SIGTERM)
-        elif not caught:  # a repeat must not interrupt the release
-            caught.extend(arguments)
+        else:
+            caught[:] = caught or arguments
             stop()
     if interrupter:
         interrupter.handler = handle

@@ -1,8 +1,11 @@
 """What the scenes leave out of lead."""
 import contextlib
+import logging
+import re
 import signal
 import sqlite3
 import sys
+import time
 from datetime import timedelta
 
 import psycopg
@@ -18,9 +21,9 @@ class OrmError(Exception):
 
 @pytest.mark.parametrize("engine", ["sqlite"])
 def test_lead_repeats_only_work_that_lost_its_key(place, database):
-    def lead(work):
+    def lead(work, retry=False):
         return fencedb.lead(lambda: sqlite3.connect(place[1]), "bank", 7, work,
-                            lease=timedelta(seconds=2))
+                            lease=timedelta(seconds=2), retry=retry)
 
     def work(owner):
         if owner.epoch < 3:
@@ -36,7 +39,11 @@ def test_lead_repeats_only_work_that_lost_its_key(place, database):
         lead(lambda owner: 1 / 0)
     for wrong in coroutine, lambda owner: coroutine(owner):
         with pytest.raises(TypeError, match="lead_async"):
-            lead(wrong)
+            lead(wrong, retry=True)
+    with pytest.raises(SystemExit):
+        lead(sys.exit, retry=True)
+    with pytest.raises(TypeError, match="retry must be True or False"):
+        lead(work, retry=3)
     assert leases(database) == []
 
 
@@ -68,6 +75,76 @@ def test_it_campaigns_again_after_errors_that_a_library_has_wrapped(place, datab
         return owner.epoch
 
     assert fencedb.lead(connect, "bank", 7, work) == 3
+
+
+def failures(caplog):
+    return [one for one in caplog.records
+            if getattr(one, "fence", {}).get("event") == "work-failed"]
+
+
+@pytest.mark.parametrize("engine", ["sqlite"])
+def test_pauses_grow_until_work_returns_or_lasts(place, database, caplog, monkeypatch):
+    def work(owner):
+        if owner.epoch == 7:
+            database.rows("SELECT fence_depose('bank', '7')")
+            with contextlib.suppress(fencedb.Refused):
+                owner.check()
+        if owner.epoch in (7, 10):
+            return "done"
+        clock[0] += owner.epoch == 9
+        raise KeyError
+
+    clock = [0]  # or any term would last on a busy machine
+    for module in fencedb._lead, fencedb._lease.work_pause:
+        monkeypatch.setattr(module, "now", lambda: clock[0])
+    monkeypatch.setattr(fencedb._lead, "TERM_INTERVAL", 0)
+    monkeypatch.setattr(fencedb._lead, "fleet_interval", lambda _: 0.01)
+    assert fencedb.lead(lambda: sqlite3.connect(place[1]), "bank", 7, work, label="a",
+                        retry=True) == "done"
+    assert [re.search(r" in (\S+) s, after", one.message)[1] for one in failures(caplog)] == [
+        "0.02", "0.04", "0.08", "0.16", "0.32", "0.32", "0.02", "0.02"]
+    first = failures(caplog)[0]
+    assert (first.levelno, first.exc_info[0], first.fence) == (logging.ERROR, KeyError, {
+        "event": "work-failed", "label": "a", "namespace": "bank", "key": "7", "epoch": 1})
+
+
+@pytest.mark.parametrize("engine", ["sqlite"])
+@pytest.mark.parametrize("role", ["leader", "member"])
+def test_a_full_disk_causes_a_pause_without_retry(place, caplog, tmp_path, role):
+    def connect():
+        return sqlite3.connect(place[1])
+
+    def work(owner):
+        began.append(time.monotonic())
+        if len(began) == 1:
+            with contextlib.closing(sqlite3.connect(tmp_path / "full.db")) as db:
+                try:
+                    db.executescript("PRAGMA max_page_count = 1; CREATE TABLE t(a)")
+                except sqlite3.Error as error:
+                    raise OrmError from error
+
+    began = []
+    if role == "leader":
+        fencedb.lead(connect, "bank", 0, work, lease=5)
+    else:
+        with fencedb.Session(connect, lease=5) as session:
+            session.join("bank", 1, work, warmup=0)
+            wait_until(lambda: len(began) > 1)
+    failure, = failures(caplog)
+    assert began[1] - began[0] >= 1 and "disk is full" in caplog.text
+    assert (failure.levelno, failure.fence["key"]) == (logging.ERROR, "0")
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_it_campaigns_again_if_the_key_cannot_be_checked(place, proxy, caplog):
+    def work(owner):
+        if owner.epoch == 1:
+            proxy.obey("fail 42501 permission denied at fence_renew")
+            raise OrmError
+        return owner.epoch
+
+    assert fencedb.lead(lambda: psycopg.connect(proxy.dsn), "bank", 7, work, lease=600) == 2
+    assert [one.levelno for one in failures(caplog)] == [logging.WARNING]
 
 
 LEADERS = {False: """

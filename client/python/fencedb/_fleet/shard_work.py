@@ -1,15 +1,15 @@
 """Runs the application's work for each shard of a member, and pauses shards whose work fails."""
 import inspect
+import logging
 from functools import partial
 
 from .._clock import now
 from .._connection.transient_errors import has_transient_cause
 from .._errors import UnknownOutcome
-from .._logger import logger, summary, warn
+from .._lease.work_pause import NO_PAUSE, doubled_pause, has_full_disk, kept_pause
+from .._logger import summary
 from .member import WRONG_WORK, Member
 from .shard import HeldShard
-
-LONGEST_PAUSE = 32  # intervals for which a shard whose work keeps failing is not taken
 
 
 def hold(member: Member, shard: HeldShard) -> None:
@@ -36,11 +36,11 @@ async def serve(member: Member, shard: HeldShard) -> None:
                 result.close()
             member.fail(TypeError(WRONG_WORK))
     except BaseException as error:
-        if now() - began >= LONGEST_PAUSE * member.interval:
-            member.pauses.pop(shard.number, None)
+        member.pauses[shard.number] = kept_pause(member.pauses.get(shard.number, NO_PAUSE), began,
+                                                 member.interval)
         if not shard.has_caused(error):
             shard.failed = True
-            report(member, shard.number, error)
+            report(member, shard, error)
         shard.stop()
         if not isinstance(error, Exception):
             raise
@@ -50,11 +50,11 @@ async def serve(member: Member, shard: HeldShard) -> None:
         shard.dismiss(member)
 
 
-def report(member: Member, number: int, error: BaseException) -> None:
-    failed = f"stopping shard {number} of {member.name}, because its work failed"
-    if isinstance(error, UnknownOutcome) or has_transient_cause(error):
-        warn("%s: %s", failed, summary(error))  # no pause, because an outage hits every shard
-    else:
-        intervals = min(2 * member.pauses.get(number, (1, 0))[0], LONGEST_PAUSE)
-        member.pauses[number] = intervals, now() + intervals * member.interval
-        logger.error("%s", failed, exc_info=error)
+def report(member: Member, shard: HeldShard, error: BaseException) -> None:
+    pauses = has_full_disk(error) or not (  # an outage hits every shard, so it causes no pause
+        isinstance(error, UnknownOutcome) or has_transient_cause(error))
+    if pauses:
+        member.pauses[shard.number] = doubled_pause(member.pauses[shard.number], member.interval)
+    shard.lease.log(logging.ERROR if pauses else logging.WARNING, "work-failed",
+                    "stopping shard %s of %s, because its work failed: %s", shard.number,
+                    member.name, summary(error), exc_info=error if pauses else None)

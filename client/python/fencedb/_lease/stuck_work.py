@@ -24,7 +24,8 @@ class StuckWorkWatch:
     def __init__(self, session: SessionState, lease: Lease, interrupter: Interrupter) -> None:
         self.session, self.lease = session, lease
         self.runtime, self.interrupter = session.runtime, interrupter
-        self.ended = self.abandoned = self.cancelled = False
+        self.ended = self.abandoned = self.cancelled = self.is_wrong_kind = False
+        self.stuck: Stuck | None = None  # once it has been raised in the work
         self.task: asyncio.Task[Any] | None = None  # of the work
         self.ending = threading.Lock()  # so that no signal is sent after the work has ended
 
@@ -38,6 +39,8 @@ class StuckWorkWatch:
             with self.ending:
                 self.ended = True
             wake(self.lease.sleepers)
+            if self.stuck:  # the work may have replaced or swallowed it
+                raise self.stuck
 
     async def call(self, work: Callable[[], Any]) -> Any:
         self.lease.holder = self.lease.progress.worker = self.runtime.me()
@@ -45,6 +48,7 @@ class StuckWorkWatch:
         if inspect.isawaitable(result) != self.runtime.awaits:
             if inspect.iscoroutine(result):
                 result.close()
+            self.is_wrong_kind = True
             raise TypeError("use lead_async if work is an async function, and lead otherwise")
         return await self.runtime.result(result)
 
@@ -66,8 +70,8 @@ class StuckWorkWatch:
                 raise Stuck
             try:
                 await Tasks.sleep(1, self.lease.sleepers, task.done)
-            except asyncio.CancelledError:
-                if not (forwarded := task.cancel()):
+            except asyncio.CancelledError as cancellation:
+                if not (forwarded := task.cancel(*cancellation.args)):
                     raise
         result, error = outcome
         if isinstance(error, asyncio.CancelledError) and self.cancelled and not forwarded:
@@ -116,6 +120,7 @@ class StuckWorkWatch:
     def interrupt(self) -> bool:
         def leave_work() -> None:
             if not self.ended:
-                raise Stuck
+                self.stuck = Stuck()
+                raise self.stuck
         with self.ending:
             return not self.ended and self.interrupter.interrupt(leave_work)
