@@ -49,7 +49,12 @@ class SetupError(FenceError):
 
 
 class ConnectionLost(FenceError):
-    """The connection broke and nothing was stored. The next call reconnects."""
+    """The connection broke and nothing was stored. The next call reconnects.
+
+    Once a session has connected, every failure to connect raises this. If `connect` has raised, its
+    error is the `__cause__`."""
+
+    _code: str | None = None  # of the error behind it, for the log
 
 
 class UnknownOutcome(FenceError):

@@ -90,6 +90,9 @@ class Session(Generic[Connection]):
         """Waits in line for a key and returns its owner. Use the owner in a with statement, or call
         `Owner.release`.
 
+        Once the database has answered one of its polls, the wait outlasts every error of the
+        database. If `wait` ends during such an error, it raises that error.
+
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.
             key: The key to own, 1 to 1,024 bytes.
@@ -100,7 +103,8 @@ class Session(Generic[Connection]):
             Contended: if the key is still taken after `wait`. Without a limit on `wait`, at once if
                 this thread already holds the key.
             ConnectionLost: if the database is still unreachable after `wait`. Without a limit on
-                `wait`, at once if the session has never been able to connect.
+                `wait`, at once if the session has never been able to connect. Also if logins are
+                refused for ten leases without a break.
         """
         ownership = Ownership(self._state, namespace, key, max_hold)
         finish(acquire(ownership, seconds("wait", wait)))
@@ -169,7 +173,8 @@ class Session(Generic[Connection]):
         among themselves. It returns after one read, and balances in the background.
 
         If the database is unreachable, it logs that, and returns a fleet without shards that keeps
-        trying. If an error below then occurs later, `Fleet.wait` raises it.
+        trying. If an error below then occurs later, `Fleet.wait` raises it. Once the database has
+        answered one of its campaigns, the member outlasts every other error of the database.
 
         With `max_stall`, a shard whose work or admissions stall is lost, and is taken again after
         its drain. If the shard stalls again while its earlier work still runs, the member leaves
@@ -187,7 +192,8 @@ class Session(Generic[Connection]):
                 leaves, or if no shard is taken.
 
         Raises:
-            ConnectionLost: if the login is refused.
+            ConnectionLost: if the session's first login is refused, or later ones for ten leases
+                without a break.
             SetupError: if the oldest member has another number of shards, the database's Fence is
                 older than 0.3, or Citus distributes the database.
         """

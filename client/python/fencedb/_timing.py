@@ -28,6 +28,21 @@ def connect_pause(previous: float) -> float:
     return min(max(2 * previous, 0.05), LONGEST_CONNECT_PAUSE)
 
 
+def hanging_connect_pause(hanging: int) -> float:
+    """After the latest of so many calls of `connect` that have not returned."""
+    return 2.0 * hanging if hanging >= 3 else 0
+
+
+def refusal_limit(lease: float) -> float:
+    """For which logins may be refused without a break."""
+    return 10 * lease
+
+
+def next_reminder(previous: float) -> float:
+    """Both count from the start of an outage."""
+    return min(max(3 * previous, 10), previous + 3600)
+
+
 def call_deadline(lease: float) -> float:
     """With the defaults, this is just above the server's own limit, commit_wait."""
     return min(max(lease * 0.4, 5), 30)

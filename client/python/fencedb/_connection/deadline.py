@@ -6,6 +6,8 @@ from .._clock import now
 from .._errors import ConnectionLost
 from .._runtime import GiveUp, Runtime
 
+NO_ANSWER = "the database did not answer in time"
+
 
 async def await_reply(runtime: Runtime, pgconn: Any, sock: socket.socket, limit: float,
                       give_up: GiveUp) -> None:
@@ -13,5 +15,5 @@ async def await_reply(runtime: Runtime, pgconn: Any, sock: socket.socket, limit:
         end = now() + limit
         while not await runtime.ready(sock, bool(unsent), min(limit, 0.25)):
             if now() >= end or give_up():
-                raise ConnectionLost("the database did not answer in time")
+                raise ConnectionLost(NO_ANSWER)
         pgconn.consume_input()

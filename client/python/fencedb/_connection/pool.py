@@ -9,6 +9,8 @@ from typing import Any, Awaitable, Callable, Sequence
 from .._clock import now
 from .._errors import ConnectionLost, Locked
 from .._runtime import GiveUp, Result, Runtime, never
+from .._timing import call_deadline
+from .connect_calls import ConnectCalls
 from .connection import Connection, first
 from .dial import Dialer
 from .outage import Outage
@@ -36,17 +38,18 @@ class Pool:
     """On PostgreSQL, calls share `main`, and a transaction borrows a spare connection, or `main` if
     the session is for a `single` key. sqlite3 binds a connection to its thread, so each has one."""
 
-    def __init__(self, connect: Callable[[], Any], runtime: Runtime, single: bool,
-                 deadline: float) -> None:
-        self.runtime, self.single, self.deadline = runtime, single, deadline
+    def __init__(self, connect: Callable[[], Any], runtime: Runtime, single: bool, lease: float,
+                 label: str) -> None:
+        self.runtime, self.single, self.deadline = runtime, single, call_deadline(lease)
         self.main: Connection = PostgresConnection(runtime)
         self.renewing: Connection = PostgresConnection(runtime)
-        self.dialer = Dialer(connect, runtime, (self.main, self.renewing))
+        self.calls = ConnectCalls(connect, runtime, self.deadline, (self.main, self.renewing))
+        self.dialer = Dialer(self.calls, runtime, lease)
         self.gate = runtime.Gate()
         self.spare: list[Connection] = []
         self.local = threading.local()
         self.files: weakref.WeakSet[SqliteConnection] = weakref.WeakSet()
-        self.outage = Outage()
+        self.outage = Outage(label)
         self.sqlite = self.closed = False
         self.place = ""
         self.answered_at = 0.0
@@ -68,6 +71,7 @@ class Pool:
         except BaseException:
             await self.renewing.close()
             raise
+        self.dialer.has_connected = True
 
     async def prepare(self, connection: Connection, limit: float, give_up: GiveUp = never,
                       asked_at: float | None = None) -> None:
@@ -83,6 +87,7 @@ class Pool:
             else:
                 await self.dialer.open(connection, limit, give_up, asked_at)
             self.place = self.place or connection.place
+            self.outage.host = connection.host
 
     async def take(self, limit: float = 0, give_up: GiveUp = never,
                    lend: bool = False, spare: bool = False) -> Connection:
@@ -171,6 +176,7 @@ class Pool:
     async def close(self) -> None:
         """A connection that is in use is closed when it is given back."""
         self.closed = True
+        self.calls.drop_late()
         own, self.local = getattr(self.local, "connection", None), threading.local()
         spare, self.spare = self.spare, []
         for connection in own, *spare:

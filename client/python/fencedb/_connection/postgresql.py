@@ -12,7 +12,8 @@ from .._runtime import GiveUp, Runtime, never
 from . import statements as sql
 from .connection import ENDED, Connection
 from .deadline import await_reply
-from .transient_errors import is_disconnect, refusal_in, sqlstate
+from .transient_errors import (connection_lost, ignoring_database_errors, is_disconnect, is_fatal,
+                               one_line, refusal_in, sqlstate)
 
 INSTALL = "install the server package postgresql-MAJOR-fence"
 MISSING = ("Fence is not in this database; check the database's name. To add Fence,"
@@ -50,9 +51,14 @@ class PostgresConnection(Connection):
     async def attach(self, db: Any, limit: float) -> None:
         self.db, self.read_committed = db, True
         # A copy, because libpq may close its descriptor while another thread cuts the connection.
-        self.sock = socket.socket(fileno=socket.dup(db.pgconn.socket))
+        try:
+            self.sock = socket.socket(fileno=socket.dup(db.pgconn.socket))
+        except OSError as error:  # no descriptor is free
+            raise connection_lost(error) from error
         self.encoding = db.info.encoding.replace("ascii", "utf-8")
-        self.place = f"{db.info.host}:{db.info.port}/{db.info.dbname}"
+        # In a list of hosts the port can be empty, on which db.info.port of psycopg 3.1 fails.
+        self.host = f"{db.info.host}:{db.pgconn.port.decode() or 5432}"
+        self.place = f"{self.host}/{db.info.dbname}"
         if self.in_transaction():  # keeps what connect has set
             await self.run(sql.COMMIT, (), limit)
         if self.runtime.awaits:
@@ -76,7 +82,7 @@ class PostgresConnection(Connection):
 
     async def settle(self, limit: float) -> None:
         """Lets an interrupted call end, so that a resignation cannot overtake its campaign."""
-        with suppress(Exception):
+        with ignoring_database_errors():
             await self.receive(min(limit, 1.5), never)
         if self.db.pgconn.transaction_status != IDLE:
             await self.close()
@@ -118,13 +124,14 @@ class PostgresConnection(Connection):
         if isinstance(error, FenceError):
             return error
         if self.is_broken() or is_disconnect(error):
-            return ConnectionLost(f"no connection to the database: {error}")
+            return connection_lost(error)
         if state == "25006":
             return ReadOnly(READ_ONLY)
         if state in SETUP and query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM,
                                         sql.ONCE, sql.VALUE, sql.OWNERS, sql.MEMBERS, sql.LOCATE,
                                         sql.OPEN):
-            return SetupError(SETUP[state].format(escape(f" '{values[0]}'") if values else ""))
+            advice = SETUP[state].format(f" '{values[0]}'" if values else "")
+            return SetupError(escape(f"{advice} ({state}: {one_line(error)})"))
         return refusal_in(error) or error
 
     async def run_beside_application(self, query: sql.Sql, values: Sequence[object], limit: float,
@@ -197,6 +204,8 @@ class PostgresConnection(Connection):
             elif result.status == FATAL_ERROR and not error:
                 error = sys.modules["psycopg"].errors.error_from_result(result, self.encoding)
                 self.unconfirmed |= error.sqlstate == "08007"
+                if is_fatal(error):  # the end of the connection would hide it
+                    break
             elif result.status != PIPELINE_SYNC:
                 last = result
         if error:

@@ -3,7 +3,8 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any
+from contextlib import contextmanager
+from typing import Any, Iterator
 
 from .._errors import Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError
 from .._logger import escape
@@ -24,6 +25,7 @@ REFUSED_LOGIN = re.compile(
     # libpq's own
     "|no password supplied|server certificate|certificate (verify failed|file)|SSL was required"
     r"|alert (.*certificate|unknown ca)|channel binding|invalid (\w+ value|port number)")
+PASSWORD = re.compile(r"(?<=://)([^\s:/@]*:)\S*(?=@)|(password ?= ?)(?:'(?:\\.|[^'])*'|[^\s&]+)")
 
 
 def driver_error(error: BaseException) -> Any:
@@ -37,13 +39,61 @@ def sqlstate(error: BaseException) -> str:
     return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or ""
 
 
+def code_of(error: BaseException) -> str | None:
+    """Fence's code, the SQLSTATE, or the name of SQLite's code."""
+    if isinstance(error, FenceError):
+        return error.code or getattr(error, "_code", None)
+    return sqlstate(error) or getattr(error, "sqlite_errorname", None)
+
+
+def one_line(error: BaseException) -> str:
+    """Without the server's detail and context, which can quote a writer, and without passwords."""
+    text = getattr(getattr(error, "diag", None), "message_primary", None) or str(error)
+    # psycopg 3.1 drops libpq's words up to the first colon, which may name the wrong setting.
+    words = getattr(getattr(error, "pgconn", None), "error_message", b"")
+    if words and text.startswith("connection is bad: "):
+        text = words.decode(errors="replace")
+    if not is_of_database(error):
+        text = f"{type(error).__name__}: {text}"
+    return PASSWORD.sub(r"\1\2***", " ".join(text.split()))
+
+
+def connection_lost(error: BaseException) -> ConnectionLost:
+    lost = ConnectionLost(f"no connection to the database: {one_line(error)}")
+    lost._code = code_of(error)
+    return lost
+
+
+def is_of_database(error: BaseException) -> bool:
+    """False for what a signal handler has raised in the middle of a call, such as a time limit."""
+    return isinstance(error, FenceError) or type(error).__module__.startswith(
+        ("psycopg", "sqlite3"))
+
+
+@contextmanager
+def ignoring_database_errors() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if not is_of_database(error):
+            raise
+
+
+def is_fatal(error: BaseException) -> bool:
+    """Whether the server has ended the connection with this error. A router may send only the
+    severity that can be translated."""
+    fields = getattr(error, "diag", error)  # asyncpg has no diag
+    return any(getattr(fields, name, None) in ("FATAL", "PANIC")
+               for name in ("severity_nonlocalized", "severity_en", "severity"))
+
+
 def is_disconnect(error: BaseException) -> bool:
     """Whether an error of any supported driver says that its connection broke."""
     error = driver_error(error)
     if state := sqlstate(error):
         # A wrong number of parameters has the code of PgBouncer's errors, 08P01.
-        return (state.startswith(("08", "57P", "25P03", "25P04"))
-                and "bind message" not in str(error))
+        return is_fatal(error) or (state.startswith(("08", "57P", "25P03", "25P04"))
+                                   and "bind message" not in str(error))
     return isinstance(error, ConnectionLost) or (
         type(error).__module__.startswith(("psycopg", "asyncpg"))
         and type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError"))

@@ -5,13 +5,13 @@ import math
 
 from .._clock import now
 from .._connection import statements as sql
-from .._connection.transient_errors import is_locked, is_misconfigured, is_transient
+from .._connection.transient_errors import is_locked
 from .._errors import Locked
 from .._lease.session_state import all_sessions
 from .._lease.states import State
 from .drain import Drain
 from .member import Member, MemberState
-from .roster import Roster, read
+from .roster import Roster, is_resized, read
 from .shard import HeldShard
 from .shard_work import hold
 
@@ -19,6 +19,7 @@ from .shard_work import hold
 class Balancer:
     def __init__(self, member: Member, drain: Drain) -> None:
         self.member, self.drain = member, drain
+        self.began = now()
         self.polled_on: object = None  # the driver's connection, on PostgreSQL
 
     async def run(self, first: Roster | None) -> None:
@@ -32,8 +33,10 @@ class Balancer:
                     first = await member.read_first()
                 except Exception as error:
                     self.outlast(error)
+                self.leave_if_refused()
             await self.keep_polling(first)
         finally:
+            member.pool.outage.forget(member)
             member.start_leaving()
             await self.drain.settle()  # a poll may have won a key since the drain last did
             member.advance(MemberState.POLLS_ENDED)
@@ -54,10 +57,11 @@ class Balancer:
                 before = set(roster.members)
                 if not warming:
                     await self.follow(roster, due)
-                member.pool.outage.end()
+                member.pool.outage.succeeded(member)
             except Exception as error:
                 due = now() + pause
                 self.outlast(error)
+            self.leave_if_refused()
             roster = None
             while now() < due and not member.must_leave():
                 await member.runtime.sleep(due - now(), member.sleepers, member.must_leave)
@@ -74,10 +78,14 @@ class Balancer:
         member = self.member
         if member.must_leave() or isinstance(error, Locked) or is_locked(error):
             return
-        if is_transient(error) or member.key and is_misconfigured(error):
-            member.pool.outage.report(f"poll {member.name}", error)
+        if member.session.outlasts(error, member.answered) and not is_resized(error):
+            member.pool.outage.failed(member, error)
         else:
             member.fail(error)
+
+    def leave_if_refused(self) -> None:
+        if refusal := self.member.pool.dialer.lasting_refusal(self.began):
+            self.member.fail(refusal)
 
     async def read(self, query: sql.Sql) -> Roster:
         member = self.member

@@ -100,6 +100,6 @@ class Drain:
                 queued = list(releases.pending)
             if queued is not None and not any(one in releases.pending for one in queued):
                 return
-            if releases.failure:
-                return member.pool.outage.report(f"leave {member.name}", releases.failure)
+            if failure := releases.failure:  # `settle` follows, and forgets it if none is pending
+                return member.pool.outage.failed(releases, failure)
             await member.runtime.sleep(0.01, [], never)

@@ -13,7 +13,6 @@ from .._arguments import Duration, seconds, shard_count, short_text
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.pool import twice
-from .._connection.transient_errors import is_transient
 from .._errors import SetupError
 from .._lease.campaign import try_once
 from .._lease.session_state import SessionState
@@ -56,6 +55,7 @@ class Member:
         self.name = escape(f"the fleet '{namespace}'")
         self.interval = fleet_interval(session.seconds)
         self.key: Lease | None = None  # the member key
+        self.answered = False  # whether one of its campaigns was
         self.quota: int | None = None  # by the previous poll, if that listed this member
         self.held: dict[int, HeldShard] = {}  # the oldest first, with those that still drain
         self.latest: dict[int, HeldShard] = {}  # of every shard that it has ever held
@@ -87,9 +87,9 @@ class Member:
             roster = await self.read_first()
         except Exception as error:
             self.session.require_open()
-            if not is_transient(error):
+            if not self.session.outlasts(error, answered=False):
                 raise
-            self.session.pool.outage.report(f"join {self.name}", error)
+            self.session.pool.outage.failed(self, error)
         self.session.require_open()
         self.pool = self.session.pool
         self.turns = ConnectionLimit(self.pool, self.name)
@@ -126,8 +126,11 @@ class Member:
                 return
             ownership = Ownership(self.session, self.namespace, key)
             ownership.lease.standing = True
+            ownership.lease.is_member_key = not key.isdigit()
             ownership.lease.progress.is_idle = lambda: True  # a member key has no work
-            if await try_once(ownership, self.must_leave):
+            won = await try_once(ownership, self.must_leave)
+            self.answered = True
+            if won:
                 count -= 1
                 yield ownership
             if not count or now() >= due:

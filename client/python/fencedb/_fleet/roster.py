@@ -16,6 +16,11 @@ from .hash import shard_of
 MEMBER = re.compile("member/([1-9][0-9]*)/(0|[1-9][0-9]*)")
 TOO_OLD = ("a fleet needs Fence 0.3 or later in the database; upgrade it with ALTER EXTENSION fence"
            " UPDATE, with fencedb.sql_edition(), or on SQLite with fence_install()")
+RESIZING = "to change the number, stop every member first"
+
+
+def is_resized(error: Exception) -> bool:
+    return isinstance(error, SetupError) and str(error).endswith(RESIZING)
 
 
 class Roster:
@@ -27,7 +32,7 @@ class Roster:
                  if (found := MEMBER.fullmatch(key))]
         if sized and sized[0][0] != str(shards):
             raise SetupError(f"the fleet '{escape(namespace)}' has {sized[0][0]} shards, not"
-                             f" {shards}; to change the number, stop every member first")
+                             f" {shards}; {RESIZING}")
         # Key and epoch, the oldest first.
         self.members = [(key, epoch) for size, key, epoch in sized if size == str(shards)]
 

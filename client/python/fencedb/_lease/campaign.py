@@ -2,8 +2,8 @@
 from __future__ import annotations
 
 import json
+import logging
 import math
-from contextlib import suppress
 from functools import partial
 from typing import Any
 from uuid import UUID, uuid4
@@ -13,10 +13,11 @@ from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection, first
 from .._connection.pool import twice
-from .._connection.transient_errors import is_contention, is_locked, is_misconfigured, is_transient
+from .._connection.transient_errors import (ignoring_database_errors, is_contention, is_locked,
+                                            is_of_database)
 from .._errors import (ConnectionLost, Contended, Locked, Refused, SetupError, Unconfirmed,
                        UnknownOutcome)
-from .._logger import LONG_WAIT, describe, escape, warn
+from .._logger import LONG_WAIT, describe, escape, log_event
 from .._runtime import GiveUp, never
 from .._timing import renewal_interval
 from .job import Answer, Calls, Job
@@ -55,6 +56,7 @@ class Candidate:
         self.lease.on_cut = self.cut
         self.lease.begin(me, session.settings, session.runtime.me(), self.max_hold, sent)
         session.renewal.add(self.lease)
+        self.lease.log_change("acquired")
 
     def cut(self) -> None:
         """Ends the owner's open transaction."""
@@ -92,6 +94,7 @@ async def acquire(candidate: Candidate, wait: float, has_led: bool = False) -> A
             await candidate.give_up()
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
     finally:
+        campaign.pool.outage.forget(campaign)
         if campaign.entry and not candidate.lease.me:
             await campaign.session.releases.submit(campaign.entry, at_once=not campaign.locked)
 
@@ -102,7 +105,7 @@ async def try_once(candidate: Candidate, give_up: GiveUp) -> bool:
     try:
         await campaign.poll()
     except Refused as refusal:
-        if not campaign.outlasts(refusal):
+        if not campaign.won_and_lost(refusal):
             raise
     finally:
         if campaign.entry and not candidate.lease.me:
@@ -114,10 +117,11 @@ async def try_once(candidate: Candidate, give_up: GiveUp) -> bool:
 class Campaign:
     def __init__(self, candidate: Candidate, wait: float, has_led: bool,
                  give_up: GiveUp = never) -> None:
-        self.candidate, self.give_up, self.has_led = candidate, give_up, has_led
+        self.candidate, self.give_up, self.answered = candidate, give_up, has_led
         self.session, self.pool = candidate.session, candidate.session.pool
         self.name, self.who = candidate.lease.name, (*candidate.lease.name, str(uuid4()))
         self.began = now()
+        self.call_began = -math.inf if has_led else self.began  # a leader has its own session
         self.end, self.endless = self.began + wait, wait == math.inf
         # Otherwise a mistyped address would look like a key that is never free.
         self.awaits_database = candidate.lease.standing or not self.endless
@@ -128,31 +132,37 @@ class Campaign:
     async def run(self) -> Answer:
         position, moved_at, told, polled = 0, now(), False, False
         while True:
-            failure = None
+            if refusal := self.pool.dialer.lasting_refusal(self.call_began):
+                raise refusal
+            failure = deadlock = None
             try:
                 await self.session.connect()
-                if not polled:
-                    await self.clear_own_traces()
-                await twice(self.poll)
-                if self.answer["owned"] or self.answer.get("state") in ("done", "overtaken"):
-                    return self.answer
-                if not polled and self.endless and self.is_held_by_caller():
-                    raise await self.contended("this thread or task already holds it")
-                polled = True
+                if not polled and not await self.clear_own_traces():
+                    deadlock = "the caller's open transaction holds it until it ends"
+                else:
+                    await twice(self.poll)
+                    if self.answer["owned"] or self.answer.get("state") in ("done", "overtaken"):
+                        return self.answer
+                    if not polled and self.endless and self.is_held_by_caller():
+                        deadlock = "this thread or task already holds it"
+                    polled = True
             except Exception as error:
                 self.locked = is_locked(error) or isinstance(error, Locked)
                 if not self.outlasts(failure := error):
                     raise self.session.final(error)
+            if deadlock:
+                raise await self.contended(deadlock)
             if now() >= self.end:
                 if failure and not is_contention(failure):
                     raise self.session.final(failure)
                 raise await self.contended(self.obstacle(failure))
-            if failure and (isinstance(failure, ConnectionLost) or is_misconfigured(failure)):
-                self.pool.outage.report(f"ask for {describe(*self.name)}", failure)
+            if failure and not (self.locked or is_contention(failure)
+                                or self.won_and_lost(failure)):
+                self.pool.outage.failed(self, failure)
             elif not told and now() >= max(self.began + LONG_WAIT,
                                            self.pool.outage.failover_told_until):
                 told = True
-                warn("waiting for %s: %s", describe(*self.name), self.obstacle(failure))
+                self.log_waiting(failure)
             if position != (position := self.answer.get("position", 1)):
                 moved_at = now()
             pause = min(max((now() - moved_at) / 10, 0.002 * position, 0.05 * bool(failure)), 0.5)
@@ -163,12 +173,19 @@ class Campaign:
         """Whether another poll follows this error, if the wait has time left."""
         if isinstance(error, Locked):  # it may be a deadlock, which only a limit would end
             return not self.endless
-        if isinstance(error, Refused):  # the key was won, and lost before the first renewal
-            return bool(self.answer.get("owned"))
-        if is_misconfigured(error):
-            return self.has_led
-        return is_contention(error) or is_transient(error) and bool(
+        return is_contention(error) or self.session.outlasts(error, self.answered) and bool(
             self.session.settings or self.awaits_database)
+
+    def won_and_lost(self, error: Exception) -> bool:
+        """Whether the key was won, and lost before the first renewal."""
+        return isinstance(error, Refused) and bool(self.answer.get("owned"))
+
+    def log_waiting(self, failure: Exception | None) -> None:
+        is_standby = self.candidate.lease.standing and not self.answer.get("failover")
+        fields: dict[str, object] = {"label": self.session.label, "namespace": self.name[0],
+                                     "key": self.name[1]}
+        log_event(logging.INFO if is_standby else logging.WARNING, "waiting", fields,
+                  "waiting for %s: %s", describe(*self.name), self.obstacle(failure))
 
     def obstacle(self, failure: Exception | None) -> str:
         if self.locked:
@@ -192,12 +209,12 @@ class Campaign:
                 answer = await (self.once(connection, job) if job else self.campaign(connection))
         finally:
             await self.pool.give(connection)
-        self.locked, self.answer = False, answer
-        self.pool.outage.end()
+        self.locked, self.answered, self.answer = False, True, answer
+        self.pool.outage.succeeded(self)
         if (answer.get("failover") and self.candidate.lease.standing
                 and now() >= self.pool.outage.failover_told_until):
             self.pool.outage.failover_told_until = now() + answer["remaining_ms"] / 1000 + 1
-            warn("waiting for %s: %s", describe(*self.name), self.obstacle(None))
+            self.log_waiting(None)
         if answer["owned"]:
             await self.candidate.begin(int(answer["epoch"]), answer.get("writer", self.who[2]),
                                        answer["last"], sent)
@@ -209,8 +226,8 @@ class Campaign:
         try:
             return first(await self.pool.run(connection, query, values, 0, self.give_up))
         except Exception as error:
-            if not isinstance(error, ConnectionLost):  # the call was rolled back
-                self.entry = entry
+            if is_of_database(error) and not isinstance(error, ConnectionLost):
+                self.entry = entry  # the call was rolled back
             raise
 
     async def campaign(self, connection: Connection) -> Answer:
@@ -250,26 +267,27 @@ class Campaign:
                    for session in all_sessions() if session.pool.place == self.pool.place
                    for one in list(session.renewal.leases))
 
-    async def clear_own_traces(self) -> None:
-        """Keeps this process from waiting for a lease of its own that it meant to end."""
+    async def clear_own_traces(self) -> bool:
+        """Keeps this process from waiting for a lease of its own that it meant to end. False if
+        it would wait for ever, for a transaction of the caller."""
         releases = self.session.releases
         for message in list(releases.pending):
             if message.name == self.name:
-                with suppress(Exception):
+                with ignoring_database_errors():
                     await releases.send(message)
         if not (left := left_open.get(where := (self.pool.place, *self.name))):
-            return
+            return True
         holder, xid, me = left
-        status = "aborted"  # on SQLite, the release below waits for the transaction
+        status = None if xid else "aborted"  # on SQLite, the release waits for the transaction
         if xid:
-            try:
+            # The poll will meet the same outage, or the ID is another server's.
+            with ignoring_database_errors():
                 status, = await self.pool.ask(sql.STATUS, xid)
-            except Exception:  # the poll will meet the same outage, or the ID is another server's
-                return
         if status == "in progress" and self.endless and holder == self.session.runtime.me():
-            raise await self.contended("the caller's open transaction holds it until it ends")
+            return False
         if status == "committed" or status == "aborted" and await releases.submit(release_of(me)):
             left_open.pop(where, None)
+        return True
 
     async def contended(self, obstacle: str) -> Contended:
         namespace, key = self.name
@@ -277,7 +295,7 @@ class Campaign:
         for name in "owned", "state":
             detail.pop(name, None)
         if not self.locked:
-            with suppress(Exception):
+            with ignoring_database_errors():
                 (detail["stored_epoch"], detail["stored_writer"]), = await self.pool.call(
                     sql.RECORD, self.name)
         return Contended(f"ZF016 contended: cannot acquire {describe(namespace, key)}:"

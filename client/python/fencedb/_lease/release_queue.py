@@ -5,8 +5,8 @@ from typing import Any, Callable, NamedTuple
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.pool import Pool, twice
-from .._connection.transient_errors import is_contention, is_misconfigured
-from .._errors import ConnectionLost, Locked
+from .._connection.transient_errors import is_contention, is_of_database
+from .._errors import ConnectionLost, Locked, Refused
 from .._logger import describe, warn
 from .._runtime import never, wake
 from .._timing import RELEASE_DEADLINE, RELEASE_PAUSE
@@ -27,9 +27,11 @@ def release_of(me: tuple[Any, ...]) -> Message:
 
 
 class ReleaseQueue:
-    def __init__(self, pool: Pool, sleepers: list[Callable[[], object]]) -> None:
+    def __init__(self, pool: Pool, seconds: float, sleepers: list[Callable[[], object]]) -> None:
         self.pool, self.sleepers = pool, sleepers  # woken when the background has ended
         self.pending: dict[Message, Lease | None] = {}  # sent in this order
+        self.seconds = seconds  # of a lease
+        self.rejected_at: dict[Message, float] = {}  # when the database first failed to run it
         self.failure: Exception | None = None  # of the background, until one is sent
         self.running = False
         self.until = math.inf
@@ -52,20 +54,24 @@ class ReleaseQueue:
             if at_once:
                 await twice(lambda: self.send(message))
         except Exception as error:
+            if not is_of_database(error):
+                raise
             if not isinstance(error, Locked):
-                self.pool.outage.report(f"give up {describe(*message.name)}", error)
+                self.pool.outage.failed(self, error)
         finally:
             self.start()
         return message not in self.pending
 
     def start(self) -> None:
-        if self.pending and not self.running:
+        if not self.pending:
+            self.pool.outage.forget(self)
+        elif not self.running:
             self.running = True
             self.pool.runtime.spawn(self.keep_sending)
 
     async def send(self, message: Message) -> None:
         pool, lease = self.pool, self.pending.get(message)
-        action = "cancel the statement of" if message.query is sql.CANCEL else "give up"
+        sent = False
         try:
             connection = await pool.take(RELEASE_DEADLINE)
             try:
@@ -77,27 +83,41 @@ class ReleaseQueue:
                     await pool.run(connection, message.query, message.values, RELEASE_DEADLINE)
             finally:
                 await pool.give(connection)
-            pool.outage.end()
+            sent = True
         except Exception as error:
             if isinstance(error, (ConnectionLost, Locked)) or is_contention(error):
                 raise
-            if is_misconfigured(error):  # it may last, so it must not hold up the others
-                pool.outage.report(f"{action} {describe(*message.name)}", error)
+            if self.is_worth_repeating(message, error):
+                # The error may last, so it must not hold up the others.
                 self.pending[message] = self.pending.pop(message, lease)
                 raise
+            action = "cancel the statement of" if message.query is sql.CANCEL else "give up"
             warn("could not %s %s: %s", action, describe(*message.name), error)
         self.failure = None
         self.pending.pop(message, None)
+        self.rejected_at.pop(message, None)
+        if sent and not self.pending:
+            pool.outage.succeeded(self)
+
+    def is_worth_repeating(self, message: Message, error: Exception) -> bool:
+        """A lease after the first such error, nothing is left that others would wait for."""
+        if is_of_database(error) and (message.query is sql.CANCEL or isinstance(error, Refused)):
+            return False
+        return now() < self.rejected_at.setdefault(message, now()) + self.seconds
 
     async def keep_sending(self) -> None:
         while True:
             self.running = False  # before the test, so that no new entry is missed
             if not self.pending or now() >= self.until:
+                self.pool.outage.forget(self)
                 return wake(self.sleepers)
             self.running = True
             try:
                 for message in list(self.pending):
                     await twice(lambda: self.send(message))
             except Exception as error:
+                if is_of_database(error) and not (isinstance(error, Locked)
+                                                  or is_contention(error)):
+                    self.pool.outage.failed(self, error)
                 self.failure = error
                 await self.pool.runtime.sleep(RELEASE_PAUSE, [], never)

@@ -9,9 +9,10 @@ from typing import Callable, Iterator
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection
+from .._connection.deadline import NO_ANSWER
 from .._connection.pool import Pool
-from .._connection.transient_errors import TYPES, is_locked, sqlstate
-from .._errors import Refused
+from .._connection.transient_errors import TYPES, is_locked, is_of_database, sqlstate
+from .._errors import ConnectionLost, Refused
 from .._runtime import wake
 from .._timing import RENEWAL_BATCH, renewal_deadline, renewal_interval, renewal_pause
 from .release_queue import ReleaseQueue
@@ -42,7 +43,7 @@ class Renewal:
         self.running: set[Connection] = set()  # the connection of each thread or task that renews
         self.loop: asyncio.AbstractEventLoop | None = None
         self.sleepers: list[Callable[[], object]] = []
-        self.releases = ReleaseQueue(pool, self.sleepers)
+        self.releases = ReleaseQueue(pool, seconds, self.sleepers)
 
     def start(self) -> None:
         self.loop = self.runtime.loop()
@@ -115,9 +116,13 @@ class Renewal:
             await self.try_renewing(connection, due)
         self.due_at = min((min(one.renew_at, one.lost_at) for one in list(self.leases)
                            if not one.error), default=math.inf)
+        if self.due_at == math.inf:
+            self.failing = False
+            self.pool.outage.forget(self)
 
     async def try_renewing(self, connection: Connection, due: list[Lease]) -> None:
         began, own, details_until = now(), connection in self.running, math.inf
+        was_idle = bool(connection.db) and not self.failing
         try:
             if own:
                 connection.busy = True
@@ -130,13 +135,17 @@ class Renewal:
                 with connection.waiting_at_most(0.05 if own else None):
                     await self.renew(connection, batch, limit, details_until)
                 self.failing = False
-                self.pool.outage.end()
+                self.pool.outage.succeeded(self)
         except Exception as error:
             if is_locked(error):
                 with suppress(Exception), connection.waiting_at_most(0.05 if own else None):
                     await self.read_leases(connection, due)
                 return
-            self.pool.outage.report("renew leases", error)
+            if not own and not is_of_database(error):
+                raise
+            # An idle connection may have been closed unnoticed, and a new one follows at once.
+            if not (was_idle and isinstance(error, ConnectionLost) and str(error) != NO_ANSWER):
+                self.pool.outage.failed(self, error)
             if own:
                 await connection.close()  # it may lead to a former primary
             for one in due:

@@ -10,9 +10,9 @@ from typing import Any, Callable
 from .._arguments import Duration, label_text, lease_seconds, stall_seconds
 from .._clock import now
 from .._connection.pool import Pool
-from .._errors import ReadOnly, SetupError
+from .._connection.transient_errors import is_of_database, is_transient
+from .._errors import ConnectionLost, ReadOnly, SetupError
 from .._runtime import GiveUp, Runtime, never, wake
-from .._timing import call_deadline
 from .renewal import Renewal
 from .stall_watch import StallWatch
 from .states import Lease, Settings
@@ -54,12 +54,12 @@ class SessionState:
         self.runtime, self.seconds, self.given_label = runtime, lease_seconds(lease), label
         self.given_max_stall = stall_seconds(max_stall, self.seconds)
         self.max_stall = self.given_max_stall or math.inf
-        self.create_pool = partial(Pool, connect, runtime, single, call_deadline(self.seconds))
+        self.create_pool = partial(Pool, connect, runtime, single, self.seconds)
         self.start_afresh()
 
     def start_afresh(self) -> None:
         self.label = label_text(self.given_label)
-        self.pool = self.create_pool()
+        self.pool = self.create_pool(self.label)
         self.renewal = Renewal(self.pool, self.seconds,
                                StallWatch(self.label, self.seconds, self.given_max_stall))
         self.releases = self.renewal.releases
@@ -87,6 +87,12 @@ class SessionState:
                 self.renewal.start()
         finally:
             self.opening.leave()
+
+    def outlasts(self, error: Exception, answered: bool) -> bool:
+        """Whether a call that waits goes on. `answered` is whether one of its campaigns was."""
+        if answered:
+            return is_of_database(error)
+        return is_transient(error) or isinstance(error, ConnectionLost) and bool(self.settings)
 
     def final(self, error: Exception) -> Exception:
         """What a caller gets for an error that is not tried again."""

@@ -41,6 +41,7 @@ class Lease:
     shard: Lease | None = None
     owner: Any = None  # what every `open` of such a key returns
     standing = False  # a leader's key, a shard or a member key, which is wanted again at once
+    is_member_key = False
     lost = False  # it has ended other than by a release
     superseded = False  # some call was refused with one of those codes, even after a loss
     release_sent = False  # even without an answer, or in the application's transaction
@@ -78,6 +79,11 @@ class Lease:
         fields = {"label": self.settings.label, "namespace": self.name[0], "key": self.name[1],
                   "epoch": self.me[2]}
         log_event(level, event, fields, message, *values, exc_info=exc_info)
+
+    def log_change(self, event: str) -> None:
+        if self.standing and not self.is_member_key:
+            self.log(logging.INFO, event, "%s %s %s at epoch %s", self.settings.label, event,
+                     describe(*self.name), self.me[2])
 
     def shortest_ms(self) -> int:
         """For a renewal that is only a check. On an opened key, it must not start a lease."""
@@ -147,6 +153,8 @@ class Lease:
         error = self.error = self.error or Refused("the key was released")
         self.state, self.on_cut = State.RELEASED, None
         self.announce_end()
+        if before is State.HELD:
+            self.log_change("released")
         return before in (State.HELD, State.LOST) and error.code not in SUPERSEDED
 
     def leave_to_parent(self) -> None:
