@@ -8,6 +8,7 @@ from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
 from ._async_owner import AsyncOwner
+from ._connection.secret import new_writer
 from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._join import AsyncShard, Fleet, Joining, Shard, start
@@ -127,6 +128,7 @@ class Session(Generic[Connection]):
         Raises:
             Refused: unless the epoch is above the key's.
         """
+        writer = new_writer(writer)
         ownership = Ownership(self._state, namespace, key, max_hold)
         finish(claim(ownership, integer("epoch", epoch), writer))
         return Owner._of(ownership)
@@ -280,6 +282,7 @@ class AsyncSession(Generic[Connection]):
     def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
               writer: str | UUID | None = None) -> Acquiring[Connection]:
         """`Session.claim` for asyncio. Await the result, or use it in `async with`."""
+        writer = new_writer(writer)
         ownership = Ownership(self._state, namespace, key, max_hold)
         return Acquiring(ownership, lambda: claim(ownership, integer("epoch", epoch), writer))
 

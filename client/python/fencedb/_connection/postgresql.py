@@ -12,6 +12,7 @@ from .._runtime import GiveUp, Runtime, never
 from . import statements as sql
 from .connection import ENDED, Connection
 from .deadline import await_reply
+from .secret import Secret
 from .transient_errors import (connection_lost, ignoring_database_errors, is_disconnect, is_fatal,
                                one_line, refusal_in, sqlstate)
 
@@ -191,7 +192,9 @@ class PostgresConnection(Connection):
             return value
         if kind in (BOOL, INT8):
             return int.from_bytes(value, "big", signed=True)
-        return value[kind == JSONB:].decode(self.encoding)  # jsonb begins with its version
+        if kind == JSONB:  # it begins with its version, and may hold a writer
+            return Secret(value[1:], self.encoding)
+        return value.decode(self.encoding)
 
     async def receive(self, limit: float, give_up: GiveUp, replies: int = 1) -> Any:
         """Raises the first error, or returns the last result. A pipeline's Sync has a reply too."""

@@ -94,6 +94,9 @@ def is_disconnect(error: BaseException) -> bool:
         # A wrong number of parameters has the code of PgBouncer's errors, 08P01.
         return is_fatal(error) or (state.startswith(("08", "57P", "25P03", "25P04"))
                                    and "bind message" not in str(error))
+    if type(error).__module__ == "psycopg" and type(error).__name__ == "InternalError":
+        # One command had several errors: the server's last one, and then a pooler's or libpq's.
+        return bool(re.match(r"received \d+ results from command", str(error)))
     return isinstance(error, ConnectionLost) or (
         type(error).__module__.startswith(("psycopg", "asyncpg"))
         and type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError"))

@@ -5,6 +5,7 @@ from typing import Any, Callable
 from .._arguments import Key
 from .._clock import now
 from .._connection import statements as sql
+from .._connection.secret import Secret
 from .._connection.transient_errors import is_contention
 from .._errors import Contended
 from .._runtime import never
@@ -56,6 +57,7 @@ async def open_once(shard: HeldShard, ownership: Ownership, owner_of: OwnerOf) -
             if not opened(shard, ownership):
                 await run_alone(opener, sql.OPEN, ownership.lease.name, answers)
                 answer = json.loads(answers[0])
+                answer["writer"] = Secret(answer["writer"])
                 ownership.last = ownership.stored = int(answer["last"] or 0)
                 ownership.lease.begin_under(shard.lease, int(answer["epoch"]), answer["writer"],
                                             owner_of(ownership))

@@ -6,13 +6,14 @@ import logging
 import math
 from functools import partial
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from .._arguments import Duration, Key, key_text, seconds, text
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection, first
 from .._connection.pool import twice
+from .._connection.secret import Secret, new_writer
 from .._connection.transient_errors import (ignoring_database_errors, is_contention, is_locked,
                                             is_of_database)
 from .._errors import (ConnectionLost, Contended, Locked, Refused, SetupError, Unconfirmed,
@@ -66,10 +67,10 @@ class Candidate:
 
 
 async def claim(candidate: Candidate, epoch: int, writer: str | UUID | None) -> None:
-    session = candidate.session
+    session, writer = candidate.session, new_writer(writer)
     await session.open()
     await session.renewal.make_way()
-    me = (*candidate.lease.name, epoch, str(writer or uuid4()))
+    me = (*candidate.lease.name, epoch, writer)
     try:
         last, = await session.pool.ask(sql.CLAIM, *me)
         if not session.pool.sqlite:  # a paused predecessor may have locked the key's rows
@@ -119,7 +120,7 @@ class Campaign:
                  give_up: GiveUp = never) -> None:
         self.candidate, self.give_up, self.answered = candidate, give_up, has_led
         self.session, self.pool = candidate.session, candidate.session.pool
-        self.name, self.who = candidate.lease.name, (*candidate.lease.name, str(uuid4()))
+        self.name, self.who = candidate.lease.name, (*candidate.lease.name, new_writer())
         self.began = now()
         self.call_began = -math.inf if has_led else self.began  # a leader has its own session
         self.end, self.endless = self.began + wait, wait == math.inf
@@ -238,6 +239,8 @@ class Campaign:
         return self.noted(json.loads(text))
 
     def noted(self, answer: Answer) -> Answer:
+        if answer.get("writer"):
+            answer["writer"] = Secret(answer["writer"])
         if answer["owned"]:  # without a line, only the epoch can give the key up
             self.entry = release_of((*self.name, int(answer["epoch"]),
                                      answer.get("writer", self.who[2])))

@@ -5,11 +5,10 @@ primary cannot have leased the key to anyone else. A claim of the next epoch tel
 A claim that is sent in any other case can leave two processes believing that they own the key."""
 from __future__ import annotations
 
-from uuid import uuid4
-
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection
+from .._connection.secret import new_writer
 from .._errors import ConnectionLost
 from .states import Lease
 
@@ -32,7 +31,7 @@ async def end_failover_wait(connection: Connection, lease: Lease, limit: float) 
         # One step, because the background and a caller can be here at once.
         is_first = lease.claim_ticket.acquire(blocking=False)
         if is_first:
-            successor = (*lease.name, lease.me[2] + 1, str(uuid4()))
+            successor = (*lease.name, lease.me[2] + 1, new_writer())
             await error_code(connection, sql.CLAIM, successor, limit)
 
 

@@ -11,6 +11,7 @@ from .._connection import statements as sql
 from .._connection.connection import Connection
 from .._connection.deadline import NO_ANSWER
 from .._connection.pool import Pool
+from .._connection.secret import Secret
 from .._connection.transient_errors import TYPES, is_locked, is_of_database, sqlstate
 from .._errors import ConnectionLost, Refused
 from .._runtime import wake
@@ -28,8 +29,8 @@ def batches(due: list[Lease]) -> Iterator[list[Lease]]:
 
 
 def as_json(leases: list[Lease]) -> str:
-    return json.dumps([dict(zip(("namespace", "key", "epoch", "writer"), one.me))
-                       for one in leases])
+    return Secret(json.dumps([dict(zip(("namespace", "key", "epoch", "writer"), one.me))
+                              for one in leases]))
 
 
 class Renewal:
