@@ -3,6 +3,7 @@ import contextlib
 import re
 import subprocess
 import sys
+import time
 
 import node_modules
 import pytest
@@ -13,6 +14,7 @@ import variant
 from manual import statements
 from pgserver import Server
 from program import LONGEST, wait_until
+from silent_host import SilentHost
 from sql_edition import APP, INSTALLER, SqlServer
 
 pytestmark = pytest.mark.quick
@@ -84,6 +86,29 @@ def test_the_leader(set_up, run, tmp_path):
     if name == "leader.mjs":
         node_modules.link_modules(tmp_path)
     readme_leader.play(set_up, lambda: run(name))
+
+
+@pytest.mark.with_newest
+@pytest.mark.slow
+def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tmp_path,
+                                                                       record_property):
+    def ticks():
+        return int(server.sql("SELECT count(*) FROM tick"))
+
+    with server_after(README, "extension") as server, SilentHost(server) as first, \
+            SilentHost(server) as second:
+        leader = start(sys.executable, readme_leader.save("leader.py", tmp_path), environment={
+            **server.variables(), **transcript.packages(), "PGUSER": "app",
+            "PGHOST": f"{first.host},{second.host}", "PGPORT": f"{first.port},{second.port}"})
+        wait_until(ticks)
+        first.drop()
+        dropped_at, before = time.monotonic(), ticks()
+        wait_until(lambda: ticks() > before + 1)  # one may have been under way
+        record_property("seconds", time.monotonic() - dropped_at)
+
+        leader.wait_until_it_says(f"can use the database at {second.address} again")
+        assert f"cannot use the database at {first.address}" in leader.said()
+        leader.kill()
 
 
 @pytest.mark.slow
