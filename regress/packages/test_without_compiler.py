@@ -116,7 +116,8 @@ def test_in_a_bare_root_the_command_installs(installer, inside, folder, packages
         assert job.process.wait(LONGEST) == 42
 
 
-def test_the_static_command_needs_no_other_file_and_speaks_tls(folder, packages):
+def test_the_static_command_needs_no_other_file_and_speaks_tls(folder, packages, monkeypatch):
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     shutil.copy(packages / COMMAND, folder / "fence")
     for name in ("tmp", "etc"):
         (folder / name).mkdir()
@@ -136,6 +137,14 @@ def test_the_static_command_needs_no_other_file_and_speaks_tls(folder, packages)
         options = {"cwd": folder / "tmp", "PGPASSWORD": server.password}
         run(*fence, "install", "--edition", "sql", "--url", url, **options)
         assert refused in run(*fence, "demo", "--url", url, **options)
+
+        url = url.replace("/server.crt", "system")
+        assert "verify failed" in run(*fence, "demo", "--url", url, fails=True, **options)
+        for bundle in "etc/ssl/certs/ca-certificates.crt", "etc/pki/tls/certs/ca-bundle.crt":
+            (folder / bundle).parent.mkdir(parents=True)
+            shutil.copy(folder / "server.crt", folder / bundle)
+            assert refused in run(*fence, "demo", "--url", url, **options)
+            (folder / bundle).unlink()
 
 
 @pytest.mark.parametrize("engine", ["sql", "sqlite"])
