@@ -15,7 +15,7 @@ import pytest
 import variant
 from commands import succeed
 from databases import answer, code_of, open_database
-from drivers.jars import jar
+from jars import jar
 from log_file import new_writer
 from node_modules import node_path
 from pghost import LOOPBACK, free_port

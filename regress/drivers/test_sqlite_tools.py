@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 from commands import run, succeed
-from drivers.jars import jar
 from fenced_file import EXTENSION, OWNER, connect
+from jars import jar
 from node_modules import link_modules
 
 REFUSED = f"SELECT fence_assert('jobs', 7, 1, '{OWNER}')"
