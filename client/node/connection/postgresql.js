@@ -1,6 +1,7 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
 const { SetupError, Unconfirmed, quoted, refusalIn } = require('../errors');
+const { withSecret } = require('./secret');
 const { SQL } = require('./statements');
 const { isFatal, lost } = require('./transient_errors');
 /** @import { Connection, Limits } from './connection' */
@@ -27,64 +28,62 @@ const FIRST_CALLS = [SQL.campaign, SQL.tryAcquire, SQL.acquire, SQL.claim, SQL.o
 /** These succeed on a read-only server too. */
 const OPENINGS = [SQL.probe, SQL.begin, SQL.beginReadCommitted];
 
-// Two statements in one round trip, as a submittable of node-postgres, which pg-cursor is too. Both
-// precede one Sync, so the server skips the second if the first fails, and a pooler gives both to
-// one backend.
-class Pair {
-  /**
-   * Set by the client's `query`. It gets the error, or the last statement's result.
-   * @type {((error: any, result?: {rows: string[][], command: string}) => void) | undefined}
-   */
-  callback;
-  #statements; #proceeds;
+/**
+ * Two statements in one round trip, as a submittable of node-postgres, which pg-cursor is too. Both
+ * precede one Sync, so the server skips the second if the first fails, and a pooler gives both to
+ * one backend.
+ *
+ * It is a plain object, because tracers copy it with `{...query, text}`. They find no values in it.
+ * @param {{text: string, values: unknown[]}[]} statements whose values are sent as text
+ * @param {() => boolean} proceeds whether to send the second, once earlier queries have ended
+ */
+function pairOf(statements, proceeds) {
   /** @type {string[][]} */
-  #rows = [];
-  #result = { rows: this.#rows, command: '' };
+  let rows = [];
+  let result = { rows, command: '' };
+  return {
+    text: statements.map(({ text }) => text).join('; '),  // for tracers
+    /**
+     * Set by the client's `query`. It gets the error, or the last statement's result.
+     * @type {((error: any, result?: {rows: string[][], command: string}) => void) | undefined}
+     */
+    callback: undefined,
 
-  /**
-   * @param {{text: string, values: unknown[]}[]} statements whose values are sent as text
-   * @param {() => boolean} proceeds whether to send the second, once earlier queries have ended
-   */
-  constructor(statements, proceeds) {
-    this.text = statements.map(({ text }) => text).join('; ');  // for tracers
-    this.#statements = statements;
-    this.#proceeds = proceeds;
-  }
+    /** @param {any} connection */
+    submit(connection) {
+      const sent = proceeds() ? statements : statements.slice(0, 1);
+      connection.stream.cork?.();
+      for (const { text, values } of sent) {
+        connection.parse({ text });
+        connection.bind({ values: values.map(String) });
+        connection.describe({ type: 'P', name: '' });
+        connection.execute({});
+      }
+      connection.sync();
+      connection.stream.uncork?.();
+    },
 
-  /** @param {any} connection */
-  submit(connection) {
-    const statements = this.#proceeds() ? this.#statements : this.#statements.slice(0, 1);
-    connection.stream.cork?.();
-    for (const { text, values } of statements) {
-      connection.parse({ text });
-      connection.bind({ values: values.map(String) });
-      connection.describe({ type: 'P', name: '' });
-      connection.execute({});
-    }
-    connection.sync();
-    connection.stream.uncork?.();
-  }
+    handleRowDescription() {},
 
-  handleRowDescription() {}
+    /** @param {{fields: string[]}} row */
+    handleDataRow({ fields }) { rows.push(fields); },
 
-  /** @param {{fields: string[]}} row */
-  handleDataRow({ fields }) { this.#rows.push(fields); }
+    /** @param {{text: string}} tag */
+    handleCommandComplete({ text }) {
+      result = { rows, command: text.split(' ')[0] };
+      rows = [];
+    },
 
-  /** @param {{text: string}} tag */
-  handleCommandComplete({ text }) {
-    this.#result = { rows: this.#rows, command: text.split(' ')[0] };
-    this.#rows = [];
-  }
+    handleReadyForQuery() { this.callback?.(null, result); },
 
-  handleReadyForQuery() { this.callback?.(null, this.#result); }
-
-  /** @param {any} error @param {any} connection */
-  handleError(error, connection) {
-    const report = () => this.callback?.(error);
-    // Only the message after an error tells whether there is a transaction to roll back.
-    if (error.severity && !isFatal(error)) connection.once('readyForQuery', report);
-    else report();
-  }
+    /** @param {any} error @param {any} connection */
+    handleError(error, connection) {
+      const report = () => this.callback?.(error);
+      // Only the message after an error tells whether there is a transaction to roll back.
+      if (error.severity && !isFatal(error)) connection.once('readyForQuery', report);
+      else report();
+    },
+  };
 }
 
 class Postgresql {
@@ -148,7 +147,9 @@ class Postgresql {
 
   /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */
   run(sql, values, limits) {
-    return this.#send({ text: sql.pg, values, types, rowMode: 'array' }, sql, values, limits);
+    const { pg: text, secret } = sql;
+    const query = { text, values: withSecret(values, secret), types, rowMode: 'array' };
+    return this.#send(query, sql, values, limits);
   }
 
   /**
@@ -156,7 +157,7 @@ class Postgresql {
    * @param {Sql} begin @param {Sql} sql @param {unknown[]} values @param {Limits} limits
    */
   beginWith(begin, sql, values, limits) {
-    const pair = new Pair([{ text: begin.pg, values: [] }, { text: sql.pg, values }], () => true);
+    const pair = pairOf([{ text: begin.pg, values: [] }, { text: sql.pg, values }], () => true);
     return this.#send(pair, sql, values, limits);
   }
 
@@ -167,7 +168,7 @@ class Postgresql {
    * @param {() => boolean} commits
    */
   commitAfter(sql, values, limits, commits) {
-    const pair = new Pair([{ text: sql.pg, values }, { text: SQL.commit.pg, values: [] }],
+    const pair = pairOf([{ text: sql.pg, values }, { text: SQL.commit.pg, values: [] }],
       () => this.#status === 'T' && commits());
     return this.#send(pair, sql, values, limits);
   }

@@ -1,12 +1,18 @@
 'use strict';
 // The client's statements, for each engine.
 
-/** @typedef {{sqlite: string, pg: string}} Sql */
+/**
+ * `secret` is the index of the value that holds a writer.
+ * @typedef {{sqlite: string, pg: string, secret?: number}} Sql
+ */
 /**
  * Runs a statement whose parameters are question marks, and gives its first row as an array, or a
  * promise of that.
  * @typedef {(sql: string, values: unknown[]) => any} Query
  */
+
+/** A call as an owner begins with the namespace, the key, the epoch and the writer. */
+const WRITER = 3;
 
 /** @type {(text: string) => string} */
 function numbered(text) {
@@ -14,19 +20,20 @@ function numbered(text) {
   return text.replaceAll('?', () => `$${++count}`);
 }
 
-/** @type {(pg: string, sqlite?: string) => Sql} */
-const each = (pg, sqlite = pg) => ({ pg: numbered(pg), sqlite });
+/** @type {(pg: string, sqlite?: string, secret?: number) => Sql} */
+const each = (pg, sqlite = pg, secret) => ({ pg: numbered(pg), sqlite, secret });
 /** @type {(name: string, count: number) => string} */
 const call = (name, count) => `${name}(${Array(count).fill('?')})`;
-/** @type {(name: string, count: number) => Sql} */
-const action = (name, count) =>
-  each(`SELECT fence.${call(name, count)}`, `SELECT ${call(name, count)}`);
+/** @type {(name: string, count: number, secret?: number) => Sql} */
+const action = (name, count, secret = WRITER) =>
+  each(`SELECT fence.${call(name, count)}`, `SELECT ${call(name, count)}`, secret);
 /**
  * Citus forwards a call to the key's node only if it is in no cast or subquery.
- * @type {(name: string, count: number) => Sql}
+ * @type {(name: string, count: number, secret?: number) => Sql}
  */
-const answer = (name, count) => each(`SELECT answer::text FROM fence.${call(name, count)} answer`,
-  `SELECT CAST(${call(name, count)} AS TEXT)`);
+const answer = (name, count, secret = WRITER) =>
+  each(`SELECT answer::text FROM fence.${call(name, count)} answer`,
+    `SELECT CAST(${call(name, count)} AS TEXT)`, secret);
 /**
  * For a query that calls no volatile function of Fence, so pgpool-II would send it to a standby. A
  * router must give a locking clause to the primary. This one does not reach into the WITH query, so
@@ -57,14 +64,14 @@ const SQL = {
     + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}, ${EXTENSION}`,
   "SELECT json_extract(fence_capabilities(), '$.format') + 0 >= 6,"
     + " EXISTS (SELECT 1 FROM pragma_function_list WHERE name = 'fence_once')"),
-  once: answer('fence_once', 8),
-  campaign: answer('fence_campaign', 5),
+  once: answer('fence_once', 8, 2),
+  campaign: answer('fence_campaign', 5, 2),
   tryAcquire: answer('try_fence_acquire', 3),
   acquire: answer('fence_acquire', 3),
   claim: answer('oplog_metadata_upsert', 4),
-  resign: action('fence_resign', 3),
+  resign: action('fence_resign', 3, 2),
   renew: action('fence_renew', 5),
-  renewMany: answer('fence_renew_many', 2),
+  renewMany: answer('fence_renew_many', 2, 0),
   release: action('fence_release', 4),
   check: action('fence_check', 4),
   append: action('fenced_append', 6),
@@ -128,6 +135,6 @@ function portable({ session, me }, name, ...rest) {
  * @type {(call: (sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>) => Query}
  */
 const asQuery = (call) => async (sql, values) =>
-  (await call(each(sql.replace('::text::bigint', ''), sql), values)).rows[0];
+  (await call(each(sql.replace('::text::bigint', ''), sql, WRITER), values)).rows[0];
 
-module.exports = { PAGE_BYTES, SQL, asQuery, isTrue, numbered, onPrimary, portable };
+module.exports = { PAGE_BYTES, SQL, WRITER, asQuery, isTrue, numbered, onPrimary, portable };

@@ -1,7 +1,8 @@
 'use strict';
 // Asserts the key in the application's own transactions, whichever library began them.
 const { after } = require('../clock');
-const { SQL, numbered, portable } = require('../connection/statements');
+const { withSecret } = require('../connection/secret');
+const { SQL, WRITER, numbered, portable } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
 const { ConnectionLost, FenceError, Refused, SetupError, driverError, hide, refusalIn } =
   require('../errors');
@@ -31,19 +32,36 @@ const mayWrap = (db) => !db.isTransaction && (typeof db === 'function' || unwrap
 const stillOpen = (trx) =>
   trx.isCompleted() && trx.parentTransaction ? stillOpen(trx.parentTransaction) : trx;
 
-/** @type {(db: any, sqlite: boolean) => (sql: string, values: unknown[]) => any} */
+/** @type {(trx: any, sql: string, values: unknown[], sqlite: boolean) => Promise<any>} */
+function runOnKysely(trx, sql, values, sqlite) {
+  const query = { sql: sqlite ? sql : numbered(sql), parameters: values, queryId: {},
+    query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] } };
+  // Only its connection shows whether the driver is pg. A transaction lends that to one caller
+  // after another, and awaiting it here would let the application's next statement go first.
+  trx.getExecutor?.().provideConnection?.(async (/** @type {object} */ { constructor }) => {
+    if (constructor.name === 'PostgresConnection') query.parameters = withSecret(values, WRITER);
+  }).catch(ignore);
+  return trx.executeQuery(query);
+}
+
+/**
+ * A function gets the writer as a string, because its driver is not known.
+ * @type {(db: any, sqlite: boolean) => (sql: string, values: unknown[]) => any}
+ */
 function runnerOf(db, sqlite) {
   const native = sqlite ? String : numbered;
-  if (db?.isTransaction && db.raw) return (sql, values) => stillOpen(db).raw(sql, values);  // Knex
+  if (db?.isTransaction && db.raw) {  // Knex
+    const usesPg = /^pg/.test(db.client?.driverName);
+    return (sql, values) => stillOpen(db).raw(sql, usesPg ? withSecret(values, WRITER) : values);
+  }
   if (db?.isTransaction && db.executeQuery) {  // Kysely
-    return (sql, parameters) => db.executeQuery({ sql: native(sql), parameters, queryId: {},
-      query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] } });
+    return (sql, values) => runOnKysely(db, sql, values, sqlite);
   }
   if (sqlite && db?.loadExtension) return (sql, values) => db.prepare(sql).all(values);
   if (!sqlite && db?.escapeLiteral) {
     // An eviction is an 'error' event, which would end the process. The next query reports it.
     db.off('error', ignore).on('error', ignore);
-    return (sql, values) => db.query(native(sql), values);
+    return (sql, values) => db.query(native(sql), withSecret(values, WRITER));
   }
   // Knex itself and postgres.js are functions too.
   if (typeof db === 'function' && !db.raw && !db.unsafe) {
