@@ -4,9 +4,10 @@
 const { setImmediate: nextTurn } = require('node:timers/promises');
 const { unlessAborted } = require('../clock');
 const { SQL, asQuery } = require('../connection/statements');
-const { ConnectionLost, FenceError, inDoubt } = require('../errors');
+const { ConnectionLost, FenceError, Refused, inDoubt } = require('../errors');
 const { transacting } = require('../lease/scope');
 const { commitDeadline } = require('../timing');
+const { Loan } = require('./loan');
 const { Transactions } = require('./of_application');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Sql } from '../connection/statements' */
@@ -73,6 +74,7 @@ class Transaction {
     this.#lease = transactions.lease;
     this.#transactions = transactions;
     this.connection = connection;
+    this.loan = new Loan(connection);
     this.#giveBack = giveBack;
     transactions.own.add(this);
     transactions.steps?.attempt();
@@ -203,6 +205,8 @@ class Transaction {
     await this.rollback();
     if (!(error instanceof ConnectionLost)) return this.#lease.noteIfMine(error);
     const reason = await this.#lease.explain(error);
+    // A transient error would have the caller store the same again.
+    if (this.loan.committed) return reason instanceof Refused ? inDoubt(reason) : endedEarly();
     return this.committing ? inDoubt(reason) : reason;
   }
 }

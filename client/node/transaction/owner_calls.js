@@ -78,7 +78,8 @@ class OwnerCalls {
         // The server's last message can arrive together with the reply.
         if (!connection.db) throw new ConnectionLost('the connection broke');
         this.#scope = scope;
-        const result = await inside(scope, work, connection.db).finally(() => {
+        const working = transaction.loan.during((db) => inside(scope, work, db));
+        const result = await working.finally(() => {
           this.#scope = null;
           return scope.queue.enter();  // waits for calls that the callback did not await
         });

@@ -102,6 +102,7 @@ class Client {
     if (this.#doubtful) await transaction.verify();
     if (!this.#connection.db) throw new ConnectionLost('the connection broke');
     this.#doubtful = /;\s*\S/.test(text);
+    transaction.loan.note(text);
     const result = await this.#connection.db.query(...words);
     this.#doubtful = Array.isArray(result);
     return result;
