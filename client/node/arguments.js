@@ -107,6 +107,7 @@ const OPTIONS = {
   warmup: milliseconds(0, DAY),
   onOvertaken: ofType('function'),
   handleSignals: ofType('boolean'),
+  retry: ofType('boolean'),
   label(name, value) {
     if (Buffer.byteLength(text(name, value)) > 255) throw new RangeError('label is over 255 bytes');
   },

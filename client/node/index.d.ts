@@ -57,33 +57,48 @@ export type RunStatement = (text: string, values: string[]) => unknown;
 export type OpenTransaction =
   Connection | RunStatement | { isTransaction?: boolean } | { rollback(): unknown };
 
-/** What a session passes to its `Logger`. */
+/** What a session passes to its `Logger`, also to `info`. */
 export interface Warning {
   /** What happened. Later releases may add events. */
-  event: 'lost' | 'outage' | 'waiting' | 'not-released' | 'cannot-evict' | 'overtaken'
-    | 'implausible-interval' | 'work-failed' | 'drain-expired' | 'waiting-for-connection'
-    | 'left-fleet' | 'still-running' | 'stalled' | 'no-progress' | 'stuck' | string & {};
+  event: 'acquired' | 'released' | 'lost' | 'waiting' | 'outage' | 'outage-continues'
+    | 'outage-ended' | 'not-released' | 'cannot-evict' | 'overtaken' | 'implausible-interval'
+    | 'work-failed' | 'drain-expired' | 'waiting-for-connection' | 'left-fleet' | 'still-running'
+    | 'stalled' | 'no-progress' | 'stuck' | string & {};
   /** One line, with control characters escaped. Its wording may change. */
   message: string;
+  /** The same line, under the name that pino reads. It is always set. */
+  msg?: string;
   /** The session's label. */
   label: string;
   /** The namespace of the key or the fleet, if the warning is about one. */
   namespace?: string;
   /** The key, if the warning is about one. */
   key?: string;
+  /** The key's epoch in decimal, once the key is owned. JSON has no bigint. */
+  epoch?: string;
+  /** In an outage, the `host:port` that the session connected to last, if any. */
+  host?: string;
+  /** In an outage, the milliseconds since it began. */
+  durationMs?: number;
   /** The code of the error that caused the warning, such as `ZF001`. */
   code?: string;
-  /** The stack trace, if a shard's work threw. */
+  /** The stack trace, if the work of a leader or a shard threw. */
   trace?: string;
 }
 
-/** Receives a session's warnings. `console` is one. */
+/** Receives a session's events. `console` is one, and so is a logger of pino or winston. */
 export interface Logger {
   /**
    * Is called for each warning. If it throws or rejects, the warning becomes a process warning.
    * @param warning What happened, and to which key.
    */
   warn(warning: Warning): unknown;
+  /**
+   * Is called for `acquired`, `released`, and the `waiting` of a leader's standby. Its errors are
+   * ignored. A console's `info` is never called, because it writes to standard output.
+   * @param event What happened, and to which key.
+   */
+  info?(event: any): unknown;
 }
 
 /** Options of `Session`, which `lead`, `Owner.acquire` and `Owner.run` accept too. */
@@ -95,7 +110,7 @@ export interface SessionOptions<D = number> {
   lease?: D;
   /** Names this process to others, in up to 255 bytes. The default is `host:pid`. */
   label?: string;
-  /** Gets the session's warnings. By default they are process warnings named `FenceWarning`. */
+  /** Gets the session's events. By default its warnings are process warnings, `FenceWarning`. */
   logger?: Logger;
   /**
    * Milliseconds without progress after which a key is no longer renewed; at least `lease`. The key
@@ -169,7 +184,15 @@ export interface SignalOptions {
 }
 
 /** Options of `lead`. */
-export interface LeadOptions<D = number> extends SessionOptions<D>, HoldOptions<D>, SignalOptions {}
+export interface LeadOptions<D = number> extends SessionOptions<D>, HoldOptions<D>, SignalOptions {
+  /**
+   * After an error of `work` that would end `lead`, releases the key, logs the error, pauses, and
+   * campaigns again. The pause doubles from 2 to 32 times a tenth of the lease, or times 1 s if
+   * that is less. It starts again when `work` has run for as long as the longest pause.
+   * @defaultValue false
+   */
+  retry?: boolean;
+}
 
 /** Options of `Session.join`. */
 export interface JoinOptions<D = number> {
@@ -261,7 +284,7 @@ export class Session<Db extends Connection = Connection> {
    *   waiting for itself: if the call is inside `work` for the same key, or if this process
    *   released the key in a transaction that stays open for another second.
    * @throws {SetupError} if Fence is missing or too old.
-   * @throws {ConnectionLost} if the login is refused, or the wait ends during an outage.
+   * @throws {ConnectionLost} if the first login is refused, or the wait ends during an outage.
    * @throws {Refused} instead of the error of `work`, if the key is lost and `work` has used
    *   `assertOn` or `assertion`. So you see a refusal even if an ORM has wrapped it.
    */
@@ -331,7 +354,7 @@ export class Session<Db extends Connection = Connection> {
    * @throws {TypeError} if `work` is a generator function.
    * @throws {SetupError} if the oldest member has another number of shards, Fence is missing or
    *   older than 0.3, or Citus distributes the database.
-   * @throws {ConnectionLost} if the login is refused.
+   * @throws {ConnectionLost} if the first login is refused.
    */
   join(namespace: string, shards: number, work?: (shard: Shard<Db>) => unknown): Promise<Fleet<Db>>;
   join(namespace: string, shards: number, options: JoinOptions<Duration>,
@@ -358,8 +381,9 @@ export class Session<Db extends Connection = Connection> {
 
 /**
  * Waits for the database and the key, and calls `work` as the key's owner. It campaigns again
- * whenever the key is lost, or `work` throws a transient error (see docs/reference/errors.md). Once
- * it has led, its campaign also treats ZF012 as transient.
+ * whenever the key is lost or cannot be checked, or `work` throws a transient error or finds the
+ * disk full (see docs/reference/errors.md). Once a campaign has been answered, no error of the
+ * database ends it, except logins that are refused for ten leases without a break.
  *
  * SIGTERM and SIGINT release the key and abort `owner.signal`. `work` must then return or throw, as
  * it must after a loss. The first signal does not end the process. If the process still runs five
@@ -374,7 +398,7 @@ export class Session<Db extends Connection = Connection> {
  *   Work is stuck if it still runs one lease after a loss by a stall, or `maxStall` plus one lease
  *   after any other loss. On PostgreSQL, that time does not begin during an outage. Nothing can end
  *   stuck work, so exit the process.
- * @throws any other error of `work`, and what `Session.acquire` throws.
+ * @throws any other error of `work` unless `retry` is set, and what `Session.acquire` throws.
  */
 export function lead<Db extends Connection, T>(connect: Connect<Db>, namespace: string, key: Key,
   work: Work<Db, T>): Promise<T | undefined>;
@@ -399,7 +423,7 @@ export class Owner<Db = any> {
    * @param options May be left out.
    * @throws {Contended} if the wait runs out.
    * @throws {SetupError} if Fence is missing or too old.
-   * @throws {ConnectionLost} if the login is refused, or the wait ends during an outage.
+   * @throws {ConnectionLost} if the first login is refused, or the wait ends during an outage.
    */
   static acquire<Db extends Connection>(connect: Connect<Db>, namespace: string, key: Key,
     options?: Options<Duration>): Promise<Owner<Db>>;

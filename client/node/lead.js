@@ -3,24 +3,34 @@
 const check = require('./arguments');
 const { now, pause } = require('./clock');
 const { SQL } = require('./connection/statements');
-const { isBreak, isOutage, isTransient } = require('./connection/transient_errors');
-const { Refused, driverError } = require('./errors');
+const { isBreak, isDiskFull, isLockedOut, isOutage } = require('./connection/transient_errors');
+const { ConnectionLost, Refused, driverError } = require('./errors');
 const { take } = require('./lease/campaign');
+const { WorkPauses, logFailedWork } = require('./lease/failed_work');
 const { SessionState } = require('./lease/session_state');
 const { Lease } = require('./lease/states');
-const { unlessStuck } = require('./lease/stuck_work');
+const { timeToStop, unlessStuck } = require('./lease/stuck_work');
 const { Owner, within } = require('./owner');
 const { onSignals } = require('./signals');
 const { TERM_INTERVAL } = require('./timing');
 
+/** @type {(error: unknown) => boolean} */
+const isTrouble = (error) => isOutage(error) || driverError(error) instanceof ConnectionLost;
+
 /**
  * Calls `work` once. Returns `{ result }` if that ends the leading.
- * @param {Lease} lease @param {Owner<unknown>} owner @param {(owner: any) => any} work
+ * @param {Lease} lease @param {Owner<unknown>} owner
+ * @param {{work: (owner: any) => any, retry?: boolean, pauses: WorkPauses}} leader
  */
-async function serve(lease, owner, work) {
-  const { session } = lease, { db } = session.calls, end = session.leases.get(lease);
+async function serve(lease, owner, { work, retry, pauses }) {
+  const { session } = lease, { db } = session.calls, end = session.leases.get(lease), began = now();
+  lease.announce();
   // The successor need not wait for work that is slow to notice a loss.
-  lease.signal.addEventListener('abort', () => end?.());
+  lease.signal.addEventListener('abort', () => {
+    const ms = timeToStop(lease);
+    if (ms > 0) setTimeout(() => end?.(), ms).unref();
+    else end?.();
+  });
   const interrupted = () => lease.state === 'lost' || session.closing.aborted;
   let outage = false;
   try {
@@ -30,18 +40,21 @@ async function serve(lease, owner, work) {
       } catch (error) {
         // Any error can stand for a loss or an outage. A network error of the application's counts
         // only if the client's connection broke too.
-        outage = isOutage(error)
-          || await lease.call(SQL.check, lease.me).then(() => false, isTransient)
+        outage = isTrouble(error)
+          || await lease.call(SQL.check, lease.me).then(() => false, (next) => next !== lease.loss)
           || isBreak(driverError(error)) && session.calls.db !== db;
         throw error;
       }
     });
+    pauses.reset(lease);
     return interrupted() ? null : { result };
   } catch (/** @type {any} */ error) {
-    if (!interrupted() && !outage && !isOutage(error)) throw error;
-    if (!(error instanceof Refused) && error?.name !== 'AbortError') {
-      session.outage.report(`stopped leading ${lease}: ${error}`);
+    const failed = isDiskFull(error) || !interrupted() && !outage && !isTrouble(error);
+    if (isLockedOut(error) || failed && !retry && !isDiskFull(error)) throw error;
+    if (failed || !(error instanceof Refused) && error?.name !== 'AbortError') {
+      logFailedWork(lease, 'leading', error);
     }
+    pauses.failed(lease, began, failed);
     return null;
   }
 }
@@ -49,9 +62,10 @@ async function serve(lease, owner, work) {
 /** @type {(connect: () => any, namespace: string, key: any, ...rest: any[]) => Promise<any>} */
 async function lead(connect, namespace, key, ...rest) {
   const [options, work] = check.optionsAndWork(rest, true);
-  const { signal, handleSignals, ...given } =
-    check.options(options, ...check.SESSION, 'maxHold', 'signal', 'handleSignals');
+  const { signal, handleSignals, retry, ...given } =
+    check.options(options, ...check.SESSION, 'maxHold', 'signal', 'handleSignals', 'retry');
   const names = check.names(namespace, key), session = new SessionState(connect, given);
+  const pauses = new WorkPauses();
 
   function stop() {
     session.leases.forEach((_, lease) => lease.drop());
@@ -61,14 +75,14 @@ async function lead(connect, namespace, key, ...rest) {
   const unlisten = onSignals({ signal, handleSignals }, () => void stop(), { logger: session.logger,
     stopped: `stopped campaigning for ${new Lease(session, ...names)}`, call: 'lead' });
   try {
-    for (let hasLed = false; !session.closing.aborted; hasLed = true) {
+    for (let answered = false; !session.closing.aborted; answered = true) {
       const lease = new Lease(session, ...names);
-      const goal = { ...given, awaitsDatabase: true, resumes: true, hasLed };
+      const goal = { ...given, awaitsDatabase: true, resumes: true, answered };
       const owner = await take(lease, goal, () => new Owner(lease)), began = now();
-      const ended = owner && await unlessStuck(lease, serve(lease, owner, work));
+      const ended = owner && await unlessStuck(lease, serve(lease, owner, { work, retry, pauses }));
       if (ended) return ended.result;
       // Work that fails at once must not use up epochs at full speed.
-      await pause(began + TERM_INTERVAL - now(), session.closing);
+      await pause(Math.max(began + TERM_INTERVAL, pauses.until(lease.key)) - now(), session.closing);
     }
   } catch (error) {
     if (!session.closing.aborted) throw error;

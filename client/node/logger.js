@@ -1,13 +1,16 @@
 'use strict';
-// A session's warnings, for the application's logger or else as process warnings.
+// A session's events, for the application's logger. Without one, warnings are process warnings.
+const { Console } = require('node:console');
 const { escape } = require('./errors');
 /** @import { Logger, Warning } from './index' */
 
 /**
  * @typedef {object} About
- * @property {{namespace: string, key?: string}} [subject] a lease, or a fleet's roster
+ * @property {{namespace: string, key?: string, epoch?: bigint, granted?: boolean}} [subject]
+ *   a lease, or a fleet's roster
  * @property {any} [error] whose code is passed on. Its other members could quote a writer.
  * @property {boolean} [traced] the error's stack is shown too
+ * @property {{host?: string, durationMs: number}} [fields] of an outage
  */
 /** @typedef {(event: Warning['event'], message: string, about?: About) => void} Warn */
 
@@ -34,16 +37,32 @@ class SessionLogger {
   warn(event, message, about) { this.#emit(event, `${this.#label} ${message}`, about); }
 
   /** @type {Warn} */
-  #emit(event, message, { subject, error, traced } = {}) {
+  info(event, message, about) {
+    const logger = this.#logger;
+    // A console would write to standard output, which belongs to the application.
+    if (typeof logger.info !== 'function' || logger instanceof Console
+      || logger.info === console.info) return;
+    const entry = this.#entry(event, `${this.#label} ${message}`, about);
+    Promise.resolve().then(() => logger.info?.(entry)).catch(() => {});
+  }
+
+  /** @type {(...event: Parameters<Warn>) => Warning} */
+  #entry(event, text, { subject, error, traced, fields } = {}) {
     const trace = traced && String(error?.stack).match(/^ +at .*/gm)?.map(escape).join('\n');
-    /** @type {Warning} */
-    const warning = {
-      event, message: escape(message), label: this.#label,
+    const message = escape(text);
+    return {
+      event, message, msg: message, label: this.#label, ...fields,
       ...subject && { namespace: subject.namespace },
       ...subject?.key !== undefined && { key: subject.key },
+      ...subject?.granted && { epoch: String(subject.epoch) },
       ...typeof error?.code === 'string' && { code: error.code },
       ...trace && { trace },
     };
+  }
+
+  /** @type {Warn} */
+  #emit(event, message, about) {
+    const warning = this.#entry(event, message, about);
     if (this.#logger === PROCESS) return void PROCESS.warn(warning);
     // Later, so that a logger which throws or calls the session cannot disturb the caller's work.
     Promise.resolve().then(() => this.#logger.warn(warning)).catch(() => PROCESS.warn(warning));

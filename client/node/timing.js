@@ -5,6 +5,8 @@
 
 /** @type {Timer} */
 const callDeadline = (lease) => Math.min(Math.max(lease * 2 / 5, 5000), 30_000);
+/** @type {Timer} */
+const fleetInterval = (lease) => Math.min(lease / 10, 1000);
 
 module.exports = {
   RENEWAL_BATCH: 2000,  // keys in one statement, so that its deadline need not grow with them
@@ -20,5 +22,13 @@ module.exports = {
   renewalDeadline: (lease) => Math.max(lease / 5, 200),
   renewalPause: (/** @type {number} */ lease) => Math.min(lease / 20, 500),
   connectPause: (/** @type {number} */ previous) => Math.min(Math.max(2 * previous, 50), 1000),
-  fleetInterval: (/** @type {number} */ lease) => Math.min(lease / 10, 1000),
+  fleetInterval,
+  /** @type {(lease: number, failures: number) => number} After so many failures in a row. */
+  workPause: (lease, failures) => Math.min(2 ** failures, 32) * fleetInterval(lease),
+  /** @type {Timer} For how long refused logins are outlasted. */
+  refusalLimit: (lease) => 10 * lease,
+  /** @type {(calls: number) => number} While so many calls of `connect` hang. */
+  hangingPause: (calls) => calls < 3 ? 0 : 2000 * calls,
+  /** @type {(previous: number) => number} Both count from the start of the outage. */
+  nextReminder: (previous) => Math.min(Math.max(3 * previous, 10_000), previous + 3_600_000),
 };

@@ -22,6 +22,9 @@ const { isBreak, isFatal, lost } = require('./transient_errors');
 
 const FORMS = 'a new pg.Client or better-sqlite3 Database each time, or pool.connect()';
 
+/** A mistake in `connect`, which no later attempt repairs. */
+class WrongConnection extends TypeError {}
+
 /** The connections in use. Sharing one would mix transactions. */
 const taken = new WeakSet();
 
@@ -56,8 +59,8 @@ class Connection {
   #connect;
   /** Null while it is closed. @type {Engine | null} */
   #engine = null;
-  timer = new Deadline(() => this.close(this.db ? 'it did not answer in time'
-    : 'connect did not return in time; if it uses a pool, the pool may be full'));
+  timer = new Deadline(() => this.close(this.#overdue));
+  #connecting = false;
   #ended = false;
   #probed = false;
   #readCommitted = true;
@@ -84,6 +87,13 @@ class Connection {
     return this.#engine instanceof Postgresql && this.#engine.canPair ? this.#engine : null;
   }
 
+  get #overdue() {
+    if (!this.#connecting) return 'it did not answer in time';
+    const remedy = "to give up on a silent host sooner, set pg's connectionTimeoutMillis";
+    return this.db ? `it did not accept the connection in time; ${remedy}`
+      : `connect did not return in time; if it uses a pool, the pool may be full; ${remedy}`;
+  }
+
   /** @returns {Promise<void>} */
   async open(deadline = this.deadline) {
     if (this.db) return;
@@ -96,19 +106,21 @@ class Connection {
 
   /** @param {number} deadline */
   async #open(deadline) {
-    let wanted = true;
+    let wanted = true, returned = false;
+    const call = (async () => this.#connect())().finally(() => { returned = true; });
+    this.#connecting = true;
     try {
       await this.timer.wait(deadline, (done) => {
-        (async () => this.#connect())()
-          .then((db) => wanted ? this.#adopt(db) : discard(this.#engineFor(db)))
-          .then(done, done);
+        call.then((db) => wanted ? this.#adopt(db) : discard(this.#engineFor(db))).then(done, done);
       });
-    } catch (/** @type {any} */ error) {
+      if (this.db) this.dialer.connected(this.db);
+    } catch (error) {
       wanted = false;
       this.close();
-      const unreachable = isBreak(error) || error?.severity
-        || /^timeout (expired|exceeded)/.test(error?.message);
-      throw unreachable ? lost(error, Boolean(error.severity)) : error;
+      if (!returned) this.dialer.abandon(call);
+      throw error instanceof WrongConnection ? error : this.dialer.explain(error);
+    } finally {
+      this.#connecting = false;
     }
   }
 
@@ -120,7 +132,7 @@ class Connection {
     refuseOtherDriver(db);
     this.sqlite = Sqlite.accepts(db);
     if (!this.sqlite && !Postgresql.accepts(db) || taken.has(db)) {
-      throw new TypeError(`connect must return ${FORMS},`
+      throw new WrongConnection(`connect must return ${FORMS},`
         + ` not ${taken.has(db) ? 'the same one' : db?.constructor?.name ?? db}`);
     }
     taken.add(db);

@@ -2,7 +2,6 @@
 // A session's connections: one for short calls, one for renewals, and more for transactions.
 const { ConnectionLost, Unconfirmed } = require('../errors');
 const { Connection } = require('./connection');
-const { Dialer } = require('./dial');
 const { Queue } = require('./queue');
 
 const MOST_IDLE = 2;  // further connections that stay open after a burst of transactions
@@ -20,9 +19,9 @@ class Pool {
 
   /**
    * @param {() => unknown} connect @param {number} deadline
-   * @param {import('../logger').SessionLogger} logger
+   * @param {import('../logger').SessionLogger} logger @param {import('./dial').Dialer} dialer
    */
-  constructor(connect, deadline, logger, dialer = new Dialer()) {
+  constructor(connect, deadline, logger, dialer) {
     this.newConnection = (limit = deadline) => new Connection(connect, limit, logger, dialer);
     this.calls = this.newConnection();
     this.#renewals = this.newConnection();

@@ -13,25 +13,44 @@ const TRANSIENT =
 const WRONG_PARAMETERS = /^bind message /;
 const POOLER_REFUSES = new RegExp('authentication failed|no such (user|database)|does not exist'
   + '|login rejected|^not allowed|SSL required|unsupported startup parameter');
-/** The ConnectionLost errors of refused logins. */
-const final = new WeakSet();
+// Node's codes for a wrong certificate, and what pg itself refuses.
+const WRONG_CERTIFICATE = /CERT|^UNABLE_TO_VERIFY|^HOSTNAME_MISMATCH/;
+const DRIVER_REFUSES = /does not support SSL|^SASL: /;
+// Passwords in a connection string, which an error of `connect` may quote.
+const PASSWORDS = /(?<=:\/\/[^\s:/]*:)\S+(?=@)|(?<=password=)('[^']*'|[^\s&]+)/gi;
+
+/**
+ * What each ConnectionLost stands for. A refused login is final at a session's `start`, and again
+ * when refusals have gone on for `too long`.
+ * @typedef {{code?: string, final?: 'start' | 'too long'}} Origin
+ * @type {WeakMap<object, Origin>}
+ */
+const origins = new WeakMap();
 
 /** Whether the same call can succeed later. @type {(error: any) => boolean} */
-const isTransient = (error) => error instanceof ConnectionLost ? !final.has(error)
+const isTransient = (error) => error instanceof ConnectionLost ? !origins.get(error)?.final
   : TRANSIENT.test(error?.code) && !(error.code === '08P01'
     && (POOLER_REFUSES.test(error.message) || WRONG_PARAMETERS.test(error.message)));
 
 /** Even a refused login may be repaired within a lease. @type {(error: unknown) => boolean} */
 const mayBeTransient = (error) => error instanceof ConnectionLost || isTransient(error);
 
-/**
- * After a good start this is transient, as when policy quorum lacks a standby for a while.
- * @type {(error: any) => boolean}
- */
-const isMisconfigured = (error) => error?.code === 'ZF012';
+/** Whether the table calls a failure to connect final. @type {(error: any) => boolean} */
+const isRefusedLogin = (error) => error?.severity ? error.code !== 'XX000' && !isTransient(error)
+  : WRONG_CERTIFICATE.test(error?.code) || DRIVER_REFUSES.test(error?.message);
+
+/** This ends even a call whose campaign has been answered. @type {(error: any) => boolean} */
+const isLockedOut = (error) => origins.get(error)?.final === 'too long';
+
+/** @type {(error: unknown) => boolean} */
+const isDiskFull = (error) => /^(53100|SQLITE_FULL)$/.test(driverError(error)?.code);
+
+/** Of a ConnectionLost, the driver's. @type {(error: any) => string | undefined} */
+const codeOf = (error) => [error?.code, origins.get(error)?.code]
+  .find((code) => typeof code === 'string');
 
 /** The severity is translated, so the codes are needed too. @type {(error: any) => boolean} */
-const isFatal = (error) => error?.severity === 'FATAL'
+const isFatal = (error) => error?.severity === 'FATAL' || error?.severity === 'PANIC'
   || /^(08...|57P0.|25P0[34])$/.test(error?.code) && !WRONG_PARAMETERS.test(error.message);
 const BROKEN = /(Connection terminated|Client .* not queryable|database connection is not open)/;
 /** @type {(error: any) => boolean} */
@@ -49,15 +68,19 @@ function isOutage(thrown) {
 
 /**
  * The error for a connection that broke or could not be opened.
- * @param {any} error the driver's @param {boolean} [login] the server has answered a login with it
+ * @param {any} error the driver's. It becomes the cause only if it comes from `connecting`, because
+ *   that of a statement can quote the writer.
+ * @param {{final?: Origin['final']}} [connecting]
  */
-function lost(error, login = error.code === '08P01') {
-  const reason = error.message || error.code;
-  const result = new ConnectionLost(`no connection to the database: ${reason}`);
-  if (login && !isTransient(error)) final.add(result);
+function lost(error, connecting) {
+  const reason = String(error.message || error.code || error).replace(PASSWORDS, '(password)');
+  const result = new ConnectionLost(`no connection to the database: ${reason}`,
+    { cause: connecting && error });
+  origins.set(result, { code: error.code, ...connecting });
   return result;
 }
 
 module.exports = {
-  isBreak, isBusy, isFatal, isMisconfigured, isOutage, isTransient, lost, mayBeTransient,
+  codeOf, isBreak, isBusy, isDiskFull, isFatal, isLockedOut, isOutage, isRefusedLogin, isTransient,
+  lost, mayBeTransient,
 };

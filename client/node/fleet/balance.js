@@ -2,6 +2,7 @@
 // Keeps a member's shards at its quota: it stops those above it, and campaigns for free ones.
 const { randomInt } = require('node:crypto');
 const { now } = require('../clock');
+const { isLockedOut } = require('../connection/transient_errors');
 const { Contended, Refused } = require('../errors');
 const { take } = require('../lease/campaign');
 const { Lease } = require('../lease/states');
@@ -14,6 +15,8 @@ class Balance {
   drains = new Map();
   /** That of the previous poll, if this process was a member then. @type {number | undefined} */
   quota;
+  /** One of its campaigns has been answered. */
+  answered = false;
   #member; #limit;
   #work = new ShardWork();
   /** Shards that it lost or whose work failed, until it wins them. @type {Map<string, Lease>} */
@@ -71,6 +74,7 @@ class Balance {
         if (leaving.aborted) await campaign?.();
         if (!(error instanceof Contended)) throw error;
       }
+      this.answered = true;
       if (now() >= this.#member.dueAt) return;
     }
   }
@@ -78,11 +82,16 @@ class Balance {
   /** @param {Lease} lease */
   #gain(lease) {
     const drain = new Drain(lease, this.#member), { work } = this.#member.options;
+    lease.announce();
     this.#former.delete(lease.key);
     this.drains.set(drain.number, drain);
     drain.ended.then(() => this.drains.delete(drain.number));
     lease.signal.addEventListener('abort', () => lease.state === 'lost' && this.#lost(lease));
-    if (work) this.#work.start(drain, work, () => this.#former.set(lease.key, lease));
+    if (!work) return;
+    this.#work.start(drain, work, (error) => {
+      this.#former.set(lease.key, lease);
+      if (isLockedOut(error)) this.#member.stop(error);
+    });
   }
 
   /** @param {Lease} lease */

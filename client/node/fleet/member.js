@@ -1,7 +1,7 @@
 'use strict';
 // One member of a fleet: it warms up, takes a member key, polls the roster, and leaves.
 const { now, pause } = require('../clock');
-const { isMisconfigured, isOutage, isTransient } = require('../connection/transient_errors');
+const { isLockedOut, isOutage, isTransient } = require('../connection/transient_errors');
 const { fleetInterval } = require('../timing');
 const { Balance } = require('./balance');
 /** @import { Entry, Roster } from './roster' */
@@ -21,8 +21,8 @@ class Member {
   #session;
   #leaving = new AbortController();
   leaving = this.#leaving.signal;
-  /** Why it leaves, if that is stuck work. @type {Error | undefined} */
-  #stuck;
+  /** Why it leaves, if a shard's work is the reason. @type {Error | undefined} */
+  #failure;
   /** That of its member key. @type {import('../lease/states').Lease | undefined} */
   #lease;
   /** The member key that it has held last, if any. @type {string | undefined} */
@@ -44,7 +44,7 @@ class Member {
     const { closing, outage } = roster.session;
     const members = await roster.firstMembers(closing).catch((error) => {
       if (!isTransient(error)) throw error;
-      return void outage.report(`is waiting to join ${roster}: ${error}`);
+      return void outage.failed(roster, error);
     });
     closing.throwIfAborted();
     return new Member(roster, options, members);
@@ -65,11 +65,11 @@ class Member {
       logger.warn('left-fleet', `has left ${roster}: ${error}`, { subject: roster, error }));
   }
 
-  /** Begins to leave, without waiting for the database. @param {Error} [stuck] */
-  stop(stuck) {
+  /** Begins to leave, without waiting for the database. @param {Error} [failure] */
+  stop(failure) {
     const { calls, closing } = this.#session;
     if (this.leaving.aborted) return;
-    this.#stuck = stuck;
+    this.#failure = failure;
     this.#leaving.abort();
     closing.removeEventListener('abort', this.#onClosing);
     // Calls are sent in order. With the member gone first, others take each shard as it is freed.
@@ -88,10 +88,11 @@ class Member {
   async #run(first) {
     try {
       await this.#poll(first);
-      if (this.#stuck) throw this.#stuck;
+      if (this.#failure) throw this.#failure;
     } finally {
       this.stop();
       clearTimeout(this.#abandon);
+      this.#session.outage.forget(this.roster);
       const drains = [...this.balance.drains.values()];
       await Promise.all([this.#resigned, ...drains.map(({ ended }) => ended)]);
       await Promise.all(this.#session.pool.cancels);  // the process may exit next
@@ -101,7 +102,7 @@ class Member {
   /** Returns when the member is to leave, or throws a final error. @param {Entry[]} [first] */
   async #poll(first) {
     const { calls, lease, outage, renewal } = this.#session, { roster, leaving } = this;
-    for (let failed = !first, previousDb; !leaving.aborted; first = undefined) {
+    for (let previousDb; !leaving.aborted; first = undefined) {
       // A newcomer must be a member before the others have twice seen the gap that it is to fill.
       const interval = fleetInterval(lease) / (this.#warming ? 2 : 1);
       try {
@@ -113,13 +114,13 @@ class Member {
         previousDb = calls.db;
         const me = this.#lease, rank = me && !me.loss ? indexOf(members, me) : -1;
         await (rank < 0 ? this.#enter(members) : this.balance.adjust(rank, members.length));
-        if (failed) outage.end();
-        failed = false;
+        outage.succeeded(roster);
       } catch (error) {
         if (leaving.aborted) return;
-        if (!isOutage(error) && !(this.#slot && isMisconfigured(error))) throw error;
-        outage.report(`could not poll ${roster}: ${error}`);
-        [failed, this.dueAt] = [true, now() + interval];
+        const outlasted = this.balance.answered || isOutage(error);
+        if (!outlasted || isLockedOut(error) || error === roster.wrongSize) throw error;
+        outage.failed(roster, error);
+        this.dueAt = now() + interval;
       }
       // A timer can be a little early.
       do await pause(this.dueAt - now(), leaving); while (!leaving.aborted && now() < this.dueAt);

@@ -11,6 +11,9 @@ const { SetupError, quoted } = require('../errors');
 const MEMBER = /^member\/(\d+)\/\d+$/;
 
 class Roster {
+  /** The error, once the fleet was seen to have another size. @type {Error | undefined} */
+  wrongSize;
+
   /** @param {SessionState} session @param {string} namespace @param {number} shards */
   constructor(session, namespace, shards) {
     this.session = session;
@@ -38,8 +41,8 @@ class Roster {
   #ofThisSize(rows) {
     const sizes = rows.map(([key]) => MEMBER.exec(key)?.[1]), oldest = sizes.find(Boolean);
     if (oldest && Number(oldest) !== this.shards) {
-      throw new SetupError(`${this} has ${oldest} shards, not ${this.shards}; to change the number,`
-        + ' stop every member');
+      throw this.wrongSize = new SetupError(`${this} has ${oldest} shards, not ${this.shards};`
+        + ' to change the number, stop every member');
     }
     return rows.filter((_, at) => Number(sizes[at]) === this.shards);
   }

@@ -1,22 +1,18 @@
 'use strict';
-// Runs the work of a member's shards. Work that keeps failing is tried less often.
-const { inspect } = require('node:util');
+// Runs the work of a member's shards.
 const { now } = require('../clock');
 const { isOutage } = require('../connection/transient_errors');
 const { Refused, driverError, hide, refusalIn } = require('../errors');
-const { fleetInterval } = require('../timing');
+const { WorkPauses, logFailedWork } = require('../lease/failed_work');
 /** @import { Lease } from '../lease/states' */
 
-const LONGEST_PAUSE = 32;  // in poll intervals, before failed work is tried again
-
 class ShardWork {
-  /** By key, its work's failures in a row. @type {Map<string, {count: number, until: number}>} */
-  #failures = new Map();
+  #pauses = new WorkPauses();
   /** The shards whose work runs, even if they are long gone. @type {Set<Lease>} */
   #running = new Set();
 
   /** @param {string} key */
-  isPaused(key) { return now() < (this.#failures.get(key)?.until ?? 0); }
+  isPaused(key) { return now() < this.#pauses.until(key); }
 
   /** Whether the work has stalled while the shard's earlier work is stuck. @param {Lease} lease */
   isStuck(lease) {
@@ -26,33 +22,24 @@ class ShardWork {
 
   /**
    * @param {import('./drain').Drain} drain @param {(shard: any) => unknown} work
-   * @param {() => void} onError is called before an error of the work stops the shard
+   * @param {(error: any) => void} onError is called before an error of the work stops the shard
    */
   start(drain, work, onError) {
-    const { lease } = drain, { key, session } = lease, failures = this.#failures;
-    const interval = fleetInterval(session.lease), provenAt = now() + LONGEST_PAUSE * interval;
+    const { lease } = drain, began = now();
     this.#running.add(lease);
     drain.use((shard) => lease.stallWatch.watch(() => work(shard))).then(() => {
       this.#running.delete(lease);
-      failures.delete(key);
+      this.#pauses.reset(lease);
     }, (error) => {
       hide(error, lease.writer);
       // A library of the application's may have wrapped the refusal.
       const refusal = lease.noteIfMine(refusalIn(driverError(error)));
       const expected = lease.loss && (refusal instanceof Refused || error === lease.loss)
         || drain.stopping.aborted && error?.name === 'AbortError';
-      if (!expected) {
-        const reason = error instanceof Error ? error : inspect(error);
-        session.logger.warn('work-failed', `stopped the shard with ${lease}, because its work`
-          + ` failed: ${reason}`, { subject: lease, error, traced: !isOutage(error) });
-      }
+      if (!expected) logFailedWork(lease, 'the shard with', error);
       this.#running.delete(lease);
-      if (drain.active) onError();
-      if (now() >= provenAt) failures.delete(key);
-      if (!expected && !isOutage(error)) {
-        const count = (failures.get(key)?.count ?? 0) + 1;
-        failures.set(key, { count, until: now() + Math.min(2 ** count, LONGEST_PAUSE) * interval });
-      }
+      if (drain.active) onError(error);
+      this.#pauses.failed(lease, began, !expected && !isOutage(error));
       drain.stop();
     });
   }

@@ -3,7 +3,7 @@
 const { randomUUID } = require('node:crypto');
 const { now, pause, unlessAborted } = require('../clock');
 const { SQL } = require('../connection/statements');
-const { isBusy, isMisconfigured, isTransient } = require('../connection/transient_errors');
+const { isBusy, isLockedOut, isTransient } = require('../connection/transient_errors');
 const { ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor } =
   require('../errors');
 const { renewalInterval } = require('../timing');
@@ -50,6 +50,7 @@ class Campaign {
     } catch (thrown) {
       error = thrown;
     }
+    this.#session.outage.forget(this.#lease);
     if (this.#sent && this.#lease.writer) {
       const { releases } = this.#session;
       if (error instanceof ConnectionLost || isBusy(error)) releases.giveUpLater(this.#lease);
@@ -60,11 +61,11 @@ class Campaign {
   }
 
   /** @param {Goal} goal */
-  async #persist({ wait = Infinity, awaitsDatabase = wait < Infinity, epoch, writer, job, hasLed,
-    resumes }) {
+  async #persist({ wait = Infinity, awaitsDatabase = wait < Infinity, epoch, writer, job,
+    answered = false, resumes }) {
     const session = this.#session, lease = this.#lease, began = now();
     // A guess at a deadlock can be wrong, so it ends only a wait that nothing else would.
-    const endless = wait === Infinity;
+    const endless = wait === Infinity, { hasConnected } = session.dialer;
     for (let warned = false; ;) {
       /** @type {any} */
       let obstacle;
@@ -74,8 +75,8 @@ class Campaign {
         obstacle = await this.#awaitCommit(began, endless);
         if (!obstacle) {
           const answer = await this.#poll(began, job);
-          session.outage.proven = true;
-          session.outage.end();
+          answered = session.outage.proven = true;
+          if (!answer?.owned) session.outage.succeeded(lease);  // a win counts from `#start`
           if (!answer) return false;
           obstacle = answer.owned ? await this.#start(this.#won.sent) : this.#wait(answer, endless);
         }
@@ -83,10 +84,11 @@ class Campaign {
       } catch (/** @type {any} */ error) {
         // Otherwise a wrong address, or one that leads to a standby, would never be reported.
         const misled = !awaitsDatabase && !session.outage.proven
-          && (error instanceof ConnectionLost && !this.#sent || error?.code === '25006');
-        const transient = isTransient(error) || hasLed && isMisconfigured(error)
-          || error instanceof Contended && error !== this.#hopeless;
-        if (misled || !transient) throw error;
+          && (error instanceof ConnectionLost && !this.#sent && !hasConnected
+            || error?.code === '25006');
+        const outlasted = answered || isTransient(error) || error instanceof Contended;
+        const final = error === this.#hopeless || isLockedOut(error) || this.#signal.aborted;
+        if (misled || final || !outlasted) throw error;
         obstacle = error;
       }
       if (resumes && obstacle.detail?.failover && now() >= session.failoverToldUntil) {
@@ -95,10 +97,11 @@ class Campaign {
       }
       if (now() >= began + wait) throw obstacle;
       if (!(obstacle instanceof Contended)) {
-        session.outage.report(`is waiting for ${lease}: ${obstacle.message}`);
+        session.outage.failed(lease, obstacle);
       } else if (!warned && now() >= Math.max(began + LONG_WAIT, session.failoverToldUntil)) {
         warned = true;
-        this.#tell(obstacle);
+        // To wait is a standby's normal state.
+        this.#tell(obstacle, resumes && !obstacle.detail.failover ? 'info' : 'warn');
       }
       const floor = obstacle.code === 'ZF016' ? 2 * this.#position : 50;
       const ms = Math.min(Math.max((now() - this.#movedAt) / 10, floor), 500);
@@ -107,9 +110,9 @@ class Campaign {
     }
   }
 
-  /** @param {Error} obstacle */
-  #tell(obstacle) {
-    this.#session.logger.warn('waiting', `is waiting for ${this.#lease}: ${obstacle.message}`,
+  /** @param {Error} obstacle @param {'info' | 'warn'} level */
+  #tell(obstacle, level = 'warn') {
+    this.#session.logger[level]('waiting', `is waiting for ${this.#lease}: ${obstacle.message}`,
       { subject: this.#lease, error: obstacle });
   }
 
@@ -220,7 +223,7 @@ class Campaign {
  * @property {string} [writer] of that claim
  * @property {boolean} [awaitsDatabase] even for the first connection; by default, with a limit
  * @property {boolean} [resumes] the key is for a leader or a fleet
- * @property {boolean} [hasLed] this call of `lead` has had the key before
+ * @property {boolean} [answered] an earlier campaign of this call was, so errors do not end it
  * @property {Job} [job] the key is needed only while this is due
  */
 

@@ -3,8 +3,8 @@
 const { setTimeout: sleep } = require('node:timers/promises');
 const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
-const { isMisconfigured, mayBeTransient } = require('../connection/transient_errors');
-const { ConnectionLost } = require('../errors');
+const { isBusy, mayBeTransient } = require('../connection/transient_errors');
+const { ConnectionLost, Contended, Refused } = require('../errors');
 const { RELEASE_DEADLINE, RELEASE_PAUSE } = require('../timing');
 const { endFailoverWait } = require('./failover_claim');
 /** @import { Connection, Limits } from '../connection/connection' */
@@ -26,9 +26,12 @@ function noteReleaseInside(lease, xid) {
   releasedInside.set(`${lease}`, { lease, xid, at: now() });
 }
 
-/** Whether to try again to give a lease up. @type {(lease: Lease, error: unknown) => boolean} */
-const mayRetry = (lease, error) =>
-  mayBeTransient(error) || lease.epoch > 0n && isMisconfigured(error);
+/**
+ * Whether to try again to give a lease up. Any error is worth that while the lease may still run.
+ * @type {(lease: Lease, error: unknown) => boolean}
+ */
+const mayRetry = (lease, error) => mayBeTransient(error) || Boolean(error) && lease.granted
+  && !(error instanceof Refused) && now() < lease.lostAt + lease.session.lease;
 
 /** @type {(lease: Lease) => [import('../connection/statements').Sql, unknown[]]} */
 const releaseOrResign = (lease) => lease.epoch ? [SQL.release, lease.me]
@@ -39,6 +42,7 @@ async function send(lease, connection, limits) {
   await endFailoverWait(lease, connection, limits);
   lease.noteReleaseSent();
   await connection.call(...releaseOrResign(lease), limits);
+  lease.session.outage.succeeded(lease);
 }
 
 class ReleaseQueue {
@@ -86,7 +90,7 @@ class ReleaseQueue {
 
   /** Goes on while the session is open, and then for a lease, but keeps no process alive. */
   async #retry() {
-    const { calls, closing, deadline, lease: length, pool } = this.#session;
+    const { calls, closing, deadline, lease: length, outage, pool } = this.#session;
     const spare = pool.newConnection(RELEASE_DEADLINE), limits = { deadline: RELEASE_DEADLINE };
     for (let end = now() + length; this.#pending.length > 0 && now() < end;) {
       await sleep(RELEASE_PAUSE, undefined, { ref: false });
@@ -97,10 +101,12 @@ class ReleaseQueue {
         const error = await connection.queue.run(() => send(lease, connection, limits))
           .catch((thrown) => thrown);
         if (mayRetry(lease, error)) {
-          // The refusal may concern only this key, which must not hold up the others.
-          if (isMisconfigured(error)) this.#pending.push(...this.#pending.splice(0, 1));
+          if (!isBusy(error) && !(error instanceof Contended)) outage.failed(lease, error);
+          // The error may concern only this key, which must not hold up the others.
+          if (!mayBeTransient(error)) this.#pending.push(...this.#pending.splice(0, 1));
           break;
         }
+        outage.forget(lease);
         lease.noteReleaseAnswered();
         if (this.#pending.shift() && this.#pending.length === 0) return spare.close();
       }

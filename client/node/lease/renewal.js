@@ -2,7 +2,8 @@
 // Renews a session's leases together, and notices when one runs out.
 const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
-const { ConnectionLost, Refused, errorFor } = require('../errors');
+const { isBusy } = require('../connection/transient_errors');
+const { ConnectionLost, Contended, Refused, errorFor } = require('../errors');
 const { RENEWAL_BATCH, renewalDeadline, renewalInterval, renewalPause } = require('../timing');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Lease } from './states' */
@@ -93,6 +94,7 @@ class Renewal {
     const due = leases.filter((lease) => !lease.stallWatch.check(lease));
     if (due.length === 0) return;
     const { alone, lease: length, outage, pool } = this.#session, began = now();
+    const wasOpen = Boolean(connection.db);
     try {
       await connection.prepare(this.#limits);
       for (let at = 0; at < due.length; at += RENEWAL_BATCH) {
@@ -101,15 +103,14 @@ class Renewal {
         for (const lease of singly) await this.#renewOne(lease, connection);
       }
       this.#broke = false;
-      outage.end();
     } catch (error) {
       const broke = error instanceof ConnectionLost, atOnce = broke && !this.#broke;
       this.#broke = broke;
-      if (broke && !this.#session.sqlite && !outage.ongoing) pool.closeIdle();
+      if (atOnce && !this.#session.sqlite && !outage.ongoing) pool.closeIdle();
       const renewed = began + renewalInterval(length);
       const left = due.filter((lease) => !lease.loss && lease.renewAt < renewed);
-      for (const lease of left) this.#failed(lease, error, atOnce);
-      if (left.length > 0) outage.report(`could not renew its leases: ${error}`);
+      // A connection may have been closed while idle, which is no outage if a new one works.
+      for (const lease of left) this.#failed(lease, error, atOnce && wasOpen, atOnce);
     }
   }
 
@@ -143,13 +144,15 @@ class Renewal {
       lease.countFrom(sent);
     } catch (error) {
       if (error instanceof ConnectionLost) throw error;
-      this.#failed(lease, error);
+      this.#failed(lease, error, isBusy(error));
     }
   }
 
   /** @param {Lease} lease @param {unknown} error */
-  #failed(lease, error, atOnce = false) {
+  #failed(lease, error, quiet = false, atOnce = false) {
     if (error instanceof Refused) lease.lose(error);
+    const outage = !quiet && !lease.ended && !(error instanceof Contended);
+    if (outage) this.#session.outage.failed(lease, error);
     lease.reschedule(now() + (atOnce ? 0 : renewalPause(this.#session.lease)), error);
   }
 }

@@ -2,11 +2,12 @@
 // What the leases of one session share: its options, connections, renewals, releases and end.
 const { setMaxListeners } = require('node:events');
 const { hostname } = require('node:os');
+const { Dialer } = require('../connection/dial');
 const { Outage } = require('../connection/outage');
 const { Pool } = require('../connection/pool');
 const { FenceError } = require('../errors');
 const { SessionLogger } = require('../logger');
-const { callDeadline } = require('../timing');
+const { callDeadline, refusalLimit } = require('../timing');
 const { ReleaseQueue } = require('./release_queue');
 const { Renewal } = require('./renewal');
 
@@ -40,8 +41,9 @@ class SessionState {
     this.alone = alone;
     this.deadline = callDeadline(lease);
     this.logger = new SessionLogger(label, logger);
-    this.outage = new Outage(this.logger);
-    this.pool = new Pool(connect, this.deadline, this.logger);
+    this.dialer = new Dialer(refusalLimit(lease));
+    this.outage = new Outage(this.logger, this.dialer);
+    this.pool = new Pool(connect, this.deadline, this.logger, this.dialer);
     this.calls = this.pool.calls;
     this.renewal = new Renewal(this);
     this.releases = new ReleaseQueue(this);

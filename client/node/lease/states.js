@@ -30,6 +30,7 @@ class Lease {
   #epoch = 0n; #lastIdx = 0n;
   #renewAt = Infinity; #lostAt = Infinity; #heldUntil = Infinity;
   #resumes = false; #superseded = false; #releaseSent = false; #releaseAnswered = false;
+  #announced = false;
   /** Why the last renewal failed, until one succeeds. @type {unknown} */
   #failure;
   #loss = /** @type {FenceError | null} */ (null);
@@ -51,6 +52,7 @@ class Lease {
 
   get state() { return this.#state; }
   get ended() { return this.#loss !== null; }
+  get granted() { return this.#lostAt < Infinity; }
   get writer() { return this.#writer; }
   get epoch() { return this.#epoch; }
   get me() { return [this.namespace, this.key, this.#epoch, this.#writer]; }
@@ -58,6 +60,8 @@ class Lease {
   get lastIdx() { return this.#lastIdx; }
   get renewAt() { return this.#renewAt; }
   get lostAt() { return this.#lostAt; }
+  /** When the database frees the key by itself, unless a renewal went unanswered. */
+  get expiresAt() { return this.#lostAt - lossAfter(this.session.lease) + this.session.lease; }
   /** When `maxHold` ends the renewals. */
   get heldUntil() { return this.#heldUntil; }
   /** It was granted to a leader or a fleet, whose work another process resumes after a release. */
@@ -116,11 +120,19 @@ class Lease {
     this.stallWatch.note();
   }
 
+  /** Logs that a leader's key or a shard is acquired, and later its release. */
+  announce() {
+    this.#announced = true;
+    this.session.logger.info('acquired', `acquired ${this} at epoch ${this.#epoch}`,
+      { subject: this });
+  }
+
   /** @param {number} sent when the request was sent that started or renewed the lease */
   countFrom(sent) {
     this.#renewAt = sent + renewalInterval(this.session.lease);
     this.#lostAt = sent + lossAfter(this.session.lease);
     this.#failure = undefined;
+    this.session.outage.succeeded(this);
   }
 
   /** Moves the next renewal. @param {number} time @param {unknown} [failure] of the last one */
@@ -146,10 +158,13 @@ class Lease {
     if (this.#loss) return error;
     [this.#state, this.#loss] = [state, error];
     // Once there is a successor, the refusal no longer mentions a depose.
-    const early = error.code === 'ZF001' && now() < this.#lostAt && this.#lostAt < Infinity;
+    const early = error.code === 'ZF001' && now() < this.#lostAt && this.granted;
     const message = `lost ${this}: ${error.message}${early ? EARLY : ''}`;
-    if (state === 'lost') this.session.logger.warn('lost', message, { subject: this, error });
-    this.session.renewal.remove(this);
+    const { logger, outage, renewal } = this.session;
+    if (state === 'lost') logger.warn('lost', message, { subject: this, error });
+    else if (this.#announced) logger.info('released', `released ${this}`, { subject: this });
+    outage.forget(this);
+    renewal.remove(this);
     this.#lost?.abort(error);
     return error;
   }

@@ -3,6 +3,16 @@
 const { now, pause } = require('../clock');
 
 /**
+ * For how many more milliseconds the work of a lost key may stop undisturbed. A key that was no
+ * longer renewed on purpose is lost with a quarter of its lease left.
+ * @param {import('./states').Lease} lease
+ */
+function timeToStop(lease) {
+  const time = now(), unrenewed = lease.stallWatch.stalled || time >= lease.heldUntil;
+  return unrenewed && time >= lease.lostAt ? Math.max(lease.expiresAt - time, 0) : 0;
+}
+
+/**
  * Settles like the term, but with `maxStall` throws the loss if the work does not end after it.
  * @type {<T>(lease: import('./states').Lease, term: Promise<T>) => Promise<T>}
  */
@@ -14,13 +24,16 @@ async function unlessStuck(lease, term) {
   term.catch(() => {}).then(() => ended.abort());
   await lease.wait(Infinity);
   if (lease.state !== 'lost') return term;
+  const lostAt = now();
+  await pause(timeToStop(lease), ended.signal);  // the release is not sent before
+  const waited = now() - lostAt;
   // Work that waits for the database is not at fault, and a restart would not help it. On SQLite,
   // the work itself may have the lock that the release needs.
   while (running() && !session.sqlite && !lease.superseded && !lease.releaseAnswered) {
     await pause(50, ended.signal);
   }
   await Promise.all(session.pool.cancels);  // only then does the work's statement fail
-  const end = now() + (stallWatch.stalled ? 0 : maxStall) + session.lease;
+  const end = now() - waited + (stallWatch.stalled ? 0 : maxStall) + session.lease;
   while (running() && now() < end) await pause(end - now(), ended.signal);
   if (!running()) return term;
   session.logger.warn('stuck', 'cannot lead again, because its work has not ended since the loss'
@@ -28,4 +41,4 @@ async function unlessStuck(lease, term) {
   throw lease.loss;
 }
 
-module.exports = { unlessStuck };
+module.exports = { timeToStop, unlessStuck };
