@@ -606,7 +606,8 @@ export interface Fleet<Db = any> {
    * only a second signal ends the process, and a warning is logged if the process goes on running.
    * @param options May be left out.
    * @throws the error that made the member leave, which is never a transient one (see
-   *   docs/reference/errors.md). Once the process has been a member, ZF012 counts as transient.
+   *   docs/reference/errors.md). Once a campaign has been answered, no error of the database does
+   *   so, except logins that are refused for ten leases without a break.
    * @throws {SetupError} if the oldest member has another number of shards.
    * @throws {Refused} if a shard stalls while its earlier work still runs. Nothing can end such
    *   work, so exit the process.
