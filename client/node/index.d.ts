@@ -76,7 +76,7 @@ export interface Warning {
   key?: string;
   /** The key's epoch in decimal, once the key is owned. JSON has no bigint. */
   epoch?: string;
-  /** In an outage, the `host:port` that the session connected to last, if any. */
+  /** In an outage, the `host:port` that the session connected to last, or an empty text. */
   host?: string;
   /** In an outage, the milliseconds since it began. */
   durationMs?: number;

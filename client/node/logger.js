@@ -10,7 +10,7 @@ const { escape } = require('./errors');
  *   a lease, or a fleet's roster
  * @property {any} [error] whose code is passed on. Its other members could quote a writer.
  * @property {boolean} [traced] the error's stack is shown too
- * @property {{host?: string, durationMs: number}} [fields] of an outage
+ * @property {{host: string, durationMs: number}} [fields] of an outage
  */
 /** @typedef {(event: Warning['event'], message: string, about?: About) => void} Warn */
 

@@ -22,6 +22,9 @@ const { isBreak, isFatal, lost } = require('./transient_errors');
 
 const FORMS = 'a new pg.Client or better-sqlite3 Database each time, or pool.connect()';
 
+/** Even a failed transaction answers it. */
+const EMPTY = { pg: ';', sqlite: ';' };
+
 /** A mistake in `connect`, which no later attempt repairs. */
 class WrongConnection extends TypeError {}
 
@@ -198,8 +201,15 @@ class Connection {
    * @returns {Promise<{rows: any[][], command?: string}>}
    */
   run(sql, values = [], limits = {}) {
-    if (!this.#engine) return Promise.reject(new ConnectionLost('the connection broke'));
-    return this.#engine.run(sql, values, limits);
+    const engine = this.#engine;
+    if (!engine) return Promise.reject(new ConnectionLost('the connection broke'));
+    const result = engine.run(sql, values, limits);
+    return this.sqlite ? result : result.catch(async (error) => {
+      // pg has only the translated severity, so only another answer shows that it was not FATAL.
+      const doubtful = error.severity && error.severity !== 'ERROR' && this.#engine === engine;
+      if (doubtful) await engine.run(EMPTY, [], limits);
+      throw error;
+    });
   }
 
   /**

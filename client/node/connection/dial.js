@@ -8,8 +8,8 @@ const { isBreak, isBusy, isRefusedLogin, lost } = require('./transient_errors');
 
 class Dialer {
   hasConnected = false;
-  /** The server that it connected to last. @type {string | undefined} */
-  host;
+  /** The server that it connected to last, if any. */
+  host = '';
   #refusalLimit;
   /** Since when every login has been refused. */
   #refusedAt = Infinity;
@@ -55,7 +55,7 @@ class Dialer {
   /** @param {{host?: string, port?: number}} db */
   connected({ host, port }) {
     this.hasConnected = true;
-    this.host = host && `${host.includes(':') ? `[${host}]` : host}:${port}`;
+    this.host = host ? `${host.includes(':') ? `[${host}]` : host}:${port}` : '';
     this.#refusedAt = Infinity;
     this.#hanging.clear();
   }

@@ -69,7 +69,7 @@ class Outage {
   #log(event, can, rest, ms, code) {
     const { host } = this.#dialer;
     this.#logger.warn(event, `${can} use the database${host ? ` at ${host}` : ''}${rest}`,
-      { error: { code }, fields: { ...host && { host }, durationMs: Math.round(ms) } });
+      { error: { code }, fields: { host, durationMs: Math.round(ms) } });
   }
 }
 

@@ -52,8 +52,10 @@ test('a logger gets the warnings of its own session, with their fields', async (
   await mine.join(name, 1, () => { throw new Error('mine'); });
   await until(() => log.logged.length > 2);
 
-  const [{ message, ...lost }, overtaken, failed] = log.logged;
-  assert.deepEqual(lost, { event: 'lost', label: 'web', namespace: 'app', key, code: 'ZF001' });
+  const [{ message, msg, ...lost }, overtaken, failed] = log.logged;
+  assert.deepEqual(lost,
+    { event: 'lost', label: 'web', namespace: 'app', key, epoch: '1', code: 'ZF001' });
+  assert.equal(msg, message);
   assert.match(message, /^web lost .*%s.*$/);
   assert.deepEqual([overtaken.event, overtaken.key], ['overtaken', name]);
   assert.deepEqual([failed.event, failed.namespace, failed.key], ['work-failed', name, '0']);

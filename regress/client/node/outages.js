@@ -34,6 +34,18 @@ test('lead takes a wait of its work that ran out for no outage', async (t) => {
     Contended);
 });
 
+if (file) test('lead outlasts a full disk', async () => {
+  const logged = [], logger = { warn: ({ event, code }) => logged.push([event, code]) };
+  const epoch = await lead(connect, 'app', newKey(), { lease: '3s', logger }, async (owner) => {
+    if (owner.epoch > 1n) return owner.epoch;
+    await owner.transaction((db) => {
+      db.exec('CREATE TEMP TABLE filler(b); PRAGMA temp.max_page_count = 2');
+      db.exec('INSERT INTO filler VALUES (zeroblob(1000000))');
+    });
+  });
+  assert.deepEqual([epoch, logged[0]], [2n, ['work-failed', 'SQLITE_FULL']]);
+});
+
 test('with handleSignals off, lead listens for no signal', async () => {
   assert.equal(await lead(connect, 'app', newKey(), { handleSignals: false },
     () => process.listenerCount('SIGTERM') + process.listenerCount('SIGINT')), 0);

@@ -92,7 +92,20 @@ function start(t, command, ...words) {
   return { child, exit: once(child, 'exit'), line: async () => (await lines.next()).value };
 }
 
+/** A process of regress/support/proxy.py, which ends with the test. */
+async function proxy(t) {
+  const { child, line } = start(t, '/usr/bin/python3', `${__dirname}/../../support/proxy.py`,
+    `${process.env.PGHOST}/.s.PGSQL.${process.env.PGPORT}`);
+  const port = Number(await line());
+  return {
+    child,
+    port,
+    connect: () => new (require('pg').Client)({ port }),
+    order: (text) => { child.stdin.write(`${text}\n`); return line(); },
+  };
+}
+
 module.exports = {
-  ask, claim, column, connect, entries, file, insert, newKey, notes, open, own, session, start,
-  stored, takeOver, tick, until, warnings,
+  ask, claim, column, connect, entries, file, insert, newKey, notes, open, own, proxy, session,
+  start, stored, takeOver, tick, until, warnings,
 };

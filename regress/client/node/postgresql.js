@@ -1,27 +1,14 @@
 'use strict';
 // Connections that break, a pooler, type parsers and missing setup.
 const assert = require('node:assert/strict');
-const { join } = require('node:path');
 const { test } = require('node:test');
 const { inspect } = require('node:util');
 const { Client, Pool } = require('pg');
 const { ConnectionLost, Owner, Session, UnknownOutcome, lead } = require('fencedb');
-const { ask, claim, entries, insert, newKey, own, session, start, stored, takeOver, until } =
+const { ask, claim, entries, insert, newKey, own, proxy, session, stored, takeOver, until } =
   require('./place');
 
-const { OLD_DATABASE, PGHOST, PGPORT, POOLER } = process.env;
-
-async function proxy(t) {
-  const { child, line } = start(t, '/usr/bin/python3', join(__dirname, '../../support/proxy.py'),
-    `${PGHOST}/.s.PGSQL.${PGPORT}`);
-  const port = Number(await line());
-  return {
-    child,
-    port,
-    connect: () => new Client({ port }),
-    order: (text) => { child.stdin.write(`${text}\n`); return line(); },
-  };
-}
+const { OLD_DATABASE, POOLER } = process.env;
 
 const sessionsOf = (name) => `FROM pg_stat_activity WHERE application_name = '${name}'`;
 const terminate = (name) => ask(`SELECT pg_terminate_backend(pid) ${sessionsOf(name)}`);

@@ -72,6 +72,12 @@ def test_no_claim_after_what_happened_on_the_applications_connection(place, data
                       "PGDATABASE": conninfo_to_dict(place[1])["dbname"]}, ["failovers"])
 
 
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_trouble_after_a_good_start(place, database):
+    passes(database, {**place.server.variables(),
+                      "PGDATABASE": conninfo_to_dict(place[1])["dbname"]}, ["trouble"])
+
+
 @pytest.mark.parametrize("engine, installed", [
     ("postgresql", "0.2.0"), ("postgresql", "0.3.0"), ("sql", "0.3.0"),
     ("postgresql", "0.4.0"), ("sql", "0.4.0"), ("postgresql", "0.5.0"), ("sql", "0.5.0")])

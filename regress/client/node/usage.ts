@@ -44,6 +44,7 @@ export async function useSession(pool: Pool): Promise<number | undefined> {
   await session.claim('jobs', 7, 3, { wait: 0 });
   await lead(() => new Client(), 'jobs', 7, (owner) => owner.waitForLoss());
   await lead(() => new Client(), 'jobs', 7, { handleSignals: false }, (owner: Owner) => owner.key);
+  await lead(() => new Client(), 'jobs', 7, { retry: true, logger: console }, () => {});
   await session.once('jobs', 7, { minInterval: 1000, wait: 0 }, (owner) => owner.epoch);
   await session.once('jobs', 7, 1, { onOvertaken: (stored) => stored + 1n }, () => {});
   // @ts-expect-error: a job needs a tick or an interval
