@@ -82,7 +82,8 @@ async function lead(connect, namespace, key, ...rest) {
       const ended = owner && await unlessStuck(lease, serve(lease, owner, { work, retry, pauses }));
       if (ended) return ended.result;
       // Work that fails at once must not use up epochs at full speed.
-      await pause(Math.max(began + TERM_INTERVAL, pauses.until(lease.key)) - now(), session.closing);
+      const next = Math.max(began + TERM_INTERVAL, pauses.until(lease.key));
+      await pause(next - now(), session.closing);
     }
   } catch (error) {
     if (!session.closing.aborted) throw error;

@@ -73,7 +73,8 @@ class Dialer {
     this.#refusedAt = refused ? Math.min(this.#refusedAt, now()) : Infinity;
     if (error instanceof ConnectionLost || isBusy(error)) return error;
     if (this.hasConnected) {
-      return lost(error, now() - this.#refusedAt >= this.#refusalLimit ? { final: 'too long' } : {});
+      const tooLong = now() - this.#refusedAt >= this.#refusalLimit;
+      return lost(error, tooLong ? { final: 'too long' } : {});
     }
     const unreachable = isBreak(error) || error?.severity
       || /^timeout (expired|exceeded)/.test(error?.message);
