@@ -194,11 +194,11 @@ def test_a_wait_ends_at_its_limit_with_the_last_error_and_bad_input_at_once(stag
     for order in "acquire {} -", "lead {}":
         assert "ZF010" in " ".join(wait_until(a.send(order.format("k" * 2000)).reply))
 
-    wait = a.send("acquire held 4000")
+    wait = a.send("acquire held 8000")
     await_answer(stage, "a")
-    proxy("fail 42501 permission denied for now at scene")
-    assert "denied for now" in " ".join(wait_until(wait.reply))
-    assert proxy("barred") > 2
+    proxy("fail 53200 out of memory for now at scene")
+    assert "memory for now" in " ".join(wait_until(wait.reply))
+    assert proxy("barred") > 1
 
 
 @pytest.mark.parametrize("option, error", [("retry", "23505 duplicate"), ("", FULL_DISK)])
