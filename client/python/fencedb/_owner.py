@@ -91,7 +91,8 @@ class Base:
 
     @property
     def writer(self) -> str:
-        """The secret that identifies this owner in SQL. Pass it only as a parameter."""
+        """The secret that identifies this owner in SQL. Pass it only as a parameter. It is a plain
+        str, so an error tracker can record a variable of yours that holds it."""
         return str.__str__(self._acquired(3))  # a plain str, and no Secret
 
     @property
@@ -341,7 +342,8 @@ class Owner(Base, Generic[Connection]):
         when the with statement ends, or rolls back if the block raises.
 
         Raises `Refused` if the key is lost, `ConnectionLost` if the connection broke and nothing
-        was stored, and `UnknownOutcome` if the commit got no reply."""
+        was stored, and `UnknownOutcome` if the commit got no reply. If the block itself has
+        committed, rolled back or closed the connection, it raises a plain `FenceError`."""
         with self._turn:
             transaction = Transaction(self._ownership)
             db = finish(transaction.begin()).db

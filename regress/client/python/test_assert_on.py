@@ -8,6 +8,7 @@ import psycopg
 import pytest
 from client.python.applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE, django_on
 from client.python.either import do, fencedb, in_loop, inside, leases, stored, tick
+from pooler import Pooler
 
 pytestmark = [pytest.mark.with_newest, pytest.mark.expects_in_log("fence terminated process")]
 
@@ -64,6 +65,19 @@ async def test_an_evicted_transaction_leaves_the_block_as_refused(own, begin, da
             await do(execute(DEPOSIT))
             database.rows("SELECT fence_depose('bank', '7')")
             await do(execute("SELECT 1"))
+    assert (refused.value.code, refused.value.in_doubt, stored(database)[0]) == ("ZF003", False, [])
+
+
+@with_drivers(*ON_POSTGRESQL)
+@in_loop
+async def test_an_eviction_behind_pgbouncer_is_refused_at_the_commit(own, place, driver, database):
+    database.rows("SET fence.evict_after = 100")
+    with Pooler(place.server) as pooler, pytest.raises(fencedb.Refused) as refused:
+        pooled = place[0], f"{place[1]} host={pooler.folder} port={pooler.port}"
+        async with own() as owner, ALL[driver](pooled) as (db, execute):
+            await do(owner.assert_on(db))
+            await do(execute(DEPOSIT))
+            database.rows("SELECT fence_depose('bank', '7')")
     assert (refused.value.code, refused.value.in_doubt, stored(database)[0]) == ("ZF003", False, [])
 
 

@@ -104,3 +104,15 @@ async def test_a_break_after_the_blocks_own_commit_is_a_final_error(own, databas
         with pytest.raises(fencedb.ConnectionLost):
             await write(6, "SELECT 'COMMIT'")
     assert stored(database)[0] == [(cents,) for cents in range(6)]
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_leader_does_not_store_the_blocks_own_commit_again(place, bank, database):
+    def work(owner):
+        if owner.epoch == 1:
+            with owner.transaction() as db, db:
+                db.execute("INSERT INTO account VALUES (7, 100)")
+
+    with already_ended():
+        fencedb.lead(lambda: psycopg.connect(place[1]), "bank", 7, work)
+    assert stored(database)[0] == [(100,)]
